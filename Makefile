@@ -45,7 +45,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := build
-.PHONY: build tools test unit e2e test-engine compare test-packages lint bench bench-scale bench-growth bench-peers browser reflinks demo demo-down screenshots setup install uninstall package clean help
+.PHONY: build tools test unit e2e test-engine compare test-packages test-projects lint bench bench-scale bench-growth bench-peers browser reflinks demo demo-down screenshots setup install uninstall package clean help
 
 build: ## compile bin/shoal
 	$(GO) build -buildvcs=false -trimpath -ldflags '-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT) -X main.built=$(BUILT)' -o $(OUT) .
@@ -79,6 +79,9 @@ test-engine: setup browser build ## run the tests on a given engine (ENGINE=dire
 	PATH="$$(realpath '$(ENGINE)'):$$PATH" SHOAL_TESTBED_ENGINE="$$(realpath '$(ENGINE)')" SHOAL_BIN=$(CURDIR)/bin/shoal \
 		$(GO) test -count=1 $(STORIES) $(E2E)
 
+test-projects: setup build ## run ten Compose projects with shoal up; make test runs two of them (as root)
+	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestComposeProjects$$' ./internal/test/e2e
+
 compare: setup build ## compare shoal with Docker Swarm (as root)
 	SHOAL_COMPARE=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestConversation|TestEveryFlag' ./internal/test/e2e
 
@@ -104,7 +107,7 @@ bench-scale: ## measure what changes cost the leader of a large cluster (NODES=4
 		$(GO) test -count=1 -v -timeout 170m -run 'TestScale$$' ./internal/daemon
 
 bench-growth: ## measure whether requests, plans and logs cost more per item the more there are
-	$(GO) test -run '^$$' -bench Growth -benchtime 1x ./cli/compose ./cli/console ./service/serviceapi ./service/volumes ./internal/httpapi
+	$(GO) test -run '^$$' -bench Growth -benchtime 1x ./service/compose ./internal/console ./service/serviceapi ./service/volumes ./internal/httpapi
 
 test-packages: setup ## install this architecture's packages, and the source, on new Debian machines (as root)
 	@scripts/setup.sh mmdebstrap

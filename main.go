@@ -1,5 +1,5 @@
-// Command shoal is a container orchestrator: the daemon that runs on every node, and
-// the client for it.
+// Command shoal is a container orchestrator. The binary contains both the daemon that runs on every node and
+// the command-line client.
 package main
 
 import (
@@ -10,11 +10,11 @@ import (
 
 	"shoal/cli"
 	"shoal/cli/swarmimport"
-	"shoal/internal/build"
+	"shoal/cluster/lib/build"
 	"shoal/internal/daemon"
 )
 
-// Set by the linker; see the Makefile.
+// The linker sets the version, commit and build time; see the Makefile.
 var version, commit, built string
 
 func main() {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Why a file may open connections.
+// The accepted reasons why a source file may open network connections.
 const (
 	guardedAddress = "a limited caller can name the address, and package outbound checks it"
 	adminAddress   = "an administrator chooses the address"
@@ -17,68 +17,73 @@ const (
 	clientOnly     = "it runs only in the user's own process"
 )
 
-// connectingFiles lists every file that opens connections, or has an engine open them.
+// connectingFiles lists every source file that opens network connections or makes a container engine open them.
 var connectingFiles = map[string]string{
-	"cli/command/autostart.go":           clientOnly,
-	"cli/command/client.go":              clientOnly,
-	"cli/command/clienttls.go":           clientOnly,
-	"cli/console/page.go":                clusterAddress,
-	"cli/dialstdio.go":                   clientOnly,
-	"cli/login/pin.go":                   clientOnly,
-	"cli/login/provider.go":              adminAddress,
-	"cli/registry/artifact.go":           clientOnly, // the console and git deployments refuse oci://
-	"cli/registry/connect.go":            clientOnly,
-	"cli/service/image.go":               clusterAddress, // asks /distribution
-	"cli/swarmimport/back.go":            clientOnly,
-	"cli/swarmimport/newcluster.go":      clientOnly,
-	"cli/swarmimport/stages.go":          clientOnly,
-	"cli/ui/ui.go":                       clientOnly,
-	"cluster/acme/authority.go":          adminAddress,
-	"cluster/dial.go":                    clusterAddress,
-	"cluster/gossip/network.go":          clusterAddress,
-	"cluster/gossip/transport.go":        clusterAddress,
-	"cluster/membership/epoch.go":        clusterAddress,
-	"cluster/membership/join.go":         adminAddress,
-	"cluster/membership/underlay.go":     clusterAddress,
-	"cluster/nodenet/forward.go":         clusterAddress,
-	"cluster/streams.go":                 clusterAddress,
-	"internal/alert/answer.go":           adminAddress,
-	"internal/alert/mail.go":             adminAddress,
-	"internal/audit/outlet.go":           adminAddress,
-	"internal/audit/syslog.go":           adminAddress,
-	"internal/daemon/console_linux.go":   clusterAddress,
-	"internal/git/guard.go":              guardedAddress,
-	"internal/git/remote.go":             guardedAddress,
-	"internal/git/status.go":             guardedAddress,
-	"internal/httpapi/engine.go":         clusterAddress,
-	"internal/httpapi/forward.go":        clusterAddress,
-	"internal/idtoken/keys.go":           adminAddress,
-	"internal/outbound/outbound.go":      guardedAddress,
-	"internal/policy/facts/referrers.go": guardedAddress,
-	"internal/policy/facts/registry.go":  guardedAddress,
-	"internal/policy/facts/scanner.go":   adminAddress,
-	"internal/policy/facts/transport.go": guardedAddress,
-	"internal/sockets/listen.go":         clusterAddress,
-	"internal/sockets/open.go":           clusterAddress,
-	"lb/proxy/backends_linux.go":         clusterAddress,
-	"lb/router/abandoned.go":             clusterAddress,
-	"lb/router/backend.go":               clusterAddress,
-	"lb/router/console.go":               clusterAddress,
-	"lb/router/control.go":               clusterAddress,
-	"lb/router/directory.go":             clusterAddress,
-	"lb/router/forwardauth.go":           "its dialer has a check of its own, which also refuses the tasks of other stacks",
-	"lb/router/health.go":                clusterAddress,
-	"lb/router/passon.go":                clusterAddress,
-	"network/plugin/plugin_linux.go":     clusterAddress,
-	"network/underlay/device_linux.go":   clusterAddress,
-	"network/wireguard/device_linux.go":  clusterAddress,
-	"task/builder/relay.go":              guardedAddress,
-	"task/docker/buildlimit.go":          guardedAddress,
-	"task/docker/build.go":               guardedAddress,
-	"task/docker/image.go":               guardedAddress,
-	"task/docker/listening.go":           clusterAddress,
-	"task/volume/target/link.go":         adminAddress,
-	"task/volume/target/s3request.go":    adminAddress,
+	"cli/command/autostart.go":          clientOnly,
+	"cli/command/clienttls.go":          clientOnly,
+	"internal/console/page.go":          clusterAddress,
+	"cli/dialstdio.go":                  clientOnly,
+	"cli/login/pin.go":                  clientOnly,
+	"internal/idprovider/provider.go":   adminAddress,
+	"cli/registry/artifact.go":          clientOnly, // The web console and git deployments reject oci:// URLs.
+	"cli/registry/connect.go":           clientOnly,
+	"cli/stack/upauth.go":               clientOnly,
+	"cli/swarmimport/back.go":           clientOnly,
+	"cli/swarmimport/newcluster.go":     clientOnly,
+	"cli/swarmimport/stages.go":         clientOnly,
+	"cli/ui/ui.go":                      clientOnly,
+	"cluster/acme/authority.go":         adminAddress,
+	"cluster/client/client.go":          clusterAddress,
+	"cluster/client/roundtrip.go":       clusterAddress,
+	"service/deploy/deploy.go":          clusterAddress,
+	"service/deploy/image.go":           clusterAddress, // This file calls the /distribution API endpoint.
+	"cluster/dial.go":                   clusterAddress,
+	"cluster/gossip/network.go":         clusterAddress,
+	"cluster/gossip/transport.go":       clusterAddress,
+	"internal/membership/epoch.go":      clusterAddress,
+	"internal/membership/join.go":       adminAddress,
+	"internal/membership/underlay.go":   clusterAddress,
+	"internal/nodenet/forward.go":       clusterAddress,
+	"cluster/streams.go":                clusterAddress,
+	"service/alert/answer.go":           adminAddress,
+	"service/alert/mail.go":             adminAddress,
+	"cluster/audit/outlet.go":           adminAddress,
+	"cluster/audit/syslog.go":           adminAddress,
+	"internal/daemon/console_linux.go":  clusterAddress,
+	"service/git/guard.go":              guardedAddress,
+	"internal/httpapi/engine.go":        clusterAddress,
+	"internal/httpapi/forward.go":       clusterAddress,
+	"cluster/access/idtoken/keys.go":    adminAddress,
+	"cluster/lib/outbound/outbound.go":  guardedAddress,
+	"service/policy/facts/pages.go":     guardedAddress,
+	"service/policy/facts/registry.go":  guardedAddress,
+	"service/policy/facts/scanner.go":   adminAddress,
+	"service/policy/facts/transport.go": guardedAddress,
+	"internal/sockets/listen.go":        clusterAddress,
+	"internal/sockets/open.go":          clusterAddress,
+	"lb/proxy/backends_linux.go":        clusterAddress,
+	"lb/router/abandoned.go":            clusterAddress,
+	"lb/router/backend.go":              clusterAddress,
+	"lb/router/console.go":              clusterAddress,
+	"lb/router/control.go":              clusterAddress,
+	"lb/router/directory.go":            clusterAddress,
+	"lb/router/forwardauth.go":          "its dialer has a check of its own, which also refuses the tasks of other stacks",
+	"lb/router/health.go":               clusterAddress,
+	"lb/router/passon.go":               clusterAddress,
+	"network/pathcheck/send_linux.go":   clusterAddress,
+	"network/plugin/plugin_linux.go":    clusterAddress,
+	"network/underlay/device_linux.go":  clusterAddress,
+	"network/wireguard/device_linux.go": clusterAddress,
+	"task/builder/buildkit/connect.go":  clusterAddress,
+	"task/docker/buildbases.go":         guardedAddress,
+	"service/gitcontext/socket.go":      clusterAddress,
+	"task/builder/relay.go":             guardedAddress,
+	"task/docker/buildlimit.go":         guardedAddress,
+	"task/docker/build.go":              guardedAddress,
+	"task/docker/image.go":              guardedAddress,
+	"task/docker/listening.go":          clusterAddress,
+	"task/volume/target/link.go":        adminAddress,
+	"task/volume/target/s3request.go":   adminAddress,
 }
 
 var opensConnection = regexp.MustCompile(strings.Join([]string{
@@ -90,7 +95,11 @@ var opensConnection = regexp.MustCompile(strings.Join([]string{
 	`\.(ImagePull|ImageBuild|DistributionInspect)\(`,
 }, "|"))
 
-// TestConnectionsAreListed makes the author of a new client or dialer decide who chooses its address.
+var commentLine = regexp.MustCompile(`(?m)^\s*//.*$`)
+
+// TestConnectionsAreListed fails if a source file opens network connections but is not listed in
+// connectingFiles. This forces the author of a new client or dialer to state who controls its destination
+// address.
 func TestConnectionsAreListed(t *testing.T) {
 	found := map[string]bool{}
 	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
@@ -99,7 +108,7 @@ func TestConnectionsAreListed(t *testing.T) {
 			return err
 		}
 		text, err := os.ReadFile(file)
-		use := opensConnection.Find(text)
+		use := opensConnection.Find(commentLine.ReplaceAll(text, nil))
 		found[file] = use != nil
 		if use != nil && connectingFiles[file] == "" {
 			t.Errorf("%s uses %s: add the file to connectingFiles, and use package outbound if a limited caller can name the address", file, use)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// TestPlatforms type-checks shoal's own code for other platforms: nodes may have 32
-// bits, and the client runs on every system.
+// TestPlatforms type-checks shoal's own code for other platforms, because nodes may be 32-bit and the client
+// runs on every operating system.
 func TestPlatforms(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads the source of all libraries")
@@ -28,7 +28,8 @@ func TestPlatforms(t *testing.T) {
 			Env:  append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0"),
 			ParseFile: func(files *token.FileSet, name string, src []byte) (*ast.File, error) {
 				f, err := parser.ParseFile(files, name, src, parser.SkipObjectResolution)
-				if f != nil && !strings.HasPrefix(name, root) { // only the declarations of libraries are needed
+				// For dependencies, only the declarations are needed, so drop the function bodies.
+				if f != nil && !strings.HasPrefix(name, root) {
 					for _, d := range f.Decls {
 						if fn, ok := d.(*ast.FuncDecl); ok {
 							fn.Body = nil

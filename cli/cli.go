@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -16,43 +15,49 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/swarmimport"
-	"shoal/internal/api"
-	"shoal/internal/build"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/build"
+	"shoal/cluster/lib/visible"
 	"shoal/internal/doctor"
-	"shoal/internal/visible"
 )
 
-// App is the command line and its dependencies.
+// App is the shoal command-line application. Its fields hold the build information and the functions that the
+// commands depend on.
 type App struct {
 	Build build.Info
-	// Daemon runs a node until ctx ends. It is nil on systems where the daemon cannot run.
+	// Daemon runs the daemon until ctx is canceled. It is nil on systems where the daemon cannot run.
 	Daemon func(ctx context.Context, c DaemonConfig) error
 	// WireGuard serves a WireGuard device until it is removed.
 	WireGuard func(ctx context.Context, name string) error
-	// Router routes HTTP requests until a newer process takes over.
+	// Router runs the built-in reverse proxy until a newer process takes over.
 	Router func(ctx context.Context, dir string) error
-	// Sockets has the sockets of the daemon's API while there is no daemon.
+	// Sockets keeps the daemon's API sockets open while the daemon is not running.
 	Sockets func(ctx context.Context, dir string) error
-	// Watchdog ends exclusive tasks whose lease has run out, until there are no leases.
+	// Watchdog stops exclusive tasks whose lease has expired. It runs until no leases are left.
 	Watchdog func(dir string) error
-	// FetchCommit reads a repository. EnterCommit confines the process to a commit, and returns the API's address there.
+	// FetchCommit fetches a commit from a git repository. EnterCommit confines the process to the files of a
+	// commit, and returns the API address to use from inside that sandbox.
 	FetchCommit func(ctx context.Context, f api.GitFetch) (api.GitCommit, error)
 	EnterCommit func(dir string) (host string, err error)
-	// Examine checks this host while its daemon does not run.
+	// Examine runs the checks of "shoal doctor" on this host when the daemon is not running.
 	Examine func(ctx context.Context, dataDir, dockerHost string) ([]doctor.Finding, error)
-	// Checks say what a cluster would refuse. They are nil on systems where the daemon cannot run.
+	// Checks are the validations that report which objects a cluster would reject. They are nil on systems
+	// where the daemon cannot run.
 	Checks swarmimport.Checks
 }
 
-// Run runs one command until it ends or ctx does, and returns the exit code.
+// Run runs one command until it finishes or ctx is canceled, and returns the exit code.
 func (a App) Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	return a.invoke(ctx, nil, args, stdin, stdout, stderr)
-}
-
-// RunFor runs one command for somebody who is not at this machine. The transport sends requests to the daemon with their
-// rights. See command.CLI.Visitor, and forVisitors for the commands.
-func (a App) RunFor(ctx context.Context, visitor http.RoundTripper, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	return a.invoke(ctx, visitor, args, stdin, stdout, stderr)
+	out, errs := visible.NewWriter(stdout), visible.NewWriter(stderr)
+	defer func() { _, _ = out.Flush(), errs.Flush() }() // Flush any remaining bytes of an incomplete UTF-8 character.
+	s := a.newInvocation(ctx, stdin, out, errs)
+	s.CanRunDaemon = a.Daemon != nil
+	defer s.Close()
+	code, msg := s.exitStatus(s.run(ctx, args))
+	if msg != "" {
+		fmt.Fprintln(s.Err, msg)
+	}
+	return code
 }
 
 // invocation is one run of the command line.
@@ -65,24 +70,12 @@ type invocation struct {
 // exitUsage is Docker's exit code for a command line that cannot be parsed.
 const exitUsage = 125
 
-func (a App) invoke(ctx context.Context, visitor http.RoundTripper, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	out, errs := visible.NewWriter(stdout), visible.NewWriter(stderr)
-	defer func() { _, _ = out.Flush(), errs.Flush() }() // what is left of a broken character
-	s := a.newInvocation(ctx, stdin, out, errs)
-	s.CanRunDaemon, s.Visitor = a.Daemon != nil, visitor
-	defer s.Close()
-	code, msg := s.ending(s.run(ctx, args))
-	if msg != "" {
-		fmt.Fprintln(s.Err, msg)
-	}
-	return code
-}
-
 func (a App) newInvocation(ctx context.Context, in io.Reader, out, errs io.Writer) *invocation {
 	return &invocation{CLI: command.New(ctx, a.Build, in, out, errs), app: a, leaves: map[*cli.Command]command.Spec{}}
 }
 
-// run finds the command, writes out its flags in full, and has urfave/cli parse the values and run it.
+// run finds the command, expands its flags to their long form, and then lets urfave/cli parse the values and
+// run the command.
 func (s *invocation) run(ctx context.Context, args []string) error {
 	root := s.commands()
 	line, err := s.Global.Parse(args[min(1, len(args)):], false)
@@ -109,12 +102,7 @@ func (s *invocation) run(ctx context.Context, args []string) error {
 		if sorted.Help {
 			return s.help(cmd)
 		}
-		if s.Visitor != nil {
-			if err := visitorMay(cmd.HelpName, line, sorted); err != nil {
-				return err
-			}
-		}
-		if s.Visitor == nil && !ofThisMachine(cmd.HelpName) {
+		if !isLocalOnlyCommand(cmd.HelpName) {
 			if s.Contexts, err = command.SeveralContexts(line.Flags); err != nil {
 				return err
 			}
@@ -141,13 +129,13 @@ func (s *invocation) run(ctx context.Context, args []string) error {
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
 			return command.ExitError{Code: exitUsage, Msg: cmp.Or(s.Global.Err(), err).Error()}
 		},
-		// invoke prints errors and picks the exit code: urfave/cli must not end the process.
+		// The invoke method prints errors and chooses the exit code, so urfave/cli must not exit the process.
 		ExitErrHandler: func(*cli.Context, error) {},
 	}
 	return app.RunContext(ctx, argv)
 }
 
-// group handles arguments that end at a command with subcommands.
+// group handles a command line that names a command group, such as "shoal service", without a valid subcommand.
 func (s *invocation) group(root, cmd *cli.Command, rest []string) error {
 	switch {
 	case len(rest) == 0 || rest[0] == "--help" || rest[0] == "-h":
@@ -171,8 +159,8 @@ func find(root *cli.Command, args []string) (*cli.Command, []string) {
 	return root, args
 }
 
-// ending returns the exit code for an error, and its message in Docker's format.
-func (s *invocation) ending(err error) (code int, msg string) {
+// exitStatus returns the exit code for an error, and the error message in Docker's format.
+func (s *invocation) exitStatus(err error) (code int, msg string) {
 	if err == nil {
 		return 0, ""
 	}
@@ -183,8 +171,9 @@ func (s *invocation) ending(err error) (code int, msg string) {
 	return 1, msg
 }
 
-// commandHints replaces the docker commands that API errors recommend with shoal's. The API keeps Docker's text because
-// clients match it, but without -H "docker swarm init" would start a swarm in the engine, where shoal could not run.
+// commandHints replaces the docker commands that API errors recommend with the equivalent shoal commands. The
+// API keeps Docker's text because clients match on it. But without -H, "docker swarm init" would start a
+// swarm in the Docker engine, and shoal cannot run on such an engine.
 var commandHints = strings.NewReplacer(
 	`Use "docker swarm init" or "docker swarm join"`, `Use "shoal swarm init" or "shoal swarm join"`,
 	`Use "docker swarm leave" to`, `Use "shoal swarm leave" to`,

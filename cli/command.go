@@ -23,7 +23,7 @@ import (
 	"shoal/cli/swarmimport"
 	"shoal/cli/ui"
 	"shoal/cli/volume"
-	"shoal/internal/nearest"
+	"shoal/cluster/lib/nearest"
 )
 
 // commands returns the command tree.
@@ -38,29 +38,31 @@ func (s *invocation) commands() *cli.Command {
 			s.newCommand("shoal", service.RunCommand()),
 			s.commandGroup("secret", "Manage Swarm secrets", file.SecretCommands()),
 			s.commandGroup("config", "Manage Swarm configs", file.ConfigCommands()),
-			s.commandGroup("http", "Show the HTTP routes of services", network.HTTPCommands()),
-			s.commandGroup("registry", "Manage how all nodes log in at registries", registry.Commands()),
-			s.commandGroup("policy", "Manage what may run in the cluster", access.PolicyCommands()),
+			s.commandGroup("http", "Show the routes of the built-in reverse proxy", network.HTTPCommands()),
+			s.commandGroup("registry", "Manage cluster-wide registry credentials", registry.Commands()),
+			s.commandGroup("policy", "Manage policies that restrict which images and services may run", access.PolicyCommands()),
 			s.newCommand("shoal", service.ExplainCommand()),
 			s.newCommand("shoal", node.RebalanceCommand()),
 			s.newCommand("shoal", node.TopCommand()),
 			s.newCommand("shoal", ui.Command()),
 			s.newCommand("shoal", node.DFCommand()),
 			s.newCommand("shoal", access.AuditCommand()),
-			s.commandGroup("notify", "Manage who is told when something is wrong", alert.Commands()),
+			s.commandGroup("notify", "Manage alert receivers", alert.Commands()),
+			s.newCommand("shoal", stack.UpCommand()),
+			s.newCommand("shoal", stack.DownCommand()),
 			s.newCommand("shoal", stack.FolderCommand()),
 			s.commandGroup("stack", "Manage Swarm stacks", stack.Commands()),
-			s.commandGroup("hook", "Manage addresses that update services and stacks", hook.Commands()),
-			s.commandGroup("quota", "Manage what stacks may use", stack.QuotaCommands()),
+			s.commandGroup("hook", "Manage webhooks that update services and stacks", hook.Commands()),
+			s.commandGroup("quota", "Manage resource quotas for stacks", stack.QuotaCommands()),
 			s.commandGroup("network", "Manage networks", network.Commands()),
-			s.commandGroup("volume", "Manage the data of services", volume.Commands()),
+			s.commandGroup("volume", "Manage volumes", volume.Commands()),
 			s.newCommand("shoal", swarmimport.Command(s.app.Checks)),
 			s.newCommand("shoal", node.InfoCommand()),
 			s.newCommand("shoal", versionCommand()),
 			s.newCommand("shoal", node.DoctorCommand(s.app.Examine)),
 			s.commandGroup("backup", "Manage backups of the cluster", swarm.BackupCommands()),
 			s.commandGroup("token", "Manage tokens for the API", access.TokenCommands()),
-			s.commandGroup("role", "Manage what tokens allow", access.RoleCommands()),
+			s.commandGroup("role", "Manage roles for access control (RBAC)", access.RoleCommands()),
 			s.newCommand("shoal", access.CanICommand()),
 			s.newCommand("shoal", access.LoginCommand()),
 			s.newCommand("shoal", access.LogoutCommand()),
@@ -90,14 +92,17 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 	}
 	path := c.HelpName
 	c.OnUsageError = func(_ *cli.Context, err error, _ bool) error {
-		c.HelpName = path // urfave/cli has prefixed the program's name a second time
+		c.HelpName = path // Restore the name, because urfave/cli has prefixed it with the program's name a second time.
 		return usageError(c, cmp.Or(l.Flags.Err(), err))
 	}
 	c.Action = func(cc *cli.Context) error {
 		c.HelpName = path
 		args := cc.Args().Slice()
 		if wrong := l.Arity.Check(len(args)); wrong != "" {
-			return command.ExitError{Code: 1, Msg: fmt.Sprintf("shoal: '%s' %s\n\nUsage:  %s\n\nRun '%s --help' for more information", c.HelpName, wrong, synopsis(c), c.HelpName)}
+			return command.ExitError{
+				Code: 1,
+				Msg:  fmt.Sprintf("shoal: '%s' %s\n\nUsage:  %s\n\nRun '%s --help' for more information", c.HelpName, wrong, synopsis(c), c.HelpName),
+			}
 		}
 		if l.Flagged && !l.Flags.AnyChanged(l.Flags.Names()...) {
 			return s.help(c)
@@ -112,7 +117,8 @@ func usageError(c *cli.Command, err error) error {
 	return command.ExitError{Code: exitUsage, Msg: fmt.Sprintf("%v\n\nUsage:  %s\n\nRun '%s --help' for more information", err, synopsis(c), c.HelpName)}
 }
 
-// unknownCommand returns an error that suggests the command of that name in root, or the most similar one in parent.
+// unknownCommand returns the error for an unknown subcommand. The error suggests a top-level command with the
+// same name, or else the most similar subcommand of parent.
 func unknownCommand(root, parent *cli.Command, name string) error {
 	var msg strings.Builder
 	fmt.Fprintf(&msg, "shoal: unknown command: %s %s\n\n", parent.HelpName, name)

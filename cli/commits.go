@@ -8,21 +8,29 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cli/login"
 	"shoal/cli/stack"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/visible"
 )
 
-// commitCommands are what the leader runs for stacks that follow a repository. They read a request from stdin and
-// write the answer to stdout, in JSON.
+// commitCommands returns the internal commands that the leader runs for stacks that are deployed from git.
+// They read a JSON request from stdin and write a JSON response to stdout.
 func (s *invocation) commitCommands() []command.Spec {
 	return []command.Spec{
-		{Name: "fetch", Usage: "Fetch a commit, for the daemon", Arity: command.None, Flags: flags.Set{}, Run: s.fetchCommit},
-		{Name: "deploy", Args: "DIR", Usage: "Deploy the commit in DIR, for the daemon", Arity: command.One, Flags: flags.Set{}, Run: s.deployCommit},
+		{Name: "fetch", Usage: "Fetch a git commit (used internally by the daemon)", Arity: command.None, Flags: flags.Set{}, Run: s.fetchCommit},
+		{
+			Name:  "deploy",
+			Args:  "DIR",
+			Usage: "Deploy the git commit in DIR (used internally by the daemon)",
+			Arity: command.One,
+			Flags: flags.Set{},
+			Run:   s.deployCommit,
+		},
 	}
 }
 
-var errNoCommits = errors.New("there are no commits to fetch or deploy here")
+var errNoCommits = errors.New("fetching and deploying git commits is not supported on this system")
 
 func (s *invocation) fetchCommit(ctx context.Context, cli *command.CLI, _ command.Input) error {
 	if s.app.FetchCommit == nil {
@@ -39,7 +47,7 @@ func (s *invocation) fetchCommit(ctx context.Context, cli *command.CLI, _ comman
 	return json.NewEncoder(visible.Raw(cli.Out)).Encode(found)
 }
 
-// deployCommit runs "stack deploy" in a commit, with all its output on stderr.
+// deployCommit deploys a stack from a git commit, and writes all output of the deployment to stderr.
 func (s *invocation) deployCommit(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if s.app.EnterCommit == nil {
 		return errNoCommits
@@ -54,15 +62,14 @@ func (s *invocation) deployCommit(ctx context.Context, cli *command.CLI, in comm
 	}
 	within := s.app.newInvocation(ctx, strings.NewReader(""), cli.Err, cli.Err)
 	defer within.Close()
-	within.Checkout = &command.Checkout{Source: job.Source(job.Commit), AgeKeys: job.Keys}
-	args, err := stack.CommitArgs(job.GitSpec)
-	if err == nil {
-		err = within.run(ctx, append([]string{"shoal", "--host", host}, args...))
-	}
-	if err == nil && ctx.Err() != nil { // by hand, that only ends the waiting
+	within.UseLogin(&login.Login{Host: host})
+	began, err := stack.DeployCommit(ctx, within.CLI, job)
+	// When a user deploys manually, an interrupt only stops the wait for the services. In a deployment from
+	// git, an interrupt must be reported as an error.
+	if err == nil && ctx.Err() != nil {
 		err = errors.New("the deployment was interrupted before its services had converged")
 	}
-	result := api.GitResult{Began: within.Checkout.Began}
-	result.ExitCode, result.Error = within.ending(err)
+	result := api.GitResult{Began: began}
+	result.ExitCode, result.Error = within.exitStatus(err)
 	return json.NewEncoder(visible.Raw(cli.Out)).Encode(result)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"shoal/cli/command"
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
 )
 
 func (s *invocation) completionCommand() command.Spec {
@@ -21,7 +21,7 @@ func (s *invocation) completionCommand() command.Spec {
 				"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion,
 			}[in.Args[0]]
 			if !ok {
-				return errors.New("unknown shell " + in.Args[0] + ": bash, zsh and fish are known")
+				return errors.New("unknown shell " + in.Args[0] + ": the supported shells are bash, zsh and fish")
 			}
 			var p format.Page
 			root := s.commands()
@@ -37,7 +37,7 @@ func (s *invocation) completionCommand() command.Spec {
 	}
 }
 
-// eachCommand visits all commands with their path, without "shoal".
+// eachCommand calls visit for every command in the tree, with the command's path without the leading "shoal".
 func eachCommand(root *cli.Command, visit func(path string, c *cli.Command)) {
 	visit(strings.TrimPrefix(strings.TrimPrefix(root.HelpName, "shoal"), " "), root)
 	for _, sub := range root.Subcommands {
@@ -45,8 +45,8 @@ func eachCommand(root *cli.Command, visit func(path string, c *cli.Command)) {
 	}
 }
 
-// The scripts contain all commands and flags; the names of services, nodes, secrets and configs come from running
-// shoal.
+// The completion scripts contain all commands and flags. They run shoal to get the names of services, nodes,
+// secrets and configs.
 
 func bashCompletion(w io.Writer, root *cli.Command, flagsOf func(*cli.Command) []string) {
 	fmt.Fprint(w, `# bash completion for shoal
@@ -76,7 +76,7 @@ _shoal() {
 			return
 		}
 		fmt.Fprintf(w, "        \"%s\") words=\"%s\"", path, strings.Join(append(fixedArguments(path), flagsOf(c)...), " "))
-		if ask := askFor(path); ask != "" {
+		if ask := completionListCommand(path); ask != "" {
 			fmt.Fprintf(w, "; [[ $cur == -* ]] || names=$(%s)", ask)
 		}
 		fmt.Fprint(w, ";;\n")
@@ -129,7 +129,7 @@ complete -c shoal -f
 		for _, word := range fixedArguments(path) {
 			fmt.Fprintf(w, "complete -c shoal -n '%s' -a %s\n", at, word)
 		}
-		if ask := askFor(path); ask != "" {
+		if ask := completionListCommand(path); ask != "" {
 			fmt.Fprintf(w, "complete -c shoal -n '%s' -a '(%s)'\n", at, ask)
 		}
 	})
@@ -155,8 +155,8 @@ func fixedArguments(path string) []string {
 	return nil
 }
 
-// askFor returns the shell command that lists the possible arguments.
-func askFor(path string) string {
+// completionListCommand returns the shell command that lists the object names to complete as arguments of a command.
+func completionListCommand(path string) string {
 	switch path {
 	case "service inspect", "service logs", "service ps", "service rm", "service rollback", "service scale", "service update":
 		return `shoal service ls --format "{{.Name}}" 2>/dev/null`

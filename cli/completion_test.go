@@ -44,7 +44,7 @@ func TestBashCompletion(t *testing.T) {
 	if code := (App{}).Run(context.Background(), []string{"shoal", "completion", "bash"}, nil, &script, &script); code != 0 {
 		t.Fatal(script.String())
 	}
-	ran := filepath.Join(t.TempDir(), "ran") // by a name
+	ran := filepath.Join(t.TempDir(), "ran") // This file exists only if completion executed a name as a shell command.
 	for _, test := range []struct{ line, want string }{
 		{"sw", "swarm"},
 		{"service sc", "scale"},

@@ -13,59 +13,65 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/visible"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// With --context a,b a command is for several clusters: lists are read from all at once, and changes are made in turn.
+// With --context a,b, a command applies to several clusters. List commands query all clusters in parallel,
+// and commands that make changes run on one cluster after another.
 
 var (
-	// listsOfAll print one table, and nothing else on stdout.
-	listsOfAll = []string{
+	// multiClusterListCommands are the list commands that support several clusters. Each prints one table and nothing else
+	// to stdout.
+	multiClusterListCommands = []string{
 		"config ls", "hook ls", "http ls", "network ls", "node ls", "notify ls", "policy ls", "quota ls", "registry ls", "role ls", "secret ls",
 		"service ls", "service ps", "stack ls", "stack ps", "stack services", "token ls", "volume ls",
 	}
-	// inTurn are the commands that mean the same in each cluster, and that end.
-	inTurn = []string{
+	// multiClusterSequentialCommands lists the commands that can run on several clusters in sequence. These commands have the same
+	// meaning in every cluster and do not run indefinitely.
+	multiClusterSequentialCommands = []string{
 		"config create", "config rm", "config update", "deploy", "doctor", "network create", "network rm", "notify add", "notify rm", "notify test",
 		"policy rm", "policy set", "quota rm", "quota set", "role rm", "role set", "secret create", "secret rm", "secret update",
 		"service create", "service restart", "service rm", "service rollback", "service run", "service scale", "service start", "service stop", "service update",
-		"stack deploy", "stack plan", "stack rm", "stack rollback",
+		"stack deploy", "stack plan", "stack rm", "stack rollback", "up", "down",
 	}
 )
 
-// ofThisMachine reports whether a command asks no cluster that a context could name.
-func ofThisMachine(name string) bool {
+// isLocalOnlyCommand reports whether a command is local, meaning that it does not use the cluster selected by --context.
+func isLocalOnlyCommand(name string) bool {
 	words := strings.Fields(name)
-	return slices.Contains([]string{"completion", "daemon", "login", "logout", "man", "system"}, words[1]) || name == "shoal stack config" || name == "shoal stack publish"
+	return slices.Contains([]string{"completion", "daemon", "login", "logout", "man", "system"}, words[1]) || name == "shoal stack config" ||
+		name == "shoal stack publish"
 }
 
-// listTimeout is how long a list waits for one cluster.
+// listTimeout is how long a list command waits for each cluster to respond.
 const listTimeout = 15 * time.Second
 
-// ofCluster is a command line for one of several clusters.
-type ofCluster func(ctx context.Context, login string, in io.Reader, out, errs io.Writer) (code int, msg string)
+// clusterCommandFunc runs the command line against one of several clusters.
+type clusterCommandFunc func(ctx context.Context, login string, in io.Reader, out, errs io.Writer) (code int, msg string)
 
-// runForAll runs a command for several logins. args are its name, flags and arguments.
+// runForAll runs a command against every cluster named in --context. args holds the command's name, flags and
+// arguments.
 func (s *invocation) runForAll(ctx context.Context, name string, own flags.Line, args []string) error {
 	run := func(ctx context.Context, login string, in io.Reader, out, errs io.Writer) (int, string) {
 		one := s.app.newInvocation(ctx, in, out, errs)
 		defer one.Close()
-		return one.ending(one.run(ctx, slices.Concat([]string{"shoal", "--context", login}, args)))
+		return one.exitStatus(one.run(ctx, slices.Concat([]string{"shoal", "--context", login}, args)))
 	}
 	switch name = strings.TrimPrefix(name, "shoal "); {
 	case slices.ContainsFunc(own.Flags, func(f string) bool { return strings.HasPrefix(f, "--if-index=") }):
-		return errors.New("--if-index is about the state of one cluster: name one with --context")
-	case slices.Contains(listsOfAll, name):
+		return errors.New("--if-index refers to the state of one cluster: specify a single cluster with --context")
+	case slices.Contains(multiClusterListCommands, name):
 		return s.listAll(ctx, run)
-	case slices.Contains(inTurn, name):
+	case slices.Contains(multiClusterSequentialCommands, name):
 		return s.changeInTurn(ctx, run)
 	}
-	return fmt.Errorf("shoal %s is for one cluster: name one with --context, such as %s", name, s.Contexts[0])
+	return fmt.Errorf("shoal %s works on only one cluster at a time: specify a single cluster with --context, such as %s", name, s.Contexts[0])
 }
 
-// listAll prints the tables of all clusters as one. A cluster that does not answer hides no other.
-func (s *invocation) listAll(ctx context.Context, run ofCluster) error {
+// listAll prints the tables from all clusters as one table. If a cluster does not respond, the results from
+// the other clusters are still printed.
+func (s *invocation) listAll(ctx context.Context, run clusterCommandFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	type answer struct {
@@ -78,8 +84,9 @@ func (s *invocation) listAll(ctx context.Context, run ofCluster) error {
 	for i, name := range s.Contexts {
 		asking.Go(func() {
 			a, msg := &answers[i], ""
-			if a.code, msg = run(ctx, name, strings.NewReader(""), &a.Collector, &a.errs); a.code != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				msg = "no answer within " + listTimeout.String()
+			a.code, msg = run(ctx, name, strings.NewReader(""), &a.Collector, &a.errs)
+			if a.code != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				msg = "no response within " + listTimeout.String()
 			}
 			a.errs.WriteString(msg)
 		})
@@ -102,9 +109,10 @@ func (s *invocation) listAll(ctx context.Context, run ofCluster) error {
 	return failed
 }
 
-// changeInTurn runs a command for one cluster after the other. A failure ends that: the first may be the one to try on.
-func (s *invocation) changeInTurn(ctx context.Context, run ofCluster) error {
-	var input bytes.Buffer // each gets the same
+// changeInTurn runs a command on one cluster after another. It stops at the first failure, so the first
+// cluster can serve as a trial for the change.
+func (s *invocation) changeInTurn(ctx context.Context, run clusterCommandFunc) error {
+	var input bytes.Buffer // Standard input is recorded so that every cluster gets the same input.
 	var results []string
 	code := 0
 	for _, name := range s.Contexts {

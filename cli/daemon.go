@@ -11,18 +11,19 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/build"
+	"shoal/cluster/lib/build"
 )
 
-// DaemonConfig holds the settings of "shoal daemon", with defaults applied. Only fields marked so may be empty.
+// DaemonConfig holds the settings of "shoal daemon", with defaults applied. A field may be empty only if its
+// comment says so.
 type DaemonConfig struct {
 	DataDir     string
 	Socket      string
-	MoreSockets []string // further paths of the API's socket; may be empty
+	MoreSockets []string // additional paths for the API socket; may be empty
 	DockerHost  string
 	APIAddr     string // host:port; may be empty
 	MetricsAddr string // host:port; may be empty
-	// AddressCommand is a program to run when this node takes an address of the swarm; may be empty.
+	// AddressCommand is a program to run when this node takes over one of the swarm's floating IPs. It may be empty.
 	AddressCommand string
 	DataPlane      string // auto, nft or proxy
 	LogLevel       string
@@ -36,20 +37,25 @@ var (
 
 func (s *invocation) daemonCommand() command.Spec {
 	set := flags.Set{
-		flags.Text("address-command", "", "Program to run when this node takes an address of \"swarm update --address\", as clouds need it, from SHOAL_ADDRESS_COMMAND"),
-		flags.Text("api-addr", "", "Address to answer the API on over the network, too, as tcp://HOST[:PORT], for clients with a certificate of \"shoal client-cert\", from SHOAL_API_ADDR"),
-		flags.Text("data-dir", "", "Directory that holds this node's state, from SHOAL_DATA_DIR").WithDefault(`"` + command.DefaultDataDir + `"`),
-		flags.Text("metrics-addr", "", "Address to serve /metrics and /shoal/targets on for Prometheus, without authentication, as HOST[:PORT], from SHOAL_METRICS_ADDR"),
-		flags.Text("socket", "", "Path of the socket to answer the API on, from SHOAL_SOCKET").WithDefault(`"` + command.DefaultSocket + `"`),
-		flags.Text("docker-host", "", "Engine that runs the containers, from SHOAL_DOCKER_HOST, then DOCKER_HOST").WithDefault(`"unix:///var/run/docker.sock"`),
-		flags.Var("data-plane", "", "string", `What carries published ports ("auto", "nft", "proxy"), from SHOAL_DATA_PLANE`, flags.OneOf(dataPlanes)).WithDefault(`"auto"`),
-		flags.Var("log-level", "", "string", `How much to log ("debug", "info", "warn", "error"), from SHOAL_LOG_LEVEL`, flags.OneOf(logLevels)).WithDefault(`"info"`),
+		flags.Text("address-command", "", "Program to run when this node takes over a floating IP (see \"swarm update "+
+			"--address\"), as cloud providers require (env SHOAL_ADDRESS_COMMAND)"),
+		flags.Text("api-addr", "", "Also serve the API over the network at tcp://HOST[:PORT], for clients with a certificate "+
+			"from \"shoal client-cert\" (env SHOAL_API_ADDR)"),
+		flags.Text("data-dir", "", "Directory that holds this node's state (env SHOAL_DATA_DIR)").WithDefault(`"` + command.DefaultDataDir + `"`),
+		flags.Text("metrics-addr", "", "Serve /metrics and /shoal/targets for Prometheus at HOST[:PORT], without authentication "+
+			"(env SHOAL_METRICS_ADDR)"),
+		flags.Text("socket", "", "Path of the Unix socket to serve the API on (env SHOAL_SOCKET)").WithDefault(`"` + command.DefaultSocket + `"`),
+		flags.Text("docker-host", "", "Docker engine that runs the containers (env SHOAL_DOCKER_HOST, then DOCKER_HOST)").
+			WithDefault(`"unix:///var/run/docker.sock"`),
+		flags.Var("data-plane", "", "string", `Data plane that forwards traffic for published ports ("auto", "nft", "proxy") (env SHOAL_DATA_PLANE)`, flags.OneOf(dataPlanes)).
+			WithDefault(`"auto"`),
+		flags.Var("log-level", "", "string", `Logging level ("debug", "info", "warn", "error") (env SHOAL_LOG_LEVEL)`, flags.OneOf(logLevels)).WithDefault(`"info"`),
 	}
 	return command.Spec{
 		Name: "daemon", Usage: "Run a node in the foreground", Flags: set, Arity: command.None,
 		Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Daemon == nil {
-				return errors.New("the daemon runs on Linux only: this is a client for a daemon elsewhere (see --host)")
+				return errors.New("the daemon runs on Linux only: on this platform, shoal is only a client for a remote daemon (see --host)")
 			}
 			config, err := daemonConfig(in.Set)
 			if err != nil {
@@ -61,7 +67,8 @@ func (s *invocation) daemonCommand() command.Spec {
 	}
 }
 
-// daemonConfig reads each setting from its flag, then the environment, then the default.
+// daemonConfig reads each daemon setting from its flag, falling back to the environment variable and then to
+// the default.
 func daemonConfig(f flags.Set) (DaemonConfig, error) {
 	value := func(flag, variable, otherwise string) string {
 		if v := f.Text(flag); f.Changed(flag) && v != "" {
@@ -77,7 +84,7 @@ func daemonConfig(f flags.Set) (DaemonConfig, error) {
 		LogLevel:   value("log-level", "SHOAL_LOG_LEVEL", "info"),
 	}
 	if command.IsDockerSocket(c.Socket) {
-		c.MoreSockets = []string{command.DefaultSocket} // where commands look for the daemon
+		c.MoreSockets = []string{command.DefaultSocket} // the CLI looks for the daemon at this path
 	}
 	if text := value("api-addr", "SHOAL_API_ADDR", ""); text != "" {
 		var err error
@@ -91,7 +98,8 @@ func daemonConfig(f flags.Set) (DaemonConfig, error) {
 			return c, fmt.Errorf("--metrics-addr %q: %w", text, err)
 		}
 	}
-	if c.AddressCommand = value("address-command", "SHOAL_ADDRESS_COMMAND", ""); c.AddressCommand != "" && !filepath.IsAbs(c.AddressCommand) {
+	c.AddressCommand = value("address-command", "SHOAL_ADDRESS_COMMAND", "")
+	if c.AddressCommand != "" && !filepath.IsAbs(c.AddressCommand) {
 		return c, fmt.Errorf("--address-command %q: must be the absolute path of a program", c.AddressCommand)
 	}
 	if _, err := flags.OneOf(dataPlanes)(c.DataPlane); err != nil {
@@ -103,7 +111,7 @@ func daemonConfig(f flags.Set) (DaemonConfig, error) {
 	return c, nil
 }
 
-// apiAddr parses tcp://HOST[:PORT]. An empty host means all addresses of the machine.
+// apiAddr parses tcp://HOST[:PORT]. An empty host means all IP addresses of the machine.
 func apiAddr(text string) (string, error) {
 	rest, ok := strings.CutPrefix(text, "tcp://")
 	if !ok || strings.ContainsAny(rest, "/?#@") {
@@ -112,7 +120,7 @@ func apiAddr(text string) (string, error) {
 	return hostPort(rest, command.DefaultAPIPort)
 }
 
-// defaultMetricsPort follows those of the API and of the nodes.
+// defaultMetricsPort is the next port number after the API port and the node-to-node port.
 const defaultMetricsPort = "2378"
 
 // hostPort parses HOST[:PORT].

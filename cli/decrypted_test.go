@@ -14,19 +14,20 @@ import (
 
 	"filippo.io/age"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 const encryptedStackHost = "unix://api.sock"
 
-// encryptedStack is a directory with a stack whose files *.age are encrypted, and a daemon that refuses to create services.
+// encryptedStack is a test fixture. It consists of a directory with a stack whose *.age files are encrypted,
+// and a mock daemon that refuses to create services.
 type encryptedStack struct {
 	*testing.T
 	key string
 
 	mu       sync.Mutex
-	releases string // what the daemon was told about them
+	releases string // The release records that the mock daemon has received.
 }
 
 func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
@@ -43,7 +44,7 @@ func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, _ = io.WriteString(w, content) // into memory
+			_, _ = io.WriteString(w, content) // The write goes to a memory buffer, so the error is ignored.
 			_ = w.Close()
 		}
 		if err := os.WriteFile(name, data.Bytes(), 0o600); err != nil {
@@ -51,7 +52,7 @@ func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
 		}
 	}
 	s := &encryptedStack{T: t, key: key.String()}
-	l, err := net.Listen("unix", "api.sock") // relative, because the path of a socket is limited to 108 bytes
+	l, err := net.Listen("unix", "api.sock") // The path is relative because a Unix socket path is limited to 108 bytes.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
 	return s
 }
 
-// ServeHTTP quotes the specs that it gets, in warnings and in errors.
+// ServeHTTP mocks the daemon's API. Its warnings and errors repeat the specs that it receives.
 func (s *encryptedStack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	w.Header().Set("Content-Type", "application/json")
@@ -86,7 +87,8 @@ func (s *encryptedStack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer)
 }
 
-// deployCommit deploys the directory as the leader does for a stack from git, and returns the error and the output.
+// deployCommit deploys the test directory the way the leader deploys a stack from git. It returns the error
+// message and the printed output.
 func (s *encryptedStack) deployCommit() (failure, output string) {
 	spec := api.GitSpec{Stack: "shop", Path: ".", Files: []string{"compose.yml"}, EnvFiles: []string{"vars.age"}, ResolveImage: "never"}
 	job, _ := json.Marshal(api.GitJob{GitSpec: spec, Keys: secret.New(s.key)})
@@ -104,14 +106,14 @@ func (s *encryptedStack) deployCommit() (failure, output string) {
 
 func TestCommitShowsNoDecryptedValues(t *testing.T) {
 	for _, c := range []struct{ name, field, variables, want string }{
-		{"open quote", "", "A=1\nV=\"zq7kx\nB=2\n", "vars.age:2: the value begins with a quote"},
-		{"quote after several lines", "", "A='1\n2'\n\nV='zq7kx\n", "vars.age:4: the value begins with a quote"},
-		{"no name", "", "A=1\nzq7kx!\n", "vars.age:2: the line is not NAME=VALUE"},
-		{"dollar sign", "", "A=1\nB=2\nV=zq7kx${\n", "vars.age:3: the value has a $"},
+		{"open quote", "", "A=1\nV=\"zq7kx\nB=2\n", "vars.age:2: the value starts with a quote"},
+		{"quote after several lines", "", "A='1\n2'\n\nV='zq7kx\n", "vars.age:4: the value starts with a quote"},
+		{"no name", "", "A=1\nzq7kx!\n", "vars.age:2: the line must have the form NAME=VALUE"},
+		{"dollar sign", "", "A=1\nB=2\nV=zq7kx${\n", "vars.age:3: the value contains a $"},
 		{"required in the file", "", "V=${zq7kx:?zq7kx}\nA=1\n", "vars.age:1: the value requires a variable"},
-		{"no text", "", "A=1\nV=zq7kx\xe4\n", "vars.age:2: it is not text"},
-		{"env_file", "env_file: web.age", "", "web.age:2: the line is not NAME=VALUE"},
-		{"long env_file", "env_file: [{path: web.age}]", "", "web.age:2: the line is not NAME=VALUE"},
+		{"no text", "", "A=1\nV=zq7kx\xe4\n", "vars.age:2: the file is not valid UTF-8 text"},
+		{"env_file", "env_file: web.age", "", "web.age:2: the line must have the form NAME=VALUE"},
+		{"long env_file", "env_file: [{path: web.age}]", "", "web.age:2: the line must have the form NAME=VALUE"},
 		{"port", `ports: ["$V"]`, "V=80:zq7kx", "[redacted]"},
 		{"protocol", `ports: ["$V"]`, "V=80/ZQ7KX", "[redacted]"},
 		{"duration", "stop_grace_period: $V", "V=12zq7kx", "[redacted]"},
@@ -119,7 +121,7 @@ func TestCommitShowsNoDecryptedValues(t *testing.T) {
 		{"boolean", "read_only: $V", "V=zq7kx", "compose.yml:4: services.web.read_only"},
 		{"message of a required variable", `user: "${UNSET:?not ${V}}"`, "V=zq7kx", "not [redacted]"},
 		{"path", "env_file: $V", "V=zq7kx", "[redacted]"},
-		{"refusal", "deploy: {endpoint_mode: $V}", `V='a "zq7kx"'`, "is not known"},
+		{"refusal", "deploy: {endpoint_mode: $V}", `V='a "zq7kx"'`, `unknown value "[redacted]"`},
 		{"error of the cluster", "user: $V", "V=<zq7kx>", `"User":"[redacted]"`},
 		{"passed to the environment", "environment: [V]", "V=zq7kx", "V=[redacted]"},
 	} {

@@ -10,56 +10,57 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/swarmimport"
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
 )
 
 func (s *invocation) systemCommands() []command.Spec {
 	return append([]command.Spec{{
-		Name: "dial-stdio", Usage: "Carry the API over standard input and output, for clients that come by ssh", Arity: command.None,
+		Name: "dial-stdio", Usage: "Proxy the API over standard input and output, for clients that connect through SSH", Arity: command.None,
 		Flags: flags.Set{}, Run: dialStdio,
 	}, {
-		Name: "wireguard", Args: "DEVICE", Usage: "Serve a WireGuard device for the daemon: that between the nodes, or that of encrypted networks", Arity: command.One,
+		Name: "wireguard", Args: "DEVICE", Usage: "Run a WireGuard device for the daemon, either for node-to-node traffic or for " +
+			"encrypted networks", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.WireGuard == nil {
-				return errors.New("there is no WireGuard to serve here")
+				return errors.New("this build of shoal cannot run a WireGuard device")
 			}
 			return s.app.WireGuard(ctx, in.Args[0])
 		},
 	}, {
-		Name: "secrets", Usage: "Hold the secrets of a container of \"shoal import\", which reads them there", Arity: command.None,
-		Flags: flags.Set{flags.Bool("print", "", "Print them")}, Run: swarmimport.HoldSecrets,
+		Name: "secrets", Usage: "Run inside a helper container that \"shoal import\" uses to read the mounted secrets", Arity: command.None,
+		Flags: flags.Set{flags.Bool("print", "", "Print the secrets")}, Run: swarmimport.HoldSecrets,
 	}, {
-		Name: "router", Args: "DIR", Usage: "Route HTTP requests to services, for the daemon, which talks to it through sockets in DIR", Arity: command.One,
+		Name: "router", Args: "DIR", Usage: "Run the built-in reverse proxy, which the daemon controls through sockets in DIR", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Router == nil {
-				return errors.New("there is no HTTP router to run here")
+				return errors.New("this build of shoal cannot run the built-in reverse proxy")
 			}
 			return s.app.Router(ctx, in.Args[0])
 		},
 	}, {
-		Name: "sockets", Args: "DIR", Usage: "Keep the sockets of the API open while the daemon with the data in DIR restarts", Arity: command.One,
+		Name: "sockets", Args: "DIR", Usage: "Keep the API sockets open while the daemon whose data directory is DIR restarts", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Sockets == nil {
-				return errors.New("there are no sockets to keep here")
+				return errors.New("this build of shoal cannot keep the daemon's API sockets open")
 			}
 			return s.app.Sockets(ctx, in.Args[0])
 		},
 	}, {
-		Name: "watchdog", Args: "DIR", Usage: "End exclusive tasks whose lease in DIR has run out, also while there is no daemon", Arity: command.One,
+		Name: "watchdog", Args: "DIR", Usage: "Stop exclusive tasks when their lease in DIR expires, even while the daemon is not running", Arity: command.One,
 		Flags: flags.Set{}, Run: func(_ context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Watchdog == nil {
-				return errors.New("there are no leases to watch here")
+				return errors.New("this build of shoal cannot run the lease watchdog")
 			}
 			return s.app.Watchdog(in.Args[0])
 		},
 	}, dockerSocketCommand()}, s.commitCommands()...)
 }
 
-// dialStdio connects stdin and stdout to the daemon's socket. Each direction closes on its own.
+// dialStdio connects stdin and stdout to the daemon's socket. The two directions are closed independently.
 func dialStdio(ctx context.Context, cli *command.CLI, _ command.Input) error {
 	path, ok := cli.SocketPath()
 	if !ok {
-		return errors.New("dial-stdio needs a daemon on this machine: --host names another one")
+		return errors.New("dial-stdio needs a daemon on this machine, but --host names a remote daemon")
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err != nil {

@@ -16,22 +16,22 @@ import (
 
 const (
 
-	// movedEngine is the engine's socket while shoal answers on command.DockerSocket.
-	movedEngine = "/run/docker-engine.sock"
-	unitsDir    = "/etc/systemd/system"
+	// movedEngineSocket is the path of the Docker engine's socket while shoal listens on command.DockerSocket.
+	movedEngineSocket = "/run/docker-engine.sock"
+	unitsDir          = "/etc/systemd/system"
 )
 
-// dockerSocketFiles are the settings with which shoal answers on Docker's own path: systemd opens the engine's socket
-// elsewhere, and the daemon takes its place.
+// dockerSocketFiles are the systemd drop-in files that make shoal listen on Docker's default socket path.
+// They move the Docker engine's socket to another path, so that the shoal daemon can use the default one.
 var dockerSocketFiles = map[string]string{
-	"docker.socket.d/shoal.conf":         "[Socket]\nListenStream=\nListenStream=" + movedEngine + "\n",
-	"shoal.service.d/docker-socket.conf": "[Service]\nEnvironment=SHOAL_SOCKET=/var" + command.DockerSocket + " SHOAL_DOCKER_HOST=unix://" + movedEngine + "\n",
+	"docker.socket.d/shoal.conf":         "[Socket]\nListenStream=\nListenStream=" + movedEngineSocket + "\n",
+	"shoal.service.d/docker-socket.conf": "[Service]\nEnvironment=SHOAL_SOCKET=/var" + command.DockerSocket + " SHOAL_DOCKER_HOST=unix://" + movedEngineSocket + "\n",
 }
 
 func dockerSocketCommand() command.Spec {
 	return command.Spec{
 		Name: "docker-socket", Args: "on|off", Arity: command.One, Flags: flags.Set{},
-		Usage: "Answer on /var/run/docker.sock, where tools look for Docker, or give it back to the engine; restarts the engine",
+		Usage: "Serve shoal's API on /var/run/docker.sock, where tools look for Docker, or return that path to the Docker engine; restarts the engine",
 		Run:   switchDockerSocket,
 	}
 }
@@ -42,42 +42,53 @@ func switchDockerSocket(ctx context.Context, cli *command.CLI, in command.Input)
 		return fmt.Errorf("%q: must be on or off", in.Args[0])
 	}
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return fmt.Errorf("systemd does not run here: start the engine with --host unix://%s, and the daemon with --socket /var%s --docker-host unix://%[1]s", movedEngine, command.DockerSocket)
+		return fmt.Errorf("systemd is not running on this host: manually start the Docker engine with --host unix://%s, and the "+
+			"shoal daemon with --socket /var%s --docker-host unix://%[1]s", movedEngineSocket, command.DockerSocket)
 	}
-	p := dockerPath{units: unitsDir, systemctl: systemctl, answers: func(ctx context.Context, socket string) bool { return command.Dial(ctx, socket) == nil }}
+	p := dockerSocketSwitch{
+		units:     unitsDir,
+		systemctl: systemctl,
+		answers:   func(ctx context.Context, socket string) bool { return command.Dial(ctx, socket) == nil },
+	}
 	if changed, err := p.move(ctx, on); err != nil || !changed {
 		return err
 	}
 	if on {
-		fmt.Fprintf(cli.Out, "shoal answers on /var%s, and the engine on %s. To undo this: shoal system docker-socket off\n", command.DockerSocket, movedEngine)
+		fmt.Fprintf(
+			cli.Out,
+			"shoal now listens on /var%s, and the Docker engine on %s. To undo this: shoal system docker-socket off\n",
+			command.DockerSocket,
+			movedEngineSocket,
+		)
 		return nil
 	}
-	_ = os.Remove(movedEngine) // systemd leaves the file, if there is one
-	fmt.Fprintf(cli.Out, "The engine answers on /var%s again, and shoal on %s.\n", command.DockerSocket, command.DefaultSocket)
+	_ = os.Remove(movedEngineSocket) // systemd does not remove the old socket file
+	fmt.Fprintf(cli.Out, "The Docker engine listens on /var%s again, and shoal on %s.\n", command.DockerSocket, command.DefaultSocket)
 	return nil
 }
 
-// dockerPath is Docker's own path on a host with systemd: the engine's, or shoal's.
-type dockerPath struct {
-	units     string // the directory of systemd's settings
+// dockerSocketSwitch switches Docker's default socket path between the Docker engine and shoal on a host with systemd.
+type dockerSocketSwitch struct {
+	units     string // directory of systemd's unit files
 	systemctl func(ctx context.Context, args ...string) (string, error)
 	answers   func(ctx context.Context, socket string) bool
 }
 
-// move gives the path to shoal, or back to the engine, and reports whether it was elsewhere. If shoal cannot
-// take it, the engine keeps it.
-func (p dockerPath) move(ctx context.Context, toShoal bool) (changed bool, err error) {
+// move assigns Docker's default socket path to shoal or back to the Docker engine, and reports whether
+// anything changed. If shoal cannot take over the path, the engine keeps it.
+func (p dockerSocketSwitch) move(ctx context.Context, toShoal bool) (changed bool, err error) {
 	if _, err := p.systemctl(ctx, "cat", "docker.socket"); err != nil {
-		return false, fmt.Errorf("the engine's socket does not belong to systemd: %w", err)
+		return false, fmt.Errorf("the Docker engine's socket is not managed by systemd: %w", err)
 	}
 	if toShoal && !p.runsShoal(ctx) {
-		return false, errors.New("systemd does not run the daemon here: end the one that \"swarm init\" or \"swarm join\" started (containers continue), " +
-			"install shoal's package or run \"make install\", and try again")
+		return false, errors.New("systemd does not run the shoal daemon on this host: " +
+			"stop the daemon that \"swarm init\" or \"swarm join\" started (containers keep running), install shoal's package or run " +
+			"\"make install\", and try again")
 	}
 	changed, err = writeUnits(p.units, dockerSocketFiles, toShoal)
 	if err == nil {
-		if !changed && p.answers(ctx, movedEngine) == toShoal {
-			return false, nil // nothing to restart the engine for
+		if !changed && p.answers(ctx, movedEngineSocket) == toShoal {
+			return false, nil // already in the requested state, so do not restart the engine
 		}
 		err = p.restart(ctx, toShoal)
 	}
@@ -92,9 +103,9 @@ func (p dockerPath) move(ctx context.Context, toShoal bool) (changed bool, err e
 	return false, fmt.Errorf("%w; the settings were undone", err)
 }
 
-// runsShoal reports whether systemd can restart the daemon. It cannot without a unit, or beside a daemon that it
-// did not start.
-func (p dockerPath) runsShoal(ctx context.Context) bool {
+// runsShoal reports whether systemd can restart the shoal daemon. systemd cannot do so if there is no shoal
+// unit, or if the running daemon was started outside of systemd.
+func (p dockerSocketSwitch) runsShoal(ctx context.Context) bool {
 	if _, err := p.systemctl(ctx, "cat", "shoal.service"); err != nil {
 		return false
 	}
@@ -102,9 +113,10 @@ func (p dockerPath) runsShoal(ctx context.Context) bool {
 	return err != nil || pid != "MainPID=0" || !p.answers(ctx, command.DefaultSocket)
 }
 
-// restart applies the settings. The engine looks for its network driver when it starts, so the daemon must run
-// then. But the engine gets its path back even if the daemon does not start.
-func (p dockerPath) restart(ctx context.Context, toShoal bool) error {
+// restart restarts the systemd units to apply the drop-in files. The Docker engine looks for shoal's network
+// driver when it starts, so the shoal daemon must be running by then. When switching back, the engine gets
+// its socket path even if the daemon fails to start.
+func (p dockerSocketSwitch) restart(ctx context.Context, toShoal bool) error {
 	if toShoal {
 		for _, args := range [][]string{{"daemon-reload"}, {"restart", "docker.socket"}, {"restart", "shoal.service"}} {
 			if _, err := p.systemctl(ctx, args...); err != nil {
@@ -121,17 +133,17 @@ func (p dockerPath) restart(ctx context.Context, toShoal bool) error {
 	return errors.Join(errs...)
 }
 
-// writeUnits creates or removes settings of systemd's units, and reports whether it changed any.
+// writeUnits creates or removes systemd drop-in files, and reports whether it changed any.
 func writeUnits(dir string, files map[string]string, exist bool) (changed bool, err error) {
 	for name, text := range files {
 		path := filepath.Join(dir, name)
 		if !exist {
 			gone := os.Remove(path)
 			if gone != nil && !errors.Is(gone, fs.ErrNotExist) {
-				err = errors.Join(err, gone) // the others have to go all the same
+				err = errors.Join(err, gone) // still remove the remaining files
 			}
 			changed = changed || gone == nil
-			_ = os.Remove(filepath.Dir(path)) // fails if there are other settings
+			_ = os.Remove(filepath.Dir(path)) // fails harmlessly if the directory has other drop-in files
 			continue
 		}
 		if old, err := os.ReadFile(path); err == nil && string(old) == text {

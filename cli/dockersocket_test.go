@@ -11,21 +11,21 @@ import (
 	"shoal/cli/command"
 )
 
-// TestDockerPath: the engine's socket only moves if systemd can restart the daemon, and returns if a later step
-// fails.
+// TestDockerPath checks that the Docker Engine's socket is moved only if systemd can restart the shoal
+// daemon, and that the socket is moved back if a later step fails.
 func TestDockerPath(t *testing.T) {
 	const asked, on, off = "cat docker.socket, cat shoal.service, show --property=MainPID shoal.service, ",
 		"daemon-reload, restart docker.socket, restart shoal.service",
 		"daemon-reload, try-restart shoal.service, restart docker.socket"
 	for name, test := range map[string]struct {
 		off     bool
-		fails   string // the call of systemctl that does
-		pid     string // of the unit's process
-		answers string // the socket that does
-		blocked bool   // settings cannot be written
+		fails   string // The systemctl call that fails.
+		pid     string // The PID of the systemd unit's main process.
+		answers string // The socket on which a daemon responds.
+		blocked bool   // Whether writing the systemd settings fails.
 		calls   string
 		err     string
-		moved   bool // in the end
+		moved   bool // Whether the Docker socket is expected to be in its new location at the end of the test.
 	}{
 		"on":                        {pid: "7", answers: command.DefaultSocket, calls: asked + on, moved: true},
 		"the unit is stopped":       {pid: "0", calls: asked + on, moved: true},
@@ -39,7 +39,7 @@ func TestDockerPath(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var calls []string
-			p := dockerPath{
+			p := dockerSocketSwitch{
 				units: t.TempDir(),
 				systemctl: func(_ context.Context, args ...string) (string, error) {
 					call := strings.Join(args, " ")
@@ -74,7 +74,8 @@ func TestDockerPath(t *testing.T) {
 	}
 }
 
-// TestWriteUnits: settings are written once, and removed without those of others.
+// TestWriteUnits checks that shoal's systemd drop-in files are written only once, and that removing them
+// leaves other drop-in files in place.
 func TestWriteUnits(t *testing.T) {
 	dir := t.TempDir()
 	files := map[string]string{"a.d/ours.conf": "[Socket]\n", "b.d/ours.conf": "[Service]\n"}

@@ -14,7 +14,8 @@ import (
 	"testing"
 )
 
-// TestLargeInputIsRefused: the error names the flag, the file and the limit.
+// TestLargeInputIsRefused checks that the error for an oversized input file names the flag, the file and the
+// size limit.
 func TestLargeInputIsRefused(t *testing.T) {
 	startHostileAPI(t)
 	t.Chdir(t.TempDir())
@@ -25,7 +26,7 @@ func TestLargeInputIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const file = "large is larger than 4 MiB"
+	const file = "large is larger than the limit of 4 MiB"
 	for line, want := range map[string][]string{
 		"backup save --passphrase-file large out":                            {"--passphrase-file", file},
 		"swarm ca --rotate --ca-cert large":                                  {"--ca-cert", file},
@@ -35,10 +36,10 @@ func TestLargeInputIsRefused(t *testing.T) {
 		"stack config -c large":                                              {file},
 		"policy set p --signed-by large":                                     {"--signed-by", file},
 		"-H tcp://127.0.0.1:9 --tlscacert large --tlscert a --tlskey b info": {"--tlscacert", file},
-		"secret create s large":                                              {"large is larger than 2 MiB"},
-		"secret create s -":                                                  {"stdin is larger than 2 MiB"},
-		"registry login -u ann --password-stdin registry.test":               {"--password-stdin", "stdin is larger than 64 KiB"},
-		"role set r role.yml":                                                {"role.yml: more than 16 MiB once its aliases are followed"},
+		"secret create s large":                                              {"large is larger than the limit of 2 MiB"},
+		"secret create s -":                                                  {"stdin is larger than the limit of 2 MiB"},
+		"registry login -u ann --password-stdin registry.test":               {"--password-stdin", "stdin is larger than the limit of 64 KiB"},
+		"role set r role.yml":                                                {"role.yml: more than 16 MiB after expanding YAML aliases"},
 	} {
 		var out bytes.Buffer
 		code := App{}.Run(t.Context(), append([]string{"shoal"}, strings.Fields(line)...), bytes.NewReader(large), &out, &out)
@@ -50,12 +51,13 @@ func TestLargeInputIsRefused(t *testing.T) {
 	}
 }
 
-// TestFilesAreReadWithALimit fails for a new call that can read a file or stdin without a limit.
+// TestFilesAreReadWithALimit fails if the source code contains a new, unreviewed call that can read a file or
+// stdin without a size limit.
 func TestFilesAreReadWithALimit(t *testing.T) {
 	unlimited := []string{
 		"os.ReadFile", "os.Open", "io.ReadAll", "bufio.NewReader", "tls.LoadX509KeyPair", "client.WithTLSClientConfig", "yaml.Unmarshal", "yaml.NewDecoder",
 	}
-	// reviewed says why a call is safe, by file.
+	// reviewed maps a file name and a function call to the reason why that call is safe.
 	reviewed := map[string]string{
 		"access/audit.go: bufio.NewReader":           "reads the daemon's response",
 		"access/role.go: yaml.NewDecoder":            "after compose.CheckAliases",
@@ -104,7 +106,8 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 	}
 }
 
-// calledFunction returns the name, such as os.Open, and the arguments of a call; "" for other nodes.
+// calledFunction returns the function name, such as os.Open, and the arguments of a call expression. For
+// other syntax tree nodes it returns an empty name.
 func calledFunction(n ast.Node) (string, []ast.Expr) {
 	call, ok := n.(*ast.CallExpr)
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"shoal/cli/flags"
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
 )
 
 func synopsis(c *cli.Command) string {
@@ -115,7 +115,7 @@ func writeFlags(w io.Writer, set flags.Set, width int) {
 	}
 }
 
-// wrap breaks text at blanks into lines of at most width, and keeps existing line breaks.
+// wrap breaks text at spaces into lines of at most width characters, and keeps existing line breaks.
 func wrap(text string, width int) []string {
 	var lines []string
 	for _, paragraph := range strings.Split(text, "\n") {
@@ -124,7 +124,7 @@ func wrap(text string, width int) []string {
 			continue
 		}
 		line := ""
-		for i, word := range strings.Split(paragraph, " ") { // keeps runs of blanks, which align text
+		for i, word := range strings.Split(paragraph, " ") { // preserves repeated spaces, which are used for alignment
 			switch {
 			case i == 0:
 				line = word

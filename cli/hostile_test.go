@@ -19,16 +19,16 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cli/compose"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/visible"
 	"shoal/internal/doctor"
-	"shoal/internal/visible"
+	"shoal/service/compose"
 )
 
-// hostile is text that writes to a terminal, and begins a row of its own.
+// hostile is a malicious string. It contains terminal escape sequences and a newline that starts a fake table row.
 const hostile = "x\nFALSE\tROW\r\x1b]0;title\a\x1b[31m\u009b2J\u202e\u2066\x7f"
 
-// fill sets every string of a value to the hostile one, and all else to something.
+// fill sets every string in v to the malicious test string, and all other fields to arbitrary values.
 func fill(v reflect.Value, depth int) {
 	if v.Type() == reflect.TypeFor[time.Time]() {
 		v.Set(reflect.ValueOf(time.Now().Add(-time.Hour)))
@@ -64,8 +64,10 @@ func fill(v reflect.Value, depth int) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			switch f := v.Type().Field(i); f.Name {
-			case "TrustRoot": // certificates are printed as they are
-			case "RegistryConfig", "Runtime", "PluginSpec", "NetworkAttachmentSpec": // the client refuses them, or these beside a container
+			case "TrustRoot": // Skip this field because certificates are printed without escaping.
+			// Skip these fields because the client rejects them, either always or when they are set together
+			// with a container spec.
+			case "RegistryConfig", "Runtime", "PluginSpec", "NetworkAttachmentSpec":
 			default:
 				if f.IsExported() {
 					fill(v.Field(i), depth+1)
@@ -75,7 +77,8 @@ func fill(v reflect.Value, depth int) {
 	}
 }
 
-// hostileAPI answers with objects that have no other strings than the hostile one, and refuses changes with it.
+// hostileAPI returns a mock API whose objects contain the malicious test string in every string field. The
+// mock rejects changes and uses the same string as the error message.
 func hostileAPI(t *testing.T) http.Handler {
 	answers := []struct {
 		path *regexp.Regexp
@@ -124,7 +127,8 @@ func hostileAPI(t *testing.T) http.Handler {
 		}
 		switch {
 		case strings.HasSuffix(path, "/exec"):
-			_ = http.NewResponseController(w).EnableFullDuplex() // the input does not end before the output
+			// Full duplex is needed because the request body stays open until the output has been sent.
+			_ = http.NewResponseController(w).EnableFullDuplex()
 			_ = api.WriteFrame(w, api.FrameStdout, []byte(hostile))
 			_ = api.WriteFrame(w, api.FrameResult, []byte("{}"))
 			_ = http.NewResponseController(w).Flush()
@@ -138,7 +142,7 @@ func hostileAPI(t *testing.T) http.Handler {
 		case path == "/shoal/http/ca":
 			_ = json.NewEncoder(w).Encode(map[string]string{"PEM": hostile})
 			return
-		case strings.HasSuffix(path, "/logs"): // the names of its task are hostile, but not the line
+		case strings.HasSuffix(path, "/logs"): // The names of the task are malicious strings, but the log line itself is harmless.
 			_, _ = stdcopy.NewStdWriter(w, stdcopy.Stdout).Write([]byte("com.docker.swarm.service.id=s,com.docker.swarm.node.id=n,com.docker.swarm.task.id=t,l=%0AFALSE%1B line\n"))
 			return
 		case path == "/networks/prune":
@@ -163,11 +167,11 @@ func hostileAPI(t *testing.T) http.Handler {
 	})
 }
 
-// startHostileAPI has commands use hostileAPI.
+// startHostileAPI starts the mock API from hostileAPI and makes CLI commands connect to it.
 func startHostileAPI(t *testing.T) {
 	t.Helper()
 	emptyHome(t)
-	dir, err := os.MkdirTemp("", "shoal") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "shoal") // Use a short directory name because the length of a Unix socket path is limited.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +186,7 @@ func startHostileAPI(t *testing.T) {
 	t.Setenv("SHOAL_HOST", "unix://"+filepath.Join(dir, "api.sock"))
 }
 
-// TestDataStays: data, logs and JSON are printed byte for byte.
+// TestDataStays checks that raw data, logs and JSON are printed byte for byte, without escaping.
 func TestDataStays(t *testing.T) {
 	startHostileAPI(t)
 	for line, want := range map[string]string{
@@ -198,7 +202,9 @@ func TestDataStays(t *testing.T) {
 		"secret ls --format {{.Name}}":                hostile + "\n",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		out, errs := awaited{text: want, seen: cancel}, bytes.Buffer{} // audit -f ends only with its context
+		// The command "audit -f" runs until its context is canceled, so cancel the context once the expected
+		// text appears.
+		out, errs := awaited{text: want, seen: cancel}, bytes.Buffer{}
 		App{}.Run(ctx, append([]string{"shoal"}, strings.Fields(line)...), strings.NewReader(""), &out, &errs)
 		cancel()
 		if !strings.Contains(out.String(), want) {
@@ -207,7 +213,7 @@ func TestDataStays(t *testing.T) {
 	}
 }
 
-// awaited calls seen once a text has been written.
+// awaited is an output buffer that calls the seen function once the expected text has been written.
 type awaited struct {
 	bytes.Buffer
 	text string
@@ -222,7 +228,8 @@ func (a *awaited) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// TestHostileText: whatever the API's strings are, nothing for people has a control character or a false row.
+// TestHostileText checks that human-readable output contains no control characters and no fake table rows,
+// whatever strings the API returns.
 func TestHostileText(t *testing.T) {
 	startHostileAPI(t)
 	for _, line := range []string{

@@ -14,12 +14,13 @@ import (
 	"time"
 
 	"shoal/cli/login"
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/internal/idprovider"
 	"shoal/internal/test/idp"
 )
 
-// manager answers every request over TLS, and keeps the last token.
+// manager is a mock manager that responds to every request over TLS and records the token of the last request.
 type manager struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -37,7 +38,8 @@ func startManager(t *testing.T) *manager {
 			_ = json.NewEncoder(w).Encode(m.offer)
 			return
 		}
-		if m.token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "); m.token == "" {
+		m.token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+		if m.token == "" {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
@@ -60,7 +62,7 @@ func (m *manager) shown() string {
 	return m.token
 }
 
-// emptyHome is a user's home without a login.
+// emptyHome sets up an empty home directory and environment, with no saved login, and returns the directory.
 func emptyHome(t *testing.T) string {
 	home := t.TempDir()
 	for name, value := range map[string]string{
@@ -94,7 +96,8 @@ func TestLogin(t *testing.T) {
 		t.Fatalf("%d %s%s", code, out, errs)
 	}
 
-	// Where Docker's command line looks: SHA-256 of "prod".
+	// The Docker CLI looks for a context in a directory named after the SHA-256 hash of the context name,
+	// here "prod".
 	const id = "6754af9632a2745e85c293e5aac0863370d9bd3330b9938c00cadfd215227d77"
 	want := map[string]string{
 		"config.json":                                    `"Authorization": "Bearer ` + token,
@@ -133,16 +136,16 @@ func TestLogin(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"--context", "test", "service", "ls"}, "no login test: there are prod"},
+		{[]string{"--context", "test", "service", "ls"}, "no login named test: the available logins are prod"},
 		{[]string{"--context", "prod", "-H", "tcp://x:1", "service", "ls"}, "mutually exclusive"},
 		{[]string{"login", "--name", "default", "--token", token, m.addr()}, `not be "default"`},
-		{[]string{"login", "--name", "../x", "--token", token, m.addr()}, "name of the login"},
-		{[]string{"login", "--token", token[:40], m.addr()}, "was it copied whole?"},
-		{[]string{"login", "--token", access.NewSecret([]byte("another root"), "x").String(), m.addr()}, "not of the cluster that made the token"},
-		{[]string{"login", "--token", token, "manager"}, "must be that of a manager, such as tcp://manager:2376"},
-		{[]string{"login", m.addr()}, "no token: give --token-stdin"},
-		{[]string{"login", "--oidc", m.addr()}, "add --pin"},
-		{[]string{"logout", "test"}, "no login test: there are prod"},
+		{[]string{"login", "--name", "../x", "--token", token, m.addr()}, "invalid login name"},
+		{[]string{"login", "--token", token[:40], m.addr()}, "check that you copied all of it"},
+		{[]string{"login", "--token", access.NewSecret([]byte("another root"), "x").String(), m.addr()}, "does not belong to the cluster that issued the token"},
+		{[]string{"login", "--token", token, "manager"}, "must be the address of a manager, such as tcp://manager:2376"},
+		{[]string{"login", m.addr()}, "no token given: use --token-stdin"},
+		{[]string{"login", "--oidc", m.addr()}, "pass the root certificate's fingerprint with --pin"},
+		{[]string{"logout", "test"}, "no login named test: the available logins are prod"},
 	} {
 		if _, errs, code := shoal(t, "", c.args...); code != 1 || !strings.Contains(errs, c.want) {
 			t.Errorf("%v: %d %s; want %s", c.args, code, errs, c.want)
@@ -156,7 +159,8 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// TestLoginOfPeople logs in with the device flow. The ID token is renewed when it is about to expire.
+// TestLoginOfPeople logs a user in with the OAuth device flow, and checks that the ID token is renewed when
+// it is about to expire.
 func TestLoginOfPeople(t *testing.T) {
 	home, m, p := emptyHome(t), startManager(t), idp.Start(t)
 	m.offer.Issuers = []api.LoginIssuer{{Issuer: p.URL, ClientID: idp.ClientID}}
@@ -166,7 +170,7 @@ func TestLoginOfPeople(t *testing.T) {
 	}
 	p.Person(30*time.Second, map[string]any{"sub": "42"})
 	out, errs, code := shoal(t, "", "login", "--oidc", "--oidc-ca", ca, "--pin", access.Pin(m.Certificate().Raw), "--name", "prod", m.addr())
-	if code != 0 || !strings.Contains(errs, p.URL+"/activate") || !strings.Contains(errs, "ABCD-EFGH") || !strings.Contains(out, "docker can use it until") {
+	if code != 0 || !strings.Contains(errs, p.URL+"/activate") || !strings.Contains(errs, "ABCD-EFGH") || !strings.Contains(out, "docker can use this login until") {
 		t.Fatalf("%d %s%s", code, out, errs)
 	}
 	p.Person(time.Hour, map[string]any{"sub": "43"})
@@ -174,7 +178,7 @@ func TestLoginOfPeople(t *testing.T) {
 		t.Fatalf("%s%s", out, errs)
 	}
 	renewed := m.shown()
-	if time.Until(login.TokenExpiry(renewed)) < time.Minute {
+	if time.Until(idprovider.TokenExpiry(renewed)) < time.Minute {
 		t.Error("the ID token was not renewed")
 	}
 	config, err := os.ReadFile(filepath.Join(home, ".shoal", "prod", "config.json"))

@@ -93,7 +93,8 @@ func TestLogs(t *testing.T) {
 	}
 }
 
-// TestAccess: requests are printed as they are, and warnings beside them.
+// TestAccess checks that "service logs --access" prints access log entries unchanged, and prints warnings
+// separately on stderr.
 func TestAccess(t *testing.T) {
 	tests := []struct {
 		args, query, out, errors string
@@ -101,14 +102,14 @@ func TestAccess(t *testing.T) {
 	}{
 		{args: "--access web", query: "format=common&tail=all", out: "GET /\n", errors: "warning: n2\n"},
 		{
-			args: "--access -fn 5 --since 2026-01-01T00:00:00Z --format json web", query: "follow=1&format=json&since=1767225600.000000000&tail=5",
+			args: "--access -fn 5 --since 2026-01-01T00:00:00Z --format json web", query: "follow=true&format=json&since=1767225600.000000000&tail=5",
 			out: "GET /\n", errors: "warning: n2\n",
 		},
-		{args: "--access --raw web", errors: "--raw concerns the output of tasks: leave it out, or --access\n", code: 1},
+		{args: "--access --raw web", errors: "--raw applies only to the output of tasks and cannot be combined with --access\n", code: 1},
 		{args: "--format json web", errors: "--format needs --access\n", code: 1},
 		{args: "--access --since yesterday web", errors: "invalid value for --since", code: 1},
 		{args: "--access moved", query: "format=common&tail=all", out: "GET /\n", errors: "a new leader\n", code: 1},
-		{args: "--access cut", query: "format=common&tail=all", out: "GET /\n", errors: "the manager that answered has stopped", code: 1},
+		{args: "--access cut", query: "format=common&tail=all", out: "GET /\n", errors: "the manager that was sending the access log has stopped", code: 1},
 	}
 	for _, test := range tests {
 		t.Run(test.args, func(t *testing.T) {
@@ -119,7 +120,7 @@ func TestAccess(t *testing.T) {
 			}
 			server := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if !strings.HasPrefix(r.URL.Path, "/shoal/services/") {
-					return // a ping
+					return // The request is the client's API ping, which needs no response body.
 				}
 				query = r.URL.RawQuery
 				_, _ = stdcopy.NewStdWriter(w, stdcopy.Stdout).Write([]byte("GET /\n"))

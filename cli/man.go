@@ -15,12 +15,12 @@ import (
 
 func (s *invocation) manCommand() command.Spec {
 	return command.Spec{
-		Name: "man", Args: "DIRECTORY", Usage: "Write the manual pages of all commands", Arity: command.One,
+		Name: "man", Args: "DIRECTORY", Usage: "Generate the man pages for all commands", Arity: command.One,
 		Run: func(_ context.Context, _ *command.CLI, in command.Input) error { return s.writeManual(in.Args[0]) },
 	}
 }
 
-// writeManual writes a page for each command, such as shoal-service-create.1.
+// writeManual writes a man page for each command, such as shoal-service-create.1.
 func (s *invocation) writeManual(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -86,8 +86,8 @@ func cutLastWord(s string) (before, last string, ok bool) {
 	return s[:i], s[i+1:], true
 }
 
-// roff escapes text: a dash is otherwise a hyphen that nobody can copy, and a line that begins with a
-// dot is a request.
+// roff escapes text for a man page. An unescaped dash would be rendered as a typographic hyphen, which breaks
+// copy and paste, and a line that starts with a dot would be read as a roff request.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
 	lines := strings.Split(text, "\n")

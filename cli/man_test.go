@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/build"
+	"shoal/cluster/lib/build"
 )
 
 func TestManual(t *testing.T) {

@@ -20,10 +20,11 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"shoal/internal/build"
+	"shoal/cluster/lib/build"
 )
 
-// The scripts in testdata/*.txt run the real command line as a process against a mock daemon, which serves files.
+// The scripts in testdata/*.txt run the real CLI as a separate process against a mock daemon, which reads its
+// API responses from files.
 
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"shoal": func() {
@@ -37,7 +38,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			// expand replaces variables in files.
+			// The expand script command substitutes environment variables in the given files.
 			"expand": func(ts *testscript.TestScript, _ bool, files []string) {
 				for _, file := range files {
 					ts.Check(os.WriteFile(ts.MkAbs(file), []byte(os.Expand(ts.ReadFile(file), ts.Getenv)), 0o600))
@@ -64,10 +65,16 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// serveFiles serves the API from a script's files: GET /services/web from api/GET/services/web. The third such request
-// gets api/GET/services/web.3 if it exists, and so do later ones until a higher number exists. If a script needs both a
-// list and its entries, GET /services is in api/GET/services/list. A first line "HTTP 409" sets the status. A missing
-// file is a 404. Every request except GETs is written to the file "requests", or to "history" if it records a release.
+// serveFiles starts a mock API that reads its responses from a test script's files. For example, the response
+// to GET /services/web is the file api/GET/services/web.
+//
+// If api/GET/services/web.3 exists, it is the response to the third such request, and to later requests until
+// a file with a higher number applies. If a script needs both a list and its entries, the response to GET
+// /services goes in api/GET/services/list. A first line such as "HTTP 409" sets the status code. A missing
+// file results in a 404.
+//
+// Every request other than a GET is logged to the file "requests", or to the file "history" if the request
+// records a stack release.
 func serveFiles(socket, dir string) (stop func(), err error) {
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -139,11 +146,13 @@ func withStatus(data []byte) (int, []byte) {
 }
 
 func (a *fileAPI) record(r *http.Request, path string) error {
-	if r.Method == http.MethodGet && !strings.HasPrefix(path, "/distribution") || path == "/shoal/preview" || path == "/shoal/objects/preview" { // read-only
+	// These requests are read-only, so they are not logged.
+	if r.Method == http.MethodGet && !strings.HasPrefix(path, "/distribution") || path == "/shoal/preview" || path == "/shoal/objects/preview" {
 		return nil
 	}
 	log := "requests"
-	if strings.HasPrefix(path, "/shoal/stacks/") && strings.HasSuffix(path, "/releases") { // changes only the history
+	// This request changes only the stack's release history.
+	if strings.HasPrefix(path, "/shoal/stacks/") && strings.HasSuffix(path, "/releases") {
 		log = "history"
 	}
 	body, err := io.ReadAll(r.Body)

@@ -15,10 +15,10 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
 )
 
-// versions is the output of version, with Docker's field names for templates.
+// versions is the output of "shoal version". It uses Docker's field names, so that the same templates work.
 type versions struct {
 	Client clientVersion
 	Server *types.Version
@@ -44,7 +44,7 @@ func versionCommand() command.Spec {
 
 func version(ctx context.Context, cli *command.CLI, client command.API, in command.Input) error {
 	v := versions{Client: newClientVersion(cli)}
-	// Print the client's part even if the server is unreachable.
+	// Print the client's version even if the server is unreachable.
 	server, unreachable := client.ServerVersion(ctx)
 	if unreachable == nil {
 		v.Server = &server
@@ -73,7 +73,7 @@ func printVersions(w io.Writer, v versions) error {
 	}
 	p.Line("Client:")
 	field := func(indent, name, value string) {
-		if value != "" { // some builds lack a commit
+		if value != "" { // some builds have no git commit
 			p.Line("%s%-*s%s", indent, 20-len(indent), name+":", value)
 		}
 	}

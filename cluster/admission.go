@@ -10,9 +10,9 @@ import (
 	"shoal/cluster/ca"
 )
 
-// Admit refuses removed nodes, and on raft also nodes that are not managers. A
-// worker only knows that it is not a manager: it leaves HTTP to the rules of its
-// endpoints, and gossip to its member list.
+// Admit decides whether to accept a connection from a peer. It rejects removed nodes, and for raft it also
+// rejects nodes that are not managers. A worker has no node list, so it rejects only raft connections. It
+// leaves HTTP to the access rules of each endpoint, and gossip to the member list.
 func (n *Node) Admit(id ca.Identity, protocol string) error {
 	switch {
 	case n.Raft == nil && protocol == ProtocolRaft:
@@ -24,14 +24,14 @@ func (n *Node) Admit(id ca.Identity, protocol string) error {
 	}
 	v := n.nodes.View()
 	if v.Cluster() == nil {
-		return nil // no state received yet
+		return nil // this manager has not received the cluster state yet
 	}
 	if _, known := v.Nodes.Get(id.NodeID); known {
 		return nil
 	}
-	// Until a leader is known, the state is that of the last snapshot, and a
-	// manager may have joined since. Raft's configuration is up to date.
-	if id.Role == ca.RoleManager && serves(n.Raft.Stats(), id.NodeID) {
+	// Until a leader is known, the cluster state comes from the last snapshot, and a manager may have joined
+	// since then. Check raft's configuration, which is up to date.
+	if id.Role == ca.RoleManager && isRaftServer(n.Raft.Stats(), id.NodeID) {
 		return nil
 	}
 	return errRemoved
@@ -39,25 +39,23 @@ func (n *Node) Admit(id ca.Identity, protocol string) error {
 
 var (
 	errRemoved = fmt.Errorf("it was removed from the cluster: %w", errdefs.ErrPermissionDenied)
-	errDemoted = fmt.Errorf("it is not a manager any more: %w", errdefs.ErrPermissionDenied)
+	errDemoted = fmt.Errorf("the node is not a manager any more: %w", errdefs.ErrPermissionDenied)
 )
 
-// admitToRaft decides which nodes may send raft messages. Raft itself authenticates
-// no peer: it accepts any node with a higher term as its leader, and drops its own
-// log for that leader's.
+// admitToRaft decides which nodes may send raft messages. Raft itself does not authenticate peers: it accepts
+// any node with a higher term as its leader, and replaces its own log with that leader's log.
 func (n *Node) admitToRaft(id ca.Identity) error {
 	node, known := n.nodes.Node(id.NodeID)
 	if known && node.Role == swarm.NodeRoleManager && n.Raft.Replayed() {
-		return nil // raft here may not have received yet that the node is a server
+		return nil // the local raft configuration may not list the new manager yet
 	}
 	st := n.Raft.Stats()
-	if serves(st, id.NodeID) {
+	if isRaftServer(st, id.NodeID) {
 		return nil
 	}
-	// While this manager was away, all the others may have been replaced by
-	// managers that it does not know. If it refused their leader, it could never
-	// catch up. Such managers were admitted after the end of this manager's log. A
-	// node that was admitted earlier, and is neither a server nor a manager, was
+	// While this manager was down, all other managers may have been replaced by new managers that it does not
+	// know. If it rejected their leader, it could never catch up. Such managers joined after the last entry
+	// in this manager's log. A node that joined earlier, and is neither a raft server nor a manager, has been
 	// removed.
 	if led := st.LeaderID != "" && st.LeaderID != id.NodeID; !led && id.Since >= st.LastIndex {
 		return nil
@@ -68,7 +66,7 @@ func (n *Node) admitToRaft(id ca.Identity) error {
 	return errRemoved
 }
 
-// serves reports whether a node is one of raft's servers.
-func serves(st Stats, nodeID string) bool {
+// isRaftServer reports whether a node is a server in the raft configuration.
+func isRaftServer(st Stats, nodeID string) bool {
 	return slices.ContainsFunc(st.Servers, func(s Server) bool { return s.NodeID == nodeID })
 }

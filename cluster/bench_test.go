@@ -13,14 +13,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// BenchmarkWrites creates small objects in the store of one manager, with its log on disk:
-// everything between a caller within the daemon and the disk. "make bench-peers" compares it
-// with etcd.
+// BenchmarkWrites creates small objects in the store of a single manager whose raft log is on disk. It
+// measures the whole write path from a caller inside the daemon to the disk. "make bench-peers" compares the
+// result with etcd.
 func BenchmarkWrites(b *testing.B) {
 	for _, writers := range []int{1, 16, 128} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
@@ -60,7 +60,8 @@ func processorTime() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// BenchmarkApply measures one voter on a real disk, BenchmarkFsync the disk alone.
+// BenchmarkApply measures writes to a raft cluster with a single voter on a real disk. BenchmarkFsync
+// measures only the disk.
 func BenchmarkApply(b *testing.B) {
 	for _, writers := range []int{1, 16, 128} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {

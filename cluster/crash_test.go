@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// crashConfig loads the data key from the directory, so that all processes use the
-// same one.
+// crashConfig returns a raft configuration with the data encryption key from the directory, so that all test
+// processes use the same key.
 func crashConfig(dir string) (RaftConfig, error) {
 	cfg := singleConfig(dir, Bootstrap)
 	path := filepath.Join(dir, "key")
@@ -46,13 +46,13 @@ func crashConfig(dir string) (RaftConfig, error) {
 	if cfg.Key, err = file.Open(nil); err != nil {
 		return cfg, err
 	}
-	// Constant snapshots and compaction, so that some kills interrupt them.
+	// Take snapshots and compact the log constantly, so that the process is sometimes killed during these operations.
 	cfg.SnapshotEntries, cfg.TrailingEntries, cfg.SnapshotCheck = 40, 10, 5*time.Millisecond
 	return cfg, nil
 }
 
-// writeUntilKilled runs in the child process: eight writers, which print each entry
-// after it was acknowledged.
+// writeUntilKilled runs in the child process. It starts eight writers, which print each raft log entry after
+// the entry has been acknowledged.
 func writeUntilKilled(dir string) error {
 	cfg, err := crashConfig(dir)
 	if err != nil {
@@ -90,8 +90,8 @@ func writeUntilKilled(dir string) error {
 	return <-done
 }
 
-// TestKilledWhileWriting repeatedly kills a process that writes to the same
-// directory. Every acknowledged entry must be there, once.
+// TestKilledWhileWriting repeatedly starts and kills a process that writes to the same raft directory. Every
+// acknowledged entry must be in the log exactly once.
 func TestKilledWhileWriting(t *testing.T) {
 	dir := t.TempDir()
 	var acknowledged []string

@@ -8,11 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deferAccept is how long the kernel keeps a connection that has sent nothing, in seconds.
+// deferAccept is how long, in seconds, the kernel holds back a new connection that has not sent any data
+// (TCP_DEFER_ACCEPT).
 const deferAccept = 3
 
-// listenConfig leaves connections with the kernel until their peer has sent something: so
-// thousands that wait for their peer's processor take no room from those that can go on.
+// listenConfig makes the kernel hold back new connections until the peer has sent data. Thousands of
+// connections from peers that are short of CPU then do not crowd out the connections that are ready to
+// proceed.
 func listenConfig() *net.ListenConfig {
 	return &net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var refused error

@@ -35,10 +35,9 @@ func (p *Port) Dial(ctx context.Context, addr, protocol string, expect ca.Peer) 
 	return conn, nil
 }
 
-// DialExpired connects for HTTP/2 without a client certificate, because this node's
-// has expired, or the node may have been removed. It verifies the manager as usual. To
-// renew its certificate, the node then proves its identity over the connection, see
-// ca.Prove.
+// DialExpired connects to a manager for HTTP/2 without a client certificate. It is used when this node's
+// certificate has expired or the node may have been removed. The manager is verified as usual. To renew its
+// certificate, the node then proves its identity over the connection; see ca.Prove.
 func (p *Port) DialExpired(ctx context.Context, addr string, expect ca.Peer) (*tls.Conn, error) {
 	return dialTLS(ctx, p.reach(expect.NodeID, addr), p.cfg.Credentials.NoCertConfig(ProtocolHTTP, expect))
 }
@@ -79,7 +78,7 @@ func dialTLS(ctx context.Context, addr string, config *tls.Config) (*tls.Conn, e
 	return clientTLS(ctx, conn, addr, config)
 }
 
-// clientTLS completes the handshake with the node at addr, or closes the connection.
+// clientTLS completes the TLS handshake with the node at addr. It closes the connection if the handshake fails.
 func clientTLS(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (*tls.Conn, error) {
 	t := tls.Client(watch(conn), config)
 	if err := t.HandshakeContext(ctx); err != nil {
@@ -88,7 +87,7 @@ func clientTLS(ctx context.Context, conn net.Conn, addr string, config *tls.Conf
 	}
 	if !slices.Contains(config.NextProtos, t.ConnectionState().NegotiatedProtocol) {
 		_ = conn.Close()
-		return nil, fmt.Errorf("connect to %s: it does not speak %s", addr, config.NextProtos[0])
+		return nil, fmt.Errorf("connect to %s: the peer does not support protocol %s", addr, config.NextProtos[0])
 	}
 	return t, nil
 }
@@ -96,31 +95,31 @@ func clientTLS(ctx context.Context, conn net.Conn, addr string, config *tls.Conf
 // Resolver returns the address where a node listens.
 type Resolver func(nodeID string) (addr string, err error)
 
-// raftTimeout bounds one exchange between managers on an open connection. It must
-// allow for an entry and its fsync on a slow disk; a snapshot gets more time by its
+// raftTimeout limits one raft request and its response on an open connection between managers. It must be
+// long enough to write and fsync a log entry on a slow disk. A snapshot gets more time in proportion to its
 // size.
 const raftTimeout = 5 * time.Second
 
-// RaftTransport returns a function that opens raft's transport over the port, for
-// RaftConfig.Transport.
+// RaftTransport returns a function that opens a raft transport on the cluster port. Use it as RaftConfig.Transport.
 func (p *Port) RaftTransport(resolve Resolver) func() (raft.Transport, error) {
 	return func() (raft.Transport, error) {
 		layer := &raftLayer{port: p, resolve: resolve, open: map[*dialled]struct{}{}, streams: streams{open: map[*accepted]struct{}{}}}
 		layer.ctx, layer.cancel = context.WithCancel(context.Background())
 		return &raftTransport{layer, raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  layer,
-			MaxPool: 3, // per peer: one for entries, one for heartbeats, one for votes
+			MaxPool: 3, // Each peer needs three connections: one for log entries, one for heartbeats and one for votes.
 			Timeout: raftTimeout,
-			// No pipelining: if a follower refuses an entry while the next is in
-			// flight, raft can wait for its own pipeline forever. The follower then
-			// gets no new entries, and the leader cannot stop.
+			// Pipelining is disabled. If a follower rejects an entry while the next entry is in flight, the
+			// raft library can block forever on its own pipeline. The follower then gets no new entries, and
+			// the leader cannot shut down.
 			MaxRPCsInFlight: 1,
 			Logger:          newRaftLogger(p.log.Named("raft").WithOptions(zap.IncreaseLevel(zap.WarnLevel))),
 		}), raft.ServerAddress(p.cfg.Credentials.Identity().NodeID)}, nil
 	}
 }
 
-// raftTransport uses this server's node ID as its address, as members.go does.
+// raftTransport is a raft transport that uses this manager's node ID as its raft address, as the code in
+// members.go does.
 type raftTransport struct {
 	Prober
 	*raft.NetworkTransport
@@ -129,17 +128,17 @@ type raftTransport struct {
 
 func (t *raftTransport) LocalAddr() raft.ServerAddress { return t.self }
 
-// raftLayer is raft's stream layer. Raft does not authenticate peers: the port
-// checks that an incoming peer is a manager, and on dialing also its node ID.
+// raftLayer implements raft.StreamLayer. The raft library does not authenticate peers, so the cluster port
+// verifies that every peer is a manager. For outgoing connections, it also verifies the peer's node ID.
 type raftLayer struct {
 	port    *Port
 	resolve Resolver
 	streams streams
-	ctx     context.Context // ends dials in progress at Close
+	ctx     context.Context // canceled by Close, to abort dials in progress
 	cancel  context.CancelFunc
 
 	mu   sync.Mutex
-	open map[*dialled]struct{} // nil once closed
+	open map[*dialled]struct{} // nil after Close was called
 }
 
 func (l *raftLayer) Addr() net.Addr { return l.port.listeners[ProtocolRaft].Addr() }
@@ -150,7 +149,7 @@ func (l *raftLayer) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	id, err := ca.CertificateIdentity(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
-	if err != nil { // cannot happen: the port has parsed it before
+	if err != nil { // This cannot happen, because the cluster port has already parsed the certificate.
 		_ = conn.Close()
 		return nil, err
 	}
@@ -160,9 +159,9 @@ func (l *raftLayer) Accept() (net.Conn, error) {
 	return a, nil
 }
 
-// accepted is a stream from another manager. It may stay open for days, so every
-// read checks whether the peer may still use raft: it may have been demoted or
-// removed meanwhile.
+// accepted is an incoming raft connection from another manager. The connection may stay open for days, during
+// which the peer may be demoted or removed. Every read therefore checks that the peer is still allowed to use
+// raft.
 type accepted struct {
 	net.Conn
 	layer *raftLayer
@@ -185,7 +184,7 @@ func (a *accepted) Close() error {
 	return a.Conn.Close()
 }
 
-// Dial connects to a server. Its raft address is its node ID.
+// Dial connects to another manager. The raft address of a manager is its node ID.
 func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	nodeID := string(address)
 	addr, err := l.resolve(nodeID)
@@ -210,8 +209,8 @@ func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	return d, nil
 }
 
-// Close also closes the dialed streams, so that raft does not wait for a timeout on
-// a peer that does not answer.
+// Close closes the listener and all outgoing raft connections, so that raft does not wait for a timeout on a
+// peer that does not respond.
 func (l *raftLayer) Close() error {
 	l.cancel()
 	l.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// TestDiskFullStopsTheNode: the proposer gets an error, the node stops with a
-// message that names the file, and everything acknowledged is there afterwards.
+// TestDiskFullStopsTheNode checks the behavior of raft on a full disk. The writer gets an error, the node
+// stops with a message that names the file, and all acknowledged entries are still there afterwards.
 func TestDiskFullStopsTheNode(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a small filesystem needs root")

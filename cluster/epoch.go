@@ -2,38 +2,38 @@ package cluster
 
 import "time"
 
-// Epoch numbers the raft groups that a cluster has had: a restored backup begins a new
-// one, and so does a manager that goes on without the others. Nodes follow the highest
-// epoch that they know of, and managers refuse raft messages of any other. It is the upper
-// part of raft's term, so every manager of a group has it, whatever its release.
+// Epoch numbers the successive raft groups of a cluster. A new epoch begins when a backup is restored, or
+// when a manager forces a new cluster without the other managers. Nodes use the highest epoch that they know
+// of, and managers reject raft messages from any other epoch. The epoch is stored in the upper bits of the
+// raft term, so every manager in the group has it, regardless of its release.
 //
-// An epoch is the time at which its group began, because that is all that two managers can
-// compare that know nothing of each other. Release b284747 counted recoveries from zero,
-// and chose the epochs of restored backups at random above that: clusters keep them until the next
+// The value of an epoch is the time at which its raft group began, because time is the only thing that two
+// managers can compare without knowing about each other. Release b284747 instead counted recoveries from
+// zero, and gave restored backups random epochs above that range. Clusters keep such epochs until their next
 // recovery.
 type Epoch uint64
 
 const (
-	// electionBits are the lower bits of a term, which count the elections in an epoch.
+	// electionBits is the number of lower bits of a raft term that count the elections within an epoch.
 	electionBits = 28
-	// timeBits are the part of an epoch that says when it began.
+	// timeBits is the number of bits of an epoch that hold its start time.
 	timeBits = 34
-	timeUnit = time.Second / 8 // they last for 68 years
-	// lastTime leaves room for later epochs if the clock is wrong by that much.
+	timeUnit = time.Second / 8 // With this unit, the time bits cover 68 years.
+	// lastTime is the highest start time that a raft epoch (a generation of the raft group) can take from the
+	// clock. The limit leaves room for later epochs even if the clock is set far into the future.
 	lastTime = 1<<timeBits - 1<<20
 
-	randomKind = 2 << timeBits // restored by release b284747
+	randomKind = 2 << timeBits // marks the random epochs of backups that were restored by release b284747
 	timedKind  = 3 << timeBits
 )
 
-// firstEpoch is before any epoch of this kind.
+// firstEpoch is the reference time from which time-based epochs are counted. It is earlier than all of them.
 var firstEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // EpochOf returns the epoch of a raft term.
 func EpochOf(term uint64) Epoch { return Epoch(term >> electionBits) }
 
-// NextEpoch returns an epoch that begins now and is higher than the others, also if the
-// clock is wrong.
+// NextEpoch returns an epoch that begins now. The result is higher than all given epochs, even if the clock is wrong.
 func NextEpoch(now time.Time, others ...Epoch) Epoch {
 	next := timedKind + Epoch(min(max(0, now.Sub(firstEpoch)/timeUnit), lastTime))
 	for _, e := range others {
@@ -44,12 +44,11 @@ func NextEpoch(now time.Time, others ...Epoch) Epoch {
 
 func (e Epoch) term() uint64 { return uint64(e) << electionBits }
 
-// ReplacedBy reports whether a cluster began another epoch after this one, if both are
-// known. Where an epoch that was chosen at random belongs is unknown. It may be that of the
-// only managers there are, so nothing replaces it.
+// ReplacedBy reports whether the other epoch supersedes this epoch. A randomly chosen epoch is never
+// superseded, because its position in time is unknown and it may be the epoch of the only remaining managers.
 func (e Epoch) ReplacedBy(other Epoch) bool { return e < other && e&timedKind != randomKind }
 
-// Began returns when the epoch began; zero if that is unknown.
+// Began returns when the epoch began, or the zero time if that is unknown.
 func (e Epoch) Began() time.Time {
 	if e < timedKind {
 		return time.Time{}

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// TestEpochs: a later restore or recovery replaces an earlier one, whatever is wrong with
-// the clock, and whichever release did it.
+// TestEpochs checks that the epoch of a later restore or recovery supersedes the epoch of an earlier one,
+// even if the clock is wrong and regardless of which release performed the operation.
 func TestEpochs(t *testing.T) {
 	now := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
-	const release = 40 // the bits for elections in the last release
+	const release = 40 // The number of bits of the raft term that the previous release used for counting elections.
 	var (
 		first    = EpochOf(7)
 		forced   = EpochOf(1<<release + 3)

@@ -8,30 +8,29 @@ import (
 	"shoal/cluster/store"
 )
 
-// NotLeaderError is returned for what only the leader can do. Nothing was changed;
-// the caller may retry at LeaderID, which is empty if no leader is known.
+// NotLeaderError is returned for an operation that only the leader can perform. Nothing was changed, so the
+// caller may retry on the node LeaderID. LeaderID is empty if no leader is known.
 type NotLeaderError struct{ LeaderID string }
 
 func (e *NotLeaderError) Error() string {
 	if e.LeaderID == "" {
 		return "this node is not the leader, and no leader is known at the moment"
 	}
-	return fmt.Sprintf("this node is not the leader; node %s is", e.LeaderID)
+	return fmt.Sprintf("this node is not the leader; the leader is node %s", e.LeaderID)
 }
 
 func (e *NotLeaderError) Unwrap() error { return errdefs.ErrUnavailable }
 
-// Undone marks the error as safe to retry, for packages that do not import this
-// one.
+// Undone is a marker method that declares the failed operation safe to retry. Other packages can test for
+// this method without importing package cluster.
 func (e *NotLeaderError) Undone() {}
 
-// UnknownOutcomeError means that a change was proposed, but this node does not know
-// its outcome: it may take effect, now or later, or never. Retry only idempotent
-// changes.
+// UnknownOutcomeError means that a change was proposed to raft, but this node does not know the outcome. The
+// change may take effect now, later or never. Retry only idempotent changes.
 type UnknownOutcomeError = store.UnknownOutcomeError
 
-// notRunning is returned before Run has opened the log and after it ended. It names
-// the failure that ended it.
+// notRunning returns the error for calls that are made before Run has opened the raft log or after Run has
+// returned. If a failure stopped Run, the error includes that failure.
 func (r *Raft) notRunning() error {
 	if why := r.failure.Load(); why != nil {
 		return fmt.Errorf("raft is not running on this node: %v: %w", *why, errdefs.ErrUnavailable)

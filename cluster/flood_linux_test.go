@@ -29,8 +29,8 @@ func residentKB(t testing.TB) (kb int) {
 	return kb
 }
 
-// idle connects from a loopback address and sends nothing. It returns a bare file
-// descriptor, so that the measured memory is the port's.
+// idle opens a TCP connection from a loopback address and sends nothing. It returns a raw file descriptor, so
+// that the memory measured by the test belongs only to the listening side.
 func idle(from [4]byte, port int) (fd int, err error) {
 	fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -47,9 +47,9 @@ func idle(from [4]byte, port int) (fd int, err error) {
 	return fd, nil
 }
 
-// TestIdleStrangersHurtNobody opens ten thousand connections that send nothing,
-// from so many addresses that none reaches its limit, and keeps opening more. Nodes
-// can still connect, and memory is bounded.
+// TestIdleStrangersHurtNobody opens ten thousand unauthenticated connections that send nothing, and keeps
+// opening more. The connections come from so many IP addresses that no address reaches the per-address limit.
+// Nodes must still be able to connect, and memory use must stay bounded.
 func TestIdleStrangersHurtNobody(t *testing.T) {
 	const many = 10000
 	var limit unix.Rlimit
@@ -103,8 +103,8 @@ func TestIdleStrangersHurtNobody(t *testing.T) {
 	nodes.Go(func() {
 		for in := 0; ; in++ {
 			begin := time.Now()
-			// With tens of thousands of connections a second, the port may drop one
-			// during its handshake. Every node retries.
+			// At tens of thousands of connections per second, the listener may drop a connection during its
+			// handshake. Real nodes retry, so the test retries too.
 			for err := enter(); err != nil; err = enter() {
 				if time.Since(begin) > 5*time.Second {
 					t.Errorf("a node was kept out: %v", err)

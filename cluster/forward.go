@@ -12,35 +12,40 @@ import (
 	"shoal/cluster/ca"
 )
 
-// In ProtocolForward, the client sends a line with the node ID of a manager, or an empty one for any. The
-// node answers with an empty line and passes all further bytes between the two, or with a line that says
-// why not. The client then does its handshake with the manager, so the node reads nothing of what they say.
+// ProtocolForward lets a client reach a manager through another node. The client sends a line with the
+// manager's node ID, or an empty line for any manager. The forwarding node either replies with an empty line
+// and then relays all bytes between client and manager, or replies with a line that gives the reason for
+// refusing. The client then performs its own TLS handshake with the manager, so the forwarding node cannot
+// read the traffic.
 
-// maxLine bounds these lines, in bytes.
+// maxLine is the maximum length of a ProtocolForward line, in bytes.
 const maxLine = 512
 
 // ErrNoForward means that a node does not offer ProtocolForward.
-var ErrNoForward = errors.New("it does not forward to managers")
+var ErrNoForward = errors.New("the node does not forward connections to managers")
 
-// Via is the node that answered at an address.
+// Via identifies the node that accepted an outgoing connection.
 type Via struct {
 	NodeID string
-	Addr   netip.AddrPort // that a name was resolved to
+	Addr   netip.AddrPort // the node's IP address and port, after any host name was resolved
 }
 
 // ViaOf returns the node at the other end of a connection that this node opened.
 func ViaOf(conn *tls.Conn) Via {
-	id, _ := ca.CertificateIdentity(conn.ConnectionState().PeerCertificates[0]) // verified in the handshake
+	// The certificate was verified during the TLS handshake.
+	id, _ := ca.CertificateIdentity(conn.ConnectionState().PeerCertificates[0])
 	at, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
 	return Via{id.NodeID, at}
 }
 
-// DialThrough connects to a manager through the node at addr; to any if managerID is "". outer verifies
-// that node for ProtocolForward, and inner the manager.
+// DialThrough connects to a manager through the forwarding node at addr. If managerID is "", any manager is
+// accepted. The outer TLS config verifies the forwarding node for ProtocolForward, and the inner TLS config
+// verifies the manager.
 func DialThrough(ctx context.Context, addr, managerID string, outer, inner *tls.Config) (*tls.Conn, Via, error) {
 	stream, err := dialTLS(ctx, addr, outer)
 	if err != nil {
-		if strings.Contains(err.Error(), "no application protocol") { // crypto/tls has no type for alerts that it receives
+		// Match on the error text, because crypto/tls exports no error type for the alerts that it receives.
+		if strings.Contains(err.Error(), "no application protocol") {
 			err = fmt.Errorf("connect to %s: %w", addr, ErrNoForward)
 		}
 		return nil, Via{}, err
@@ -72,7 +77,7 @@ func WriteLine(w io.Writer, text string) error {
 	return err
 }
 
-// ReadLine receives a line of ProtocolForward, and no byte after it.
+// ReadLine reads one ProtocolForward line without consuming any bytes after it.
 func ReadLine(r io.Reader) (string, error) {
 	var line []byte
 	for b := make([]byte, 1); len(line) <= 2*maxLine; line = append(line, b[0]) {
@@ -83,5 +88,5 @@ func ReadLine(r io.Reader) (string, error) {
 			return string(line), nil
 		}
 	}
-	return "", errors.New("the line is too long")
+	return "", errors.New("a line of the forwarding protocol is too long")
 }

@@ -10,35 +10,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// StateMachine is the replicated state. cluster/store implements it.
+// StateMachine is the state that raft replicates. Package cluster/store implements it.
 type StateMachine interface {
-	// Apply applies one committed entry. It must be deterministic: no clock, no
-	// randomness, no I/O. Only the proposer, on the node that proposed, gets its
-	// error; the entry stays committed. An error with a method Unreadable means
-	// that this version cannot decode the entry: the node then stops, because it
-	// must not skip one.
+	// Apply applies one committed raft log entry. It must be deterministic, so it must not use the clock,
+	// randomness or I/O. An error is returned only to the caller that proposed the entry, on the proposing
+	// node, and the entry stays committed. An error with an Unreadable method means that this version cannot
+	// decode the entry. The node then stops, because it must not skip an entry.
 	Apply(index uint64, data []byte) error
 
-	// Snapshot captures the current state and returns at once. WriteTo runs later,
-	// concurrently with Apply.
+	// Snapshot captures the current state and returns immediately. The WriteTo method of the result runs
+	// later, concurrently with Apply.
 	Snapshot() (io.WriterTo, error)
 
 	Restore(r io.Reader) error
 }
 
-// fsm adapts a StateMachine to raft.
+// fsm adapts a StateMachine to the raft.FSM interface.
 //
-// It is deliberately not a raft.BatchingFSM. The fsync is what costs, and raft
-// already shares it among all waiting proposals; a batch here would only make its
-// first proposer wait for its last.
+// It deliberately does not implement raft.BatchingFSM. The expensive step is the fsync, which raft already
+// shares among all waiting proposals. Batching here would only make the first proposal of a batch wait for
+// the last.
 type fsm struct {
 	machine StateMachine
 	fatal   func(error) // called when an entry cannot be decoded
 	applied logSize
 
 	mu         sync.Mutex
-	restoreErr error // of the last Restore; raft only logs it
-	unreadable error // of the first entry that could not be decoded
+	restoreErr error // the error of the last Restore call, saved because raft only logs it
+	unreadable error // the error for the first raft log entry that could not be decoded
 }
 
 func (f *fsm) Apply(entry *raft.Log) any {
@@ -63,7 +62,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	missing := f.unreadable
 	f.mu.Unlock()
 	if missing != nil {
-		return nil, missing // the snapshot would lack that entry
+		return nil, missing // A snapshot would be missing the log entry that could not be decoded.
 	}
 	w, err := f.machine.Snapshot()
 	if err != nil {

@@ -5,11 +5,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// gaveUp reports whether a connection was closed, although what the peer sent before can
-// still be read.
+// gaveUp reports whether a TCP connection was closed, even if data that the peer sent earlier can still be read.
 func gaveUp(c net.Conn) bool {
 	tcp := link.TCP(c)
 	if tcp == nil {
@@ -24,5 +23,5 @@ func gaveUp(c net.Conn) bool {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		closed = err == nil && info.State == unix.BPF_TCP_CLOSE_WAIT
 	})
-	return err != nil || closed // an error: this side has closed it
+	return err != nil || closed // An error means that the local side has closed the connection.
 }

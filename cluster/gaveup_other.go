@@ -4,5 +4,5 @@ package cluster
 
 import "net"
 
-// gaveUp cannot tell here.
+// gaveUp always returns false, because a closed connection cannot be detected this way on platforms other than Linux.
 func gaveUp(net.Conn) bool { return false }

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// bubble runs a test of several members in simulated time: elections depend on
-// timely heartbeats, and the machine may be busy.
+// bubble runs a test with several Raft members in simulated time, because elections depend on timely
+// heartbeats and the test machine may be busy.
 func bubble(t *testing.T, f func(t *testing.T)) {
 	if raceDetector { // the race detector and synctest do not work together before Go 1.27
 		f(t)
@@ -23,7 +23,7 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-// group is a set of members in one process.
+// group is a set of Raft members that run in one test process.
 type group struct {
 	dir     string
 	members map[string]*member
@@ -97,7 +97,7 @@ func newGroup(t testing.TB, n int) *group {
 	return g
 }
 
-// leader returns a member that leads, confirmed by a quorum.
+// leader waits for a Raft leader that a quorum has confirmed, and returns that member.
 func (g *group) leader(t testing.TB) *member {
 	t.Helper()
 	var found *member
@@ -152,8 +152,7 @@ func TestThreeVotersFailOverAndCatchUp(t *testing.T) {
 			}
 		}
 
-		// The leader is isolated: the others elect a new one, and it steps down by
-		// itself.
+		// Isolate the leader. The other members elect a new leader, and the old leader steps down automatically.
 		g.isolate(lead)
 		begin := time.Now()
 		eventually(t, "the cut-off leader steps down", func() bool { _, self := lead.Leader(); return !self })
@@ -167,8 +166,8 @@ func TestThreeVotersFailOverAndCatchUp(t *testing.T) {
 			return next != nil
 		})
 		t.Logf("failed over in %s with an election timeout of 200 ms", time.Since(begin))
-		// More entries than the trailing log keeps, and a snapshot, so that the
-		// isolated member has to install that.
+		// Write more entries than the Raft log keeps after a snapshot, and take a snapshot. The isolated
+		// member then has to catch up by installing the snapshot.
 		for i := range 60 {
 			put(next, fmt.Sprint("b", i))
 		}

@@ -12,7 +12,7 @@ func TestWrongClocksAreNamed(t *testing.T) {
 	a := newAuthority(t, "c1")
 	client := NewPort(PortConfig{Credentials: a.issue("w1", ca.RoleWorker, time.Now())})
 	for want, issued := range map[string]time.Duration{
-		"the clock of this machine is behind that of the managers by": 48 * time.Hour,
+		"the clock of this machine is behind the managers' clocks by": 48 * time.Hour,
 		"has expired, or the clock of this machine is ahead":          -ca.DefaultNodeValidity - time.Minute,
 	} {
 		server := startPort(t, PortConfig{Credentials: a.issue("m1", ca.RoleManager, time.Now().Add(issued))})

@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// raftLogger writes raft's log to zap, one level lower except for errors: raft logs
-// normal elections at Info and Warn. What an operator should see, this package logs
-// itself.
+// raftLogger writes the raft library's log messages to zap. It lowers every level except Error by one step,
+// because raft logs normal elections at Info and Warn. This package logs the events that matter to an
+// operator itself.
 type raftLogger struct {
 	log     *zap.SugaredLogger
 	name    string
@@ -40,7 +40,8 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	}
 	clean := make([]any, len(args))
 	for i, a := range args {
-		if f, ok := a.(hclog.Format); ok && len(f) > 0 { // hclog's lazy Sprintf
+		// hclog.Format is a format string with arguments that has not been formatted yet.
+		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			a = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 		clean[i] = a

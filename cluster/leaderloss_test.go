@@ -11,19 +11,19 @@ import (
 func TestLeaderIsLost(t *testing.T) {
 	const timeout, ms = 300 * time.Millisecond, time.Millisecond
 	for what, c := range map[string]struct {
-		signs leaderSigns
+		signs leaderObservations
 		lost  bool
 	}{
-		"killed":                           {leaderSigns{refused: true, silent: 20 * ms}, true},
-		"still has a stream":               {leaderSigns{refused: true, silent: 20 * ms, streams: 1}, false},
-		"lost a connection":                {leaderSigns{silent: 20 * ms}, false},
-		"paused":                           {leaderSigns{silent: 590 * ms, streams: 2}, false},
-		"host lost":                        {leaderSigns{silent: 300 * ms, streams: 2, unanswered: 150 * ms}, true},
-		"host lost, but the lease goes on": {leaderSigns{silent: 290 * ms, streams: 2, unanswered: 290 * ms}, false},
-		"sends nothing, but its host answered just now":   {leaderSigns{silent: 590 * ms, unanswered: 25 * ms}, false},
-		"on another continent":                            {leaderSigns{silent: 400 * ms, streams: 2, unanswered: 300 * ms, roundTrip: 150 * ms}, false},
-		"on another continent, and its host is lost":      {leaderSigns{silent: 600 * ms, streams: 2, unanswered: 450 * ms, roundTrip: 150 * ms}, true},
-		"refuses connections, but sends over another one": {leaderSigns{refused: true, silent: 300 * ms, streams: 1, unanswered: 200 * ms}, false},
+		"killed":                           {leaderObservations{refused: true, silent: 20 * ms}, true},
+		"still has a stream":               {leaderObservations{refused: true, silent: 20 * ms, streams: 1}, false},
+		"lost a connection":                {leaderObservations{silent: 20 * ms}, false},
+		"paused":                           {leaderObservations{silent: 590 * ms, streams: 2}, false},
+		"host lost":                        {leaderObservations{silent: 300 * ms, streams: 2, unanswered: 150 * ms}, true},
+		"host lost, but the lease goes on": {leaderObservations{silent: 290 * ms, streams: 2, unanswered: 290 * ms}, false},
+		"sends nothing, but its host answered just now":   {leaderObservations{silent: 590 * ms, unanswered: 25 * ms}, false},
+		"on another continent":                            {leaderObservations{silent: 400 * ms, streams: 2, unanswered: 300 * ms, roundTrip: 150 * ms}, false},
+		"on another continent, and its host is lost":      {leaderObservations{silent: 600 * ms, streams: 2, unanswered: 450 * ms, roundTrip: 150 * ms}, true},
+		"refuses connections, but sends over another one": {leaderObservations{refused: true, silent: 300 * ms, streams: 1, unanswered: 200 * ms}, false},
 	} {
 		if why := c.signs.lost(timeout); (why != "") != c.lost {
 			t.Errorf("%s: lost because %q", what, why)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"shoal/cluster/lib/reconcile"
 )
 
-// leadership is the last leadership state that raft reported for this node. Every
-// change is signaled, so that a leadership lost and regained within a moment counts
-// as a new one: the work of the old one must end first.
+// leadership holds the last leadership state that raft reported for this node. Every change is signaled, so
+// that leadership which is lost and quickly regained counts as a new period of leadership. The work of the
+// previous period must stop first.
 type leadership struct {
 	mu      sync.Mutex
 	leading bool
@@ -22,8 +24,8 @@ func (l *leadership) set(leading bool) {
 	l.changed.fire()
 }
 
-// get returns whether this node leads, and a channel that closes at the next
-// report, even if that repeats the state.
+// get returns whether this node is the leader, and a channel that is closed when raft next reports the
+// leadership state, even if the state is unchanged.
 func (l *leadership) get() (leading bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,9 +56,10 @@ func (s *signal) fire() {
 	}
 }
 
-// runAsLeader implements RunAsLeader, with the barrier as a parameter.
+// runAsLeader runs fn whenever this node is the raft leader. It implements RunAsLeader, and takes the raft
+// barrier (the wait until all earlier log entries are applied) as a parameter.
 func (l *leadership) runAsLeader(ctx context.Context, barrier, fn func(context.Context) error, failed func(error)) error {
-	pause := minLeadPause
+	backoff := reconcile.Backoff{Min: minLeadPause, Max: maxLeadPause}
 	for {
 		leading, changed := l.get()
 		if !leading {
@@ -72,32 +75,29 @@ func (l *leadership) runAsLeader(ctx context.Context, barrier, fn func(context.C
 			return ctx.Err()
 		}
 		if err == nil {
-			pause = minLeadPause
+			backoff.Reset()
 			continue
 		}
-		// Most likely this node is about to lose leadership: raft refuses proposals
-		// before it reports that. Whatever the reason, the daemon must not stop for
-		// it.
+		// The most likely cause is that this node is about to lose leadership, because raft rejects proposals
+		// before it reports the loss. Whatever the cause, the error must not stop the daemon.
 		failed(err)
 		select {
 		case <-changed:
-		case <-time.After(pause):
+		case <-time.After(backoff.Next()):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		pause = min(2*pause, maxLeadPause)
 	}
 }
 
-// Bounds of the backoff before fn runs again after it failed in the same
-// leadership.
+// These are the bounds of the backoff before the leader's work function is restarted after it failed while
+// this node was still the leader.
 const (
 	minLeadPause = 100 * time.Millisecond
 	maxLeadPause = 5 * time.Second
 )
 
-// lead runs fn for one leadership, and returns when that is over and fn has
-// returned.
+// lead runs fn for one period of leadership. It returns when the leadership has ended and fn has returned.
 func (l *leadership) lead(ctx context.Context, changed <-chan struct{}, barrier func(context.Context) error, fn func(context.Context) error) error {
 	term, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
@@ -115,15 +115,17 @@ func (l *leadership) lead(ctx context.Context, changed <-chan struct{}, barrier 
 	}()
 
 	if err := barrier(term); err != nil {
-		return nil // only when leadership ended, see Raft.barrierUntil
+		// The raft barrier, which waits until all earlier log entries are applied, fails only if this node
+		// has lost leadership. See Raft.barrierUntil.
+		return nil
 	}
 	err := fn(term)
 	if term.Err() != nil {
-		return nil // its context was canceled: the error does not matter
+		return nil // The context of fn was canceled, so its error is irrelevant.
 	}
 	if err != nil {
 		return err
 	}
-	<-term.Done() // fn is done; it runs again only in the next leadership
+	<-term.Done() // fn has finished. It runs again only when this node becomes the leader again.
 	return nil
 }

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// TestRunAsLeaderFlapping loses and regains leadership at random intervals. Runs
-// must not overlap, each must follow a barrier, none may outlive its leadership by
-// more than the time it takes to return, and the last one must be running.
+// TestRunAsLeaderFlapping loses and regains leadership at random intervals. Runs of the leader function must
+// not overlap, and each run must start after a Raft barrier. A run may outlive its leadership only by the
+// time that it needs to return. At the end, the last run must still be running.
 func TestRunAsLeaderFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
@@ -43,7 +43,7 @@ func TestRunAsLeaderFlapping(t *testing.T) {
 					t.Error("a run without a barrier")
 				}
 				<-ctx.Done()
-				time.Sleep(time.Duration(linger.Load())) // slow to return
+				time.Sleep(time.Duration(linger.Load())) // Simulate a leader function that is slow to return.
 				return errors.New("stopped in the middle")
 			}, func(err error) { t.Error("an end of leadership was taken for a failure:", err) })
 		}()
@@ -54,7 +54,7 @@ func TestRunAsLeaderFlapping(t *testing.T) {
 			l.set(true)
 			time.Sleep(time.Duration(rng.Int64N(int64(15 * time.Millisecond))))
 			l.set(false)
-			if rng.IntN(2) == 0 { // regained at once, or later
+			if rng.IntN(2) == 0 { // Leadership is regained either immediately or after a delay.
 				time.Sleep(time.Duration(rng.Int64N(int64(30 * time.Millisecond))))
 			}
 		}
@@ -78,8 +78,8 @@ func TestRunAsLeaderFlapping(t *testing.T) {
 	})
 }
 
-// TestRunAsLeaderSeesAFlap: a run in progress must end and restart when leadership
-// is lost and regained faster than anything could poll it.
+// TestRunAsLeaderSeesAFlap checks that the running leader function is stopped and restarted even if
+// leadership is lost and regained too quickly for polling to notice.
 func TestRunAsLeaderSeesAFlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l leadership
@@ -106,9 +106,9 @@ func TestRunAsLeaderSeesAFlap(t *testing.T) {
 	})
 }
 
-// TestRunAsLeaderTriesAgain: a failure while leading, for example a proposal that
-// raft refuses just before it reports the loss of leadership, ends the run but not
-// the daemon. The next run follows another barrier.
+// TestRunAsLeaderTriesAgain checks that an error in the leader function ends only that run, not the daemon,
+// and that the next run starts after another Raft barrier. An example of such an error is a proposal that
+// Raft rejects just before it reports the loss of leadership.
 func TestRunAsLeaderTriesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l leadership
@@ -137,7 +137,8 @@ func TestRunAsLeaderTriesAgain(t *testing.T) {
 	})
 }
 
-// TestRunAsLeaderFollowsRaft does the same with a real group.
+// TestRunAsLeaderFollowsRaft checks with a real Raft group that the leader function starts and stops as
+// leadership changes.
 func TestRunAsLeaderFollowsRaft(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := newGroup(t, 3)

@@ -10,40 +10,36 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
-// Prober is a raft transport that can tell whether another manager is dead. With any other
-// transport, only raft's timers count.
+// Prober is a raft transport that can detect whether another manager has failed. With a transport that is not
+// a Prober, failures are detected only by raft's timeouts.
 type Prober interface {
-	// Streams returns how many streams a manager has open to this one, the round trip to
-	// it if known, and a channel that closes when a stream has ended.
+	// Streams returns the number of streams that another manager has open to this manager, the round-trip
+	// time to that manager if known, and a channel that is closed when one of the streams ends.
 	Streams(nodeID string) (open int, roundTrip time.Duration, ended <-chan struct{})
-	// Probe connects to a manager's port, and returns an error if its host does not answer.
-	// refused reports whether no process listens there.
+	// Probe connects to a manager's port, and returns an error if the manager's host does not respond.
+	// refused is true if the host responds but no process listens on the port.
 	Probe(ctx context.Context, nodeID string) (refused bool, err error)
 }
 
 const (
-	// probeEvery is the interval between connection attempts to a suspected leader.
+	// probeEvery is the interval between connection attempts to a leader that is suspected to have failed.
 	probeEvery = 25 * time.Millisecond
-	// probeLate is the delay of a probe from which this node itself got no CPU, and so may
-	// not have received an answer.
+	// probeLate is the delay in sending a probe beyond which this node assumes that it was starved of CPU,
+	// and so may have missed a response.
 	probeLate = 2 * probeEvery
-	// askEvery is the interval between requests to a voter that refused: it may find out
-	// later that the leader is lost.
+	// askEvery is the interval between pre-vote requests to a voter that has refused. The voter may detect
+	// the leader's failure later and then agree.
 	askEvery = 10 * time.Millisecond
 )
 
-// leaderWatch starts an election as soon as the leader is lost. It uses only messages that
-// raft knows:
+// leaderWatch starts an election as soon as the leader has failed. It uses only standard raft messages:
 //
-//  1. Each follower that finds the leader lost makes its own raft forget it, so that it
-//     agrees to an election. If the leader lives, its next heartbeat undoes that.
-//  2. One asks the others whether they would vote for it. That is raft's pre-vote, which
-//     changes nothing, and which all refuse that have a leader.
-//  3. If a majority agrees, it tells its own raft to begin the election, as in a leadership
-//     transfer.
+//  1. Each follower that detects the failure makes its own raft instance forget the leader, so that the follower will agree to an election. If the leader is still alive, its next heartbeat undoes this.
+//  2. One follower asks the others whether they would vote for it. This is raft's pre-vote. A pre-vote changes no state, and every follower that still has a leader refuses it.
+//  3. If a majority agrees, that follower tells its own raft instance to start the election, as in a leadership transfer.
 type leaderWatch struct {
 	raft    *raft.Raft
 	self    raft.ServerID
@@ -51,12 +47,13 @@ type leaderWatch struct {
 	links   Links
 	prober  Prober
 	votes   raft.WithPreVote
-	rpcs    chan<- raft.RPC // to this node's raft
-	changed *signal         // fires when the known leader changes
+	rpcs    chan<- raft.RPC // rpcs delivers messages to this node's own raft instance.
+	changed *signal         // changed fires when the known leader changes.
 	log     *zap.Logger
 
-	asked atomic.Pointer[preVote] // the last request of another follower that raft considered
-	calls sync.WaitGroup          // to other voters
+	// asked is the last pre-vote request from another follower that this node's raft instance considered.
+	asked atomic.Pointer[preVote]
+	calls sync.WaitGroup // calls tracks the requests to other voters that are in progress.
 }
 
 type preVote struct {
@@ -64,7 +61,7 @@ type preVote struct {
 	req raft.RequestPreVoteRequest
 }
 
-// watchLeader runs until stop closes, which must be after the transport was closed.
+// watchLeader monitors the leader until stop is closed. The transport must be closed before stop is closed.
 func (r *Raft) watchLeader(h *raft.Raft, prober Prober, f *fence, stop <-chan struct{}) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -80,7 +77,7 @@ func (w *leaderWatch) run(ctx context.Context) {
 	defer w.calls.Wait()
 	w.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if req, ok := o.Data.(raft.RequestPreVoteRequest); ok {
-			if _, leader := w.raft.LeaderWithID(); leader == "" { // otherwise raft refuses
+			if _, leader := w.raft.LeaderWithID(); leader == "" { // Raft refuses pre-vote requests while it has a leader.
 				w.asked.Store(&preVote{time.Now(), req})
 			}
 		}
@@ -103,7 +100,7 @@ func (w *leaderWatch) run(ctx context.Context) {
 	}
 }
 
-// leader returns the current term, and its leader if that is known.
+// leader returns the current raft term and the leader of that term, if the leader is known.
 func (w *leaderWatch) leader() (term uint64, id raft.ServerID) {
 	for {
 		term := w.raft.CurrentTerm()
@@ -119,7 +116,7 @@ func (w *leaderWatch) follows(term uint64, leader raft.ServerID) bool {
 	return t == term && l == leader
 }
 
-func (w *leaderWatch) signs(leader raft.ServerID) (s leaderSigns, ended <-chan struct{}) {
+func (w *leaderWatch) signs(leader raft.ServerID) (s leaderObservations, ended <-chan struct{}) {
 	s.silent = time.Since(w.raft.LastContact())
 	s.streams, s.roundTrip, ended = w.prober.Streams(string(leader))
 	l := w.links(string(leader))
@@ -127,9 +124,12 @@ func (w *leaderWatch) signs(leader raft.ServerID) (s leaderSigns, ended <-chan s
 	return s, ended
 }
 
-// watch returns why the leader is lost, or nothing when raft itself has dropped it.
+// watch monitors the leader until it is considered failed, and returns the reason. It returns "" if raft
+// itself has stopped following that leader.
 func (w *leaderWatch) watch(ctx context.Context, term uint64, leader raft.ServerID) (why string) {
-	var examined time.Time // the last message after which the leader's host answered a probe
+	// examined is set when the leader's host answers a probe. It holds the time of the leader's last message
+	// before that probe.
+	var examined time.Time
 	for {
 		changed := w.changed.next()
 		if ctx.Err() != nil || !w.follows(term, leader) {
@@ -139,7 +139,7 @@ func (w *leaderWatch) watch(ctx context.Context, term uint64, leader raft.Server
 		last := w.raft.LastContact()
 		wait := s.suspicious(w.timeout) - s.silent
 		if s.streams == 0 || wait <= 0 && last != examined {
-			if why := w.examine(ctx, term, leader); why != "" {
+			if why := w.probeLeader(ctx, term, leader); why != "" {
 				return why
 			}
 			examined = last
@@ -157,9 +157,9 @@ func (w *leaderWatch) watch(ctx context.Context, term uint64, leader raft.Server
 	}
 }
 
-// examine probes a suspected leader's host until it is certain that the leader is lost, and
-// why, or that it is not.
-func (w *leaderWatch) examine(ctx context.Context, term uint64, leader raft.ServerID) (why string) {
+// probeLeader probes the host of a leader that is suspected to have failed, until the outcome is certain. It
+// returns the reason if the leader has failed, and "" otherwise.
+func (w *leaderWatch) probeLeader(ctx context.Context, term uint64, leader raft.ServerID) (why string) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -177,7 +177,7 @@ func (w *leaderWatch) examine(ctx context.Context, term uint64, leader raft.Serv
 	every := max(probeEvery, w.links(string(leader)).Trips(1)/8)
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	refused, accepted := false, false // by the last answer
+	refused, accepted := false, false // These hold the result of the most recent probe that was answered.
 	answered, last := time.Now(), time.Now()
 	for w.follows(term, leader) {
 		select {
@@ -205,8 +205,8 @@ func (w *leaderWatch) examine(ctx context.Context, term uint64, leader raft.Serv
 	return ""
 }
 
-// replace starts an election, unless another follower does. If it has none after an
-// election timeout, raft's timers go on.
+// replace starts an election, unless another follower starts one first. If no election has started within an
+// election timeout, raft's normal timers take over.
 func (w *leaderWatch) replace(ctx context.Context, term uint64, leader raft.ServerID) {
 	lost := time.Now()
 	servers := w.raft.GetConfiguration().Configuration().Servers
@@ -221,20 +221,20 @@ func (w *leaderWatch) replace(ctx context.Context, term uint64, leader raft.Serv
 	agreed, votes, asking := make(chan struct{}), 0, false
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
-	for w.follows(term, "") { // otherwise another is being elected
+	for w.follows(term, "") { // If the term or the leader has changed, another manager is already being elected.
 		if !asking && !time.Now().Before(plan.starts(lost, w.candidate(term), w.timeout)) {
 			asking = true
 			for _, v := range plan.voters {
-				w.calls.Go(func() { w.ask(ctx, term, v, agreed) })
+				w.calls.Go(func() { w.requestPreVote(ctx, term, v, agreed) })
 			}
 		}
 		select {
 		case <-agreed:
-			// raft begins only as a follower, which it no longer is if its own timer has
-			// just ended. Forgetting the leader makes it one.
+			// Raft starts the election only if this node is a follower, which it no longer is if its own
+			// election timer has just expired. Forgetting the leader makes the node a follower again.
 			if votes++; votes == plan.needed && w.follows(term, "") && w.forgetLeader(ctx, term) {
 				w.log.Info("starting election", zap.Duration("after", time.Since(lost)))
-				w.tell(ctx, &raft.TimeoutNowRequest{RPCHeader: header})
+				w.sendToLocalRaft(ctx, &raft.TimeoutNowRequest{RPCHeader: header})
 				return
 			}
 		case <-tick.C:
@@ -244,7 +244,7 @@ func (w *leaderWatch) replace(ctx context.Context, term uint64, leader raft.Serv
 	}
 }
 
-// candidate returns the last follower that asked for votes for the next term.
+// candidate describes the last follower that requested pre-votes for the next raft term.
 func (w *leaderWatch) candidate(term uint64) candidate {
 	p := w.asked.Load()
 	if p == nil || p.req.Term != term+1 {
@@ -254,8 +254,8 @@ func (w *leaderWatch) candidate(term uint64) candidate {
 	return candidate{p.at, p.req.LastLogTerm < logTerm || p.req.LastLogTerm == logTerm && p.req.LastLogIndex < index}
 }
 
-// ask asks a voter for its vote until it agrees.
-func (w *leaderWatch) ask(ctx context.Context, term uint64, voter raft.Server, agreed chan<- struct{}) {
+// requestPreVote sends pre-vote requests to a voter until the voter grants one.
+func (w *leaderWatch) requestPreVote(ctx context.Context, term uint64, voter raft.Server, agreed chan<- struct{}) {
 	for range notify.NowAndEvery(ctx, askEvery) {
 		req := &raft.RequestPreVoteRequest{RPCHeader: header, Term: term + 1}
 		req.ID, req.Addr = []byte(w.self), []byte(w.self)
@@ -271,7 +271,8 @@ func (w *leaderWatch) ask(ctx context.Context, term uint64, voter raft.Server, a
 	}
 }
 
-// lastEntry returns the end of this node's log, which may be that of a snapshot.
+// lastEntry returns the index and term of the last entry in this node's raft log, or of its latest snapshot
+// if that is newer.
 func (w *leaderWatch) lastEntry() (index, term uint64) {
 	stats := w.raft.Stats()
 	for _, of := range []string{"last_log", "last_snapshot"} {
@@ -286,15 +287,15 @@ func (w *leaderWatch) lastEntry() (index, term uint64) {
 
 var header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 
-// forgetLeader makes this node's raft forget the leader of a term, by a heartbeat that names
-// none. It returns false if raft has left the term.
+// forgetLeader makes this node's raft instance forget the leader of a term, by sending it a heartbeat that
+// names no leader. It returns false if raft has already moved on to another term.
 func (w *leaderWatch) forgetLeader(ctx context.Context, term uint64) bool {
-	resp, ok := w.tell(ctx, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}).(*raft.AppendEntriesResponse)
+	resp, ok := w.sendToLocalRaft(ctx, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}).(*raft.AppendEntriesResponse)
 	return ok && resp.Success
 }
 
-// tell passes a message to this node's raft and returns the answer, nil if ctx ends.
-func (w *leaderWatch) tell(ctx context.Context, command any) any {
+// sendToLocalRaft passes a message to this node's own raft instance and returns the response. It returns nil if ctx is canceled.
+func (w *leaderWatch) sendToLocalRaft(ctx context.Context, command any) any {
 	answer := make(chan raft.RPCResponse, 1)
 	select {
 	case w.rpcs <- raft.RPC{Command: command, RespChan: answer}:

@@ -10,22 +10,23 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 	"shoal/internal/test/sim"
 )
 
-// simGroup is a set of members with a simulated network, where they can probe each other.
+// simGroup is a set of Raft members on a simulated network on which the members can probe each other.
 type simGroup struct {
 	net     *sim.Network
 	members map[string]*member
 	ends    map[string]*simEnd
-	links   atomic.Pointer[func(a, b string) link.Link] // nil: a LAN
+	// links returns the quality of the link between two members. If it is nil, all links behave like a LAN.
+	links atomic.Pointer[func(a, b string) link.Link]
 }
 
-// simEnd is a member's end of the network.
+// simEnd is the transport of one Raft member on the simulated network.
 type simEnd struct {
 	*sim.Transport
-	misled atomic.Bool // believes that the processes of all others have ended
+	misled atomic.Bool // If misled is set, the member wrongly believes that the processes of all other members have exited.
 }
 
 func (e *simEnd) Streams(nodeID string) (open int, roundTrip time.Duration, ended <-chan struct{}) {
@@ -51,7 +52,7 @@ func newSimGroup(t *testing.T, n int) *simGroup {
 			start = Bootstrap
 		}
 		g.ends[id] = &simEnd{Transport: g.net.Transport(id)}
-		t.Cleanup(g.ends[id].Wait) // after the member has ended
+		t.Cleanup(g.ends[id].Wait) // This cleanup runs after the member has stopped.
 		g.members[id] = startMember(t, RaftConfig{
 			Dir: filepath.Join(dir, id), Key: testKey(id), Start: start,
 			Transport: func() (raft.Transport, error) { return g.ends[id], nil },
@@ -73,7 +74,7 @@ func newSimGroup(t *testing.T, n int) *simGroup {
 	return g
 }
 
-// settle waits until all follow the same leader and have everything.
+// settle waits until all Raft members follow the same leader and have the same log index.
 func (g *simGroup) settle(t *testing.T) (leader string, term uint64) {
 	eventually(t, "all follow one leader", func() bool {
 		seen := map[string]bool{}
@@ -96,7 +97,7 @@ func (g *simGroup) followers(leader string) (ids []string) {
 	return ids
 }
 
-// await returns how long the others need to elect another leader.
+// await waits until the remaining members have elected a new leader, and returns how long that took.
 func (g *simGroup) await(t *testing.T, lost string) time.Duration {
 	began := time.Now()
 	eventually(t, "another leads", func() bool {
@@ -147,8 +148,8 @@ func TestLostLeaderIsReplacedEarly(t *testing.T) {
 	}
 }
 
-// TestLeaderThatWorksStays: what only looks like the loss of a leader, or only to a
-// minority, starts no election.
+// TestLeaderThatWorksStays checks that no election starts if a working leader only appears to be lost, or is
+// unreachable only for a minority of the members.
 func TestLeaderThatWorksStays(t *testing.T) {
 	if raceDetector {
 		t.Skip("needs timely heartbeats")
@@ -171,7 +172,7 @@ func TestLeaderThatWorksStays(t *testing.T) {
 				g.net.Cut(leader, id)
 				g.net.Cut(id, leader)
 			}
-			time.Sleep(50 * time.Millisecond) // the next attempt of TCP is 200 ms later
+			time.Sleep(50 * time.Millisecond) // TCP retransmits 200 ms later.
 			g.net.Mend()
 		},
 		"one follower believes that the leader was killed": func(g *simGroup, _, follower string) {

@@ -6,31 +6,31 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// Limits for connections without a certificate: their number in total and per
-// address, the bytes they may send during the handshake, and their lifetime.
+// These are the limits for connections that have not presented a certificate: the number of connections in
+// total and per IP address, the bytes that they may send during the TLS handshake, and their lifetime.
 const (
 	maxUnauth        = 512
-	maxUnauthPerAddr = 32 // several nodes may share an address behind NAT
+	maxUnauthPerAddr = 32 // Several nodes may share one IP address behind NAT.
 
-	// handshakeTime is how long a handshake in a LAN may wait for the peer. How long the peer
-	// waits for its turn does not count.
+	// handshakeTime is how long a TLS handshake on a LAN may wait for the peer. The time that the handshake
+	// spends queued on this node does not count.
 	handshakeTime = 5 * time.Second
-	// handshakeLosses is how often in a row a packet of a handshake may be lost on a slow link.
+	// handshakeLosses is the number of consecutive packet losses that a TLS handshake tolerates on a slow link.
 	handshakeLosses = 4
 
-	// handshakeBytes is far more than a handshake needs: our certificate chains
-	// have about 1.5 KB.
+	// handshakeBytes is the size limit for a TLS handshake. It is far more than a handshake needs, because
+	// shoal's certificate chains are about 1.5 KB.
 	handshakeBytes = 64 << 10
 
-	// unauthLifetime is how long a connection without a certificate may live.
-	// Joining a cluster, its purpose, takes a second.
+	// unauthLifetime is how long a connection without a certificate may stay open. Such connections are used
+	// to join a cluster, which takes about a second.
 	unauthLifetime = time.Minute
 )
 
-// handshakeTimeout returns how long a handshake may wait for a peer with the given round trip. The
+// handshakeTimeout returns how long a TLS handshake may wait for a peer with the given round-trip time. The
 // extra time has an upper limit, because an unauthenticated peer can pretend to be far away.
 func handshakeTimeout(roundTrip time.Duration) time.Duration {
 	l := link.Link{RoundTrip: min(roundTrip, link.Unknown().RoundTrip)}
@@ -45,17 +45,18 @@ func reset(c net.Conn) {
 	_ = c.Close()
 }
 
-var errHandshakeTooLarge = errors.New("too much was sent before the handshake was done")
+var errHandshakeTooLarge = errors.New("the peer sent too much data before completing the TLS handshake")
 
-// limitedConn is the connection below TLS. It has the limits and the close hook
+// limitedConn is the connection underneath TLS. The limits and the close hook are implemented at this layer
 // because net/http needs an unwrapped *tls.Conn.
 type limitedConn struct {
 	net.Conn
-	budget  atomic.Int64 // bytes that may still be read, until trust is called
+	// budget is the number of bytes that may still be read. The limit applies until the trust method is called.
+	budget  atomic.Int64
 	trusted atomic.Bool
 	expiry  atomic.Pointer[time.Timer]
 	onClose func()
-	turn    *turn // of its handshake
+	turn    *handshakeTurn // turn is this connection's place in the queue of TLS handshakes.
 }
 
 func (c *limitedConn) Read(b []byte) (int, error) {

@@ -11,12 +11,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// LoadFromDisk loads the newest state that this member has on disk, without taking
-// part in raft. It must run before Run, and serves what is needed before the
-// managers can connect to each other.
+// LoadFromDisk loads the newest cluster state that this manager has on disk, without taking part in raft. It
+// must be called before Run. It provides the information that is needed before the managers can connect to
+// each other.
 //
-// The last entries may not have been committed, which only a quorum knows. So do
-// not base decisions about the cluster on this state.
+// The last log entries may not have been committed, and only a quorum can tell. Therefore, do not base
+// decisions about the cluster on this state.
 func (r *Raft) LoadFromDisk(machine StateMachine) (err error) {
 	if err := migrateLog(r.cfg.Dir, r.cfg.Key); err != nil {
 		return err
@@ -51,10 +51,12 @@ func (r *Raft) LoadFromDisk(machine StateMachine) (err error) {
 	for i := max(next+1, first); i <= last; i++ {
 		var entry raft.Log
 		if err := store.GetLog(i, &entry); err != nil {
-			return fmt.Errorf("read back entry %d: %w", i, err)
+			return fmt.Errorf("read raft log entry %d: %w", i, err)
 		}
 		if entry.Type == raft.LogCommand {
-			_ = machine.Apply(entry.Index, entry.Data) // only its proposer needed the error
+			// Ignore an error from applying the raft log entry, because the error only mattered to the caller
+			// that originally proposed the entry.
+			_ = machine.Apply(entry.Index, entry.Data)
 		}
 	}
 	return nil

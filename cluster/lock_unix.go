@@ -18,12 +18,11 @@ import (
 // DirLock keeps a second daemon from using a data directory.
 type DirLock struct{ file *os.File }
 
-// LockDir locks a data directory, and creates it if necessary. The kernel releases
-// the lock when the process ends, however it ends, so a held lock has a living
-// owner.
+// LockDir locks a data directory, and creates the directory if necessary. The kernel releases the lock when
+// the process exits for any reason, so a held lock always belongs to a running process.
 func LockDir(dir string) (*DirLock, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make data directory: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	path := filepath.Join(dir, "lock")
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -31,7 +30,7 @@ func LockDir(dir string) (*DirLock, error) {
 		return nil, fmt.Errorf("lock data directory: %w", err)
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		owner, _ := io.ReadAll(io.LimitReader(f, 32)) // only for the message
+		owner, _ := io.ReadAll(io.LimitReader(f, 32)) // The owner's process ID is only used in the error message.
 		_ = f.Close()
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, fmt.Errorf("lock %s: %w", path, err)
@@ -40,7 +39,9 @@ func LockDir(dir string) (*DirLock, error) {
 		if pid := strings.TrimSpace(string(owner)); pid != "" {
 			by = "pid " + pid
 		}
-		return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("data directory %s is already in use by %s: stop that daemon first, or choose another directory with --data-dir", dir, by))
+		return nil, errdefs.ErrFailedPrecondition.WithMessage(
+			fmt.Sprintf("data directory %s is already in use by %s: stop that daemon first, or choose another directory with --data-dir", dir, by),
+		)
 	}
 	err = f.Truncate(0)
 	if err == nil {
@@ -52,6 +53,6 @@ func LockDir(dir string) (*DirLock, error) {
 	return &DirLock{f}, nil
 }
 
-// Unlock releases the lock. The file stays: if it were removed, two daemons could
-// hold locks on two files of the same name.
+// Unlock releases the lock. The lock file is not removed, because otherwise two daemons could hold locks on
+// two different files with the same name.
 func (l *DirLock) Unlock() error { return l.file.Close() }

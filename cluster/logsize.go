@@ -9,18 +9,18 @@ import (
 	"go.uber.org/zap"
 )
 
-// Raft counts entries until it takes a snapshot. Those of a large change are large, too: 10,000
-// may have gigabytes, which a restart would have to apply one by one. So a snapshot is also due
-// when the entries since the last one have more data than the state, which keeps the effort for
-// snapshots in proportion to what is written.
+// Raft decides when to take a snapshot by counting log entries. But large changes produce large entries:
+// 10,000 entries can hold gigabytes, which a restart would have to apply one by one. Therefore a snapshot is
+// also taken when the entries since the last snapshot hold more data than the cluster state. This keeps the
+// cost of snapshots proportional to the amount of data written.
 
-// minLogSize is the least data for which that is done.
+// minLogSize is the minimum amount of raft log data that triggers a size-based snapshot.
 const minLogSize = 64 << 20
 
-// logSize counts the data of the entries that were applied since the last snapshot.
+// logSize counts the bytes of the raft log entries that were applied since the last snapshot.
 type logSize struct{ atomic.Int64 }
 
-// limitLog takes snapshots by the size of the log, until stop is closed.
+// limitLog takes a snapshot whenever the raft log has grown too large. It runs until stop is closed.
 func (r *Raft) limitLog(h *raft.Raft, applied *logSize, snapshots *snapshotStore, stop <-chan struct{}) {
 	check := time.NewTicker(r.cfg.SnapshotCheck)
 	defer check.Stop()
@@ -36,7 +36,7 @@ func (r *Raft) limitLog(h *raft.Raft, applied *logSize, snapshots *snapshotStore
 		}
 		err := h.Snapshot().Error()
 		if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
-			r.log.Warn("cannot take a snapshot of a large log", zap.Int64("bytes", size), zap.Error(err))
+			r.log.Warn("cannot take a snapshot to compact the large raft log", zap.Int64("bytes", size), zap.Error(err))
 		}
 	}
 }
@@ -45,7 +45,7 @@ func (r *Raft) limitLog(h *raft.Raft, applied *logSize, snapshots *snapshotStore
 func stateSize(s *snapshotStore) int64 {
 	all, err := s.List()
 	if err != nil || len(all) == 0 {
-		return 0 // a new one replaces a damaged one
+		return 0 // If the snapshot is damaged, a size of 0 lets a new snapshot replace it.
 	}
 	return all[0].Size
 }

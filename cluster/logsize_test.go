@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestSnapshotBySize checks that few large entries lead to a snapshot, and the next one only
-// follows when the entries have more data than the state.
+// TestSnapshotBySize checks that a few large log entries trigger a Raft snapshot. The next snapshot is taken
+// only when the new entries hold more data than the state itself.
 func TestSnapshotBySize(t *testing.T) {
 	cfg := singleConfig(t.TempDir(), Bootstrap)
 	cfg.SnapshotSize, cfg.SnapshotCheck = 100_000, 10*time.Millisecond
@@ -45,7 +45,7 @@ func TestSnapshotBySize(t *testing.T) {
 	}
 	apply(300_000)
 	first := next(0)
-	apply(200_000) // less than the state
+	apply(200_000) // This entry is smaller than the state, so it must not trigger a snapshot.
 	time.Sleep(50 * time.Millisecond)
 	if at := taken(); at != first {
 		t.Fatalf("a snapshot at entry %d, too soon after that of entry %d", at, first)

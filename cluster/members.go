@@ -25,9 +25,9 @@ func servers(h *raft.Raft) []Server {
 	return out
 }
 
-// Raft wants an address for every server. It gets the node ID, and the dialer
-// resolves that to an address. So no address is part of the replicated
-// configuration, and all managers may move at once.
+// Raft requires an address for every server. shoal passes the node ID as the address, and the dialer resolves
+// the ID to a network address. As a result, the replicated configuration contains no IP addresses, and all
+// managers can change their addresses at the same time.
 
 // AddNonvoter adds a member that receives the log but has no vote.
 func (r *Raft) AddNonvoter(ctx context.Context, nodeID string) error {
@@ -36,7 +36,7 @@ func (r *Raft) AddNonvoter(ctx context.Context, nodeID string) error {
 	})
 }
 
-// AddVoter gives a member, new or not, a vote.
+// AddVoter makes a new or existing raft member a voter.
 func (r *Raft) AddVoter(ctx context.Context, nodeID string) error {
 	return r.change(ctx, func(h *raft.Raft) error {
 		return h.AddVoter(raft.ServerID(nodeID), raft.ServerAddress(nodeID), 0, 0).Error()
@@ -63,14 +63,14 @@ func (r *Raft) change(ctx context.Context, call func(*raft.Raft) error) error {
 	return err
 }
 
-// TransferLeadership transfers leadership to another voter, the most up to date if
-// nodeID is empty. Proposals are refused until there is a new leader.
+// TransferLeadership transfers leadership to another voter. If nodeID is empty, the most up-to-date voter is
+// chosen. Proposals are rejected until there is a new leader.
 func (r *Raft) TransferLeadership(ctx context.Context, nodeID string) error {
 	return r.query(ctx, func(h *raft.Raft) error { return r.transfer(h, nodeID) })
 }
 
-// transfer first lets earlier proposals commit: raft would abandon them, and their
-// proposers could not learn the outcome.
+// transfer waits for pending proposals to commit before it transfers leadership. Otherwise raft would abandon
+// the proposals, and their callers could not learn the outcome.
 func (r *Raft) transfer(h *raft.Raft, nodeID string) error {
 	r.leaving.Add(1)
 	defer r.leaving.Add(-1)

@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 
 	"shoal/cluster/boltlog"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/seal"
 	"shoal/cluster/wal"
-	"shoal/internal/atomicfile"
 )
 
-// oldLogFile is the raft log's name in data format 1.
+// oldLogFile is the file name of the raft log in data format 1.
 const oldLogFile = "raft.db"
 
-// migrateLog copies the raft log of data format 1 into a file of today's, and removes it. The new
-// file gets its name when it is complete, so an interrupted copy begins anew.
+// migrateLog copies a raft log in data format 1 into a file in the current format, and removes the old file.
+// The new file gets its final name only when it is complete, so an interrupted copy starts over.
 func migrateLog(dir string, key *seal.Key) error {
 	from, to := filepath.Join(dir, oldLogFile), filepath.Join(dir, logFile)
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {

@@ -1,5 +1,5 @@
-// Package cluster has the nodes' common parts: raft among the managers, and the one
-// TLS port between all nodes. Package ca has their identities.
+// Package cluster contains the parts that all nodes share: raft between the managers, and the single TLS port
+// over which nodes communicate. Node identities are in package ca.
 package cluster
 
 import (
@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/store"
 )
 
-// TLSDir and RaftDir return the cluster's directories in a data directory.
+// TLSDir and RaftDir return the subdirectories of a data directory that hold the TLS files and the raft state.
 func TLSDir(dataDir string) string  { return filepath.Join(dataDir, "tls") }
 func RaftDir(dataDir string) string { return filepath.Join(dataDir, "raft") }
 
@@ -25,23 +25,30 @@ func KeyFile(dataDir string) string { return filepath.Join(RaftDir(dataDir), "ke
 // NodeConfig configures a Node.
 type NodeConfig struct {
 	DataDir     string
-	Credentials *ca.Credentials // ca.Load(TLSDir(DataDir), Key)
-	Key         *seal.Key       // of the raft log; managers only
+	Credentials *ca.Credentials // Credentials is the result of ca.Load(TLSDir(DataDir), Key).
+	Key         *seal.Key       // Key encrypts the raft log. Only managers have this key.
 	ListenAddr  string          // DefaultListenAddr if empty
 	Start       Start
-	After       Epoch        // see RaftConfig
-	Machine     StateMachine // managers only
-	Nodes       *store.Store // the cluster's nodes, for managers; nil admits every valid certificate
-	Resolve     Resolver     // returns other managers' addresses; nil if there are none
-	Reach       Reach        // see PortConfig
-	Links       Links        // see RaftConfig
-	Logger      *zap.Logger
+	// After applies when raft starts in recovery mode: the new epoch (generation of the raft group) is higher
+	// than this value.
+	After   Epoch
+	Machine StateMachine // Machine is the raft state machine. Only managers have it.
+	// Nodes is a manager's store of the cluster's nodes. If it is nil, every valid certificate is accepted.
+	Nodes   *store.Store
+	Resolve Resolver // Resolve returns the addresses of other managers. It is nil if there are no other managers.
+	// Reach chooses whether another node is dialed at its IPv4 or its IPv6 address. If Reach is nil,
+	// addresses are dialed as given.
+	Reach Reach
+	// Links describes the network paths to other managers, so that raft timeouts can be extended for slow
+	// paths. If it is nil, one LAN is assumed.
+	Links  Links
+	Logger *zap.Logger
 
-	SnapshotEntries uint64 // see RaftConfig
+	SnapshotEntries uint64 // SnapshotEntries is the number of raft log entries between snapshots. The default is 10000.
 }
 
-// Node is a member of the cluster: its port, and raft if it is a manager. The
-// caller must hold the data directory's lock (LockDir).
+// Node is a member of the cluster. It consists of the node's TLS port and, on a manager, raft. The caller
+// must hold the data directory's lock (LockDir).
 type Node struct {
 	Port *Port
 	Raft *Raft // nil on a worker
@@ -81,7 +88,8 @@ func NewNode(cfg NodeConfig) *Node {
 	return n
 }
 
-// Run runs the node until ctx ends, which is not an error, or until a part fails.
+// Run runs the node until ctx is canceled or one of the node's components fails. Cancellation is not reported
+// as an error.
 func (n *Node) Run(ctx context.Context) error {
 	// The port stays open until raft has stopped: raft may have to transfer
 	// leadership.
@@ -91,12 +99,12 @@ func (n *Node) Run(ctx context.Context) error {
 	portDone := make(chan error, 1)
 	go func() {
 		err := n.Port.Run(portCtx)
-		stopRaft() // raft needs the port
+		stopRaft() // Raft cannot run without the port.
 		portDone <- err
 	}()
 
-	// Bind the port first: an address in use is a common mistake, and must not
-	// leave a new cluster on disk.
+	// Bind the port before starting raft. An address that is already in use is a common mistake, and must not
+	// leave the state of a new cluster on disk.
 	var err error
 	select {
 	case <-n.Port.Ready():

@@ -15,73 +15,75 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/ca"
-	"shoal/internal/connlimit"
-	"shoal/internal/notify"
-	"shoal/internal/spool"
+	"shoal/cluster/lib/connlimit"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/spool"
 )
 
-// The protocols that share the port, selected by ALPN.
+// These protocols share the TCP port between nodes and are selected by ALPN.
 const (
-	ProtocolRaft   = "raft"   // managers only
-	ProtocolHTTP   = "h2"     // open to peers without a certificate; each endpoint has its own rule
-	ProtocolGossip = "gossip" // any node of the cluster
-	// ProtocolUpgrade is HTTP for nodes whose request turns its connection into a
-	// stream, which HTTP/2 does not allow.
+	ProtocolRaft   = "raft"   // Only managers may use this protocol.
+	ProtocolHTTP   = "h2"     // Peers without a certificate may use this protocol. Each endpoint has its own access rule.
+	ProtocolGossip = "gossip" // Any node of the cluster may use this protocol.
+	// ProtocolUpgrade is HTTP/1.1, for requests from nodes that upgrade the connection to a raw stream.
+	// HTTP/2 does not allow such upgrades.
 	ProtocolUpgrade = "http/1.1"
-	// ProtocolForward and ProtocolCarry are offered only in a cluster with a WireGuard network; see
-	// package nodenet. The first is open to peers without a certificate, and leads to a manager's port.
-	// The second carries the network's packets where UDP is blocked.
+	// ProtocolForward and ProtocolCarry are offered only in a cluster with a WireGuard network; see package
+	// nodenet. ProtocolForward is open to peers without a certificate, and forwards the connection to a
+	// manager's port. ProtocolCarry tunnels WireGuard packets where UDP is blocked.
 	ProtocolForward = "shoal-forward"
 	ProtocolCarry   = "shoal-carry"
 )
 
-// DefaultListenAddr is the same as Swarm's.
+// DefaultListenAddr is the default listen address, which is the same as in Docker Swarm.
 const DefaultListenAddr = "0.0.0.0:2377"
 
-// backlog is how many connections per protocol may wait for Accept after their
-// handshake. Further ones are closed.
+// backlog is how many connections per protocol may wait for Accept after their TLS handshake. Further
+// connections are closed.
 const backlog = 128
 
 // PortConfig configures a Port.
 type PortConfig struct {
 	Addr        string // DefaultListenAddr if empty
 	Credentials *ca.Credentials
-	// Admit may refuse a node with a valid certificate, for example one that was
-	// removed or demoted. It is called for every connection, in and out, and for
-	// every read from an incoming raft stream.
+	// Admit may reject a node that has a valid certificate, for example a node that was removed or demoted.
+	// It is called for every incoming and outgoing connection, and for every read from an incoming raft
+	// stream.
 	Admit  Admit
-	Reach  Reach // nil: nodes are dialed at the given addresses
+	Reach  Reach // If Reach is nil, nodes are dialed at the given addresses.
 	Logger *zap.Logger
 }
 
-// Reach returns the address to use for a node that is known at addr: that, or one of the other IP version. It
-// must be fast.
+// Reach returns the address to dial for a node that is known at addr: either addr itself, or the node's
+// address in the other IP version. It must be fast.
 type Reach func(nodeID string, addr netip.AddrPort) netip.AddrPort
 
-// Admit decides whether a node may use a protocol, by the cluster's current state,
-// which may be newer than the certificate. It must be fast.
+// Admit decides whether a node may use a protocol. It uses the cluster's current state, which may be newer
+// than the node's certificate. It must be fast.
 type Admit func(id ca.Identity, protocol string) error
 
-// Port is the one TCP port between nodes: mutual TLS 1.3, then raft, HTTP or gossip. Only
-// HTTP/2 and ProtocolForward are open to a peer without a certificate, because a node gets its first one that
-// way; see PeerIdentity in package ca.
+// Port is the single TCP port between nodes. It uses mutual TLS 1.3 and carries raft, HTTP or gossip. Only
+// HTTP/2 and ProtocolForward are open to a peer without a certificate, because a node obtains its first
+// certificate through these protocols; see PeerIdentity in package ca.
 type Port struct {
 	cfg          PortConfig
 	log          *zap.Logger
 	unauth       *connlimit.Limiter
-	turns        *turns
+	turns        *handshakeScheduler
 	listeners    map[string]*protocolListener
 	rejectServer *rejectServer
 	ready        chan struct{}
 	roundTrips   roundTrips
-	underlay     atomic.Bool // see OfferUnderlay
+	// underlay is true if the port also accepts the two protocols for clusters with a WireGuard network
+	// (ProtocolForward and ProtocolCarry).
+	underlay atomic.Bool
 
 	mu   sync.Mutex
 	addr net.Addr
-	open map[net.Conn]struct{} // handshaking, waiting to be accepted, or in use
+	open map[net.Conn]struct{} // open holds all connections that are in their handshake, waiting to be accepted, or in use.
 }
 
-// NewPort returns a port; Run opens it. Its listeners may be served before that.
+// NewPort returns a Port, which Run opens. Callers may start serving the Port's listeners before Run is called.
 func NewPort(cfg PortConfig) *Port {
 	if cfg.Addr == "" {
 		cfg.Addr = DefaultListenAddr
@@ -93,7 +95,7 @@ func NewPort(cfg PortConfig) *Port {
 		cfg:       cfg,
 		log:       cfg.Logger.Named("port"),
 		unauth:    connlimit.New(maxUnauth, maxUnauthPerAddr),
-		turns:     newTurns(),
+		turns:     newHandshakeScheduler(),
 		ready:     make(chan struct{}),
 		open:      map[net.Conn]struct{}{},
 		listeners: map[string]*protocolListener{},
@@ -106,24 +108,26 @@ func NewPort(cfg PortConfig) *Port {
 	return p
 }
 
-// Listener returns the listener for one protocol. Its connections are unwrapped
-// *tls.Conn after the handshake, as net/http needs them for h2.
+// Listener returns the listener for one protocol. Its connections have completed the TLS handshake and are
+// plain *tls.Conn values, which net/http requires for HTTP/2.
 func (p *Port) Listener(protocol string) net.Listener { return p.listeners[protocol] }
 
-// OfferUnderlay makes the port accept ProtocolForward and ProtocolCarry from now on.
+// OfferUnderlay makes the port accept, from now on, the two protocols for clusters with a WireGuard network:
+// forwarding connections to a manager (ProtocolForward) and tunneling WireGuard packets over TCP
+// (ProtocolCarry).
 func (p *Port) OfferUnderlay() { p.underlay.Store(true) }
 
-// Ready is closed once the port listens.
+// Ready returns a channel that is closed once the port is listening.
 func (p *Port) Ready() <-chan struct{} { return p.ready }
 
-// Addr returns the address where the port listens, nil before it does.
+// Addr returns the address on which the port listens, or nil if the port is not listening yet.
 func (p *Port) Addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.addr
 }
 
-// Run listens until ctx ends, then closes every incoming connection.
+// Run listens until ctx is canceled, then closes every incoming connection.
 func (p *Port) Run(ctx context.Context) error {
 	inner, err := listenConfig().Listen(ctx, "tcp", p.cfg.Addr)
 	if err != nil {
@@ -146,7 +150,7 @@ func (p *Port) Run(ctx context.Context) error {
 	all := p.cfg.Credentials.ServerConfig(ProtocolRaft, ProtocolUpgrade, ProtocolHTTP, ProtocolGossip, ProtocolForward, ProtocolCarry)
 	for {
 		p.turns.room()
-		time.Sleep(p.unauth.Youth(silentTime))
+		time.Sleep(p.unauth.TimeUntilEvictable(silentTime))
 		conn, err := inner.Accept()
 		if ctx.Err() != nil {
 			if conn != nil {
@@ -155,7 +159,7 @@ func (p *Port) Run(ctx context.Context) error {
 			break
 		}
 		if err != nil {
-			// Most likely out of file descriptors. Open connections continue.
+			// The process has most likely run out of file descriptors. Existing connections keep working.
 			p.log.Warn("accept", zap.Error(err))
 			notify.Sleep(ctx, 50*time.Millisecond)
 			continue
@@ -172,7 +176,7 @@ func (p *Port) Run(ctx context.Context) error {
 		_ = l.Close()
 	}
 	p.rejectServer.close()
-	p.closeAll() // ends pending handshakes
+	p.closeAll() // This call aborts pending handshakes.
 	handshakes.Wait()
 	p.closeAll() // closes connections whose handshake has just completed
 	refusing.Wait()
@@ -182,7 +186,7 @@ func (p *Port) Run(ctx context.Context) error {
 // handshake does the TLS handshake and passes the connection to its protocol's
 // listener.
 func (p *Port) handshake(ctx context.Context, raw net.Conn, place connlimit.Place, config *tls.Config) {
-	under := &limitedConn{Conn: spool.New(raw), turn: &turn{of: p.turns, keep: place.Keep}}
+	under := &limitedConn{Conn: spool.New(raw), turn: &handshakeTurn{of: p.turns, keep: place.Keep}}
 	under.budget.Store(handshakeBytes)
 	conn := tls.Server(under, config)
 	under.onClose = func() {
@@ -207,18 +211,18 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, place connlimit.Plac
 	}
 }
 
-// admit identifies the peer and passes the connection on if it is allowed.
+// admit identifies the peer and, if the peer is allowed, passes the connection to the listener for its protocol.
 func (p *Port) admit(conn *tls.Conn, under *limitedConn, place connlimit.Place) error {
 	cs := conn.ConnectionState()
 	listener, ok := p.listeners[cs.NegotiatedProtocol]
 	if !ok {
-		return errors.New("no protocol was agreed on")
+		return errors.New("no application protocol was negotiated in the TLS handshake")
 	}
 	id, err := ca.PeerIdentity(&cs)
 	switch {
 	case errors.Is(err, ca.ErrNoCertificate) && (cs.NegotiatedProtocol == ProtocolHTTP || cs.NegotiatedProtocol == ProtocolForward):
-		// Still unauthenticated: it counts towards the limits until it closes, and
-		// has a short lifetime.
+		// The connection is still unauthenticated. It counts toward the limits on unauthenticated connections
+		// until it closes, and it has a short lifetime.
 		under.expire(unauthLifetime)
 	case err != nil:
 		return err
@@ -239,14 +243,14 @@ func (p *Port) admit(conn *tls.Conn, under *limitedConn, place connlimit.Place) 
 // directions.
 func (p *Port) check(id ca.Identity, protocol string) error {
 	if own := p.cfg.Credentials.Identity().ClusterID; id.ClusterID != own {
-		return fmt.Errorf("node %s is of cluster %s: %w", id.NodeID, id.ClusterID, errdefs.ErrPermissionDenied)
+		return fmt.Errorf("node %s belongs to another cluster, %s: %w", id.NodeID, id.ClusterID, errdefs.ErrPermissionDenied)
 	}
 	if protocol == ProtocolRaft && id.Role != ca.RoleManager {
-		return fmt.Errorf("node %s is not a manager and has no business with raft: %w", id.NodeID, errdefs.ErrPermissionDenied)
+		return fmt.Errorf("node %s is not a manager and may not use raft: %w", id.NodeID, errdefs.ErrPermissionDenied)
 	}
 	if p.cfg.Admit != nil {
 		if err := p.cfg.Admit(id, protocol); err != nil {
-			return fmt.Errorf("node %s is not admitted: %w", id.NodeID, err)
+			return fmt.Errorf("node %s is not allowed to connect: %w", id.NodeID, err)
 		}
 	}
 	return nil
@@ -272,7 +276,7 @@ func (p *Port) closeAll() {
 	}
 	p.mu.Unlock()
 	for _, c := range all {
-		_ = c.(*tls.Conn).NetConn().Close() // without a TLS close_notify, which could block
+		_ = c.(*tls.Conn).NetConn().Close() // Close the connection without sending a TLS close_notify, which could block.
 	}
 }
 
@@ -298,7 +302,7 @@ func (l *protocolListener) deliver(c *tls.Conn) error {
 	case l.conns <- c:
 		return nil
 	default:
-		return errors.New("nobody accepts connections of this protocol fast enough")
+		return errors.New("too many connections for this protocol are waiting to be accepted")
 	}
 }
 

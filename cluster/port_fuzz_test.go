@@ -12,9 +12,8 @@ import (
 	"shoal/cluster/ca"
 )
 
-// FuzzPort sends what an unauthenticated peer can send to the port: plain bytes, or
-// bytes inside TLS after any list of protocols. None of it may reach raft or
-// gossip, and no connection may leak.
+// FuzzPort sends the cluster port what an unauthenticated peer could send: plain bytes, or bytes inside TLS
+// with any list of ALPN protocols. None of the data may reach Raft or gossip, and no connection may leak.
 func FuzzPort(f *testing.F) {
 	home := newAuthority(f, "c1")
 	p := NewPort(PortConfig{Credentials: home.issue("m1", ca.RoleManager, time.Now())})
@@ -41,7 +40,7 @@ func FuzzPort(f *testing.F) {
 				}
 				c = secret
 			}
-			go func() { _, _ = io.Copy(io.Discard, c) }() // ends when the pipe closes
+			go func() { _, _ = io.Copy(io.Discard, c) }() // The goroutine exits when the pipe is closed.
 			_, _ = c.Write(data)
 		}()
 		leave := p.unauth.Add(here.RemoteAddr(), func() { _ = here.Close() })

@@ -18,10 +18,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"shoal/cluster/ca"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// authority issues credentials for tests.
+// authority is a certificate authority (CA) that issues node credentials for tests.
 type authority struct {
 	t       testing.TB
 	cluster string
@@ -76,7 +76,7 @@ func startPort(t testing.TB, cfg PortConfig) *Port {
 	return p
 }
 
-// echo answers every connection of a protocol with one line.
+// echo accepts connections on a listener and replies to each connection with the given line.
 func echo(t testing.TB, l net.Listener, line string) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -158,7 +158,7 @@ func TestPortLetsInWhomItShould(t *testing.T) {
 	} {
 		for protocol, want := range map[string]bool{ProtocolRaft: c.raft, ProtocolHTTP: c.h2, ProtocolGossip: c.gossip_} {
 			if c.who == "removed manager" && protocol == ProtocolHTTP {
-				continue // is told the reason: TestTheRefusedAreToldWhy
+				continue // This client gets an HTTP response with the reason for the rejection. See TestTheRefusedAreToldWhy.
 			}
 			conn, err := tls.Dial("tcp", addr, c.config(protocol))
 			got := ""
@@ -294,8 +294,8 @@ func TestPortServesHTTP2(t *testing.T) {
 	}
 }
 
-// TestTheRefusedAreToldWhy: each kind of refusal has its own message, and no
-// refused request reaches an endpoint.
+// TestTheRefusedAreToldWhy checks that the cluster port gives a specific error message for each reason to
+// reject a client, and that no rejected request reaches a handler.
 func TestTheRefusedAreToldWhy(t *testing.T) {
 	home, foreign := newAuthority(t, "c1"), newAuthority(t, "c1")
 	now := time.Now()
@@ -322,13 +322,13 @@ func TestTheRefusedAreToldWhy(t *testing.T) {
 		creds *ca.Credentials
 		why   string
 	}{
-		{"removed", home.issue("removed", ca.RoleWorker, now), "403 node removed is not admitted: it was removed from the cluster"},
+		{"removed", home.issue("removed", ca.RoleWorker, now), "403 node removed is not allowed to connect: it was removed from the cluster"},
 		{"expired", home.issue("w1", ca.RoleWorker, now.Add(-200*24*time.Hour)), "this node's certificate has expired"},
-		{"another authority", foreign.issue("w1", ca.RoleWorker, now), "is of another cluster"},
+		{"another authority", foreign.issue("w1", ca.RoleWorker, now), "belongs to another cluster"},
 	} {
 		config := c.creds.ClientConfig(ProtocolHTTP, ca.Peer{})
-		config.VerifyConnection = nil // accept any server, to get its answer
-		for range 20 {                // the reason must not get lost in a race
+		config.VerifyConnection = nil // Accept any server certificate, so that the client receives the server's response.
+		for range 20 {                // Repeat the request, to check that a race does not lose the reason for the rejection.
 			transport := NewTransport(func(ctx context.Context, _ string) (*tls.Conn, error) {
 				return dialTLS(ctx, p.Addr().String(), config)
 			})
@@ -384,8 +384,8 @@ func TestCertificatesRotateWithoutARestart(t *testing.T) {
 	}
 }
 
-// TestRootRotationOverThreePorts takes three managers through a root rotation in
-// every order that the stages allow: at each point all can connect to all.
+// TestRootRotationOverThreePorts takes three managers through a root CA rotation, in every order that the
+// rotation stages allow. At each step, every manager must be able to connect to every other manager.
 func TestRootRotationOverThreePorts(t *testing.T) {
 	old, next := newAuthority(t, "c1"), newAuthority(t, "c1")
 	crossSigned, err := old.root.CrossSign(next.root.Cert)
@@ -455,8 +455,8 @@ func TestStrangersAreBounded(t *testing.T) {
 	echo(t, p.Listener(ProtocolGossip), "hello")
 	count := p.unauth.Len
 
-	// One address may have a limited number of idle connections; the rest are
-	// closed.
+	// Each client IP address may have only a limited number of idle, unauthenticated connections. Further
+	// connections are closed.
 	var idle []net.Conn
 	for range 4 * maxUnauthPerAddr {
 		c, err := net.Dial("tcp", p.Addr().String())
@@ -483,8 +483,8 @@ func TestStrangersAreBounded(t *testing.T) {
 	}
 	eventually(t, "they are forgotten", func() bool { return count() == 0 })
 
-	// Authenticated nodes do not count towards the limits, so more than the limit
-	// may connect from one address.
+	// Connections of authenticated nodes do not count toward the limits, so one IP address may have more of
+	// these connections than the limit.
 	from := NewPort(PortConfig{Credentials: home.issue("m2", ca.RoleManager, time.Now())})
 	for range 2 * maxUnauthPerAddr {
 		c, err := from.Dial(deadline(t), p.Addr().String(), ProtocolGossip, ca.Peer{})
@@ -627,8 +627,8 @@ func TestRaftOverThePort(t *testing.T) {
 	}
 }
 
-// TestNoPipeline: raft's pipeline can block forever, and with it the stop of the
-// daemon.
+// TestNoPipeline checks that Raft's pipelined replication is disabled, because it can block forever and
+// prevent the daemon from stopping.
 func TestNoPipeline(t *testing.T) {
 	port := startPort(t, PortConfig{Credentials: newAuthority(t, "c1").issue("n1", ca.RoleManager, time.Now())})
 	transport, err := port.RaftTransport(func(string) (string, error) { return port.Addr().String(), nil })()

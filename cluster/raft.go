@@ -13,57 +13,67 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
+	"shoal/cluster/lib/link"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/link"
-	"shoal/internal/notify"
 )
 
 const (
-	// maxPending bounds the bytes that may wait to be committed. Beyond it, callers
-	// block in Apply before anything is proposed.
+	// maxPending limits the total size in bytes of raft proposals that are waiting to be committed. Above
+	// this limit, Apply blocks before it proposes anything.
 	maxPending = 64 << 20
 
-	// perEntry is the overhead that a proposal counts for in addition to its data.
+	// perEntry is the overhead in bytes that each raft proposal counts toward maxPending, in addition to its data.
 	perEntry = 4 << 10
 
-	// drainTime is how long a stop waits for proposals in flight. They end as soon
-	// as the disk or the quorum answers, or when the leader's lease expires.
+	// drainTime is how long raft waits for in-flight proposals when it stops. The proposals finish as soon as
+	// the disk or the quorum responds, or when the leader's lease expires.
 	drainTime = 3 * time.Second
 )
 
-// Start says what to do if there is no raft log.
+// Start selects what a manager does at startup if it has no raft log.
 type Start int
 
 const (
-	Restart   Start = iota // fail: this node has been a manager before
+	Restart   Start = iota // Restart fails without a raft log, because this node has been a manager before.
 	Bootstrap              // create a cluster with this node as its only voter
-	Join                   // start empty; the leader sends the log
+	Join                   // Join starts with an empty log, which the leader then fills.
 	Recover                // continue as the only voter, without the other managers: see recover.go
 )
 
 // RaftConfig configures a Raft. Zero durations and counts mean defaults.
 type RaftConfig struct {
-	Dir       string    // contains raft.wal and snapshots/
-	Key       *seal.Key // seals both; its owner's node ID is the server ID and the raft address
-	Start     Start
-	After     Epoch // Recover begins a higher one
+	Dir string // Dir contains raft.wal and snapshots/.
+	// Key encrypts the raft log and the snapshots. The node ID of the key's owner is used as the raft server
+	// ID and the raft address.
+	Key   *seal.Key
+	Start Start
+	// After applies when raft starts in recovery mode (Recover): the new epoch (generation of the raft group)
+	// is higher than this value.
+	After     Epoch
 	Machine   StateMachine
-	Transport func() (raft.Transport, error) // called once by Run, which closes it
-	Links     Links                          // lengthen the timeouts; nil: all servers are in one LAN
-	Logger    *zap.Logger
+	Transport func() (raft.Transport, error) // Transport is called once by Run, which also closes the returned transport.
+	// Links describes the network paths to other servers, so that timeouts can be extended for slow paths. If
+	// it is nil, all servers are assumed to be in one LAN.
+	Links  Links
+	Logger *zap.Logger
 
-	SnapshotEntries uint64 // entries between snapshots, 10000
-	TrailingEntries uint64 // entries kept behind a snapshot for slow followers, 500
-	RetainSnapshots int    // 2
-	SnapshotSize    int64  // least data of entries between snapshots, 64 MB; see logsize.go
+	SnapshotEntries uint64 // SnapshotEntries is the number of log entries between snapshots. The default is 10000.
+	// TrailingEntries is the number of log entries that are kept after a snapshot for slow followers. The
+	// default is 500.
+	TrailingEntries uint64
+	RetainSnapshots int // RetainSnapshots is the number of snapshots to keep. The default is 2.
+	// SnapshotSize is the amount of log data that must accumulate before the log's size triggers a snapshot.
+	// The default is 64 MB; see logsize.go.
+	SnapshotSize int64
 
-	// ElectionTimeout is how long followers wait for the leader before they start
-	// an election, 300 ms in a LAN. The leader sends heartbeats every 30 to 60 ms, so at
-	// least five in a row must be lost. DESIGN.md has measurements.
+	// ElectionTimeout is how long followers wait for the leader before they start an election. The default is
+	// 300 ms in a LAN. The leader sends heartbeats every 30 to 60 ms, so at least five heartbeats in a row
+	// must be lost to cause an election. See DESIGN.md for measurements.
 	ElectionTimeout time.Duration
 
-	// SnapshotCheck is how often raft checks whether a snapshot is due, 5 s.
+	// SnapshotCheck is how often raft checks whether a snapshot is due. The default is 5 s.
 	SnapshotCheck time.Duration
 }
 
@@ -102,29 +112,29 @@ type Raft struct {
 	nodeID  string
 	log     *zap.Logger
 	lead    leadership
-	fatal   chan error // the first failure of the log store
+	fatal   chan error // fatal receives the first failure of the log store.
 	failure atomic.Pointer[error]
 	ready   chan struct{}
 	pending *semaphore.Weighted
 
-	disk     atomic.Uint64 // last index on disk when raft started
-	replayed atomic.Bool   // whether the state machine has applied the log up to disk
+	disk     atomic.Uint64 // disk is the last log index that was on disk when raft started.
+	replayed atomic.Bool   // replayed is true once the state machine has applied the log up to the index in the disk field.
 
-	leaving atomic.Int32 // leadership transfers in progress; proposals are refused meanwhile
+	leaving atomic.Int32 // leaving counts the leadership transfers in progress. Proposals are rejected during a transfer.
 
-	leaderSeen signal // fires when raft starts or ends, and when the known leader changes
+	leaderSeen signal // leaderSeen fires when raft starts or stops, and when the known leader changes.
 
 	confirmations confirmations
-	barrierTerm   atomic.Uint64 // the last term in which a barrier has passed
+	barrierTerm   atomic.Uint64 // barrierTerm is the last raft term in which a barrier succeeded.
 
-	configuring sync.Mutex // see reconfigure
+	configuring sync.Mutex // configuring serializes changes to the configuration of the running raft instance; see reconfigure.
 
 	mu        sync.RWMutex
-	raft      *raft.Raft     // nil unless running
-	snapshots *snapshotStore // raft's snapshot store
+	raft      *raft.Raft // raft is nil unless raft is running.
+	snapshots *snapshotStore
 }
 
-// NewRaft returns a member; Run opens its files and starts raft.
+// NewRaft returns a member of the raft group. Run opens the member's files and starts raft.
 func NewRaft(cfg RaftConfig) *Raft {
 	cfg.setDefaults()
 	return &Raft{
@@ -137,13 +147,13 @@ func NewRaft(cfg RaftConfig) *Raft {
 	}
 }
 
-// Ready returns a channel that closes when the files are open and raft accepts
-// calls. The state machine then has the newest snapshot; raft applies the log after
-// it once a leader says how much was committed. WaitLeader waits for a leader.
+// Ready returns a channel that is closed when the raft files are open and raft accepts calls. At that point
+// the state machine contains the newest snapshot. Raft applies the later log entries once a leader reports
+// how many of them are committed. Use WaitLeader to wait for a leader.
 func (r *Raft) Ready() <-chan struct{} { return r.ready }
 
-// begin returns raft. The caller must hold some of pending: a stop waits until all
-// of it is released.
+// begin returns the running raft instance. The caller must have acquired part of the pending semaphore,
+// because stopping raft waits until the whole semaphore is released.
 func (r *Raft) begin() (*raft.Raft, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -153,9 +163,9 @@ func (r *Raft) begin() (*raft.Raft, error) {
 	return r.raft, nil
 }
 
-// await runs one of raft's calls, which take no context, and stops waiting when ctx
-// ends; the call keeps its weight until it returns. interrupted reports whether ctx
-// ended after the call had begun.
+// await runs a call to the raft library, which takes no context, and stops waiting when ctx is canceled. The
+// call holds its share (weight) of the pending semaphore until it returns. The result interrupted reports
+// whether ctx was canceled after the call had started.
 func (r *Raft) await(ctx context.Context, weight int64, call func(*raft.Raft) error) (interrupted bool, err error) {
 	if err := r.pending.Acquire(ctx, weight); err != nil {
 		return false, err
@@ -178,13 +188,12 @@ func (r *Raft) await(ctx context.Context, weight int64, call func(*raft.Raft) er
 	}
 }
 
-// Apply proposes one entry and returns after this node has applied it; the error
-// may then be the state machine's own. Any other error is one of
-//   - store.ErrTooLarge, *NotLeaderError, one of kind Unavailable, or ctx's own:
-//     nothing was proposed;
-//   - *UnknownOutcomeError: it was proposed, and the outcome is unknown.
+// Apply proposes one raft log entry and returns after this node has applied it. In that case, a returned
+// error comes from the state machine. Any other error is one of the following:
+//   - store.ErrTooLarge, *NotLeaderError, an error of kind Unavailable, or the error of ctx: nothing was proposed.
+//   - *UnknownOutcomeError: the entry was proposed, and it is unknown whether it was committed.
 //
-// data must not be changed afterwards, whatever the outcome.
+// The caller must not modify data afterwards, whatever the outcome.
 func (r *Raft) Apply(ctx context.Context, data []byte) error {
 	if len(data) > store.MaxTxn {
 		return fmt.Errorf("%w: %d bytes, limit %d", store.ErrTooLarge, len(data), store.MaxTxn)
@@ -212,8 +221,7 @@ func (r *Raft) Apply(ctx context.Context, data []byte) error {
 	return err
 }
 
-// stateMachineError marks an error of the state machine, so that it is not taken
-// for one of raft's.
+// stateMachineError marks an error from the state machine, so that it is not mistaken for an error from raft.
 type stateMachineError struct{ error }
 
 func (r *Raft) proposalError(err error) error {
@@ -223,22 +231,21 @@ func (r *Raft) proposalError(err error) error {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return &NotLeaderError{} // the next leader is not known yet
 	default:
-		// Leadership lost with the entry in flight, a shutdown, or a failed write.
-		// The entry may be on disk in each case.
+		// Leadership was lost while the entry was in flight, raft shut down, or a write failed. In each case,
+		// the entry may already be on disk.
 		return &UnknownOutcomeError{Cause: err, LeaderChanged: errors.Is(err, raft.ErrLeadershipLost)}
 	}
 }
 
 func (r *Raft) notLeader() error {
 	id, self := r.Leader()
-	if self { // this node has become leader since it refused
+	if self { // This node has become the leader since it rejected the request.
 		id = ""
 	}
 	return &NotLeaderError{LeaderID: id}
 }
 
-// queryError translates raft's errors for calls that change nothing, and so have no
-// unknown outcome.
+// queryError translates raft's errors for read-only calls. Unlike writes, these calls never have an unknown outcome.
 func (r *Raft) queryError(err error) error {
 	switch {
 	case err == nil:
@@ -272,20 +279,19 @@ func (r *Raft) Barrier(ctx context.Context) error {
 	})
 }
 
-// RunAsLeader runs fn whenever this node leads, until ctx ends. fn starts after a
-// barrier, so it sees everything that earlier leaders committed, and its context
-// ends with the leadership. In the next leadership, even one a moment later, fn
-// starts only after the previous call has returned. If fn fails while this node
-// leads, it runs again after a pause and another barrier; if it returns nil, it
-// runs again only in the next leadership.
+// RunAsLeader runs fn whenever this node is the leader, until ctx is canceled. fn starts after a raft
+// barrier, so it sees everything that earlier leaders committed, and its context is canceled when leadership
+// is lost. If the node becomes leader again, even a moment later, fn starts only after the previous call has
+// returned. If fn fails while this node is the leader, fn runs again after a pause and another barrier. If fn
+// returns nil, it does not run again until the node next becomes leader.
 func (r *Raft) RunAsLeader(ctx context.Context, fn func(context.Context) error) error {
 	return r.lead.runAsLeader(ctx, r.barrierUntil, fn, func(err error) {
 		r.log.Warn("leader's work interrupted; restarting it", zap.Error(err))
 	})
 }
 
-// barrierUntil retries the barrier while this leadership lasts. During a leadership
-// transfer raft refuses barriers, and if the transfer fails it goes on leading.
+// barrierUntil retries the raft barrier for as long as this node remains the leader. Raft rejects barriers
+// during a leadership transfer, and the node remains the leader if the transfer fails.
 func (r *Raft) barrierUntil(ctx context.Context) error {
 	for {
 		err := r.Barrier(ctx)
@@ -298,8 +304,8 @@ func (r *Raft) barrierUntil(ctx context.Context) error {
 	}
 }
 
-// Leader returns the node ID of the known leader, empty if none, and whether that
-// is this node.
+// Leader returns the node ID of the known leader, or "" if no leader is known, and reports whether this node
+// is the leader.
 func (r *Raft) Leader() (nodeID string, self bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -329,18 +335,17 @@ func (r *Raft) NextLeader(ctx context.Context, than string) (string, error) {
 	}
 }
 
-// Snapshots configures when raft takes snapshots, and what it keeps besides the
-// newest.
+// Snapshots configures when raft takes snapshots, and how many log entries and older snapshots it keeps.
 type Snapshots struct {
 	Entries  uint64 // log entries between snapshots, at least 1
-	Trailing uint64 // log entries kept behind a snapshot for slow followers
+	Trailing uint64 // Trailing is the number of log entries that are kept after a snapshot for slow followers.
 	Retain   int    // snapshots kept, at least 1
 }
 
 // SetSnapshots changes the snapshot configuration while raft runs.
 func (r *Raft) SetSnapshots(s Snapshots) error {
 	if s.Entries == 0 || s.Retain < 1 {
-		return fmt.Errorf("raft needs at least one entry between snapshots, and one snapshot: %w", errdefs.ErrInvalidArgument)
+		return fmt.Errorf("raft needs at least one log entry between snapshots, and must keep at least one snapshot: %w", errdefs.ErrInvalidArgument)
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -361,7 +366,7 @@ func (r *Raft) Snapshot(ctx context.Context) error {
 	})
 }
 
-// Stats describes a member's state, for operators and metrics.
+// Stats describes the state of a raft member, for operators and metrics.
 type Stats struct {
 	State        string // Follower, Candidate, Leader, Shutdown
 	LeaderID     string
@@ -372,9 +377,9 @@ type Stats struct {
 	Servers      []Server
 }
 
-// Replayed reports whether the state machine has applied everything that was on
-// disk when this member started. Until a leader says how much of the log is
-// committed, it has only the last snapshot, which may be much older.
+// Replayed reports whether the state machine has applied all log entries that were on disk when this raft
+// member started. Until a leader reports how much of the log is committed, the state machine contains only
+// the last snapshot, which may be much older.
 func (r *Raft) Replayed() bool {
 	if r.replayed.Load() {
 		return true

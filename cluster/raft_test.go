@@ -21,7 +21,7 @@ import (
 	"shoal/cluster/store"
 )
 
-// ledger is a state machine that records every entry.
+// ledger is a Raft state machine for tests that records every applied entry.
 type ledger struct {
 	mu      sync.Mutex
 	entries []string
@@ -79,7 +79,7 @@ func (s ledgerSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return b.WriteTo(w)
 }
 
-// member is one running Raft in a test.
+// member is one running Raft instance in a test.
 type member struct {
 	*Raft
 	machine   *ledger
@@ -88,9 +88,9 @@ type member struct {
 	done      chan error
 }
 
-var testKeys sync.Map // by node ID
+var testKeys sync.Map // The key is the node ID.
 
-// testKey returns the data key of a test node, the same at each start.
+// testKey returns the data encryption key of a test node. A node gets the same key each time it starts.
 func testKey(nodeID string) *seal.Key {
 	k, _ := testKeys.LoadOrStore(nodeID, seal.NewKey(seal.Owner{ClusterID: "c1", NodeID: nodeID}))
 	return k.(*seal.Key)
@@ -212,7 +212,8 @@ func TestSingleVoterLeadsAtOnceAndKeepsItsState(t *testing.T) {
 		t.Fatalf("apply after the end: %v", err)
 	}
 
-	// Without the reload in start, this takes one to two election timeouts.
+	// A single restarted member must become leader immediately. Without the configuration reload in start,
+	// that would take one to two election timeouts.
 	cfg := singleConfig(dir, Restart)
 	cfg.ElectionTimeout = time.Minute
 	m = startMember(t, cfg)
@@ -310,7 +311,7 @@ func TestSetSnapshots(t *testing.T) {
 	}
 }
 
-// refuseStart runs a member that must not start, and returns the error.
+// refuseStart runs a Raft member that is expected to fail at startup, and returns the error.
 func refuseStart(t *testing.T, cfg RaftConfig) error {
 	t.Helper()
 	cfg.Machine = &ledger{}
@@ -375,10 +376,10 @@ func TestStartRefusesAnIncompleteDirectory(t *testing.T) {
 		"snapshot cut":                    {func(dir string) { edit(snapshotOf(dir), func(b []byte) []byte { return b[:len(b)/2] }) }, Restart, "damaged"},
 		"snapshot's state flipped": {func(dir string) {
 			edit(snapshotOf(dir), func(b []byte) []byte { b[len(b)-40] ^= 1; return b })
-		}, Restart, "damaged (it was changed"},
+		}, Restart, "damaged (the data was modified"},
 		"snapshot's description flipped": {func(dir string) {
 			edit(snapshotOf(dir), func(b []byte) []byte { return bytes.Replace(b, []byte(`"Index":`), []byte(`"Indey":`), 1) })
-		}, Restart, "damaged (it was changed"},
+		}, Restart, "damaged (the data was modified"},
 		"log cut": {func(dir string) { edit(filepath.Join(dir, "raft.wal"), func(b []byte) []byte { return b[:8192] }) }, Restart, "damaged"},
 	}
 	for name, c := range cases {
@@ -415,7 +416,7 @@ func TestApplyEndsWithItsContext(t *testing.T) {
 		if !errors.As(err, &unknown) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("apply without a quorum: %v", err)
 		}
-		// Without a deadline of its own, the call ends with the leader's lease.
+		// A call that has no short deadline of its own returns when the leader's lease expires.
 		err = lead.Apply(deadline(t), []byte("lost too?"))
 		var notLeader *NotLeaderError
 		if !errors.As(err, &unknown) && !errors.As(err, &notLeader) {
@@ -424,8 +425,8 @@ func TestApplyEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// TestReadBack: a member's disk has everything that it applied, in the snapshot and
-// the log after it, and LoadFromDisk does not change it.
+// TestReadBack checks that the snapshot and the log on a Raft member's disk contain every entry that the
+// member applied, and that LoadFromDisk does not modify these files.
 func TestReadBack(t *testing.T) {
 	cfg := singleConfig(t.TempDir(), Bootstrap)
 	cfg.TrailingEntries = 5

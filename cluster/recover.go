@@ -15,14 +15,14 @@ import (
 	"shoal/cluster/wal"
 )
 
-// A manager that has lost the others for good goes on alone with everything on its
-// disk, committed or not: it cannot know any more what the others had acknowledged.
-// This takes one log entry that makes it the only voter, written together with a
-// new term in one transaction: a crash before it leaves the old group, one after it
-// the new group.
+// A manager that has permanently lost the other managers continues as the only manager, with all log entries
+// on its disk, committed or not. It can no longer find out which entries the other managers had acknowledged.
+// Recovery appends one log entry that makes this manager the only voter, and writes it in one transaction
+// with a new raft term. A crash before that transaction leaves the old raft group, and a crash after it
+// leaves the new group.
 //
-// The others may come back with a quorum of the old group, and must not overrule
-// the new one. So each group has an epoch, and managers refuse raft messages of others.
+// The other managers may come back with a quorum of the old group, and must not override the new group. Each
+// group therefore has an epoch, and managers reject raft messages from other epochs.
 
 // recoverSoleVoter makes this server the only voter of a new epoch.
 func (r *Raft) recoverSoleVoter(store *wal.Store, snapshots *snapshotStore) error {
@@ -35,7 +35,10 @@ func (r *Raft) recoverSoleVoter(store *wal.Store, snapshots *snapshotStore) erro
 		return err
 	}
 	if last = max(last, snapshot); last == 0 {
-		return fmt.Errorf("this manager had received nothing of the cluster's state yet, so there is nothing to go on with: use another manager: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf(
+			"this manager has not received any cluster state yet, so it cannot recover the cluster: use another manager: %w",
+			errdefs.ErrFailedPrecondition,
+		)
 	}
 	term, err := store.GetUint64([]byte("CurrentTerm"))
 	if err != nil {
@@ -49,17 +52,17 @@ func (r *Raft) recoverSoleVoter(store *wal.Store, snapshots *snapshotStore) erro
 	if err := store.AppendInTerm(entry); err != nil {
 		return err
 	}
-	r.log.Warn("continuing as the only manager; the others were removed", zap.Uint64("index", entry.Index), zap.Uint64("epoch", uint64(epoch)))
+	r.log.Warn("continuing as the only manager; the other managers were removed", zap.Uint64("index", entry.Index), zap.Uint64("epoch", uint64(epoch)))
 	return nil
 }
 
-// soleVoterConfig returns a raft configuration with this server alone.
+// soleVoterConfig returns a raft configuration that contains only this server.
 func (r *Raft) soleVoterConfig() raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(r.nodeID), Address: raft.ServerAddress(r.nodeID)}}}
 }
 
-// fence refuses raft messages of another epoch. The answer is a plain error:
-// raft's own response would reveal the term.
+// fence is a raft transport that rejects messages from a different epoch. It answers with a plain error,
+// because raft's own response would reveal the current term to the sender.
 type fence struct {
 	raft.Transport
 	raft.WithPreVote
@@ -68,15 +71,15 @@ type fence struct {
 	rpcs      chan raft.RPC
 
 	mu sync.Mutex
-	// sent has the last indexes of the two newest snapshots that were received:
-	// raft installs one while the other waits.
+	// sent holds the last log index of each of the two most recently received snapshots. Two are needed
+	// because raft may be installing one snapshot while the next is waiting.
 	sent [2]uint64
 }
 
 func newFence(t raft.Transport, store *wal.Store, snapshots *snapshotStore) (*fence, error) {
 	pre, ok := t.(raft.WithPreVote)
 	if !ok {
-		return nil, fmt.Errorf("raft transport %T knows no pre-votes: %w", t, errdefs.ErrInternal)
+		return nil, fmt.Errorf("raft transport %T does not support pre-votes: %w", t, errdefs.ErrInternal)
 	}
 	return &fence{Transport: t, WithPreVote: pre, store: store, snapshots: snapshots, rpcs: make(chan raft.RPC)}, nil
 }
@@ -120,10 +123,10 @@ func (f *fence) run(stop <-chan struct{}) {
 	}
 }
 
-// redundantSnapshot reports whether a snapshot ends at an entry that the log has.
-// The leader has then missed a response, and can send the missing part as entries;
-// installing the snapshot would take raft back to it. A snapshot of a new term must
-// reach raft.
+// redundantSnapshot reports whether a received snapshot ends at an entry that the local log already contains.
+// In that case the leader has missed a response, and can send the missing part as log entries. Installing the
+// snapshot would move raft back to the older state. A snapshot from a new term is never treated as redundant,
+// because it must reach raft.
 func (f *fence) redundantSnapshot(c *raft.InstallSnapshotRequest) (bool, error) {
 	term, err := f.store.GetUint64([]byte("CurrentTerm"))
 	if err != nil || c.Term != term {
@@ -137,9 +140,9 @@ func (f *fence) redundantSnapshot(c *raft.InstallSnapshotRequest) (bool, error) 
 	return err == nil && last.Term == c.LastLogTerm, err
 }
 
-// sends reports whether a leader has recently sent a snapshot that ends at this
-// entry. One that raft takes itself may end there as well.
-func (f *fence) sends(index uint64) bool {
+// receivedSnapshotAt reports whether a leader has recently sent a snapshot that ends at the given log index. A snapshot
+// that raft takes locally may end at the same index.
+func (f *fence) receivedSnapshotAt(index uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Contains(f.sent[:], index)
@@ -148,8 +151,7 @@ func (f *fence) sends(index uint64) bool {
 // Consumer implements raft.Transport.
 func (f *fence) Consumer() <-chan raft.RPC { return f.rpcs }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass the queue, so
-// they are checked here.
+// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass the message queue, so their epoch is checked here.
 func (f *fence) SetHeartbeatHandler(handle func(raft.RPC)) {
 	f.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if err := f.check(rpc); err != nil {
@@ -160,16 +162,18 @@ func (f *fence) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// check compares epochs. A new server has none, and takes that of the first
-// message, which comes from the group that added it.
+// check rejects a raft message whose epoch differs from this server's epoch. A new server has no epoch yet
+// and adopts the epoch of the first message, which comes from the raft group that added the server.
 func (f *fence) check(rpc raft.RPC) error {
 	var theirs uint64
 	switch c := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		theirs = c.Term
 		for _, e := range c.Entries {
-			if e.Type == inSnapshot { // the sender's log was replaced while it was read
-				return fmt.Errorf("entry %d was sent without what is in it", e.Index)
+			// The sending manager compacted its raft log into a snapshot while it was reading this entry, so
+			// the entry arrived without its content.
+			if e.Type == inSnapshot {
+				return fmt.Errorf("raft log entry %d was sent without its content", e.Index)
 			}
 		}
 	case *raft.InstallSnapshotRequest:
@@ -179,14 +183,15 @@ func (f *fence) check(rpc raft.RPC) error {
 	case *raft.RequestPreVoteRequest:
 		theirs = c.Term
 	default:
-		return nil // a leadership transfer has no term, but the votes that follow do
+		return nil // A leadership transfer message has no term to check, but the vote requests that follow it are checked.
 	}
 	ours, err := f.store.GetUint64([]byte("CurrentTerm"))
 	if err != nil {
 		return err
 	}
 	if ours != 0 && EpochOf(ours) != EpochOf(theirs) {
-		return fmt.Errorf("the cluster was forced to go on without some of its managers: epoch %d is not %d; a manager that was left behind has to leave and join again", EpochOf(theirs), EpochOf(ours))
+		return fmt.Errorf("the cluster was forced to continue without some of its managers: epoch %d does not match epoch %d; "+
+			"a manager that was left behind has to leave and join again", EpochOf(theirs), EpochOf(ours))
 	}
 	return nil
 }

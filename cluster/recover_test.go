@@ -12,9 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestRecoverAlone recovers one of three managers. The other two come back and
-// continue as the old group, because they are a quorum of it, but neither group
-// affects the other.
+// TestRecoverAlone forces a new cluster on one of three managers. The other two managers come back and
+// continue as the old Raft group, because they form a quorum. The two groups must not affect each other.
 func TestRecoverAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := newGroup(t, 3)
@@ -40,7 +39,7 @@ func TestRecoverAlone(t *testing.T) {
 			t.Fatalf("after recovery: %s", got)
 		}
 
-		// The others do not know of the recovery.
+		// The other two managers do not know that the first manager was recovered.
 		old := &group{dir: g.dir, members: g.members}
 		old.start(t, "n1", Restart)
 		old.start(t, "n3", Restart)
@@ -67,7 +66,8 @@ func TestRecoverAlone(t *testing.T) {
 			t.Fatalf("the new group reached the old one: %s", got)
 		}
 
-		// A manager that joins anew is accepted, and a restart changes nothing.
+		// The recovered group accepts a manager that joins with an empty data directory, and a restart
+		// changes nothing.
 		g.stop(t, "n1")
 		if err := os.RemoveAll(g.config("n1", Join).Dir); err != nil {
 			t.Fatal(err)
@@ -101,7 +101,7 @@ func TestRecoverBehindASnapshot(t *testing.T) {
 	}
 	want := m.machine.all()
 	m.stop(t)
-	for range 3 { // repeated, as after a crash before the recovery was recorded as done
+	for range 3 { // Repeat the recovery, as happens after a crash before the recovery was recorded as done.
 		m = startMember(t, singleConfig(dir, Recover))
 		if err := m.barrierUntil(deadline(t)); err != nil {
 			t.Fatal(err)
@@ -125,7 +125,7 @@ func TestRecoverRefusesNothing(t *testing.T) {
 	}
 }
 
-// TestNothingLegibleOnDisk searches every file for data that went through raft.
+// TestNothingLegibleOnDisk checks that no file in the Raft directory contains applied data in plain text.
 func TestNothingLegibleOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	m := startMember(t, singleConfig(dir, Bootstrap))
@@ -158,7 +158,7 @@ func TestNothingLegibleOnDisk(t *testing.T) {
 	}
 }
 
-// TestSnapshotIsOvertaken: a snapshot that finishes after a newer one is refused.
+// TestSnapshotIsOvertaken checks that a snapshot is rejected if it finishes after a newer snapshot.
 func TestSnapshotIsOvertaken(t *testing.T) {
 	s := &snapshotStore{dir: t.TempDir(), key: testKey("n1"), retain: 9}
 	create := func(index uint64) raft.SnapshotSink {
@@ -173,7 +173,7 @@ func TestSnapshotIsOvertaken(t *testing.T) {
 	if err := sent.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := own.Close(); err == nil || !strings.Contains(err.Error(), "entry 5 comes too late: there is one at entry 9") {
+	if err := own.Close(); err == nil || !strings.Contains(err.Error(), "entry 5 comes too late: a newer snapshot already exists at entry 9") {
 		t.Fatalf("an older snapshot was finished: %v", err)
 	}
 	if left, err := os.ReadDir(s.dir); err != nil || len(left) != 1 {
@@ -181,10 +181,10 @@ func TestSnapshotIsOvertaken(t *testing.T) {
 	}
 }
 
-// TestSnapshotPieces writes states of sizes around that of a piece, and then
-// damages, truncates, reorders and swaps their files.
+// TestSnapshotPieces writes snapshots whose sizes are close to the chunk size, and then corrupts, truncates,
+// reorders and swaps the snapshot files.
 func TestSnapshotPieces(t *testing.T) {
-	for _, size := range []int{0, 1, pieceSize - 1, pieceSize, pieceSize + 1, 3*pieceSize + 7} {
+	for _, size := range []int{0, 1, snapshotChunkSize - 1, snapshotChunkSize, snapshotChunkSize + 1, 3*snapshotChunkSize + 7} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			s := &snapshotStore{dir: t.TempDir(), key: testKey("n1"), retain: 9}
 			state := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
@@ -206,7 +206,7 @@ func TestSnapshotPieces(t *testing.T) {
 				return k.ID()
 			}
 			id, twin := write(5), write(6)
-			if _, err := s.Create(1, 4, 1, (&Raft{nodeID: "n1"}).soleVoterConfig(), 1, nil); err == nil || !strings.Contains(err.Error(), "entry 4 comes too late: there is one at entry 6") {
+			if _, err := s.Create(1, 4, 1, (&Raft{nodeID: "n1"}).soleVoterConfig(), 1, nil); err == nil || !strings.Contains(err.Error(), "entry 4 comes too late: a newer snapshot already exists at entry 6") {
 				t.Fatalf("an older snapshot than the newest: %v", err)
 			}
 			read := func() ([]byte, error) {
@@ -252,13 +252,13 @@ func TestSnapshotPieces(t *testing.T) {
 				spoil(fmt.Sprintf("cut to %d of %d", at, len(b)), healthy[:at])
 			}
 			spoil("a byte more", append(bytes.Clone(healthy), 0))
-			start := len(healthy) - size - (max(size-1, 0)/pieceSize+1)*40
-			if size > 2*pieceSize {
+			start := len(healthy) - size - (max(size-1, 0)/snapshotChunkSize+1)*40
+			if size > 2*snapshotChunkSize {
 				b := bytes.Clone(healthy)
-				copy(b[start:], healthy[start+sealedPiece:start+2*sealedPiece])
-				copy(b[start+sealedPiece:], healthy[start:start+sealedPiece])
+				copy(b[start:], healthy[start+sealedSnapshotChunkSize:start+2*sealedSnapshotChunkSize])
+				copy(b[start+sealedSnapshotChunkSize:], healthy[start:start+sealedSnapshotChunkSize])
 				spoil("pieces swapped", b)
-				spoil("cut between pieces", healthy[:start+sealedPiece])
+				spoil("cut between pieces", healthy[:start+sealedSnapshotChunkSize])
 			}
 			spoil("another snapshot under this name", foreign)
 			spoil("the state of another snapshot", append(bytes.Clone(healthy[:start]), foreign[start:]...))

@@ -16,16 +16,15 @@ import (
 )
 
 const (
-	// refusalTime is how long a refused node may take to read the reason.
+	// refusalTime is how long a rejected node has to read the reason for the rejection.
 	refusalTime = 5 * time.Second
-	// lingerTime is how long a connection stays half open after a TLS alert. If it
-	// were closed at once, with unread data, the kernel would reset it and the
-	// alert could be lost.
+	// lingerTime is how long a connection stays half open after a TLS alert. If the connection were closed
+	// immediately with unread data, the kernel would reset it and the alert could be lost.
 	lingerTime = time.Second
 )
 
-// rejectServer answers nodes that have a valid certificate but are refused. It
-// sends them the reason and has no endpoints.
+// rejectServer is an HTTP server for nodes that have a valid certificate but are not allowed to connect. It
+// answers every request with the reason for the rejection.
 type rejectServer struct {
 	listener *protocolListener
 	server   *http.Server
@@ -40,7 +39,7 @@ func newRejectServer(l *protocolListener) *rejectServer {
 	r := &rejectServer{listener: l, why: map[net.Conn]error{}}
 	r.server = &http.Server{
 		ReadHeaderTimeout: refusalTime,
-		ErrorLog:          log.New(io.Discard, "", 0), // the errors of refused nodes do not matter
+		ErrorLog:          log.New(io.Discard, "", 0), // Errors on the connections of rejected nodes are not worth logging.
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -65,15 +64,14 @@ func newRejectServer(l *protocolListener) *rejectServer {
 	return r
 }
 
-func (r *rejectServer) run() { _ = r.server.Serve(r.listener) } // ends with the listener
+func (r *rejectServer) run() { _ = r.server.Serve(r.listener) } // Serve returns when the listener is closed.
 
 func (r *rejectServer) close() {
 	_ = r.listener.Close()
 	_ = r.server.Close()
 }
 
-// deliver passes a connection to the server. An error means that the server did not
-// take it.
+// deliver passes a connection to the rejectServer. An error means that the server did not accept the connection.
 func (r *rejectServer) deliver(c *tls.Conn, why error) error {
 	r.mu.Lock()
 	r.why[c] = why
@@ -88,8 +86,7 @@ func (r *rejectServer) deliver(c *tls.Conn, why error) error {
 	return nil
 }
 
-// linger closes the write side of a connection, and reads for a moment what the
-// peer still sends.
+// linger closes the write side of a connection, then briefly reads and discards any data that the peer still sends.
 func linger(c net.Conn) {
 	half, ok := c.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {

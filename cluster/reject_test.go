@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/ca"
 )
 
-// TestNothingIsTakenFromHTTP2: what a closed connection has received belongs to the
-// reader of its frames. Without one byte, all later ones would be read wrongly.
+// TestNothingIsTakenFromHTTP2 checks that data received on a closed HTTP/2 connection is left for the HTTP/2
+// frame reader. If other code consumed even one byte, all later frames would be parsed incorrectly.
 func TestNothingIsTakenFromHTTP2(t *testing.T) {
 	home := newAuthority(t, "c1")
 	p := startPort(t, PortConfig{Credentials: home.issue("m1", ca.RoleManager, time.Now())})

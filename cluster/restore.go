@@ -12,14 +12,14 @@ import (
 	"shoal/cluster/wal"
 )
 
-// restoredGap separates the indexes of a restored state from those that the lost
-// managers may have used after it was saved. Clients and nodes that remember one of
-// these then find only later ones.
+// restoredGap is added to the raft index of a restored state, to skip the indexes that the lost managers may
+// have used after the backup was taken. Clients and nodes that remember such an index therefore see only
+// higher indexes after the restore.
 const restoredGap = 1 << 32
 
-// Restore writes a state as the only content of a raft directory, for a member that
-// then starts with Recover, which begins a new epoch. index is that of the state's last
-// entry, and saved the time of the backup: the epoch is later, also if the clock is not.
+// Restore writes a backed-up state as the only content of a raft directory. The manager must then start with
+// Recover, which begins a new epoch. index is the raft index of the state's last entry. saved is the time of
+// the backup; the new epoch is later than that time, even if the system clock is earlier.
 func Restore(dir string, key *seal.Key, index uint64, saved time.Time, state io.WriterTo) error {
 	r := NewRaft(RaftConfig{Dir: dir, Key: key})
 	snapshots := r.snapshotFiles()

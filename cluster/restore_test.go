@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestRestore starts a manager from a state, more than once: each is a group of its own,
-// with indexes after those that the lost managers may have used.
+// TestRestore restores a manager from the same saved state several times. Each restore must form a separate
+// Raft group, with log indexes higher than any that the lost managers may have used.
 func TestRestore(t *testing.T) {
 	lost := startMember(t, singleConfig(t.TempDir(), Bootstrap))
 	lost.waitLeader(t)
@@ -34,7 +34,7 @@ func TestRestore(t *testing.T) {
 		if got := strings.Join(m.machine.all(), " "); got != "a b d" {
 			t.Errorf("restored %q", got)
 		}
-		s := m.Stats() // raft may count an entry as applied only after Apply has returned
+		s := m.Stats() // Raft may count an entry as applied only after Apply has returned, so the test checks the commit index.
 		if EpochOf(s.Term) <= last || s.CommitIndex <= saved+restoredGap {
 			t.Errorf("%+v, after entry %d and epoch %d", s, saved, last)
 		}

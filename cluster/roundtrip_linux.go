@@ -7,14 +7,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// notMeasured is what the kernel reports as the shortest round trip before it has measured one.
+// notMeasured is the value that the kernel reports as the minimum round-trip time before it has measured any
+// round trip.
 const notMeasured = math.MaxUint32
 
-// roundTrip returns the shortest round trip that the kernel has measured on a TCP
-// connection: how busy the processes at its ends are makes no difference to that.
+// roundTrip returns the minimum round-trip time that the kernel has measured on a TCP connection. This value
+// does not depend on how busy the processes at either end are.
 func roundTrip(c net.Conn) time.Duration {
 	tcp := link.TCP(c)
 	if tcp == nil {
@@ -25,7 +26,7 @@ func roundTrip(c net.Conn) time.Duration {
 		return 0
 	}
 	var shortest time.Duration
-	_ = raw.Control(func(fd uintptr) { // an error: the connection is closed
+	_ = raw.Control(func(fd uintptr) { // The error is ignored, because it only means that the connection is closed.
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && info.Min_rtt != notMeasured {
 			shortest = time.Duration(info.Min_rtt) * time.Microsecond
 		}

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// roundTrip cannot tell here.
+// roundTrip returns 0, because the round-trip time is not available on this operating system.
 func roundTrip(net.Conn) time.Duration { return 0 }

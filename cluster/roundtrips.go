@@ -5,11 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// roundTrips has what the kernel measured on the last raft stream to or from each manager. Gossip
-// knows better, but a new manager gets its keys only from a leader.
+// roundTrips holds the round-trip time that the kernel measured on the last raft stream to or from each
+// manager. Gossip has better measurements, but a new manager cannot use gossip until a leader has sent it the
+// gossip keys.
 type roundTrips struct{ of sync.Map }
 
 func (r *roundTrips) record(nodeID string, c net.Conn) {
@@ -18,7 +19,9 @@ func (r *roundTrips) record(nodeID string, c net.Conn) {
 	}
 }
 
-// complete returns Links that use these round trips where others have none. others may be nil.
+// complete returns a function that describes the network link to a node (Links). The function asks the
+// parameter named "others", which may be nil. If that gives no round-trip time for the node, the function
+// uses the time that the kernel measured on the last raft connection.
 func (r *roundTrips) complete(others Links) Links {
 	return func(nodeID string) (l link.Link) {
 		if others != nil {

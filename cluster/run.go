@@ -17,9 +17,9 @@ import (
 	"shoal/cluster/wal"
 )
 
-// Run opens the state on disk and runs raft until ctx ends, which is not an error,
-// or until the log can no longer be written, which is: the content of the disk is
-// then uncertain, and the next start checks the file.
+// Run opens the raft state on disk and runs raft until ctx is canceled or the log can no longer be written.
+// Only the second case returns an error: the data on disk is then in an unknown state, and the next start
+// checks the log file.
 func (r *Raft) Run(ctx context.Context) error {
 	snapshots := r.snapshotFiles()
 	store, err := r.openStore(snapshots)
@@ -43,12 +43,12 @@ func (r *Raft) Run(ctx context.Context) error {
 	var running atomic.Pointer[raft.Raft]
 	snapshots.past = func(index uint64) bool {
 		h := running.Load()
-		return h != nil && fenced.sends(index) && h.AppliedIndex() > index
+		return h != nil && fenced.receivedSnapshotAt(index) && h.AppliedIndex() > index
 	}
 	notify, observed := make(chan bool), make(chan raft.Observation)
 	stop := make(chan struct{})
 	var beside sync.WaitGroup
-	beside.Go(func() { r.follow(notify, observed, stop) })
+	beside.Go(func() { r.receiveLeadershipChanges(notify, observed, stop) })
 	beside.Go(func() { fenced.run(stop) })
 
 	ending := make(chan struct{})
@@ -66,7 +66,7 @@ func (r *Raft) Run(ctx context.Context) error {
 		running.Store(h)
 		r.disk.Store(h.LastIndex())
 		r.setRunning(h, snapshots)
-		r.leaderSeen.fire() // a leader may have been elected before there was an observer
+		r.leaderSeen.fire() // A leader may have been elected before the observer was registered.
 		close(r.ready)
 		beside.Go(func() { r.limitLog(h, &machine.applied, snapshots, stop) })
 		beside.Go(func() { r.followLinks(h, stop) })
@@ -78,25 +78,24 @@ func (r *Raft) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			r.stepDown(h)
 		case err = <-r.fatal:
-			r.log.Error("stopping raft: its log cannot be trusted", zap.Error(err))
+			r.log.Error("stopping raft because its log may be corrupt", zap.Error(err))
 		}
 		r.drain()
 		stopped := h.Shutdown()
 		close(ending)
-		// Close the transport before waiting, so that calls to unresponsive peers
-		// end with their connections and not with their timeouts.
+		// Close the transport before waiting for the shutdown, so that calls to unresponsive peers fail
+		// immediately instead of waiting for their timeouts.
 		err = errors.Join(err, closeTransport(transport), stopped.Error())
 	}
 
-	// Stop following only after raft has ended, because raft blocks until its
-	// notifications are received. Close the log last, when nothing writes to it any
-	// more.
+	// Stop the notification goroutine only after raft has shut down, because raft blocks until its
+	// notifications are received. Close the log last, when nothing writes to it anymore.
 	close(stop)
 	beside.Wait()
 	return errors.Join(err, store.Close())
 }
 
-// fail makes Run return this error. Only the first one counts.
+// fail makes Run return the given error. Only the first error is used.
 func (r *Raft) fail(err error) {
 	r.failure.CompareAndSwap(nil, &err)
 	select {
@@ -105,9 +104,9 @@ func (r *Raft) fail(err error) {
 	}
 }
 
-// follow receives raft's leadership notifications. Raft blocks until each is
-// received, so follow must not do anything slow.
-func (r *Raft) follow(notify <-chan bool, observed <-chan raft.Observation, stop <-chan struct{}) {
+// receiveLeadershipChanges receives raft's leadership notifications. Raft blocks until each notification is received, so this
+// function must not do anything slow.
+func (r *Raft) receiveLeadershipChanges(notify <-chan bool, observed <-chan raft.Observation, stop <-chan struct{}) {
 	for {
 		select {
 		case leading := <-notify:
@@ -150,8 +149,8 @@ func (r *Raft) start(log raftLog, transport raft.Transport, notify chan<- bool) 
 	machine := &fsm{machine: r.cfg.Machine, fatal: r.fail}
 	conf := r.raftConfig()
 	conf.NotifyCh = notify
-	// One nanosecond too long, so that the reload below is a decrease: that makes
-	// raft check its election timer at once.
+	// Set the timeouts one nanosecond too long, so that the configuration reload below decreases them. A
+	// decrease makes raft check its election timer immediately.
 	conf.HeartbeatTimeout++
 	conf.ElectionTimeout++
 	h, err := raft.NewRaft(conf, machine, log, log.Store, log.snapshots, transport)
@@ -159,8 +158,8 @@ func (r *Raft) start(log raftLog, transport raft.Transport, notify chan<- bool) 
 		return nil, machine, err
 	}
 	if s := servers(h); len(s) == 1 && s[0].Voter && s[0].NodeID == r.nodeID {
-		// The only voter need not wait: it would receive nothing for the whole
-		// timeout, and then vote for itself.
+		// If this node is the only voter, start the election immediately. Otherwise the node would wait for
+		// the whole timeout without receiving anything, and then vote for itself.
 		c := h.ReloadableConfig()
 		c.HeartbeatTimeout, c.ElectionTimeout = r.cfg.ElectionTimeout, r.cfg.ElectionTimeout
 		err = h.ReloadConfig(c)
@@ -177,28 +176,28 @@ func (r *Raft) raftConfig() *raft.Config {
 	c.Logger = newRaftLogger(r.log)
 	c.HeartbeatTimeout = r.cfg.ElectionTimeout
 	c.ElectionTimeout = r.cfg.ElectionTimeout
-	// The same as the followers' timeout: a shorter lease would depose a leader
-	// that got no CPU for a moment, before another node is ready to stand for
-	// election.
+	// The leader lease equals the followers' election timeout. With a shorter lease, a leader that briefly
+	// got no CPU time would step down before another node is ready to start an election.
 	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout
-	// Proposals that arrive during an fsync share the next one.
+	// Batch proposals, so that all proposals that arrive during one fsync share the next fsync.
 	c.BatchApplyCh = true
 	c.MaxAppendEntries = 128
 	c.SnapshotInterval = r.cfg.SnapshotCheck
 	c.SnapshotThreshold = r.cfg.SnapshotEntries
 	c.TrailingLogs = r.cfg.TrailingEntries
-	// A removed member learns of its removal here; its owner decides when it stops.
+	// Keep raft running on a member that was removed from the cluster. The code that owns this Raft decides
+	// when to stop it.
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
 	return c
 }
 
-// openStore opens the log, or creates it if the configuration allows that, and
-// checks that log and snapshots belong together.
+// openStore opens the raft log, or creates it if the configuration allows that. It also checks that the log
+// and the snapshots are consistent.
 func (r *Raft) openStore(snapshots *snapshotStore) (*wal.Store, error) {
 	path := filepath.Join(r.cfg.Dir, logFile)
 	if err := os.MkdirAll(r.cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make raft directory: %w", err)
+		return nil, fmt.Errorf("create raft directory: %w", err)
 	}
 	if err := snapshots.open(); err != nil {
 		return nil, err
@@ -215,6 +214,9 @@ func (r *Raft) openStore(snapshots *snapshotStore) (*wal.Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	store.OnCompactionError = func(err error) {
+		r.log.Warn("cannot compact the raft log; the file keeps growing until a later attempt succeeds", zap.Error(err))
+	}
 	if err := r.reconcile(store, snapshots, path); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
@@ -227,7 +229,11 @@ func (r *Raft) createLog(path string, snapshots *snapshotStore) error {
 		return err
 	}
 	if r.cfg.Start == Restart || r.cfg.Start == Recover || len(ids) > 0 {
-		return fmt.Errorf("raft log %s is missing; move the data directory away and join again, or restore a backup (shoal backup restore): %w", path, errdefs.ErrDataLoss)
+		return fmt.Errorf(
+			"raft log %s is missing; move the data directory away and join again, or restore a backup (shoal backup restore): %w",
+			path,
+			errdefs.ErrDataLoss,
+		)
 	}
 	var fill func(*wal.Store) error
 	if r.cfg.Start == Bootstrap {
@@ -238,8 +244,8 @@ func (r *Raft) createLog(path string, snapshots *snapshotStore) error {
 	return wal.Create(path, r.cfg.Key, fill)
 }
 
-// reconcile ensures that snapshot and log form one history. Raft assumes that, and
-// panics at a gap.
+// reconcile ensures that there is no gap between the newest snapshot and the raft log. The raft library
+// panics if there is a gap.
 func (r *Raft) reconcile(store *wal.Store, snapshots *snapshotStore, path string) error {
 	snapshot, err := snapshots.newest()
 	if err != nil {
@@ -251,12 +257,17 @@ func (r *Raft) reconcile(store *wal.Store, snapshots *snapshotStore, path string
 		return nil
 	}
 	if first > snapshot+1 {
-		return fmt.Errorf("raft log %s begins at entry %d but the newest snapshot ends at entry %d: a snapshot is missing; move the data directory away and join again, or restore a backup (shoal backup restore): %w",
-			path, first, snapshot, errdefs.ErrDataLoss)
+		return fmt.Errorf(
+			"raft log %s begins at entry %d but the newest snapshot ends at entry %d: a snapshot is missing; move the data directory away and join again, or restore a backup (shoal backup restore): %w",
+			path,
+			first,
+			snapshot,
+			errdefs.ErrDataLoss,
+		)
 	}
 	if last < snapshot {
-		// The daemon died after it had installed a leader's snapshot, and before it
-		// dropped the log that this replaces. Keeping that log would leave a gap.
+		// The daemon crashed after it installed a snapshot from the leader, but before it deleted the log
+		// entries that the snapshot replaces. Keeping these entries would leave a gap.
 		return store.DeleteRange(first, last)
 	}
 	return nil
@@ -268,8 +279,8 @@ func (r *Raft) setRunning(h *raft.Raft, snapshots *snapshotStore) {
 	r.raft, r.snapshots = h, snapshots
 }
 
-// stepDown transfers leadership to another voter before this one stops, so that a
-// planned stop costs no election timeout. If that fails, the others elect a leader.
+// stepDown transfers leadership to another voter before this node stops, so that after a planned stop the
+// cluster does not wait for an election timeout. If the transfer fails, the other managers elect a leader.
 func (r *Raft) stepDown(h *raft.Raft) {
 	if h.State() != raft.Leader {
 		return
@@ -284,14 +295,14 @@ func (r *Raft) stepDown(h *raft.Raft) {
 	}
 }
 
-// drain refuses new calls and waits for those in flight: at shutdown raft never
-// answers calls that are still in its queues.
+// drain rejects new raft calls and waits for the calls in progress, because raft never completes calls that
+// are still queued when it shuts down.
 func (r *Raft) drain() {
 	r.setRunning(nil, nil)
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
 	defer cancel()
 	if r.pending.Acquire(ctx, maxPending) != nil {
-		r.log.Warn("stopping with unanswered proposals")
+		r.log.Warn("stopping raft while proposals are still pending")
 		return
 	}
 	r.pending.Release(maxPending)

@@ -6,12 +6,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// FollowSpec applies the raft settings of the cluster's spec to raft, until ctx
-// ends.
+// FollowSpec watches the cluster spec and applies its raft settings to the running raft instance, until ctx is done.
 func (r *Raft) FollowSpec(ctx context.Context, s *store.Store) error {
 	feed := s.Watch(api.KindCluster)
 	defer feed.Close()
@@ -34,7 +33,7 @@ func (r *Raft) FollowSpec(ctx context.Context, s *store.Store) error {
 	}
 }
 
-// followSnapshots returns the settings that raft has afterwards.
+// followSnapshots applies the wanted snapshot settings to raft and returns the settings that are in effect afterward.
 func (r *Raft) followSnapshots(now, wanted Snapshots) Snapshots {
 	if wanted == now {
 		return now
@@ -46,12 +45,12 @@ func (r *Raft) followSnapshots(now, wanted Snapshots) Snapshots {
 	return wanted
 }
 
-// maxKept bounds the number of snapshots that are kept. It prevents an overflow,
-// and is more than any disk holds.
+// maxKept is the upper limit for the number of raft snapshots to keep. It prevents an integer overflow, and
+// is more snapshots than any disk can hold.
 const maxKept = 1 << 20
 
-// snapshotsOf converts the spec's settings. KeepOldSnapshots does not count the
-// newest one.
+// snapshotsOf converts the raft settings of the cluster spec to snapshot settings. KeepOldSnapshots does not
+// include the newest snapshot, so one is added.
 func snapshotsOf(c swarm.RaftConfig) Snapshots {
 	s := Snapshots{Entries: c.SnapshotInterval, Trailing: c.LogEntriesForSlowFollowers, Retain: 1}
 	if old := c.KeepOldSnapshots; old != nil {

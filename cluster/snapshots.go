@@ -18,28 +18,28 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
+	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/seal"
-	"shoal/internal/atomicfile"
 )
 
-// snapshotStore stores raft's snapshots, one file each:
+// snapshotStore stores each raft snapshot in one file with this layout (sizes in bytes):
 //
-//	magic 8 | length of the description 4 | description, JSON | its seal 40 | state, in sealed pieces
+//	magic 8 | description length 4 | description (JSON) | authentication seal 40 | state in encrypted chunks
 //
-// The description is in the clear but authenticated: its seal is empty and bound to
-// this exact text. The pieces are bound to the file, by the random mark in the
-// description, and to their place in it; the last one is marked as such.
+// The description is not encrypted, but it is authenticated by a seal that has an empty payload and is bound
+// to the description's exact text. Each chunk is bound to the file, through the random mark in the
+// description, and to its position in the file. The last chunk is marked as the last.
 //
-// raft's own FileSnapshotStore protects only the state. If a description is
-// damaged, it silently skips the snapshot, or believes a wrong index.
+// The raft library's FileSnapshotStore protects only the state. If a description is corrupted,
+// FileSnapshotStore silently skips the snapshot or uses a wrong index.
 type snapshotStore struct {
 	dir string
 	key *seal.Key
-	// past reports whether a snapshot comes from a leader, and raft has already
-	// applied entries after it; nil while raft does not run.
+	// past reports whether a snapshot comes from a leader and raft has already applied entries beyond the
+	// snapshot's index. It is nil while raft is not running.
 	past func(index uint64) bool
 
-	mu     sync.Mutex // guards retain, and the removal of old snapshots
+	mu     sync.Mutex // mu guards retain and the removal of old snapshots.
 	retain int
 }
 
@@ -48,20 +48,20 @@ const (
 	snapshotSuffix = ".snap"
 	snapshotTemp   = ".tmp"
 
-	// maxDescription bounds what is read if the length is damaged. The description
-	// of a hundred managers has about 10 KB.
+	// maxDescription limits how many bytes are read if the length field of a snapshot's description is
+	// corrupted. The description for a hundred managers takes about 10 KB.
 	maxDescription = 1 << 20
 
-	// pieceSize is how much of the state is sealed at once.
-	pieceSize   = 64 << 10
-	sealedPiece = pieceSize + seal.Overhead
+	// snapshotChunkSize is the size of the chunks in which a snapshot's state is encrypted.
+	snapshotChunkSize       = 64 << 10
+	sealedSnapshotChunkSize = snapshotChunkSize + seal.Overhead
 )
 
 // description is the metadata of a snapshot.
 type description struct {
 	ClusterID string
-	Mark      string            // random, unique to this file
-	Meta      raft.SnapshotMeta // without ID and Size, which come from the file
+	Mark      string            // Mark is a random value that is unique to this snapshot file.
+	Meta      raft.SnapshotMeta // Meta is stored without ID and Size, which are derived from the file.
 }
 
 func snapshotID(term, index uint64) string { return fmt.Sprintf("%020d-%020d", term, index) }
@@ -71,7 +71,7 @@ func headPlace(text []byte) seal.Place {
 	return seal.Place{Kind: seal.KindSnapshotHead, Name: string(sum[:])}
 }
 
-func piecePlace(mark string, n uint64, last bool) seal.Place {
+func snapshotChunkPlace(mark string, n uint64, last bool) seal.Place {
 	if last {
 		mark += " end"
 	}
@@ -81,7 +81,7 @@ func piecePlace(mark string, n uint64, last bool) seal.Place {
 // open creates the directory and removes unfinished snapshots.
 func (s *snapshotStore) open() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return fmt.Errorf("make snapshot directory: %w", err)
+		return fmt.Errorf("create snapshot directory: %w", err)
 	}
 	stale, err := filepath.Glob(filepath.Join(s.dir, "*"+snapshotTemp))
 	if err != nil {
@@ -95,8 +95,8 @@ func (s *snapshotStore) open() error {
 	return nil
 }
 
-// ids returns the finished snapshots, newest first. Names begin with term and index
-// in fixed width, so they sort by age.
+// ids returns the IDs of the completed snapshots, newest first. The file names start with the fixed-width
+// raft term and index, so sorting by name sorts by age.
 func (s *snapshotStore) ids() ([]string, error) {
 	files, err := os.ReadDir(s.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -118,11 +118,11 @@ func (s *snapshotStore) ids() ([]string, error) {
 
 func (s *snapshotStore) path(id string) string { return filepath.Join(s.dir, id+snapshotSuffix) }
 
-// List returns only the newest snapshot. If raft knew older ones, it would fall
-// back to them when the newest is damaged; but the log in between is gone, and raft
-// panics at the gap. The older ones are kept for operators.
+// List returns only the newest snapshot. If raft knew about older snapshots, it would fall back to them when
+// the newest is corrupted. However, the log entries in between have been deleted, and raft panics at such a
+// gap. Older snapshots are kept only for operators.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	s.mu.Lock() // keeps a newer snapshot from removing it before it is read
+	s.mu.Lock() // The lock prevents a newer snapshot from deleting this snapshot before it is read.
 	defer s.mu.Unlock()
 	ids, err := s.ids()
 	if err != nil || len(ids) == 0 {
@@ -135,8 +135,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{meta}, f.Close()
 }
 
-// Open implements raft.SnapshotStore. It checks the whole file before it returns
-// any of it.
+// Open implements raft.SnapshotStore. It verifies the whole file before it returns any data.
 func (s *snapshotStore) Open(id string) (_ *raft.SnapshotMeta, _ io.ReadCloser, err error) {
 	f, meta, r, err := s.describe(id)
 	if err != nil {
@@ -162,7 +161,7 @@ func (s *snapshotStore) Open(id string) (_ *raft.SnapshotMeta, _ io.ReadCloser, 
 }
 
 // describe reads the description of a snapshot and returns a reader for its state.
-func (s *snapshotStore) describe(id string) (_ *os.File, _ *raft.SnapshotMeta, _ *pieceReader, err error) {
+func (s *snapshotStore) describe(id string) (_ *os.File, _ *raft.SnapshotMeta, _ *snapshotChunkReader, err error) {
 	f, err := os.Open(s.path(id))
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("open snapshot: %w", err)
@@ -178,13 +177,13 @@ func (s *snapshotStore) describe(id string) (_ *os.File, _ *raft.SnapshotMeta, _
 	}
 	var head [len(snapshotMagic) + 4]byte
 	if _, err := io.ReadFull(f, head[:]); err != nil || string(head[:len(snapshotMagic)]) != snapshotMagic {
-		return nil, nil, nil, s.damaged(id, "not a snapshot")
+		return nil, nil, nil, s.damaged(id, "not a snapshot file")
 	}
 	length := int64(binary.BigEndian.Uint32(head[len(snapshotMagic):]))
 	start := int64(len(head)) + length + seal.Overhead
 	sealed := info.Size() - start
 	if length > maxDescription || sealed < seal.Overhead {
-		return nil, nil, nil, s.damaged(id, "cut short")
+		return nil, nil, nil, s.damaged(id, "file is truncated")
 	}
 	text := make([]byte, length+seal.Overhead)
 	if _, err := io.ReadFull(f, text); err != nil {
@@ -193,26 +192,32 @@ func (s *snapshotStore) describe(id string) (_ *os.File, _ *raft.SnapshotMeta, _
 	text, vouched := text[:length], text[length:]
 	var d description
 	if err := json.Unmarshal(text, &d); err == nil && d.ClusterID != s.key.Owner().ClusterID {
-		return nil, nil, nil, fmt.Errorf("snapshot %s is of cluster %s, this is cluster %s; remove it: %w", s.path(id), d.ClusterID, s.key.Owner().ClusterID, errdefs.ErrFailedPrecondition)
+		return nil, nil, nil, fmt.Errorf(
+			"snapshot %s belongs to cluster %s, but this is cluster %s; remove the snapshot file: %w",
+			s.path(id),
+			d.ClusterID,
+			s.key.Owner().ClusterID,
+			errdefs.ErrFailedPrecondition,
+		)
 	}
 	if _, err := s.key.Open(headPlace(text), vouched); err != nil {
 		return nil, nil, nil, s.damaged(id, err.Error())
 	}
 	if id != snapshotID(d.Meta.Term, d.Meta.Index) {
-		return nil, nil, nil, s.damaged(id, "it was taken at another point")
+		return nil, nil, nil, s.damaged(id, "the raft term and index in the snapshot do not match its file name")
 	}
-	pieces := (sealed + sealedPiece - 1) / sealedPiece
-	if sealed-(pieces-1)*sealedPiece < seal.Overhead {
-		return nil, nil, nil, s.damaged(id, "cut short")
+	pieces := (sealed + sealedSnapshotChunkSize - 1) / sealedSnapshotChunkSize
+	if sealed-(pieces-1)*sealedSnapshotChunkSize < seal.Overhead {
+		return nil, nil, nil, s.damaged(id, "file is truncated")
 	}
 	d.Meta.ID = id
 	d.Meta.Size = sealed - pieces*seal.Overhead
-	return f, &d.Meta, &pieceReader{key: s.key, mark: d.Mark, file: io.NewSectionReader(f, start, sealed), pieces: uint64(pieces)}, nil
+	return f, &d.Meta, &snapshotChunkReader{key: s.key, mark: d.Mark, file: io.NewSectionReader(f, start, sealed), pieces: uint64(pieces)}, nil
 }
 
-// pieceReader reads the state of a snapshot. A copy of an unused pieceReader starts
-// from the beginning again.
-type pieceReader struct {
+// snapshotChunkReader decrypts a snapshot's state chunk by chunk. A copy of a snapshotChunkReader that has not been read from
+// also starts at the beginning.
+type snapshotChunkReader struct {
 	key    *seal.Key
 	mark   string
 	file   *io.SectionReader
@@ -221,17 +226,17 @@ type pieceReader struct {
 	plain  []byte
 }
 
-func (r *pieceReader) Read(b []byte) (int, error) {
+func (r *snapshotChunkReader) Read(b []byte) (int, error) {
 	for len(r.plain) == 0 {
 		if r.next == r.pieces {
 			return 0, io.EOF
 		}
-		at := int64(r.next) * sealedPiece
-		sealed := make([]byte, min(sealedPiece, r.file.Size()-at))
+		at := int64(r.next) * sealedSnapshotChunkSize
+		sealed := make([]byte, min(sealedSnapshotChunkSize, r.file.Size()-at))
 		if _, err := r.file.ReadAt(sealed, at); err != nil {
 			return 0, err
 		}
-		plain, err := r.key.Open(piecePlace(r.mark, r.next, r.next+1 == r.pieces), sealed)
+		plain, err := r.key.Open(snapshotChunkPlace(r.mark, r.next, r.next+1 == r.pieces), sealed)
 		if err != nil {
 			return 0, err
 		}
@@ -244,7 +249,12 @@ func (r *pieceReader) Read(b []byte) (int, error) {
 }
 
 func (s *snapshotStore) damaged(id, why string) error {
-	return fmt.Errorf("snapshot %s is damaged (%s); move the data directory away and join again, or restore a backup (shoal backup restore): %w", s.path(id), why, errdefs.ErrDataLoss)
+	return fmt.Errorf(
+		"snapshot %s is damaged (%s); move the data directory away and join again, or restore a backup (shoal backup restore): %w",
+		s.path(id),
+		why,
+		errdefs.ErrDataLoss,
+	)
 }
 
 // newest verifies the newest snapshot and returns its index, 0 if there is none.
@@ -261,9 +271,15 @@ func (s *snapshotStore) newest() (uint64, error) {
 }
 
 // Create implements raft.SnapshotStore.
-func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (_ raft.SnapshotSink, err error) {
-	// Raft takes its own snapshots one by one, and installs a leader's one by one.
-	// An installed one replaces an equal one of our own.
+func (s *snapshotStore) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	configuration raft.Configuration,
+	configurationIndex uint64,
+	_ raft.Transport,
+) (_ raft.SnapshotSink, err error) {
+	// Raft creates local snapshots one at a time, and installs snapshots from the leader one at a time. An
+	// installed snapshot replaces a local snapshot with the same term and index.
 	if err := s.checkNotStale(index); err != nil {
 		return nil, err
 	}
@@ -278,13 +294,13 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 		},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("describe snapshot: %w", err)
+		return nil, fmt.Errorf("encode snapshot metadata: %w", err)
 	}
-	f, err := os.CreateTemp(s.dir, id+".*"+snapshotTemp) // 0600
+	f, err := os.CreateTemp(s.dir, id+".*"+snapshotTemp) // CreateTemp creates the file with mode 0600.
 	if err != nil {
 		return nil, fmt.Errorf("create snapshot: %w", err)
 	}
-	sink := &snapshotSink{store: s, id: id, index: index, mark: mark, file: f, plain: make([]byte, 0, pieceSize)}
+	sink := &snapshotSink{store: s, id: id, index: index, mark: mark, file: f, plain: make([]byte, 0, snapshotChunkSize)}
 	head := binary.BigEndian.AppendUint32([]byte(snapshotMagic), uint32(len(text)))
 	head = append(append(head, text...), s.key.Seal(headPlace(text), nil)...)
 	if _, err := f.Write(head); err != nil {
@@ -293,19 +309,18 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return sink, nil
 }
 
-// checkNotStale refuses a snapshot that comes too late. Raft would go back to it
-// and apply the following entries again. But those may be gone already, because of
-// a newer snapshot that is finished or about to be, and raft panics if one is
-// missing.
+// checkNotStale rejects an outdated snapshot. Raft would roll back to such a snapshot and apply the
+// subsequent log entries again. Those entries may already have been deleted because of a newer snapshot that
+// is complete or nearly complete, and raft panics if an entry is missing.
 func (s *snapshotStore) checkNotStale(index uint64) error {
 	if s.past != nil && s.past(index) {
-		return fmt.Errorf("snapshot at entry %d comes too late: what follows it is applied already", index)
+		return fmt.Errorf("snapshot at entry %d comes too late: later raft log entries have already been applied", index)
 	}
 	found, err := s.List()
 	if err != nil || len(found) == 0 || found[0].Index <= index {
-		return nil // a damaged snapshot should be replaced
+		return nil // Ignore the error, so that a corrupted snapshot can be replaced.
 	}
-	return fmt.Errorf("snapshot at entry %d comes too late: there is one at entry %d", index, found[0].Index)
+	return fmt.Errorf("snapshot at entry %d comes too late: a newer snapshot already exists at entry %d", index, found[0].Index)
 }
 
 type snapshotSink struct {
@@ -314,7 +329,7 @@ type snapshotSink struct {
 	index  uint64
 	mark   string
 	file   *os.File
-	plain  []byte // of the next piece
+	plain  []byte // plain buffers the plaintext of the next chunk.
 	pieces uint64
 	failed error
 	done   bool
@@ -322,20 +337,20 @@ type snapshotSink struct {
 
 func (k *snapshotSink) ID() string { return k.id }
 
-// Write holds back a full piece until more data comes: only then is it certain that
-// the piece is not the last.
+// Write buffers a full chunk until more data arrives, because only then is it certain that the chunk is not
+// the last one.
 func (k *snapshotSink) Write(b []byte) (int, error) {
 	if k.failed != nil {
 		return 0, k.failed
 	}
 	n := 0
 	for n < len(b) {
-		if len(k.plain) == pieceSize {
+		if len(k.plain) == snapshotChunkSize {
 			if err := k.flush(false); err != nil {
 				return n, err
 			}
 		}
-		m := min(len(b)-n, pieceSize-len(k.plain))
+		m := min(len(b)-n, snapshotChunkSize-len(k.plain))
 		k.plain = append(k.plain, b[n:n+m]...)
 		n += m
 	}
@@ -343,7 +358,7 @@ func (k *snapshotSink) Write(b []byte) (int, error) {
 }
 
 func (k *snapshotSink) flush(last bool) error {
-	if _, err := k.file.Write(k.store.key.Seal(piecePlace(k.mark, k.pieces, last), k.plain)); err != nil {
+	if _, err := k.file.Write(k.store.key.Seal(snapshotChunkPlace(k.mark, k.pieces, last), k.plain)); err != nil {
 		k.failed = fmt.Errorf("write snapshot: %w", err)
 		return k.failed
 	}
@@ -352,9 +367,10 @@ func (k *snapshotSink) flush(last bool) error {
 	return nil
 }
 
-// Close finishes the snapshot: afterwards it exists completely, or not at all. A
-// leader's snapshot may have overtaken one that this member takes; raft would then
-// believe that its log ends at the older one, and vote accordingly.
+// Close completes the snapshot atomically: afterward the snapshot exists either in full or not at all. Close
+// rejects the snapshot if a newer snapshot from the leader was installed while this one was being written.
+// Otherwise raft would assume that its log ends at the older snapshot, and would vote in elections based on
+// that.
 func (k *snapshotSink) Close() error {
 	if k.done {
 		return nil
@@ -393,7 +409,7 @@ func (k *snapshotSink) Cancel() error {
 	return errors.Join(k.file.Close(), os.Remove(k.file.Name()))
 }
 
-// keep changes how many snapshots are kept.
+// keep sets how many snapshots are retained and removes any excess snapshots.
 func (s *snapshotStore) keep(n int) error {
 	s.mu.Lock()
 	s.retain = n

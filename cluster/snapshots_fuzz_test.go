@@ -9,11 +9,11 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// FuzzSnapshot overwrites parts of a snapshot file and truncates it: it must be
-// refused, or have the same content.
+// FuzzSnapshot overwrites parts of a snapshot file and truncates it. The file must either be rejected or
+// yield the original content.
 func FuzzSnapshot(f *testing.F) {
 	s := &snapshotStore{dir: f.TempDir(), key: testKey("n1"), retain: 1}
-	state := bytes.Repeat([]byte("0123456789abcdef"), pieceSize/16+1)
+	state := bytes.Repeat([]byte("0123456789abcdef"), snapshotChunkSize/16+1)
 	k, err := s.Create(1, 5, 1, (&Raft{nodeID: "n1"}).soleVoterConfig(), 1, nil)
 	if err != nil {
 		f.Fatal(err)
@@ -34,7 +34,7 @@ func FuzzSnapshot(f *testing.F) {
 	f.Add(uint32(8), []byte{0, 0, 0, 0}, uint32(0))
 	f.Add(uint32(12), []byte(`{"ClusterID":"c2"`), uint32(0))
 	f.Add(uint32(20), []byte{}, uint32(len(healthy)-20))
-	f.Add(uint32(0), []byte{}, uint32(sealedPiece))
+	f.Add(uint32(0), []byte{}, uint32(sealedSnapshotChunkSize))
 	f.Fuzz(func(t *testing.T, at uint32, patch []byte, cut uint32) {
 		b := bytes.Clone(healthy)
 		copy(b[min(int(at), len(b)):], patch)

@@ -9,10 +9,11 @@ import (
 // preferPublic is IPV6_PREFER_SRC_PUBLIC (RFC 5014).
 const preferPublic = 0x2
 
-// StableSource is a dialer's Control function that avoids IPv6's temporary addresses as the source. Connections
-// between nodes last longer than those.
+// StableSource is a Control function for net.Dialer that avoids temporary IPv6 addresses as the source
+// address. Connections between nodes last longer than temporary addresses do.
 func StableSource(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferPublic) // fails for IPv4
+		// The error is ignored, because this option always fails on IPv4 sockets.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferPublic)
 	})
 }

@@ -4,5 +4,5 @@ package cluster
 
 import "syscall"
 
-// StableSource does nothing: nodes run on Linux.
+// StableSource does nothing on this operating system, because nodes run only on Linux.
 func StableSource(_, _ string, _ syscall.RawConn) error { return nil }

@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/seal"
 )
 
-// TestDrainLeavesNobodyBehind: a stop waits for calls in flight, but only for a
-// limited time, and leaves no goroutine blocked.
+// TestDrainLeavesNobodyBehind checks that stopping waits for calls in flight, but only for a limited time,
+// and leaves no goroutine blocked.
 func TestDrainLeavesNobodyBehind(t *testing.T) {
 	for name, tt := range map[string]struct{ ends, takes time.Duration }{
 		"one that ends":     {time.Second, time.Second},
@@ -36,12 +36,12 @@ func TestDrainLeavesNobodyBehind(t *testing.T) {
 	}
 }
 
-// TestWhyAConnectionEnded: ended waits for net/http to close the connection only if
-// the caller asks for that.
+// TestWhyAConnectionEnded checks that the ended function waits for net/http to close the connection only if
+// the caller requests that.
 func TestWhyAConnectionEnded(t *testing.T) {
 	for name, tt := range map[string]struct {
 		soon          bool
-		closes, gives time.Duration // when net/http closes it, and when the caller gives up
+		closes, gives time.Duration // when net/http closes the connection, and when the caller gives up
 		ended         bool
 		takes         time.Duration
 	}{

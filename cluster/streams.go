@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// streams are the raft streams that other managers have open to this one.
+// streams tracks the raft streams that other managers have opened to this manager.
 type streams struct {
 	mu    sync.Mutex
 	open  map[*accepted]struct{}

@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/ca"
 )
 
-// TestStreamsAndProbes: what a follower sees of its leader while it runs, and after its end.
+// TestStreamsAndProbes checks what a follower observes of its leader while the leader runs and after it has stopped.
 func TestStreamsAndProbes(t *testing.T) {
 	home := newAuthority(t, "c1")
 	ctx, end := context.WithCancel(t.Context())

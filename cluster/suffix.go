@@ -12,32 +12,30 @@ import (
 	"shoal/cluster/wal"
 )
 
-// raftLog is the log as raft sees it. It works around two faults of raft.
+// raftLog is the log store as the raft library sees it. It works around two bugs in the library.
 //
-// After raft has installed a snapshot, it drops the whole log without checking what
-// follows the snapshot there, and still believes that the last entry is the same.
-// But entries may follow: those that arrived, and were acknowledged, while the
-// snapshot was in transit. They must stay, because they may count as committed; and
-// raft panics when it looks for them.
+// First, after raft has installed a snapshot, it drops the whole log without checking for entries that follow
+// the snapshot, but still assumes that its last entry is unchanged. Such entries can exist: they arrived and
+// were acknowledged while the snapshot was in transit. They must be kept, because they may count as
+// committed, and raft panics if it cannot find them.
 //
-// Raft also does not find the last entry of a snapshot if entries follow it
-// (hashicorp/raft#205). It compares what a leader sends with the entry before,
-// which it looks up at the end and in the log, but not in the snapshot. Suppose
-// that the log begins right after the snapshot, and a leader sends the first
-// entries again, because a response was lost, or others in their place. Raft then
-// refuses them forever: the leader goes back to its snapshot, which does not help.
-// So raft sees such a log begin with the snapshot's last entry, and what is sent
-// from further back is cut to what follows that entry; see behindSnapshot.
+// Second, raft does not find the last entry of a snapshot if other entries follow it (hashicorp/raft#205).
+// Raft checks the entries from a leader against the preceding entry, which it looks for at the end of its log
+// and in the log store, but not in the snapshot. Suppose that the log begins right after the snapshot, and a
+// leader sends the first entries again because a response was lost, or sends different entries in their
+// place. Raft then rejects these entries forever, and the leader falls back to its snapshot, which does not
+// help. raftLog therefore presents such a log as beginning with the snapshot's last entry. Requests that
+// start further back are trimmed to the entries after that entry; see behindSnapshot.
 type raftLog struct {
 	*wal.Store
 	snapshots *snapshotStore
 	fail      func(error)
-	ending    <-chan struct{} // closed when raft was told to stop
+	ending    <-chan struct{} // ending is closed when raft has been told to stop.
 }
 
-// inSnapshot is the type of a snapshot's last entry when raftLog presents it as the
-// first of the log. The entry has only index and term, for comparison, and must
-// never be sent; see fence.check.
+// inSnapshot is the entry type of a snapshot's last entry when raftLog presents that entry as the first entry
+// of the log. The entry has only an index and a term, for comparison, and must never be sent to another
+// manager; see fence.check.
 const inSnapshot raft.LogType = 0xff
 
 // GetLog also finds the snapshot's last entry if the log begins right after it.
@@ -66,8 +64,8 @@ func (l raftLog) FirstIndex() (uint64, error) {
 	return l.Store.FirstIndex()
 }
 
-// before returns the newest snapshot's last entry if the log begins right after it,
-// or an empty one.
+// before returns the last entry of the newest snapshot if the log begins right after that entry. Otherwise it
+// returns an empty entry.
 func (l raftLog) before() (raft.Log, error) {
 	first, err := l.Store.FirstIndex()
 	if err != nil || first == 0 {
@@ -80,12 +78,12 @@ func (l raftLog) before() (raft.Log, error) {
 	return raft.Log{Index: found[0].Index, Term: found[0].Term, Type: inSnapshot}, nil
 }
 
-// behindSnapshot returns those of a leader's entries that follow the snapshot, if
-// the log does not reach back to the entry before them. All leaders agree on the
-// entry where the snapshot ends: it was committed.
+// behindSnapshot trims a leader's AppendEntries request to the entries after the local snapshot, if the local
+// log does not reach back to the entry that precedes the request. This is safe because the snapshot's last
+// entry was committed, so all leaders agree on it.
 func behindSnapshot(c *raft.AppendEntriesRequest, log *wal.Store, snapshots *snapshotStore) (*raft.AppendEntriesRequest, error) {
 	if c.PrevLogEntry == 0 && len(c.Entries) == 0 {
-		return c, nil // a heartbeat
+		return c, nil // The request is a heartbeat.
 	}
 	first, err := log.FirstIndex()
 	if err != nil || first > 0 && first <= c.PrevLogEntry+1 {
@@ -98,26 +96,27 @@ func behindSnapshot(c *raft.AppendEntriesRequest, log *wal.Store, snapshots *sna
 	rest := *c
 	rest.PrevLogEntry, rest.PrevLogTerm = found[0].Index, found[0].Term
 	rest.Entries = slices.DeleteFunc(slices.Clone(c.Entries), func(e *raft.Log) bool { return e.Index <= rest.PrevLogEntry })
-	// The log's later entries may differ from the leader's. With the leader's
-	// commit index, raft would take them for committed.
+	// Limit the commit index, because later entries in the local log may differ from the leader's. With the
+	// leader's full commit index, raft would treat those entries as committed.
 	rest.LeaderCommitIndex = min(c.LeaderCommitIndex, rest.PrevLogEntry+uint64(len(rest.Entries)))
 	return &rest, nil
 }
 
-// overruledPatience bounds how long raft is blocked where it must not continue.
-// What stops raft may itself wait for a response from it.
-const overruledPatience = 5 * time.Second
+// forceRestartTimeout is the maximum time for which forceRestart blocks raft at a point where raft must not
+// continue. The limit is needed because the code that stops raft may itself be waiting for a response from
+// raft.
+const forceRestartTimeout = 5 * time.Second
 
-// DeleteRange keeps the entries after the newest snapshot if they are of the same
-// history: if the log has the snapshot's last entry. That one stays too, because
-// later entries are compared with it.
+// DeleteRange deletes log entries, but keeps the entries after the newest snapshot if they belong to the same
+// history, which is the case if the log contains the snapshot's last entry. That last entry is kept as well,
+// because later entries are compared with it.
 func (l raftLog) DeleteRange(low, high uint64) error {
 	found, err := l.snapshots.List()
 	if err != nil {
 		return err
 	}
 	if len(found) == 0 || found[0].Index < low || found[0].Index >= high {
-		return l.Store.DeleteRange(low, high) // compaction, or a leader replaces the end of the log
+		return l.Store.DeleteRange(low, high) // This is either log compaction or a leader replacing the end of the log.
 	}
 	snapshot := found[0]
 	var last raft.Log
@@ -125,37 +124,38 @@ func (l raftLog) DeleteRange(low, high uint64) error {
 		return err
 	}
 	if last.Term != snapshot.Term {
-		// Another history. Only a restart makes raft forget where its log ended.
+		// The log's entries belong to a different history than the snapshot. Only a restart makes raft forget
+		// where its log ended.
 		if err := l.Store.DeleteRange(low, high); err != nil {
 			return err
 		}
-		l.forceRestart(fmt.Errorf("a snapshot has overruled the end of the raft log, entries %d to %d", snapshot.Index+1, high))
+		l.forceRestart(fmt.Errorf("a snapshot has invalidated the end of the raft log, entries %d to %d", snapshot.Index+1, high))
 		return nil
 	}
 	if err := l.Store.DeleteRange(low, snapshot.Index-1); err != nil {
 		return err
 	}
-	// raft has just taken the members from the snapshot, and reads later
-	// configurations from the log only when it starts.
+	// Raft has just taken its membership from the snapshot, and it reads later membership changes from the
+	// log only at startup.
 	for i := snapshot.Index + 1; i <= high; i++ {
 		var e raft.Log
 		if err := l.GetLog(i, &e); err != nil {
 			return err
 		}
 		if e.Type == raft.LogConfiguration {
-			l.forceRestart(fmt.Errorf("entry %d, behind a snapshot that came late, changes who the managers are", i))
+			l.forceRestart(fmt.Errorf("raft log entry %d, which follows a snapshot that arrived late, changes the set of managers", i))
 			return nil
 		}
 	}
 	return nil
 }
 
-// forceRestart stops raft, and blocks it until the stop arrives. Otherwise it would
-// look for entries that are gone, and panic, or use an outdated configuration.
+// forceRestart stops raft, and blocks the calling raft goroutine until the stop takes effect. Otherwise raft
+// would panic when it looks for deleted entries, or would use an outdated configuration.
 func (l raftLog) forceRestart(why error) {
-	l.fail(fmt.Errorf("%w: start again to go on with it: %w", why, errdefs.ErrAborted))
+	l.fail(fmt.Errorf("%w: restart the daemon to continue: %w", why, errdefs.ErrAborted))
 	select {
 	case <-l.ending:
-	case <-time.After(overruledPatience):
+	case <-time.After(forceRestartTimeout):
 	}
 }

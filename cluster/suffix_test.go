@@ -13,16 +13,16 @@ import (
 	"shoal/cluster/wal"
 )
 
-// TestInstalledSnapshotKeepsWhatFollows: after installing a snapshot, raft drops
-// the log. Entries that arrived meanwhile and follow the snapshot must stay.
+// TestInstalledSnapshotKeepsWhatFollows covers raft dropping the log after it installs a snapshot. Entries
+// that arrived in the meantime and follow the snapshot must be kept.
 func TestInstalledSnapshotKeepsWhatFollows(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		begin       uint64 // first index of the log, which ends at 10
-		term        uint64 // of the log's entries; the snapshot's is 2
-		snapshot    uint64 // 0: none
+		term        uint64 // the term of the log's entries; the snapshot's term is 2
+		snapshot    uint64 // 0 means no snapshot
 		low, high   uint64
-		first, last uint64 // what remains
+		first, last uint64 // the range of entries that remains
 		startsAgain bool
 	}{
 		{"same history", 1, 2, 6, 1, 10, 6, 10, false},
@@ -63,9 +63,9 @@ func TestInstalledSnapshotKeepsWhatFollows(t *testing.T) {
 	}
 }
 
-// TestFollowerGoesOnBehindItsSnapshot: a follower has a snapshot and the entries
-// right after it, and a leader sends entries from there or from further back: the
-// same again, because it missed a response, or others, as the next leader.
+// TestFollowerGoesOnBehindItsSnapshot covers a follower that has a snapshot and the entries right after it. A
+// leader sends entries from that point or earlier: either the same entries again because it missed a
+// response, or different entries because it is a new leader.
 func TestFollowerGoesOnBehindItsSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	everybody := raft.Configuration{}
@@ -79,7 +79,7 @@ func TestFollowerGoesOnBehindItsSnapshot(t *testing.T) {
 	_, leader := raft.NewInmemTransportWithTimeout("leader", time.Minute)
 	begin := func(start Start) *member {
 		cfg := singleConfig(dir, start)
-		cfg.ElectionTimeout = time.Hour // no elections: the test plays the leaders
+		cfg.ElectionTimeout = time.Hour // prevents elections, because the test acts as the leaders
 		_, transport := raft.NewInmemTransport("n1")
 		cfg.Transport = func() (raft.Transport, error) { return transport, nil }
 		leader.Connect("n1", transport)
@@ -116,7 +116,7 @@ func TestFollowerGoesOnBehindItsSnapshot(t *testing.T) {
 	for range 2 {
 		appendTo("n2", 2, 10, 2, 10, "a2", "b2", "c2")
 	}
-	install("n2", 2) // again, and late
+	install("n2", 2) // a late duplicate of the snapshot
 	appendTo("n2", 2, 7, 2, 7, "of the snapshot")
 	appendTo("n2", 2, 8, 2, 10, "of the snapshot", "too", "a2", "b2")
 	appendTo("n2", 2, 13, 2, 10, "d2")
@@ -135,8 +135,8 @@ func TestFollowerGoesOnBehindItsSnapshot(t *testing.T) {
 	m.stop(t)
 }
 
-// TestMembersBehindASnapshot: raft takes the members from a snapshot that it
-// installs. It must not lose later membership changes that are in the log.
+// TestMembersBehindASnapshot covers raft taking the member list from a snapshot that it installs. Later
+// membership changes in the log must not be lost.
 func TestMembersBehindASnapshot(t *testing.T) {
 	dir := t.TempDir()
 	configuration := func(ids ...string) []byte {
@@ -191,7 +191,7 @@ func TestMembersBehindASnapshot(t *testing.T) {
 	}
 	mustInstall(2)
 	three()
-	_, _ = install(3) // it may end before it has answered
+	_, _ = install(3) // the member may stop before it has responded
 	if err := <-m.done; !errdefs.IsAborted(err) {
 		t.Fatalf("it went on: %v", err)
 	}
@@ -202,8 +202,8 @@ func TestMembersBehindASnapshot(t *testing.T) {
 	m.stop(t)
 }
 
-// TestSnapshotsLastEntryIsNotSent: raft sees the snapshot's last entry at the
-// beginning of the log, but only for comparison.
+// TestSnapshotsLastEntryIsNotSent checks that raft sees the snapshot's last entry at the beginning of the
+// log, but can only use that entry for comparison and never sends it.
 func TestSnapshotsLastEntryIsNotSent(t *testing.T) {
 	store, snapshots := testStores(t)
 	storeEntries(t, store, 7, 9, 2)

@@ -10,32 +10,34 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// Links returns what is known of the path to another node. It must be fast.
+// Links returns what is known about the network path to another node. It must be fast.
 type Links func(nodeID string) link.Link
 
-// timeouts are those of raft. In a LAN, all are RaftConfig.ElectionTimeout.
+// timeouts holds raft's timeouts. In a LAN, all of them equal RaftConfig.ElectionTimeout.
 type timeouts struct {
-	heartbeat time.Duration // a follower waits so long for the leader; the leader sends ten times as often
-	election  time.Duration // a candidate waits so long for votes
-	lease     time.Duration // a leader waits so long for a majority
+	heartbeat time.Duration // heartbeat is how long a follower waits for the leader. The leader sends ten heartbeats in this time.
+	election  time.Duration // election is how long a candidate waits for votes.
+	lease     time.Duration // lease is how long a leader waits for a majority to respond.
 }
 
-// raftLosses is how often in a row a packet may be lost. A leader has two connections to each
-// follower, of which one is enough, and a majority must miss it.
+// raftLosses is how many consecutive losses of a packet raft's timeouts allow for. The number can be small
+// because a leader has two connections to each follower, either of which is enough, and leadership is lost
+// only if a majority of the managers lose contact.
 const raftLosses = 3
 
-// electionTime returns how long an election over a link may take: two round trips to connect,
-// one for the vote, and as many for lost packets.
+// electionTime returns how long an election may take over a network link: two round trips to connect, one for
+// the vote, and three more to allow for lost packets.
 func electionTime(base time.Duration, l link.Link) time.Duration {
 	return base + max(l.Trips(6), l.Outage())
 }
 
-// planTimeouts returns the timeouts of one server. Only its own link to the leader decides when
-// it gives that up, so near followers stay fast if others are far. The lease and an election
-// may depend on the slowest server: the near ones may be those that failed.
+// planTimeouts returns the raft timeouts for one server. The time after which a follower gives up on the
+// leader depends only on the follower's own link to the leader, so nearby followers react quickly even if
+// other followers are far away. The lease and election timeouts depend on the slowest server, because the
+// nearby servers may be the ones that failed.
 func planTimeouts(base time.Duration, servers []raft.Server, self, leader raft.ServerID, links Links) timeouts {
 	var slowest link.Link
 	for _, s := range servers {
@@ -46,7 +48,7 @@ func planTimeouts(base time.Duration, servers []raft.Server, self, leader raft.S
 	t := timeouts{heartbeat: base, election: electionTime(base, slowest), lease: base + slowest.Stall(raftLosses)}
 	switch leader {
 	case self:
-	case "": // an election may be in progress
+	case "": // No leader is known, so an election may be in progress.
 		t.heartbeat = t.election
 	default:
 		t.heartbeat += links(string(leader)).Stall(raftLosses)
@@ -54,10 +56,10 @@ func planTimeouts(base time.Duration, servers []raft.Server, self, leader raft.S
 	return t
 }
 
-// linksEvery is how often the timeouts are compared with the links.
+// linksEvery is how often raft's timeouts are recalculated from the current network links.
 const linksEvery = 250 * time.Millisecond
 
-// followLinks keeps raft's timeouts as long as the links need, until stop closes.
+// followLinks keeps adjusting raft's timeouts to the network links between the managers, until stop is closed.
 func (r *Raft) followLinks(h *raft.Raft, stop <-chan struct{}) {
 	base := r.cfg.ElectionTimeout
 	now := timeouts{base, base, base}
@@ -86,22 +88,22 @@ func (r *Raft) followLinks(h *raft.Raft, stop <-chan struct{}) {
 	}
 }
 
-// reconfigure changes the configuration of a running raft. Raft's own ReloadConfig cannot change
-// the lease, and refuses one that is longer than the heartbeat timeout. But raft reads all of
-// its configuration from one atomic value for each use, and no guarantee depends on the lease:
-// it only makes a leader without a majority step down. TestLeaseIsReconfigured fails if a new
-// version of raft keeps its configuration otherwise.
+// reconfigure changes the configuration of a running raft instance through reflection. Raft's own
+// ReloadConfig cannot change the leader lease, and rejects a lease that is longer than the heartbeat timeout.
+// Replacing the configuration is safe because raft reads it from one atomic value on each use. No safety
+// guarantee depends on the lease, which only makes a leader without a majority step down.
+// TestLeaseIsReconfigured fails if a new version of raft stores its configuration differently.
 func (r *Raft) reconfigure(h *raft.Raft, change func(*raft.Config)) error {
 	field := reflect.ValueOf(h).Elem().FieldByName("conf")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[atomic.Value]() {
-		return errors.New("raft has no configuration that can be replaced")
+		return errors.New("the raft library has no configuration field that can be replaced")
 	}
 	r.configuring.Lock()
 	defer r.configuring.Unlock()
 	value := (*atomic.Value)(field.Addr().UnsafePointer())
 	c, ok := value.Load().(raft.Config)
 	if !ok {
-		return fmt.Errorf("raft's configuration is a %T", value.Load())
+		return fmt.Errorf("raft's configuration has the unexpected type %T", value.Load())
 	}
 	change(&c)
 	value.Store(c)

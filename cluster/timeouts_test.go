@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
 func TestPlanTimeouts(t *testing.T) {
@@ -36,7 +36,7 @@ func TestPlanTimeouts(t *testing.T) {
 	}
 }
 
-// slowGroup returns a group whose links then become slow.
+// slowGroup starts a simulated raft group and then makes its links slow.
 func slowGroup(t *testing.T, n int, of func(a, b string) link.Link) *simGroup {
 	g := newSimGroup(t, n)
 	g.links.Store(&of)
@@ -52,7 +52,7 @@ func (g *simGroup) isolate(id string) {
 	}
 }
 
-// keeps fails the test if a leader's leadership ends while f runs.
+// keeps fails the test if the current leader loses leadership while f runs.
 func (g *simGroup) keeps(t *testing.T, f func(leader string)) {
 	t.Helper()
 	leader, term := g.settle(t)
@@ -95,7 +95,8 @@ func TestLeaderStaysOnSlowLinks(t *testing.T) {
 	}
 }
 
-// TestLeaseIsReconfigured: a leader whose near follower fails goes on with the far one.
+// TestLeaseIsReconfigured checks that a leader whose nearby follower fails keeps its leadership with the
+// distant follower.
 func TestLeaseIsReconfigured(t *testing.T) {
 	inSimulatedTime(t, func(t *testing.T) {
 		g := slowGroup(t, 3, oneFar("n3"))
@@ -119,7 +120,8 @@ func oneFar(id string) func(a, b string) link.Link {
 	}
 }
 
-// TestNearManagersStayFast: if they are a majority, they elect as if there were no far one.
+// TestNearManagersStayFast checks that nearby managers that form a majority elect a leader as fast as if
+// there were no distant manager.
 func TestNearManagersStayFast(t *testing.T) {
 	inSimulatedTime(t, func(t *testing.T) {
 		g := slowGroup(t, 5, oneFar("n2"))
@@ -131,7 +133,8 @@ func TestNearManagersStayFast(t *testing.T) {
 	})
 }
 
-// TestLeaderStaysWhilePathsAreReplaced: the WireGuard network may lose all packets for a while.
+// TestLeaderStaysWhilePathsAreReplaced checks that the leader keeps its leadership when the WireGuard network
+// briefly loses all packets.
 func TestLeaderStaysWhilePathsAreReplaced(t *testing.T) {
 	for _, roundTrip := range []time.Duration{0, 500 * time.Millisecond} {
 		t.Run(fmt.Sprint(roundTrip), func(t *testing.T) {

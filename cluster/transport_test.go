@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"shoal/cluster/ca"
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// answerLate is a node that answers the first request after a stall, and no ping meanwhile.
+// answerLate acts as a node that answers the first request after a stall, and answers no pings during the stall.
 func answerLate(conn *tls.Conn, stall time.Duration, stalled func()) {
 	const (
 		preface       = 24
@@ -41,20 +41,20 @@ func answerLate(conn *tls.Conn, stall time.Duration, stalled func()) {
 	<-closed
 }
 
-// TestSilentConnections checks how long a connection may deliver nothing. A manager that has just
-// joined connects to the leader before gossip has measured the link, and keeps that connection.
+// TestSilentConnections checks how long a connection may stay silent before it is considered lost. A manager
+// that has just joined connects to the leader before gossip has measured the link, and keeps that connection.
 func TestSilentConnections(t *testing.T) {
 	const far = 500 * time.Millisecond
 	home := newAuthority(t, "c1")
 	client := home.issue("m2", ca.RoleManager, time.Now()).ClientConfig(ProtocolHTTP, ca.Peer{})
-	client.VerifyConnection = nil // the clock of synctest is before the certificates
+	client.VerifyConnection = nil // synctest's fake clock is earlier than the validity of the certificates
 	certificate, err := client.GetClientCertificate(&tls.CertificateRequestInfo{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := &tls.Config{Certificates: []tls.Certificate{*certificate}, NextProtos: []string{ProtocolHTTP}, SessionTicketsDisabled: true}
 	for name, c := range map[string]struct {
-		kernel, gossip time.Duration // the round trips that they measure; gossip only during the stall
+		kernel, gossip time.Duration // the round-trip times that the kernel and gossip measure; gossip only measures during the stall
 		stall          time.Duration
 		lostAfter      time.Duration // 0 if the request succeeds
 	}{

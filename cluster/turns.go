@@ -9,51 +9,55 @@ import (
 	"time"
 )
 
-// After a leader has failed, all nodes connect to the next one at once. Each handshake
-// takes processor time: if all were worked on together, all would take until the first
-// ones give up. So few are begun at a time, and they take turns, oldest first, while they
-// compute, and not while they wait for their peer, which may never send anything.
+// After a leader fails, all nodes connect to the new leader at once. Each TLS handshake needs CPU time, and
+// if all handshakes ran concurrently, none would finish before the clients time out. So only a few handshakes
+// start at a time, and they take turns on the CPUs, oldest first. A handshake holds its turn only while it
+// computes, not while it waits for its peer, which may never send anything.
 
 const (
-	// silentTime is how long a connection may take to send anything before it has to make
-	// room for another.
+	// silentTime is how long a new connection may go without sending any data before it can be dropped to
+	// make room for another connection.
 	silentTime = 100 * time.Millisecond
-	// answerTime is the same for one whose handshake has begun, in all.
+	// answerTime is the total time that a started TLS handshake may wait for its peer before it has to make
+	// room for another connection.
 	answerTime = time.Second
 )
 
-// turns are those of the handshakes of a port.
-type turns struct {
-	// begun has room for the handshakes whose peer has sent something and does not keep us
-	// waiting. If it is full, further connections stay in the kernel's queue.
+// handshakeScheduler schedules the TLS handshakes of a port.
+type handshakeScheduler struct {
+	// begun is a semaphore for the handshakes whose peer has sent data and is responding promptly. While it
+	// is full, further connections stay in the kernel's accept queue.
 	begun   chan struct{}
-	running chan struct{} // held by those that compute
+	running chan struct{} // running is a semaphore that handshakes hold while they use the CPU.
 }
 
-func newTurns() *turns {
-	return &turns{begun: make(chan struct{}, maxUnauth/2), running: make(chan struct{}, runtime.GOMAXPROCS(0))}
+func newHandshakeScheduler() *handshakeScheduler {
+	return &handshakeScheduler{begun: make(chan struct{}, maxUnauth/2), running: make(chan struct{}, runtime.GOMAXPROCS(0))}
 }
 
-// room blocks while too many handshakes are in progress.
-func (t *turns) room() {
+// room blocks while too many TLS handshakes are in progress.
+func (t *handshakeScheduler) room() {
 	t.begun <- struct{}{}
 	<-t.begun
 }
 
-// turn is that of one connection, which at first has none. A nil turn needs no waiting.
-type turn struct {
-	of      *turns
-	keep    func(bool) // see connlimit.Place
+// handshakeTurn is the scheduling state of one connection's TLS handshake. A new connection does not hold a turn on
+// the CPU yet. A nil *turn never waits.
+type handshakeTurn struct {
+	of *handshakeScheduler
+	// keep marks the connection as active or idle for the connection limiter, which evicts idle connections
+	// first; see connlimit.Place.
+	keep    func(bool)
 	running atomic.Bool
-	greeted bool          // the peer has sent something
-	waited  time.Duration // for the peer
+	greeted bool          // greeted is true once the peer has sent data.
+	waited  time.Duration // waited is the total time spent waiting for the peer.
 
 	mu    sync.Mutex
 	begun bool
 }
 
-// read reads what the peer of a handshake sends, without holding the turn meanwhile.
-func (t *turn) read(c net.Conn, b []byte) (int, error) {
+// read reads handshake data from the peer. It releases the handshake's turn on the CPU while it waits.
+func (t *handshakeTurn) read(c net.Conn, b []byte) (int, error) {
 	if t == nil {
 		return c.Read(b)
 	}
@@ -61,7 +65,8 @@ func (t *turn) read(c net.Conn, b []byte) (int, error) {
 	late := time.AfterFunc(answerTime-t.waited, t.leave)
 	began := time.Now()
 	timeout := handshakeTimeout(roundTrip(c))
-	_ = c.SetReadDeadline(began.Add(timeout - t.waited)) // then reading fails, too
+	// The error is ignored, because if setting the deadline fails, the read fails too.
+	_ = c.SetReadDeadline(began.Add(timeout - t.waited))
 	n, err := c.Read(b)
 	t.waited += time.Since(began)
 	late.Stop()
@@ -72,14 +77,14 @@ func (t *turn) read(c net.Conn, b []byte) (int, error) {
 	t.of.running <- struct{}{}
 	t.running.Store(true)
 	if !t.greeted && gaveUp(c) {
-		return 0, errGaveUp // it cannot finish the handshake
+		return 0, errGaveUp // The peer has closed the connection, so it cannot finish the handshake.
 	}
 	t.greeted = true
 	return n, nil
 }
 
-// enter takes a place among the handshakes that have begun.
-func (t *turn) enter() {
+// enter acquires a slot among the TLS handshakes that are in progress.
+func (t *handshakeTurn) enter() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.begun {
@@ -89,7 +94,7 @@ func (t *turn) enter() {
 	}
 }
 
-func (t *turn) leave() {
+func (t *handshakeTurn) leave() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.begun {
@@ -99,17 +104,17 @@ func (t *turn) leave() {
 	}
 }
 
-// pause lets others compute.
-func (t *turn) pause() {
+// pause releases the handshake's turn on the CPU, so that other handshakes can run.
+func (t *handshakeTurn) pause() {
 	if t.running.Swap(false) {
 		<-t.of.running
 	}
 }
 
-// end ends the handshake.
-func (t *turn) end() {
+// end releases the handshake's turn on the CPU and its slot when the handshake is over.
+func (t *handshakeTurn) end() {
 	t.pause()
 	t.leave()
 }
 
-var errGaveUp = errors.New("the peer closed the connection before its turn")
+var errGaveUp = errors.New("the peer closed the connection while its TLS handshake was queued")

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// sends is a connection whose peer sends something after a while.
+// sends is a connection whose peer sends data after a delay.
 type sends struct {
 	net.Conn
 	after time.Duration
@@ -23,11 +23,11 @@ func (s sends) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestHandshakesTakeTurns: who has sent something is served in that order, a few at a
-// time, and who is silent keeps nobody waiting.
+// TestHandshakesTakeTurns checks that connections are served in the order in which they sent data, a few at a
+// time, and that a silent connection does not delay the others.
 func TestHandshakesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := newTurns()
+		turns := newHandshakeScheduler()
 		var (
 			mu     sync.Mutex
 			served []int
@@ -37,10 +37,10 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		begin := time.Now()
 		for i := range peers {
 			all.Go(func() {
-				mine := &turn{of: turns, keep: func(bool) {}}
+				mine := &handshakeTurn{of: turns, keep: func(bool) {}}
 				after := time.Duration(i) * time.Microsecond
 				if i%10 == 0 {
-					after = time.Hour // silent
+					after = time.Hour // this peer stays silent
 				}
 				for range 2 { // a handshake reads twice
 					_, _ = mine.read(sends{after: after}, make([]byte, 1))
@@ -68,15 +68,15 @@ func TestHandshakesTakeTurns(t *testing.T) {
 	})
 }
 
-// TestAFullPortWaits: connections beyond those whose handshake has begun stay with the
-// kernel, and a handshake that has begun makes no room for others unless its peer is late.
+// TestAFullPortWaits checks that connections beyond the limit of started handshakes stay in the kernel's
+// accept queue, and that a started handshake is only dropped for a new connection if its peer is slow.
 func TestAFullPortWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := newTurns()
+		turns := newHandshakeScheduler()
 		var kept atomic.Int64
-		all := make([]*turn, cap(turns.begun))
+		all := make([]*handshakeTurn, cap(turns.begun))
 		for i := range all {
-			all[i] = &turn{of: turns, keep: func(k bool) {
+			all[i] = &handshakeTurn{of: turns, keep: func(k bool) {
 				if k {
 					kept.Add(1)
 				} else {

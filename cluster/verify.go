@@ -9,25 +9,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft's own VerifyLeader counts any answer that arrives after the call, also one that a follower gave before
-// it elected another leader, and that a partition has held up. Only an answer to a request that was sent after
-// the call shows that nothing was committed elsewhere.
+// Raft's own VerifyLeader counts any response that arrives after the call. That includes a response that a
+// follower sent before it elected another leader and that a network partition has delayed. Only a response to
+// a request that was sent after the call proves that no other leader has committed anything.
 
-// VerifyLeader confirms with a quorum that this node still leads. After it, the state that this node has applied
-// is current. It needs a log entry only if this leadership has had no barrier yet.
+// VerifyLeader confirms with a quorum that this node is still the leader. After it succeeds, the state that
+// this node has applied is up to date. It writes a log entry only if no barrier has succeeded in the current
+// term yet.
 func (r *Raft) VerifyLeader(ctx context.Context) error {
 	_, deposed := r.lead.get()
 	want := confirmation{round: r.confirmations.round.Add(1)}
 	var running *raft.Raft
 	err := r.query(ctx, func(h *raft.Raft) error {
 		running, want.term = h, h.CurrentTerm()
-		return h.VerifyLeader().Error() // sends heartbeats at once
+		return h.VerifyLeader().Error() // This call makes raft send heartbeats immediately.
 	})
 	if err != nil {
 		return err
 	}
 	if r.barrierTerm.Load() != want.term {
-		return r.Barrier(ctx) // which a quorum confirms, too
+		return r.Barrier(ctx) // Writing a raft barrier entry also proves leadership, because a quorum must confirm the entry.
 	}
 	for {
 		answered := r.confirmations.answered.next()
@@ -36,7 +37,8 @@ func (r *Raft) VerifyLeader(ctx context.Context) error {
 		}
 		select {
 		case <-answered:
-		case <-time.After(r.cfg.ElectionTimeout): // a voter that has not answered may have been removed
+		// Check again, because a voter that has not responded may have been removed from raft.
+		case <-time.After(r.cfg.ElectionTimeout):
 		case <-deposed:
 			return r.notLeader()
 		case <-ctx.Done():
@@ -45,11 +47,11 @@ func (r *Raft) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// confirmation says that a follower has accepted a request of a term, which was sent after so many calls of
-// VerifyLeader had begun.
+// confirmation records that a follower has accepted a request from the leader. term is the raft term of the
+// request, and round is the number of VerifyLeader calls that had started when the request was sent.
 type confirmation struct{ term, round uint64 }
 
-// confirmations has the latest one of each follower.
+// confirmations holds the latest leadership confirmation from each follower.
 type confirmations struct {
 	round    atomic.Uint64
 	answered signal
@@ -71,7 +73,8 @@ func (c *confirmations) add(nodeID string, got confirmation) {
 	c.answered.fire()
 }
 
-// quorum reports whether most voters have confirmed the leader in a term, in a round or a later one.
+// quorum reports whether a majority of voters has confirmed the leader in the wanted term, in the wanted
+// round or a later round.
 func (c *confirmations) quorum(members []Server, leader string, want confirmation) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,7 +91,8 @@ func (c *confirmations) quorum(members []Server, leader string, want confirmatio
 	return votes > voters/2
 }
 
-// confirming is a transport that records confirmations. Pipelines bypass it, but heartbeats never use one.
+// confirming is a raft transport that records leadership confirmations from followers. Pipelined requests
+// bypass it, but heartbeats are never pipelined.
 type confirming struct {
 	*fence
 	to *confirmations

@@ -9,10 +9,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// lateAnswers is a transport whose answers can be held up, as TCP holds them during a partition.
+// lateAnswers is a raft transport whose responses can be delayed, as TCP delays them during a network partition.
 type lateAnswers struct {
 	*raft.InmemTransport
 	holding atomic.Bool
@@ -33,7 +33,8 @@ func (*lateAnswers) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// heldUp returns a leader with a long lease, for which an answer waits on both connections to each follower.
+// heldUp returns a leader with a long lease. On both connections to each follower, a response to the leader
+// is being held back.
 func heldUp(t *testing.T, followers ...string) (*group, *member, *lateAnswers) {
 	t.Helper()
 	g := &group{dir: t.TempDir(), members: map[string]*member{}}
@@ -51,7 +52,7 @@ func heldUp(t *testing.T, followers ...string) (*group, *member, *lateAnswers) {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(2 * linksEvery) // simulated time; its lease is long then
+	time.Sleep(2 * linksEvery) // in simulated time; afterwards the leader has a long lease
 	if err := leader.VerifyLeader(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +61,8 @@ func heldUp(t *testing.T, followers ...string) (*group, *member, *lateAnswers) {
 	return g, leader, late
 }
 
-// TestLateAnswersConfirmNoLeader: a leader whose lease outlasts an election gets answers from before it.
+// TestLateAnswersConfirmNoLeader checks that an old leader whose lease outlasts an election is not confirmed
+// by delayed responses from before the election.
 func TestLateAnswersConfirmNoLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g, old, late := heldUp(t, "n2", "n3")
@@ -79,7 +81,8 @@ func TestLateAnswersConfirmNoLeader(t *testing.T) {
 	})
 }
 
-// TestVerifyLeaderWaitsForNoRemovedVoter: the only follower gives no answer but late ones, and is then removed.
+// TestVerifyLeaderWaitsForNoRemovedVoter checks that VerifyLeader stops waiting for a removed voter. The only
+// follower sends nothing but delayed responses, and is then removed.
 func TestVerifyLeaderWaitsForNoRemovedVoter(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g, leader, late := heldUp(t, "n2")

@@ -2,26 +2,26 @@ package cluster
 
 import "slices"
 
-// Member is a node as the leader wants it to be in raft.
+// Member describes a node and the raft membership that the leader wants it to have.
 type Member struct {
 	NodeID   string
-	Manager  bool // should be a raft server
-	CaughtUp bool // has all or nearly all that this leader has committed
+	Manager  bool // Manager is true if the node should be a raft server.
+	CaughtUp bool // CaughtUp is true if the node has all or nearly all log entries that this leader has committed.
 }
 
-// Step is one change of raft's membership. At most one field is set; if none is,
-// there is nothing to do.
+// Step is one change to raft's membership. At most one field is set. If no field is set, there is nothing to do.
 type Step struct {
-	Add                string // as a non-voter: it receives the log but has no vote
-	Promote            string // to a voter
-	Remove             string
-	TransferLeadership bool // this leader must go, so another one takes over first
+	Add     string // Add is a node to add as a non-voter, which receives the log but has no vote.
+	Promote string // Promote is a non-voter to make a voter.
+	Remove  string
+	// TransferLeadership is true if this leader must be removed, so another manager has to take over first.
+	TransferLeadership bool
 }
 
-// NextStep compares raft's servers with the wanted members. It returns one step at
-// a time, and the caller completes it before the next, so that any quorum of the
-// old membership shares a server with any of the new one. Removals come first: a
-// dead server would count in the quorum of every later step.
+// NextStep compares raft's servers with the wanted members and returns the next membership change. The caller
+// completes each change before the next, so that every quorum of the old membership overlaps every quorum of
+// the new membership. Removals come first, because a dead server would count toward the quorum size in every
+// later step.
 func NextStep(self string, servers []Server, members []Member) Step {
 	wanted := map[string]Member{}
 	for _, m := range members {
@@ -45,7 +45,7 @@ func NextStep(self string, servers []Server, members []Member) Step {
 			return Step{Add: m.NodeID}
 		}
 	}
-	// This leader goes last, and only if another voter can take over.
+	// The current leader is removed last, and only if another voter can take over.
 	if _, ok := wanted[self]; !ok && slices.ContainsFunc(servers, func(s Server) bool { return s.Voter && s.NodeID != self }) {
 		return Step{TransferLeadership: true}
 	}

@@ -39,8 +39,8 @@ func TestNextStep(t *testing.T) {
 	}
 }
 
-// TestStepsArrive applies steps from random starting points: there is always a
-// voter, and in the end the servers are the managers.
+// TestStepsArrive applies membership steps from random starting points. There must always be a voter, and in
+// the end the raft servers must be exactly the managers.
 func TestStepsArrive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		self := "n0"
@@ -61,7 +61,7 @@ func TestStepsArrive(t *testing.T) {
 			}
 		}
 		if managers == 0 {
-			return // the caller refuses this before
+			return // the caller rejects this case earlier
 		}
 		for range 40 {
 			s := NextStep(self, servers, members)

@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// watched is a connection that signals when it is closed, and counts what it receives.
+// watched is a connection that signals when it is closed, and counts the bytes that it receives.
 type watched struct {
 	net.Conn
 	once      sync.Once
 	closed    chan struct{}
 	received  atomic.Int64
-	handshake int64 // of it, until the end of the TLS handshake
+	handshake int64 // handshake is the number of bytes that had been received when the TLS handshake finished.
 
-	// pingTimeout, if set, returns how long the answer to a ping may take at present. It must be
-	// set before HTTP/2 uses the connection.
+	// pingTimeout, if set, returns how long the reply to a ping may currently take. It must be set before
+	// HTTP/2 uses the connection.
 	pingTimeout func() time.Duration
 }
 
@@ -36,8 +36,9 @@ func (w *watched) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
-// readUnlessSilent closes the connection if nothing arrives in time after the ping that HTTP/2
-// sends. net/http has a timeout for that, but fixes it before the round trip is known.
+// readUnlessSilent reads from the connection, and closes it if no data arrives in time after HTTP/2 has sent
+// a ping. net/http has its own ping timeout, but that timeout must be set before the round-trip time is
+// known.
 func (w *watched) readUnlessSilent(b []byte) (int, error) {
 	done := make(chan struct{})
 	silence := make(chan time.Duration, 1)
@@ -53,8 +54,8 @@ func (w *watched) readUnlessSilent(b []byte) (int, error) {
 	return n, err
 }
 
-// closeIfSilent waits for done. If the ping times out first, it closes the connection and
-// returns how long the connection was silent.
+// closeIfSilent waits until done is closed. If the ping times out first, closeIfSilent closes the connection
+// and returns how long the connection received no data.
 func (w *watched) closeIfSilent(done <-chan struct{}) time.Duration {
 	var waited time.Duration
 	// The timeout is read again after the wait, because the link may have been measured meanwhile.
@@ -66,7 +67,7 @@ func (w *watched) closeIfSilent(done <-chan struct{}) time.Duration {
 			waited = timeout
 		}
 	}
-	_ = w.Close() // Read reports the reason
+	_ = w.Close() // The error is ignored. Read reports why the connection was closed.
 	return pingAfter + waited
 }
 

@@ -4,14 +4,14 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// maxSlots bounds how many entries a port has in the kernel for the sake of shares.
+// maxSlots limits how many backend entries a port has in the kernel when entries are repeated to split
+// traffic between a service and its canary.
 const maxSlots = 400
 
-// canaries returns the endpoints of new versions, by the name of the service that they stand
-// beside.
+// canaries returns the endpoints of canaries, keyed by the name of the original service.
 func canaries(state *api.NodeState) map[string]*api.Endpoint {
 	var out map[string]*api.Endpoint
 	var stacks map[string]string
@@ -24,7 +24,7 @@ func canaries(state *api.NodeState) map[string]*api.Endpoint {
 				stacks = stacksByName(state)
 			}
 			if stack, ok := stacks[e.Canary.Of]; ok && !e.Scope.Owns(stack) {
-				continue // the service came later, and belongs to another stack
+				continue // The service with that name was created after the canary and belongs to another stack.
 			}
 		}
 		if out == nil {
@@ -45,9 +45,9 @@ func stacksByName(state *api.NodeState) map[string]string {
 	return out
 }
 
-// shared returns the backends of a service and its new version, each as often as its share
-// requires: the kernel chooses any entry with the same probability.
-func shared(stable, canary []netip.Addr, percent int) []netip.Addr {
+// weightedBackends returns the backends of a service and its canary, each repeated in proportion to its share of the
+// traffic. The repetition is needed because the kernel chooses every entry with the same probability.
+func weightedBackends(stable, canary []netip.Addr, percent int) []netip.Addr {
 	switch {
 	case len(canary) == 0 || percent <= 0 && len(stable) > 0:
 		return stable
@@ -59,7 +59,7 @@ func shared(stable, canary []netip.Addr, percent int) []netip.Addr {
 		a, b = a/g, b/g
 	}
 	if total := a*len(stable) + b*len(canary); total > maxSlots {
-		// Close enough, with at least one entry for each task.
+		// Approximate the ratio to stay within the limit, but keep at least one entry for each task.
 		a, b = max(1, a*maxSlots/total), max(1, b*maxSlots/total)
 	}
 	out := make([]netip.Addr, 0, a*len(stable)+b*len(canary))

@@ -5,10 +5,11 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestForeignCanary: nobody gets clients of another stack's service by naming it before it exists.
+// TestForeignCanary checks that a canary cannot take clients from another stack's service by naming that
+// service before it exists.
 func TestForeignCanary(t *testing.T) {
 	next := &api.Endpoint{ServiceID: "next", ServiceName: "next", Canary: &api.Canary{Of: "a_b_web", Share: 50}}
 	state := &api.NodeState{Endpoints: map[string]*api.Endpoint{"next": next, "web": {ServiceID: "web", ServiceName: "a_b_web", Stack: "a_b"}}}
@@ -33,7 +34,7 @@ func TestShared(t *testing.T) {
 	for _, c := range []struct{ stable, canary, percent int }{
 		{3, 1, 10}, {3, 1, 0}, {3, 1, 100}, {10, 1, 33}, {1, 1, 50}, {2, 3, 5}, {50, 5, 25}, {0, 2, 10}, {4, 0, 10}, {300, 3, 1},
 	} {
-		all := shared(addrs(c.stable, 1), addrs(c.canary, 2), c.percent)
+		all := weightedBackends(addrs(c.stable, 1), addrs(c.canary, 2), c.percent)
 		got := map[netip.Addr]int{}
 		canary := 0
 		for _, a := range all {

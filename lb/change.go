@@ -4,26 +4,26 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Change is a step from one table to the next.
+// Change describes the transition from one load balancer table to the next.
 type Change struct {
-	Table Table // the whole new table
-	// Old and New are the two tables without the services' entries that are equal in both.
-	// An entry that changes is in both.
+	Table Table // the complete new table
+	// Old and New are the previous and the new table, without the service entries that are equal in both. An
+	// entry that changed appears in both.
 	Old, New Table
-	Ended    map[netip.Addr]bool // addresses of containers that ended
-	// Unlisted are the ingress addresses of tasks elsewhere that this node is not told of any
-	// more. Nothing reaches them from here, but they may still be clients.
+	Ended    map[netip.Addr]bool // the IP addresses of containers that have exited
+	// Unlisted holds the ingress IP addresses of tasks on other nodes that are no longer in this node's
+	// state. This node sends no traffic to those tasks, but they may still connect to this node as clients.
 	Unlisted map[netip.Addr]bool
 
 	state *api.NodeState
 	version
 }
 
-// Living returns the addresses of the running containers that this node is told of, including
-// those that only finish their open connections. Those of Ingress may be more.
+// Living returns the IP addresses of the running containers in this node's state, including containers that
+// are only draining their connections. The ingress network may have further running containers; see Ingress.
 func (c Change) Living() map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	if c.state == nil {
@@ -40,8 +40,8 @@ func (c Change) Living() map[netip.Addr]bool {
 	return out
 }
 
-// Ingress returns the subnets of the ingress network. Of its tasks elsewhere, this node is told
-// only of those that it may send clients to.
+// Ingress returns the subnets of the ingress network. This node's state includes only those remote tasks on
+// the ingress network that this node may forward clients to.
 func (c Change) Ingress() (out []netip.Prefix) {
 	if c.state == nil {
 		return nil
@@ -54,7 +54,7 @@ func (c Change) Ingress() (out []netip.Prefix) {
 	return out
 }
 
-// changeOf compares two tables.
+// changeOf returns the Change between two load balancer tables.
 func changeOf(old, now Table) Change {
 	c := Change{Table: now, Old: old, New: now}
 	c.Old.Ports, c.New.Ports = difference(old.Ports, now.Ports, comparePorts, samePort)
@@ -65,7 +65,8 @@ func changeOf(old, now Table) Change {
 	return c
 }
 
-// difference returns the entries of two sorted lists without those that both have.
+// difference compares two sorted lists. It returns the entries that are only in the old list and the entries
+// that are only in the new list.
 func difference[T any](old, now []T, compare func(a, b T) int, equal func(a, b T) bool) (gone, fresh []T) {
 	for len(old) > 0 && len(now) > 0 {
 		order := compare(old[0], now[0])
@@ -89,15 +90,15 @@ func same[T comparable](a, b T) bool { return a == b }
 
 func samePort(a, b Port) bool {
 	return a.Protocol == b.Protocol && a.Published == b.Published && a.HostIP == b.HostIP && a.Target == b.Target &&
-		a.ProxyProtocol == b.ProxyProtocol && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper)
+		a.ProxyProtocol == b.ProxyProtocol && a.ToIPv4 == b.ToIPv4 && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper)
 }
 
 func sameVIP(a, b VIP) bool {
 	return a.Addr == b.Addr && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper)
 }
 
-// replace returns the table with the entries of some services replaced. ok is false if a
-// port or an address would occur twice.
+// replace returns the table with the entries of some services replaced. ok is false if a port or an IP
+// address would occur twice.
 func (t Table) replace(gone, fresh Table) (_ Table, ok bool) {
 	var ports, vips, http, web, hairpins, shared bool
 	t.Ports, ports = replace(t.Ports, gone.Ports, fresh.Ports, comparePorts)

@@ -5,12 +5,12 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Clients returns the services that clients have reached, or tried to, through this node, by
-// ID, in order: by its published ports, or by the HTTP routes of the services in routed. It
-// returns false if it cannot tell.
+// Clients returns the sorted IDs of the services that clients have connected to, or tried to connect to,
+// through this node. It counts connections to published ports, and the services in routed, which got requests
+// through the built-in reverse proxy. ok is false if this cannot be determined.
 func (m *Mesh) Clients(state *api.NodeState, routed map[string]bool) (services []string, ok bool) {
 	traffic, all, err := m.count()
 	if err != nil || !all {
@@ -29,7 +29,7 @@ func clients(state *api.NodeState, traffic map[PortID]Traffic, routed map[string
 			reached[id], names[e.ServiceName] = true, true
 		}
 	}
-	for id, e := range state.Endpoints { // new versions have some of the clients
+	for id, e := range state.Endpoints { // Include canaries, because they receive some of the original service's clients.
 		if e.Canary != nil && names[e.Canary.Of] {
 			reached[id] = true
 		}
@@ -37,8 +37,8 @@ func clients(state *api.NodeState, traffic map[PortID]Traffic, routed map[string
 	return slices.Sorted(maps.Keys(reached))
 }
 
-// Connected returns the services with a task on another node that has an open connection from
-// or through this one. open has the addresses that answer one.
+// Connected returns the services that have a task on another node with an open connection from or through
+// this node. open holds the backend IP addresses of the open connections.
 func Connected(state *api.NodeState, open map[netip.Addr]bool) (services []string) {
 	for id, e := range state.Endpoints {
 		if slices.ContainsFunc(e.Backends, func(b api.Backend) bool {
@@ -50,14 +50,14 @@ func Connected(state *api.NodeState, open map[netip.Addr]bool) (services []strin
 	return services
 }
 
-// Reached has the services that clients have reached through this node, by ID, each with its
-// last endpoint that had tasks. A service stays as long as these may have open connections: its
-// counters may begin again, its ports may change, and the tasks of a removed one finish what
-// they have begun.
+// Reached tracks the services that clients have connected to through this node. It maps each service ID to
+// the service's last endpoint that had tasks. A service stays in the map as long as those tasks may have open
+// connections, because its counters may be reset, its ports may change, and the tasks of a removed service
+// finish their open connections.
 type Reached map[string]*api.Endpoint
 
-// Add adds services of a state, and forgets those of which nothing is left. It returns all, in
-// order.
+// Add adds the given services from a node state, and forgets removed services that have no tasks left. It
+// returns the sorted IDs of all tracked services.
 func (r Reached) Add(state *api.NodeState, services []string) []string {
 	for _, id := range services {
 		if r[id] == nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestClients(t *testing.T) {
@@ -27,8 +27,8 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestReached: the leader may take no task of a service away from a node while clients may be
-// connected to it.
+// TestReached checks that the leader may not remove any task of a service from a node's state while clients
+// may be connected to that task.
 func TestReached(t *testing.T) {
 	web := &api.Endpoint{Backends: []api.Backend{{TaskID: "t1"}, {TaskID: "t2"}}}
 	with := func(e *api.Endpoint, routes ...string) *api.NodeState {

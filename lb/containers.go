@@ -1,20 +1,22 @@
 package lb
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Standalone containers publish ports on their own node only. The managers know nothing of these
-// ports: the node's network driver sets them, and the mesh adds them to each table.
+// Standalone containers publish ports only on their own node. The managers do not know about these ports. The
+// node's network driver sets them, and the routing mesh adds them to each load balancer table.
 
-// Publish sets the ports of this node that lead to the standalone container at an address, or
-// removes them if there are none. Before the first Set, they wait for it. A container with an IPv6
-// address has them there, too.
+// Publish sets the ports of this node that are forwarded to the standalone container with the given IP
+// address. An empty list removes them. Ports that are published before the first call to Set take effect with
+// that call. A container with an IPv6 address also gets the ports on that address. For other containers, IPv6
+// clients are forwarded by the userspace proxy.
 func (m *Mesh) Publish(ctx context.Context, at netip.Addr, ports []api.Port) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -33,15 +35,15 @@ func (m *Mesh) Publish(ctx context.Context, at netip.Addr, ports []api.Port) err
 	return m.apply(ctx, m.state, m.muted)
 }
 
-// Published returns the ports of this node that lead to the standalone container at an address.
+// Published returns the ports of this node that are forwarded to the standalone container with the given IP address.
 func (m *Mesh) Published(at netip.Addr) []api.Port {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.containers[at]
 }
 
-// withContainers returns the table with the ports of standalone containers. Ports of services have
-// priority, so that each port of a service is the same on all nodes.
+// withContainers returns the table with the published ports of standalone containers added. In a conflict, a
+// service's port takes priority, so that it behaves the same on all nodes.
 func (t Table) withContainers(containers map[netip.Addr][]api.Port, v version) Table {
 	if len(containers) == 0 {
 		return t
@@ -55,17 +57,20 @@ func (t Table) withContainers(containers map[netip.Addr][]api.Port, v version) T
 		taken[portKey{p.Protocol, p.Published}] = append(taken[portKey{p.Protocol, p.Published}], p.HostIP)
 	}
 	t.Ports, t.Hairpins, t.WebPorts = slices.Clone(t.Ports), slices.Clone(t.Hairpins), slices.Clone(t.WebPorts)
-	for _, at := range slices.SortedFunc(maps.Keys(containers), netip.Addr.Compare) {
-		if at.Is6() != v.ipv6 {
-			continue
+	// Process IPv6 addresses first, so that IPv6 clients are forwarded to a container's IPv4 address only on
+	// ports that are still unassigned.
+	addrs := slices.SortedFunc(maps.Keys(containers), func(a, b netip.Addr) int { return cmp.Or(b.BitLen()-a.BitLen(), a.Compare(b)) })
+	for _, at := range addrs {
+		sameVersion := at.Is6() == v.ipv6
+		if sameVersion {
+			t.Hairpins = append(t.Hairpins, Hairpin{at, at})
 		}
-		t.Hairpins = append(t.Hairpins, Hairpin{at, at})
 		for _, p := range containers[at] {
 			hostIPs, ok := v.hostIPs(p.HostIPs)
-			if !ok {
+			if !ok || !sameVersion && !v.translates(p) {
 				continue
 			}
-			one := Port{Protocol: p.Protocol, Published: p.Published, Target: p.Target, Backends: []netip.Addr{at}}
+			one := Port{Protocol: p.Protocol, Published: p.Published, Target: p.Target, Backends: []netip.Addr{at}, ToIPv4: !sameVersion}
 			for _, one := range one.on(hostIPs) {
 				key := portKey{one.Protocol, one.Published}
 				if slices.ContainsFunc(taken[key], func(o netip.Addr) bool { return !o.IsValid() || !one.HostIP.IsValid() || o == one.HostIP }) {

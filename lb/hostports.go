@@ -4,39 +4,42 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// hostPort is a port that a task publishes in host mode, and the only addresses that it is open on,
-// if there are any.
+// hostPort is a port that a task publishes in host mode. If hostIPs is not empty, the port is open only on
+// those host IP addresses.
 type hostPort struct {
 	Port
 	hostIPs []netip.Addr
 }
 
-// hostPorts returns the ports that a service's tasks on this node publish in host mode. The
-// engine cannot do that: it publishes only ports of containers on its own bridges. It does
-// publish those of tasks on none of the cluster's networks.
+// hostPorts returns the ports that a service's tasks on this node publish in host mode. The Docker engine
+// cannot publish them, because it publishes ports only for containers on its own bridge networks. The engine
+// does publish the ports of tasks that are not on any cluster network.
 func (v version) hostPorts(state *api.NodeState, e *api.Endpoint) (out []hostPort) {
 	for _, b := range e.Backends {
 		if state.Tasks[b.TaskID] == nil {
-			continue // on another node
-		}
-		at, ok := v.externalAddr(b.Networks, state.Networks)
-		if !ok {
-			continue
+			continue // The task runs on another node.
 		}
 		for _, p := range b.Ports {
-			out = append(out, hostPort{Port{
-				Protocol: p.Protocol, Published: p.Published, Target: p.Target,
-				Backends: []netip.Addr{at}, ProxyProtocol: e.ProxyProtocol && p.Protocol == "tcp",
-			}, p.HostIPs})
+			port := Port{Protocol: p.Protocol, Published: p.Published, Target: p.Target, ProxyProtocol: e.ProxyProtocol && p.Protocol == "tcp"}
+			at, ok := v.externalAddr(b.Networks, state.Networks)
+			if v.translates(p) && (!ok || !acceptsIPv6(&b, p)) {
+				at, ok = version{}.externalAddr(b.Networks, state.Networks)
+				port.ToIPv4 = true
+			}
+			if ok {
+				port.Backends = []netip.Addr{at}
+				out = append(out, hostPort{port, p.HostIPs})
+			}
 		}
 	}
 	return out
 }
 
-// HostPortsAt returns the ports in host mode that the mesh leads to the task of this node at an IPv4 address.
+// HostPortsAt returns the host-mode ports that the routing mesh forwards to the local task with the given
+// IPv4 address.
 func HostPortsAt(state *api.NodeState, addr netip.Addr) []api.Port {
 	for id, a := range state.Tasks {
 		e := state.Endpoints[a.Task.ServiceID]
@@ -50,8 +53,8 @@ func HostPortsAt(state *api.NodeState, addr netip.Addr) []api.Port {
 	return nil
 }
 
-// externalAddr returns the address at which clients outside of a task's networks reach it: on the
-// first network that is not internal.
+// externalAddr returns the IP address at which clients outside a task's networks reach the task. This is its
+// address on the first network that is not internal.
 func (v version) externalAddr(at []api.Attachment, networks map[string]*api.Network) (a netip.Addr, ok bool) {
 	on, ok := v.externalAttachment(at, networks)
 	return v.addr(on), ok

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// ownTask adds a task to the node that publishes a port in host mode, and serves.
+// ownTask adds a serving task that publishes a port in host mode to the local node.
 func ownTask(s *api.NodeState, published uint16, at ...api.Attachment) {
 	ports := []api.Port{{Protocol: "tcp", Target: 80, Published: published}}
 	s.Tasks = map[string]*api.Assignment{"own": {Task: &api.Task{Meta: api.Meta{ID: "own"}, ServiceID: "own", NodeID: "n1", Networks: at}, Revision: &api.Revision{}}}
@@ -63,7 +63,8 @@ func TestHostPorts(t *testing.T) {
 	}
 }
 
-// TestHostPortsAt: a task's ports are found once, by the address that they lead to.
+// TestHostPortsAt checks that a task's host-mode ports are found only once, under the task IP address that
+// they forward to.
 func TestHostPortsAt(t *testing.T) {
 	s := small()
 	first, second := attach("web", "10.0.1.9/24"), attach("web", "10.0.2.9/24")
@@ -76,8 +77,9 @@ func TestHostPortsAt(t *testing.T) {
 	}
 }
 
-// TestHostPortGivesWay: ports of the mesh have priority over those in host mode, since
-// every node has them. Managers keep them apart; if they did not, all nodes would agree.
+// TestHostPortGivesWay checks that routing mesh ports have priority over host-mode ports, because every node
+// has the mesh ports. Managers prevent such conflicts, but if one occurred, all nodes would resolve it the
+// same way.
 func TestHostPortGivesWay(t *testing.T) {
 	s := small()
 	ownTask(s, 9090, attach("web", "10.0.1.9/24")) // the port of service idle, which sorts before own

@@ -6,46 +6,57 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb/route"
 )
 
-// HTTPService is a service whose labels give it HTTP routes, or define something that others'
-// refer to.
+// HTTPService is a service whose labels define routes for the built-in reverse proxy, or define something
+// that the routes of other services refer to.
 type HTTPService struct {
 	route.Service
-	Backends []HTTPBackend // sorted by task
-	Sleeper  *Sleeper      // nil unless requests wait while there are no backends
-	// Canary says which requests go to New, the tasks of a new version; nil if there is none.
+	Backends []HTTPBackend // sorted by task ID
+	Sleeper  *Sleeper      // set if the service scales to zero, so that requests wait while there are no backends
+	// Recovery says whether requests should wait for a new backend when no backend is available.
+	Recovery api.Recovery `json:",omitempty"`
+	// FormerPort is the port to use for tasks that refuse connections on the port of a route; see api.RouteChange.
+	FormerPort *uint16 `json:",omitempty"`
+	// Canary selects the requests that are sent to the tasks of the service's canary, which are listed in the
+	// New field. Canary is nil if the service has no canary.
 	Canary *api.Canary   `json:",omitempty"`
 	New    []HTTPBackend `json:",omitempty"`
 }
 
 // HTTPBackend is a task that answers HTTP requests.
 type HTTPBackend struct {
-	Task string // its ID
+	Task string // the task's ID
 	Addr netip.Addr
-	// Port is the only TCP port that the image exposes; 0 if that is not known, or it exposes
-	// another number of ports.
+	// Port is the only TCP port that the image exposes. It is 0 if that is unknown, or if the image exposes
+	// no TCP port or several.
 	Port uint16
-	// Far is set if others are preferred: then it gets what these cannot answer, and clients that
-	// have its sticky cookie.
+	// Far is set if other backends are preferred because they are in this node's zone. This backend then gets
+	// only the requests that the preferred backends cannot serve, and clients that have its sticky cookie.
 	Far bool `json:",omitempty"`
 }
 
 // WebPort is a service that publishes port 80 or 443.
 type WebPort struct {
 	Port    uint16
-	Service string // its name; "" for a standalone container of this node
+	Service string // the service's name; "" for a standalone container on this node
 }
 
-// httpService returns a service with its tasks on the ingress network, by which every node
-// reaches them, and those of its new version, if there is one.
+// httpService returns a service for the built-in reverse proxy, with its tasks and the tasks of its canary,
+// if any. The tasks are addressed on the ingress network, through which every node can reach them.
 func (n entry) httpService(e, canary *api.Endpoint, ingress string) HTTPService {
-	fit := fittest(listens, e, canary)
+	fit := selectBackendFilter(listens, e, canary)
 	s := HTTPService{
 		Service:  route.Service{ID: e.ServiceID, Name: e.ServiceName, Labels: e.HTTP, Stack: e.Stack, Scope: e.Scope},
 		Backends: n.httpBackends(e, ingress, fit), Sleeper: sleeper(e),
+	}
+	s.Recovery, s.FormerPort = e.Recovery, e.FormerHTTPPort
+	if s.Recovery == api.RecoveryNone && len(s.Backends) == 0 && len(e.Backends) > 0 {
+		// This node has stopped sending traffic to the tasks' nodes because they are unreachable. The
+		// managers need a moment longer to declare those nodes down.
+		s.Recovery = api.RecoveryNodeSilent
 	}
 	if canary != nil {
 		s.Canary, s.New = canary.Canary, n.httpBackends(canary, ingress, fit)
@@ -65,8 +76,8 @@ func (n entry) httpBackends(e *api.Endpoint, ingress string, fit test) (out []HT
 	return out
 }
 
-// webPorts returns the ports of HTTP routes that a service has. Leaders of release 51ccca4 name only those
-// on its tasks' own nodes.
+// webPorts returns the reverse proxy's ports (80 and 443) that a service publishes itself. Leaders that run
+// release 51ccca4 report them only to the nodes that run the service's tasks.
 func webPorts(e *api.Endpoint) (out []WebPort) {
 	for _, p := range e.Ports {
 		if api.IsWebPort(p.Protocol, uint32(p.Published)) {
@@ -86,6 +97,8 @@ func compareWebPorts(a, b WebPort) int {
 }
 
 func sameHTTP(a, b HTTPService) bool {
-	return a.Service.Equal(&b.Service) && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper) &&
-		slices.Equal(a.New, b.New) && (a.Canary == b.Canary || a.Canary != nil && b.Canary != nil && *a.Canary == *b.Canary)
+	return a.Service.Equal(&b.Service) && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper) && a.Recovery == b.Recovery &&
+		slices.Equal(a.New, b.New) && sameValue(a.Canary, b.Canary) && sameValue(a.FormerPort, b.FormerPort)
 }
+
+func sameValue[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }

@@ -3,32 +3,34 @@ package lb
 import (
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A task may run before it listens, and some never listen on all of their ports. Only those that
-// do get connections. If none does, clients are refused by any of them, or wait if the service has
-// just been woken.
+// A task may be running before it listens, and some tasks never listen on all of their ports. Only tasks that
+// are listening get connections. If no task is listening, connections go to any task and are refused there,
+// or they wait if the service has just been scaled up from zero.
 
-// test reports whether a task is fit for some connections.
+// test is a predicate that reports whether a task can accept a certain kind of connection.
 type test func(*api.Backend) bool
 
 func anyTask(*api.Backend) bool { return true }
 
-// listensOn returns the test for connections to a published port.
+// listensOn returns the predicate that selects the tasks that can accept connections to a published port.
 func listensOn(p api.Port) test {
 	if p.Protocol != "tcp" {
-		return anyTask // nobody knows
+		return anyTask // Only TCP ports are checked for a listener, so for other protocols any task is accepted.
 	}
 	return func(b *api.Backend) bool { return b.Listening == nil || !slices.Contains(b.Listening.Closed, p.Target) }
 }
 
-// listens is the test for connections to a port that is not known here.
+// listens is the task predicate for connections whose target port is not known here. It accepts a task that
+// listens on any port or has not been checked.
 func listens(b *api.Backend) bool { return b.Listening == nil || len(b.Listening.Open) > 0 }
 
-// fittest returns the test that a task has to pass to get connections: the given one, if a task of
-// the service or of its new version passes that. Canary is nil if there is none.
-func fittest(fit test, of, canary *api.Endpoint) test {
+// selectBackendFilter returns the predicate that a task must satisfy to get connections. This is the given predicate if
+// at least one task of the service or of its canary satisfies it. The canary argument is nil if the service
+// has no canary.
+func selectBackendFilter(fit test, of, canary *api.Endpoint) test {
 	some := func(fit test) bool {
 		passes := func(b api.Backend) bool { return fit(&b) }
 		return slices.ContainsFunc(of.Backends, passes) || canary != nil && slices.ContainsFunc(canary.Backends, passes)
@@ -37,7 +39,8 @@ func fittest(fit test, of, canary *api.Endpoint) test {
 	case some(fit):
 		return fit
 	case of.Wake != nil && !some(listens):
-		return func(*api.Backend) bool { return false } // the service was woken, and clients go on waiting
+		// The service was just scaled up from zero and no task is listening yet, so clients keep waiting.
+		return func(*api.Backend) bool { return false }
 	}
 	return anyTask
 }

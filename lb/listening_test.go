@@ -4,20 +4,20 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestListening checks that connections go to tasks that listen, if there are any.
+// TestListening checks that connections go to the tasks that are listening on the port, if there are any.
 func TestListening(t *testing.T) {
 	open, closed := &api.Listening{Open: []uint16{80}}, &api.Listening{Closed: []uint16{80}}
-	one := &api.Listening{Open: []uint16{443}, Closed: []uint16{80}} // a port on which it never listens
+	one := &api.Listening{Open: []uint16{443}, Closed: []uint16{80}} // this task listens on port 443, but never on port 80
 	for _, c := range []struct {
 		name     string
 		tasks    []*api.Listening
-		fresh    []*api.Listening // of a new version, which gets half of the clients
+		fresh    []*api.Listening // the tasks of a canary, which gets half of the clients
 		wakes    bool
 		port     string // addresses of tasks behind TCP port 80
-		http     string // IDs of tasks that answer HTTP requests, and of the new version's
+		http     string // the IDs of the tasks that answer HTTP requests, including the canary's tasks
 		vip, udp string
 	}{
 		{name: "nobody looked", tasks: []*api.Listening{nil, nil}, port: "1 2", http: "1 2", vip: "1 2", udp: "1 2"},

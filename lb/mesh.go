@@ -9,42 +9,42 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Mesh is the routing mesh of one node. It owns the tables: the state they were
-// compiled from, and the nodes that are muted. The data planes only apply what
-// changes.
+// Mesh is the routing mesh of one node. It owns the load balancer tables, the node state that they were
+// compiled from, and the set of nodes whose tasks get no new connections (muted nodes). The data planes only
+// apply the changes.
 type Mesh struct {
-	served []*served // for IPv4, and perhaps for IPv6
+	served []*served // one entry for IPv4, and optionally one for IPv6
 
-	mu         sync.Mutex                // orders Set, Mute and Clear
-	state      *api.NodeState            // nil before the first Set
-	muted      map[string]bool           // by node ID
-	containers map[netip.Addr][]api.Port // of standalone containers, by address
+	mu         sync.Mutex                // serializes Set, Mute and Clear
+	state      *api.NodeState            // nil before the first call to Set
+	muted      map[string]bool           // the IDs of the nodes whose tasks get no new connections
+	containers map[netip.Addr][]api.Port // the published ports of standalone containers, by container IP address
 }
 
-// Plane is a data plane: it sends new connections to the backends of the table, or of its
-// share of the ports.
+// Plane is a data plane of the routing mesh. It forwards new connections to the backends in the load balancer
+// table, for all ports or for the subset that it is responsible for.
 type Plane interface {
-	// Apply applies a change. When it returns nil, no new connection goes to a backend that
-	// is not in the table. After an error, the next change makes the plane load the whole
-	// table.
+	// Apply applies a change of the load balancer table. After it returns nil, no new connection goes to a
+	// backend that is not in the table. After an error, the plane loads the whole table on the next change.
 	Apply(ctx context.Context, c Change) error
 	// Clear removes everything that Apply created.
 	Clear(ctx context.Context) error
-	// Differs describes how what is served differs from the table, or returns "".
+	// Differs describes how the plane's actual configuration differs from the load balancer table. It returns
+	// "" if they match.
 	Differs() (string, error)
 }
 
-// New returns a mesh that serves nothing yet. compile is Compile, or CompileRelay
-// on a node that has none of the cluster's networks.
+// New returns a routing mesh that serves nothing yet. The compile function builds the load balancer table
+// from a node state. It is Compile, or CompileRelay on a node that cannot use the cluster's networks.
 func New(compile func(*api.NodeState, map[string]bool) Table, planes ...Plane) *Mesh {
 	return &Mesh{served: []*served{{compile: compile, planes: planes}}, muted: map[string]bool{}}
 }
 
-// WithIPv6 adds planes that serve tasks by their IPv6 addresses. They are used only while containers of
-// this node have some. It returns the mesh, and must be called before Set.
+// WithIPv6 adds data planes that forward connections to the IPv6 addresses of tasks. They are used only while
+// containers on this node have IPv6 addresses. WithIPv6 returns the mesh, and must be called before Set.
 func (m *Mesh) WithIPv6(planes ...Plane) *Mesh {
 	s := &served{ipv6: true, planes: planes}
 	s.compile = func(state *api.NodeState, muted map[string]bool) Table { return CompileIPv6(state, muted, s.cut) }
@@ -52,8 +52,9 @@ func (m *Mesh) WithIPv6(planes ...Plane) *Mesh {
 	return m
 }
 
-// WithTunnels makes the mesh ask whether the tunnel of encrypted networks, or of the others, carries IPv6. If
-// not, clients reach only the tasks of this node by it. It returns the mesh, and must be called after WithIPv6.
+// WithTunnels sets the function that reports whether the tunnel for encrypted or for unencrypted networks
+// carries IPv6. If the tunnel does not, IPv6 clients reach only the tasks on this node. WithTunnels returns
+// the mesh, and must be called after WithIPv6.
 func (m *Mesh) WithTunnels(carryIPv6 func(encrypted bool) bool) *Mesh {
 	for _, s := range m.served {
 		s.carries = carryIPv6
@@ -61,8 +62,8 @@ func (m *Mesh) WithTunnels(carryIPv6 func(encrypted bool) bool) *Mesh {
 	return m
 }
 
-// Set serves the services of a node state. When it returns nil, no new connection
-// goes to a task that the state does not list.
+// Set configures the routing mesh for the services in a node state. After it returns nil, no new connection
+// goes to a task that is not in that state.
 func (m *Mesh) Set(ctx context.Context, state *api.NodeState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,7 +98,7 @@ func (m *Mesh) apply(ctx context.Context, state *api.NodeState, muted map[string
 	return errors.Join(errs...)
 }
 
-// Clear stops serving and forgets which nodes are muted.
+// Clear stops the routing mesh from serving, and forgets which nodes were excluded with Mute.
 func (m *Mesh) Clear(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,7 +110,8 @@ func (m *Mesh) Clear(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Differs describes how what the planes serve differs from the tables, or returns "".
+// Differs describes how the data planes' actual configuration differs from the load balancer tables. It
+// returns "" if they match.
 func (m *Mesh) Differs() (string, error) {
 	var (
 		found []string
@@ -125,12 +127,12 @@ func (m *Mesh) Differs() (string, error) {
 	return strings.Join(found, "; "), errors.Join(errs...)
 }
 
-// ServesIPv6 reports whether tasks are served by their IPv6 addresses.
+// ServesIPv6 reports whether the routing mesh forwards connections to the IPv6 addresses of tasks.
 func (m *Mesh) ServesIPv6() bool {
 	return slices.ContainsFunc(m.served, func(s *served) bool { return s.ipv6 && s.used.Load() })
 }
 
-// planes returns those of all IP versions that are in use.
+// planes returns the data planes of all IP versions that are in use.
 func (m *Mesh) planes() (out []Plane) {
 	for _, s := range m.served {
 		if !s.ipv6 || s.used.Load() {
@@ -140,15 +142,17 @@ func (m *Mesh) planes() (out []Plane) {
 	return out
 }
 
-// changedServices reduces two states to the services that differ. States share
-// what did not change, so comparing pointers is enough. ok is false if anything
-// that concerns all services differs.
+// changedServices reduces two node states to the services that differ between them. States share their
+// unchanged objects, so comparing pointers is enough. ok is false if something has changed that affects all
+// services.
 func changedServices(old, now *api.NodeState) (before, after *api.NodeState, ok bool) {
-	if !maps.Equal(old.Networks, now.Networks) || !maps.EqualFunc(old.Peers, now.Peers, samePeer) || !sameNode(old.Node, now.Node) || !slices.Equal(old.TrustedProxies, now.TrustedProxies) || old.Console != now.Console {
+	if !maps.Equal(old.Networks, now.Networks) || !maps.EqualFunc(old.Peers, now.Peers, samePeer) || !sameNode(old.Node, now.Node) ||
+		!slices.Equal(old.TrustedProxies, now.TrustedProxies) ||
+		old.Console != now.Console {
 		return nil, nil, false
 	}
 	if canaries(old) != nil || canaries(now) != nil {
-		return nil, nil, false // a change of one service concerns another
+		return nil, nil, false // With a canary, a change to one service affects another service.
 	}
 	b, a := *old, *now
 	b.Endpoints, a.Endpoints = map[string]*api.Endpoint{}, map[string]*api.Endpoint{}

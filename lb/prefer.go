@@ -3,20 +3,20 @@ package lb
 import (
 	"net/netip"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// entry is the node that clients come in by, and the nodes, by ID, whose tasks get none of
-// them.
+// entry describes the node through which clients connect, and holds the IDs of the nodes whose tasks must not
+// get those clients' connections.
 type entry struct {
 	node  *api.Node
 	muted map[string]bool
 	version
 }
 
-// zone returns this node's value of the label that a service prefers, if one of the backends
-// that serve has the same: only these then get new connections. Otherwise it returns "", and
-// all do.
+// zone returns this node's value for the node label by which a service prefers nearby tasks, if a usable
+// backend has the same value. Only such backends then get new connections. Otherwise zone returns "", and all
+// backends get connections.
 func (n entry) zone(e *api.Endpoint, serves func(*api.Backend) bool) string {
 	if e.Prefer == "" || n.node == nil {
 		return ""
@@ -33,8 +33,7 @@ func (n entry) zone(e *api.Endpoint, serves func(*api.Backend) bool) string {
 	return ""
 }
 
-// addr returns the address by which clients reach a task on a network; the zero one if they do
-// not.
+// addr returns the IP address at which clients reach a task on a network, or the zero Addr if they cannot reach it.
 func (n entry) addr(b *api.Backend, network string) netip.Addr {
 	if n.muted[b.NodeID] || n.cut[network] && b.NodeID != n.node.ID {
 		return netip.Addr{}
@@ -47,7 +46,8 @@ func (n entry) addr(b *api.Backend, network string) netip.Addr {
 	return netip.Addr{}
 }
 
-// zoneOn is zone for the tasks on one network that are fit for a connection.
+// zoneOn is like zone, but considers only tasks that are reachable on the given network and satisfy the fit
+// predicate.
 func (n entry) zoneOn(e *api.Endpoint, network string, fit test) string {
 	return n.zone(e, func(b *api.Backend) bool { return fit(b) && n.addr(b, network).IsValid() })
 }

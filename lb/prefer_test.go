@@ -10,11 +10,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// zoned returns the state of node n0, which is in a zone. Service web prefers tasks nearby, and
-// has one on each of some nodes, given with their zones; so does its new version.
+// zoned returns the state of node n0, which is in the given zone. Service web prefers nearby tasks. web and
+// next map the nodes that have a task of the service, or of its canary, to their zones.
 func zoned(zone string, web, next map[string]string) *api.NodeState {
 	s := &api.NodeState{
 		Node:     &api.Node{Meta: api.Meta{ID: "n0"}},
@@ -35,7 +35,7 @@ func zoned(zone string, web, next map[string]string) *api.NodeState {
 	}
 	for service, on := range map[string]map[string]string{"web": web, "next": next} {
 		for node, zone := range on {
-			last := 0 // of the addresses: nodes are called n1, n2, ...
+			last := 0 // the last byte of the IP addresses, taken from the node name: n1, n2, ...
 			_, _ = fmt.Sscanf(node, "n%d", &last)
 			if service == "next" {
 				last += 100
@@ -50,8 +50,8 @@ func zoned(zone string, web, next map[string]string) *api.NodeState {
 	return s
 }
 
-// chosen returns the last bytes of the tasks' addresses behind a published port, which must be
-// those behind the virtual address and the HTTP route, too.
+// chosen returns the last bytes of the IP addresses of the tasks behind a published port. It checks that the
+// virtual IP and the HTTP route have the same tasks.
 func chosen(t *testing.T, table Table) string {
 	t.Helper()
 	lasts := func(all []netip.Addr) string {
@@ -106,7 +106,7 @@ func TestPrefer(t *testing.T) {
 			if c.next != nil {
 				return
 			}
-			var relayed []string // to the nodes of the same tasks
+			var relayed []string // a relay must forward to the nodes of the same tasks
 			for _, a := range CompileRelay(s, muted).Ports[0].Backends {
 				relayed = append(relayed, fmt.Sprint(a.As4()[3]))
 			}
@@ -117,7 +117,8 @@ func TestPrefer(t *testing.T) {
 	}
 }
 
-// TestPreferOnOneNetwork: a task that is not on a network does not count there.
+// TestPreferOnOneNetwork checks that a task only counts as a preferred backend on the networks that it is
+// attached to.
 func TestPreferOnOneNetwork(t *testing.T) {
 	s := zoned("east", map[string]string{"n1": "east", "n2": "west"}, nil)
 	for i, b := range s.Endpoints["web"].Backends {
@@ -131,7 +132,7 @@ func TestPreferOnOneNetwork(t *testing.T) {
 	}
 }
 
-// TestNodeMoves: when the labels of a node change, so do the tasks that it leads clients to.
+// TestNodeMoves checks that a node routes clients to different tasks when its zone label changes.
 func TestNodeMoves(t *testing.T) {
 	m := New(Compile)
 	s := zoned("east", map[string]string{"n1": "east", "n2": "west"}, nil)

@@ -6,14 +6,14 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// CompileRelay returns the table of a node that has none of the cluster's networks, and
-// thus no route to tasks: a published port leads to the same port of the nodes that have
-// tasks behind it, and these choose a task. Tasks on muted nodes, given by node ID, do not
-// count. It never leads to this node or to another that would only relay, or a connection
-// could loop forever.
+// CompileRelay returns the load balancer table for a node that cannot use the cluster's networks and
+// therefore has no route to tasks. Each published port is forwarded to the same port on the nodes that run
+// the service's tasks, and those nodes choose a task. Tasks on the nodes whose IDs are in muted are ignored.
+// A port is never forwarded to this node or to another node that would only relay it, because a connection
+// could then loop forever.
 func CompileRelay(state *api.NodeState, muted map[string]bool) Table {
 	t, from := Table{NodeAddr: state.Node.ReplyAddr()}, entry{node: state.Node, muted: muted}
 	taken := map[[2]any]bool{}
@@ -22,14 +22,14 @@ func CompileRelay(state *api.NodeState, muted map[string]bool) Table {
 		for _, p := range e.Ports {
 			k := [2]any{p.Protocol, p.Published}
 			if p.Published == 0 || len(p.HostIPs) > 0 {
-				continue // the other node would not accept what comes from here
+				continue // Skip this port, because the other node would not accept connections to it that are relayed from this node.
 			}
 			if taken[k] {
 				t.Contested = true
 				continue
 			}
 			taken[k] = true
-			nodes := from.relays(e, state.Peers, fittest(listensOn(p), e, nil))
+			nodes := from.relays(e, state.Peers, selectBackendFilter(listensOn(p), e, nil))
 			t.Ports = append(t.Ports, Port{Protocol: p.Protocol, Published: p.Published, Target: p.Published, Backends: nodes, Sleeper: sleeper(e)})
 		}
 	}
@@ -37,8 +37,8 @@ func CompileRelay(state *api.NodeState, muted map[string]bool) Table {
 	return t
 }
 
-// relays returns the addresses of the nodes that have tasks of a service, and get new
-// connections. Each of them prefers tasks of its own zone, too.
+// relays returns the IP addresses of the nodes that run tasks of a service and should get new connections.
+// Each of those nodes also prefers the tasks in its own zone.
 func (n entry) relays(e *api.Endpoint, peers map[string]api.Peer, fit test) []netip.Addr {
 	own := n.node.Addrs()
 	at := func(p api.Peer) netip.Addr { return cmp.Or(own.TunnelTo(p.Addrs()), p.DataPath) }

@@ -7,11 +7,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestRelayed: a port leads once to each node with tasks, and never to one that would only
-// relay.
+// TestRelayed checks that a relayed port has each node with tasks as a backend exactly once, and never a node
+// that would only relay again.
 func TestRelayed(t *testing.T) {
 	node := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, last}) }
 	s := &api.NodeState{
@@ -32,7 +32,7 @@ func TestRelayed(t *testing.T) {
 	}
 	serve("a", 8080, "n3", "n2", "n3")
 	serve("b", 8081, "n1", "n4", "n5", "unknown")
-	serve("c", 8080, "n2") // the first has it
+	serve("c", 8080, "n2") // service a already has this port
 	port := func(protocol string, number uint16, to ...netip.Addr) Port {
 		return Port{Protocol: protocol, Published: number, Target: number, Backends: to}
 	}
@@ -52,7 +52,7 @@ func TestRelayed(t *testing.T) {
 	}
 }
 
-// TestRelayedOverIPv6: a node relays in an IP version that both nodes have, IPv4 if it can.
+// TestRelayedOverIPv6 checks that a node relays over an IP version that both nodes have, and prefers IPv4.
 func TestRelayedOverIPv6(t *testing.T) {
 	addr := netip.MustParseAddr
 	for want, self := range map[string]*api.Node{

@@ -7,24 +7,24 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// served is what a node serves by one IP version.
+// served holds the routing mesh state of a node for one IP version, IPv4 or IPv6.
 type served struct {
 	ipv6    bool
 	compile func(*api.NodeState, map[string]bool) Table
 	planes  []Plane
-	// carries reports whether a tunnel carries IPv6; nil if all do.
+	// carries reports whether an encrypted or unencrypted overlay tunnel supports IPv6. If it is nil, all tunnels do.
 	carries func(encrypted bool) bool
 
-	used  atomic.Bool    // the planes have something
-	ended bool           // they have nothing, not even from the daemon's last run
-	state *api.NodeState // nil if nothing is served
+	used  atomic.Bool    // true once a load balancing table has been applied to the data planes (kernel rules or userspace proxy)
+	ended bool           // the data planes are cleared, including anything left from the daemon's previous run
+	state *api.NodeState // the latest node state from the managers; nil if the routing mesh serves nothing
 	muted map[string]bool
-	cut   map[string]bool // see version
-	// services is the table of the state, and table the one that is served: with the ports of
-	// standalone containers.
+	cut   map[string]bool // the IDs of the networks on which tasks of other nodes are unreachable over this IP version
+	// services is the table compiled from the node state. table is the table that is actually served, which
+	// also includes the published ports of standalone containers.
 	services, table Table
 }
 
@@ -34,7 +34,7 @@ func (s *served) apply(ctx context.Context, state *api.NodeState, muted map[stri
 		if !hasIPv6(state) {
 			return s.end(ctx)
 		}
-		v = version{ipv6: true, networks: state.Networks, cut: s.cutOff(state)}
+		v = ipv6Version(state, s.cutOff(state))
 	}
 	same := maps.Equal(s.cut, v.cut)
 	s.cut = v.cut
@@ -57,28 +57,16 @@ func (s *served) apply(ctx context.Context, state *api.NodeState, muted map[stri
 	return errors.Join(errs...)
 }
 
-// cutOff returns the networks whose tunnel carries no IPv6, by ID.
+// cutOff returns the IDs of the networks whose overlay tunnel does not support IPv6.
 func (s *served) cutOff(state *api.NodeState) map[string]bool {
-	if s.carries == nil || len(state.Peers) == 0 {
+	if s.carries == nil {
 		return nil
 	}
-	cut, carries := map[string]bool{}, map[bool]bool{}
-	for id, n := range state.Networks {
-		if !n.Dual(state.Node) {
-			continue
-		}
-		if _, known := carries[n.Encrypted()]; !known {
-			carries[n.Encrypted()] = s.carries(n.Encrypted())
-		}
-		if !carries[n.Encrypted()] {
-			cut[id] = true
-		}
-	}
-	return cut
+	return state.CutOffFromIPv6(s.carries)
 }
 
-// next returns the table of a state. If only some services differ from the last state, and the same networks
-// are cut off, it compiles only those.
+// next compiles the table for a new node state. If only some services have changed since the last state, and
+// the set of networks without IPv6 tunnels is the same, it recompiles only the changed services.
 func (s *served) next(state *api.NodeState, muted map[string]bool, same bool) Table {
 	if same && s.state != nil && !s.services.Contested && maps.Equal(s.muted, muted) {
 		if before, after, ok := changedServices(s.state, state); ok {
@@ -90,7 +78,7 @@ func (s *served) next(state *api.NodeState, muted map[string]bool, same bool) Ta
 	return s.compile(state, muted)
 }
 
-// end stops serving, once.
+// end clears the data planes, unless they have already been cleared.
 func (s *served) end(ctx context.Context) error {
 	if s.ended {
 		return nil
@@ -110,8 +98,8 @@ func (s *served) clear(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// endedAddrs lists the addresses of containers that have ended since an earlier state, and
-// those that may only be unlisted: see Change.
+// endedAddrs returns the IP addresses of containers that have stopped since the old state, and the addresses
+// of containers that are no longer listed but may still be running. See Change.
 func (v version) endedAddrs(old, now *api.NodeState) (ended, unlisted map[netip.Addr]bool) {
 	ended, unlisted = map[netip.Addr]bool{}, map[netip.Addr]bool{}
 	for id, r := range old.Remotes {

@@ -4,19 +4,19 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// SharedNetwork is a client in subnet From of a network, and a task that it is sent to at
-// To, an address on another network. The task is also on the client's network, and would
-// answer a datagram from its address there, which the client does not expect. (A TCP
-// connection answers from the address that it was opened to.)
+// SharedNetwork describes a client (in the subnet From) whose traffic is forwarded to a task's IP address
+// (To) on a different network, although the task is also attached to the client's network. The task would
+// reply to a UDP datagram from its address on the client's network, which the client does not expect. TCP is
+// not affected, because a connection always replies from the address that the client connected to.
 type SharedNetwork struct {
 	From netip.Prefix
 	To   netip.Addr
 }
 
-// sharedNetworks returns the shared networks of a service's tasks.
+// sharedNetworks returns the SharedNetwork entries for the tasks of a service that publishes UDP ports.
 func (v version) sharedNetworks(state *api.NodeState, e *api.Endpoint, ingress string) (out []SharedNetwork) {
 	for _, b := range e.Backends {
 		if anyUDP(e.Ports) {
@@ -39,7 +39,9 @@ func anyUDP(ports []api.Port) bool {
 	return slices.ContainsFunc(ports, func(p api.Port) bool { return p.Protocol == "udp" })
 }
 
-// appendSharedNetworks adds the clients on a task's networks other than that of on.
+// appendSharedNetworks appends an entry for each subnet that the task is attached to, except for the subnets
+// of the network through which the routing mesh reaches the task (the parameter "on"). UDP clients in the
+// listed subnets would get replies from an unexpected IP address.
 func (v version) appendSharedNetworks(out []SharedNetwork, state *api.NodeState, b api.Backend, on api.Attachment) []SharedNetwork {
 	to := v.addr(on)
 	for _, at := range b.Networks {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestKin(t *testing.T) {
@@ -16,7 +16,7 @@ func TestKin(t *testing.T) {
 		}
 		return all
 	}
-	s := small() // front is on ing and web, and publishes a UDP port
+	s := small() // The service "front" is on the networks "ing" and "web", and publishes a UDP port.
 	if all := got(s); !slices.Equal(all, []string{"10.0.1.0/24 10.0.0.8", "10.0.1.0/24 10.0.0.9"}) {
 		t.Errorf("through the mesh: %v", all)
 	}

@@ -1,6 +1,6 @@
-// Package lb is the routing mesh: it compiles the managers' state into one table of virtual
-// addresses, published ports and the tasks behind them. Data planes serve the table:
-// package nft in the kernel, package proxy in userspace.
+// Package lb is the routing mesh. It compiles the state from the managers into one table of virtual IPs,
+// published ports and their backend tasks. Data planes implement the table: package nft in the kernel, and
+// package proxy in userspace.
 package lb
 
 import (
@@ -9,55 +9,59 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Table is everything that the mesh of one node serves. Equal states compile to equal
-// tables.
+// Table describes everything that the routing mesh serves on one node. Equal node states compile to equal tables.
 type Table struct {
-	// NodeAddr is the address that tasks see for local clients that used 127.0.0.1, if the
-	// host has it; zero if none is known.
+	// NodeAddr is the source address that tasks see when a local client connects to 127.0.0.1, provided that
+	// the host has this address. It is zero if no address is known.
 	NodeAddr netip.Addr
-	Peers    []PeerAddr     // only for IPv4
-	Subnets  []netip.Prefix // of all networks, including VIPs
-	// IPv6Subnets are those of the same networks that the table for IPv6 has. The HTTP router needs both.
+	Peers    []PeerAddr     // set only in the IPv4 table
+	Subnets  []netip.Prefix // the subnets of all networks, including their virtual IPs
+	// IPv6Subnets are the IPv6 subnets of the same networks, as listed in the IPv6 table. The reverse proxy
+	// needs the subnets of both IP versions.
 	IPv6Subnets []netip.Prefix
 	Ports       []Port
 	VIPs        []VIP
 	HTTP        []HTTPService // sorted by ID
-	// WebPorts are services that publish port 80 or 443 themselves, on any node: requests are
-	// theirs to route.
+	// WebPorts lists the services that publish port 80 or 443 themselves, on any node. These services route
+	// HTTP requests instead of the built-in reverse proxy.
 	WebPorts []WebPort
-	// Proxies are those in front of the HTTP routes that tell who the client is.
+	// Proxies are the trusted proxies in front of the built-in reverse proxy, which may report the original
+	// client's IP address.
 	Proxies []netip.Prefix
-	// Console is the host at which the node serves the console; "" for none.
+	// Console is the domain at which the node serves the web console. It is "" if the node does not serve the
+	// console.
 	Console string
-	// Hairpins are connections of a local task to itself through the mesh.
+	// Hairpins lists the connections that a local task can make to itself through the routing mesh.
 	Hairpins []Hairpin
-	// SharedNetworks are clients of a published UDP port that share another network with
-	// the task than the one it is reached on.
+	// SharedNetworks lists the clients of a published UDP port that share a network with the task, other than
+	// the network that the task is reached on.
 	SharedNetworks []SharedNetwork
-	// Contested reports whether several services claim the same port or address; the first
-	// of them has it.
+	// Contested is true if several services claim the same port or virtual IP. The first of these services
+	// gets the port or virtual IP.
 	Contested bool
 }
 
-// Port is a published port and what serves it.
+// Port is a published port and its backend tasks.
 type Port struct {
 	Protocol  string // tcp, udp or sctp
 	Published uint16
-	// HostIP is the only address of the host that the port is open on, if the host has it; the zero
-	// one for all. A port may be there once for each of several addresses.
+	// HostIP restricts the port to one IP address of the host, if the host has that address. The zero value
+	// means all addresses. A port that is published on several addresses appears once per address.
 	HostIP   netip.Addr
 	Target   uint16
-	Backends []netip.Addr // sorted; empty refuses connections
-	// ProxyProtocol makes each TCP connection to a task begin with a header that names the
-	// client. That requires a plane in userspace.
+	Backends []netip.Addr // sorted; if the list is empty, connections are refused
+	// ProxyProtocol starts each TCP connection to a task with a PROXY protocol header that contains the
+	// client's address. This requires a userspace data plane.
 	ProxyProtocol bool
-	Sleeper       *Sleeper // nil unless connections wait while there are no backends
+	Sleeper       *Sleeper // set if the service scales to zero, so that connections wait while there are no backends
+	// ToIPv4 marks a port in the IPv6 table whose Backends are IPv4 addresses. This requires a userspace data plane.
+	ToIPv4 bool
 }
 
-// on returns the port once for each of these addresses, or as it is if there are none.
+// on returns one copy of the port for each host IP address. If hostIPs is empty, it returns the port unchanged.
 func (p Port) on(hostIPs []netip.Addr) []Port {
 	if len(hostIPs) == 0 {
 		return []Port{p}
@@ -70,16 +74,16 @@ func (p Port) on(hostIPs []netip.Addr) []Port {
 	return out
 }
 
-// VIP is a virtual address and what serves it, on every port.
+// VIP is a service's virtual IP and its backend tasks. It forwards traffic on all ports.
 type VIP struct {
 	Addr     netip.Addr
-	Backends []netip.Addr // sorted; empty refuses connections
-	Sleeper  *Sleeper     // as of a Port
+	Backends []netip.Addr // sorted; if the list is empty, connections are refused
+	Sleeper  *Sleeper     // set if the service scales to zero, so that connections wait while the service has no tasks
 }
 
-// Sleeper is a service that gets a task when a client connects.
+// Sleeper is a service that scales to zero and starts a task when a client connects.
 type Sleeper struct {
-	Service string // its ID
+	Service string // the service ID
 	api.Wake
 }
 
@@ -94,15 +98,15 @@ func (s *Sleeper) equal(t *Sleeper) bool {
 	return s == t || s != nil && t != nil && s.Service == t.Service && slices.Equal(s.Except, t.Except)
 }
 
-// Hairpin is a connection whose ends are the same container: From is its source address, To
-// its address as the chosen backend.
+// Hairpin is a connection from a container to itself through the routing mesh. From is the container's source
+// address, and To is its address as the selected backend.
 type Hairpin struct{ From, To netip.Addr }
 
-// PeerAddr is an address of another node, with that at which its tunnel ends.
+// PeerAddr pairs an IP address of another node with the address of that node's tunnel endpoint.
 type PeerAddr struct{ Addr, Tunnel netip.Addr }
 
-// WithPorts returns the table with only some of its ports, for a plane that leaves the
-// others to another.
+// WithPorts returns a copy of the table with only the ports that keep accepts. A data plane uses it to leave
+// the other ports to another data plane.
 func (t Table) WithPorts(keep func(Port) bool) Table {
 	all := t.Ports
 	t.Ports = nil
@@ -114,8 +118,8 @@ func (t Table) WithPorts(keep func(Port) bool) Table {
 	return t
 }
 
-// Compile returns the table of a node. Tasks on muted nodes, given by node ID, get no new
-// connections.
+// Compile returns the routing mesh table for a node. muted is a set of node IDs, and tasks on these nodes
+// receive no new connections.
 func Compile(state *api.NodeState, muted map[string]bool) Table {
 	t := compile(state, muted, version{})
 	t.Proxies, t.Console = state.TrustedProxies, state.Console
@@ -126,11 +130,12 @@ func Compile(state *api.NodeState, muted map[string]bool) Table {
 	return t
 }
 
-// CompileIPv6 returns the table for IPv6: published ports and virtual addresses only, as HTTP routes
-// reach tasks by IPv4. Ports whose tasks have no IPv6 addresses are missing, and so are tasks of other nodes
-// on the networks in cut, by ID.
+// CompileIPv6 returns the IPv6 table. It contains only published ports and virtual IPs, because the reverse
+// proxy connects to tasks over IPv4. cut holds the IDs of networks on which tasks of other nodes are
+// unreachable over IPv6. If none of a port's tasks is reachable over IPv6, the port forwards to their IPv4
+// addresses.
 func CompileIPv6(state *api.NodeState, muted, cut map[string]bool) Table {
-	return compile(state, muted, version{ipv6: true, networks: state.Networks, cut: cut})
+	return compile(state, muted, ipv6Version(state, cut))
 }
 
 func compile(state *api.NodeState, muted map[string]bool, v version) Table {
@@ -164,8 +169,8 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 		hostIP   netip.Addr
 	}
 	ports, vips := map[portKey]bool{}, map[netip.Addr]bool{}
-	// Managers never assign a port to two services, or on one node to two tasks; if they
-	// did, the first would have it, on every node alike.
+	// Managers never assign a port to two services, or to two tasks on the same node. If that happened
+	// anyway, the first service or task would get the port, consistently on every node.
 	publish := func(p Port, hostIPs []netip.Addr) {
 		hostIPs, ok := v.hostIPs(hostIPs)
 		if !ok {
@@ -174,7 +179,7 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 		for _, p := range p.on(hostIPs) {
 			key := portKey{p.Protocol, p.Published, p.HostIP}
 			switch {
-			case p.Published == 0: // none is assigned
+			case p.Published == 0: // No port number has been assigned.
 			case ports[key]:
 				t.Contested = true
 			default:
@@ -184,35 +189,18 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 		}
 	}
 	from, versions := entry{state.Node, muted, v}, canaries(state)
-	// to returns the backends on a network, with those of a new version. ok is false if none of them
-	// has an address of this IP version.
-	to := func(e *api.Endpoint, network string, fit, fitNew test) (out []netip.Addr, ok bool) {
-		c := versions[e.ServiceName]
-		out = from.backends(e, network, fit)
-		if c != nil {
-			out = shared(out, from.backends(c, network, fitNew), c.Canary.Share)
-		}
-		if len(out) > 0 || !v.ipv6 {
-			return out, true
-		}
-		other := entry{state.Node, muted, version{}}
-		return nil, len(other.backends(e, network, fit)) == 0 && (c == nil || len(other.backends(c, network, fitNew)) == 0)
-	}
-	// Without IPv6 on the ingress network, no published port is served on it.
-	reachable := !v.ipv6 || state.Networks[ingress].Dual(state.Node)
-	var own []hostPort // ports on all nodes have priority
+	// If the ingress network has no IPv6, published ports are not served over IPv6.
+	reachable := !v.ipv6 || v.published
+	var own []hostPort // Host-mode ports are added last, because ports that are published on all nodes take priority.
 	for _, id := range slices.Sorted(maps.Keys(state.Endpoints)) {
 		e := state.Endpoints[id]
 		for _, p := range e.Ports {
-			fit := fittest(listensOn(p), e, versions[e.ServiceName])
-			backends, ok := to(e, ingress, fit, fit)
-			if !ok || !reachable {
-				continue // the port stays with the host's programs
+			if !reachable {
+				break
 			}
-			publish(Port{
-				Protocol: p.Protocol, Published: p.Published, Target: p.Target, Backends: backends,
-				ProxyProtocol: e.ProxyProtocol && p.Protocol == "tcp", Sleeper: sleeper(e),
-			}, p.HostIPs)
+			if port, ok := from.port(e, versions[e.ServiceName], ingress, p); ok {
+				publish(port, p.HostIPs)
+			}
 		}
 		for _, a := range e.VIPs {
 			on, here := state.Networks[a.NetworkID]
@@ -228,11 +216,8 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 				continue
 			}
 			vips[addr] = true
-			backends, ok := to(e, a.NetworkID, anyTask, fittest(listens, e, versions[e.ServiceName]))
-			vip := VIP{Addr: addr, Backends: backends}
-			if ok {
-				vip.Sleeper = sleeper(e)
-			}
+			vip := from.vip(e, versions[e.ServiceName], a.NetworkID)
+			vip.Addr = addr
 			t.VIPs = append(t.VIPs, vip)
 		}
 		if !v.ipv6 {
@@ -259,8 +244,8 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 	return t
 }
 
-// backends returns the addresses on one network of those tasks of a service that get new
-// connections, if they are fit for them.
+// backends returns the IP addresses, on one network, of the service's tasks that may receive new connections
+// and that the given filter function accepts.
 func (n entry) backends(e *api.Endpoint, network string, fit test) []netip.Addr {
 	var out []netip.Addr
 	zone := n.zoneOn(e, network, fit)
@@ -274,8 +259,8 @@ func (n entry) backends(e *api.Endpoint, network string, fit test) []netip.Addr 
 	return slices.Compact(out)
 }
 
-// hairpins pairs the addresses of each local task: whichever network it reaches the mesh
-// by, it may be chosen on any.
+// hairpins returns all pairs of IP addresses of each local task. A task can enter the routing mesh through
+// any of its networks and be selected as the backend on any of them.
 func (v version) hairpins(e *api.Endpoint, node *api.Node) []Hairpin {
 	var out []Hairpin
 	for _, b := range e.Backends {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -80,7 +80,7 @@ func TestCompile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := render(Compile(tc.state, tc.muted))
-			for range 10 { // maps have no order, tables do
+			for range 10 { // Repeat to check that the table does not depend on the iteration order of maps.
 				if again := render(Compile(tc.state, tc.muted)); again != got {
 					t.Fatalf("differs from one time to the next:\n%s\n%s", got, again)
 				}

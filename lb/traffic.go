@@ -10,34 +10,36 @@ type PortID struct {
 	Published uint16
 }
 
-// Traffic is what came in by a published port of this node. The totals grow while the port is
-// published. They start again at zero when another program removes the node's firewall
-// rules, and those of ports that userspace serves do with each start of the daemon.
+// Traffic holds the traffic counters of a published port on this node. The totals grow as long as the port is
+// published. They reset to zero when another program removes the node's firewall rules. For ports that the
+// userspace proxy serves, they reset whenever the daemon starts.
 type Traffic struct {
-	// Opened counts the connections that went to a task. A UDP client counts again after it
-	// was silent for so long that the mesh has forgotten it.
+	// Opened counts the connections that were forwarded to a task. A UDP client is counted again if it was
+	// idle for so long that the routing mesh dropped its session.
 	Opened uint64
-	// Refused counts the connections that no task could take; of UDP, each datagram.
+	// Refused counts the connections that were refused because no task was available. For UDP, each datagram
+	// is counted.
 	Refused uint64
-	// Received and Sent count bytes from and to the clients. The kernel counts whole IP
-	// packets, userspace what they carry.
+	// Received and Sent count the bytes received from and sent to clients. The kernel data plane counts whole
+	// IP packets, and the userspace proxy counts only the payload.
 	Received, Sent uint64
 }
 
-// Counter is a data plane, or part of one, that counts.
+// Counter is a data plane, or a part of a data plane, that counts traffic.
 type Counter interface {
-	// Traffic returns the totals of the ports that it counts; nil if it cannot count now.
+	// Traffic returns the traffic totals of the ports that this data plane counts. It returns nil if the
+	// counters are currently unavailable.
 	Traffic() (map[PortID]Traffic, error)
 }
 
-// Traffic returns what came in by each published port of this node. Ports that cannot be
-// counted are missing, and the error says why.
+// Traffic returns the traffic counters of each published port on this node. Ports whose counters are
+// unavailable are omitted, and the error explains why.
 func (m *Mesh) Traffic() (map[PortID]Traffic, error) {
 	out, _, err := m.count()
 	return out, err
 }
 
-// count returns the traffic, and whether all ports could be counted.
+// count returns the traffic counters per port and reports whether the counters of all ports were available.
 func (m *Mesh) count() (out map[PortID]Traffic, all bool, err error) {
 	out, all = map[PortID]Traffic{}, true
 	var errs []error
@@ -56,7 +58,7 @@ func (m *Mesh) count() (out map[PortID]Traffic, all bool, err error) {
 	return out, all, errors.Join(errs...)
 }
 
-// Plus adds up two figures.
+// Plus returns the sum of two sets of traffic counters.
 func (t Traffic) Plus(o Traffic) Traffic {
 	return Traffic{Opened: t.Opened + o.Opened, Refused: t.Refused + o.Refused, Received: t.Received + o.Received, Sent: t.Sent + o.Sent}
 }

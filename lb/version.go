@@ -3,18 +3,29 @@ package lb
 import (
 	"net/netip"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// version is an IP version: the addresses that a table of it has. The zero one is IPv4.
+// version is an IP version. It selects the addresses that go into the table for that IP version. The zero
+// value is IPv4.
 type version struct {
 	ipv6     bool
-	networks map[string]*api.Network // that the node knows, by ID; only for IPv6
-	// cut are networks, by ID, on which this version does not reach the tasks of other nodes.
+	networks map[string]*api.Network // the networks known to this node, by ID; set only for IPv6
+	// cut holds the IDs of networks on which tasks of other nodes are unreachable over this IP version.
 	cut map[string]bool
+	// published is true if published ports are open on IPv6, which is the case if the ingress network has
+	// IPv6 enabled.
+	published bool
 }
 
-// addr returns a container's address on a network; the zero one if it has none.
+// ipv6Version returns the settings that select IPv6 addresses when the load balancing table is built from the
+// node's state.
+func ipv6Version(state *api.NodeState, cut map[string]bool) version {
+	return version{ipv6: true, networks: state.Networks, cut: cut, published: state.PublishesOnIPv6()}
+}
+
+// addr returns a container's IP address on a network, or the zero address if the container has no address of
+// this IP version.
 func (v version) addr(at api.Attachment) netip.Addr {
 	if v.ipv6 {
 		return at.IPv6(v.networks[at.NetworkID])
@@ -22,7 +33,7 @@ func (v version) addr(at api.Attachment) netip.Addr {
 	return ipv4(at.Addr.Addr())
 }
 
-// virtual returns a service's address on one of the networks that the node knows.
+// virtual returns a service's virtual IP of this IP version on a network that is known to this node.
 func (v version) virtual(a api.VIP, on *api.Network) netip.Addr {
 	if v.ipv6 {
 		return on.IPv6Of(a.Addr)
@@ -37,7 +48,7 @@ func ipv4(a netip.Addr) netip.Addr {
 	return a
 }
 
-// subnets returns the ranges of a network's addresses.
+// subnets returns a network's subnets of this IP version.
 func (v version) subnets(n *api.Network) (out []netip.Prefix) {
 	if v.ipv6 {
 		return n.IPv6Subnets()
@@ -50,9 +61,9 @@ func (v version) subnets(n *api.Network) (out []netip.Prefix) {
 	return out
 }
 
-// hostIPs returns those of a port's addresses that it is open on in a table; ok is false if there are
-// none, although the port has some. The table for IPv4 has all of them: userspace serves both versions by
-// it.
+// hostIPs returns the host IP addresses that a port is open on in the table for this IP version. ok is false
+// if the port is restricted to specific addresses and none of them belongs in this table. The IPv4 table
+// keeps all addresses, because the userspace proxy serves both IP versions from that table.
 func (v version) hostIPs(all []netip.Addr) (out []netip.Addr, ok bool) {
 	if !v.ipv6 || len(all) == 0 {
 		return all, true
@@ -65,10 +76,10 @@ func (v version) hostIPs(all []netip.Addr) (out []netip.Addr, ok bool) {
 	return out, len(out) > 0
 }
 
-// hasIPv6 reports whether containers on the state's node have IPv6 addresses on a network.
+// hasIPv6 reports whether containers on this node have IPv6 addresses on at least one network.
 func hasIPv6(state *api.NodeState) bool {
 	for _, n := range state.Networks {
-		if n.Dual(state.Node) {
+		if n.RoutesIPv6(state.Node) {
 			return true
 		}
 	}

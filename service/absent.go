@@ -8,30 +8,29 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// A job should run once. So its task on a node that is DOWN is stopped only when another
-// has taken its place: until then it may return with its node, and go on. While the node's
-// host still answers, only its daemon is away, and the task is not replaced at all.
+// A job should run only once. A job's task on a node that is DOWN is therefore stopped only after another
+// task has replaced it. Until then, the task may continue when its node returns. If the node's host still
+// responds and only its daemon is down, the task is not replaced at all.
 
-// absent reports whether a job's task may return with its node, which is lost.
+// absent reports whether a job's task is on a lost node and may continue when that node returns.
 func (p *planner) absent(t *task) bool {
 	return t.Iteration != nil && t.wanted() && !t.over() && t.NodeID != "" && p.nodeLost(t) && p.returns(t)
 }
 
-// returns reports whether a job's task on a node that is DOWN may go on there when the node
-// is back.
+// returns reports whether a job's task on a node that is DOWN may continue there when the node returns.
 func (p *planner) returns(t *task) bool {
 	n := p.node(t.NodeID)
 	return t.Iteration != nil && p.service != nil && n != nil && n.Status.State == swarm.NodeStateDown &&
 		scheduler.Eligible(n, p.request(t.Revision))
 }
 
-// onlyDaemonAway reports whether a node is DOWN although its containers go on. After the
-// time that a run may be late, it counts as lost all the same.
-func (p *planner) onlyDaemonAway(n *api.Node) bool {
+// onlyDaemonDown reports whether a node is DOWN only because its daemon is down, while its containers keep
+// running. After the job's run deadline has passed, the node counts as lost anyway.
+func (p *planner) onlyDaemonDown(n *api.Node) bool {
 	if !n.HostUp || p.service == nil {
 		return false
 	}
@@ -43,13 +42,13 @@ func (p *planner) onlyDaemonAway(n *api.Node) bool {
 	return true
 }
 
-// runDeadline is how late a run may start, and how long it waits for nodes.
+// runDeadline returns how late a job run may start, which is also how long the run waits for unavailable nodes.
 func (p *planner) runDeadline() time.Duration {
 	return cmp.Or(p.service.Settings().RunDeadline, defaultRunDeadline)
 }
 
-// supersede stops a task because another took its place, or its run has ended. On a node
-// that is DOWN it may go on for some time.
+// supersede stops a task because another task has replaced it or its job run has finished. If its node is
+// DOWN, the task may keep running for some time.
 func (p *planner) supersede(t *task) {
 	if p.returns(t) && !t.over() {
 		t.edit().ReplacedAt = new(p.now.UTC())
@@ -57,9 +56,8 @@ func (p *planner) supersede(t *task) {
 	t.stop()
 }
 
-// tellOverlaps says of tasks that went on after they were superseded, because their node
-// was DOWN.
-func (p *planner) tellOverlaps() {
+// reportOverlaps records a warning for each task that kept running after it was superseded because its node was DOWN.
+func (p *planner) reportOverlaps() {
 	for _, s := range p.slots {
 		for _, t := range s.tasks {
 			if t.ReplacedAt == nil || t.gone || !t.over() {
@@ -68,17 +66,19 @@ func (p *planner) tellOverlaps() {
 			until, replaced := t.Status.Timestamp, *t.ReplacedAt
 			n := t.edit()
 			n.ReplacedAt = nil
-			// If it has failed, that may have been when its host did.
+			// Ignore failed tasks, because such a task may have died when its host failed.
 			ran := t.Status.State == swarm.TaskStateShutdown || t.Status.State == swarm.TaskStateComplete
 			if !ran || !until.After(replaced) {
 				continue
 			}
 			beside := "after its run had ended"
 			if slices.ContainsFunc(s.tasks, func(o *task) bool { return o != t && o.Iteration != nil && *o.Iteration == *t.Iteration }) {
-				beside = "beside its replacement"
+				beside = "alongside its replacement"
 			}
-			text := fmt.Sprintf("ran on %s until %s UTC: its node was down", beside, until.UTC().Format(time.TimeOnly))
-			n.Status.Err = cmp.Or(n.Status.Err, text)
+			text := fmt.Sprintf("kept running %s until %s UTC: its node was down", beside, until.UTC().Format(time.TimeOnly))
+			if n.Status.Err == "" {
+				n.SetError(text, api.Reason{})
+			}
 			if p.service.Schedule.Run(*t.Iteration) != nil {
 				p.editSchedule().Run(*t.Iteration).Warn(fmt.Sprintf("the task on %s %s", p.nodeNameOf(t), text))
 			}

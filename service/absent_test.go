@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// nodeDown takes a node down; its host still answers if only its daemon is away.
+// nodeDown marks a node as down. hostUp means that only the daemon is down and the host is still reachable.
 func (w *world) nodeDown(id string, hostUp bool) {
 	w.t.Helper()
 	w.setNode(id, func(n *api.Node) {
@@ -24,8 +24,8 @@ func (w *world) nodeBack(id string) {
 	w.setNode(id, func(n *api.Node) { n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateReady}, time.Now()) })
 }
 
-// TestJobSurvivesItsDaemon: a job's task is not repeated while its node is DOWN but its host
-// answers, because its container goes on.
+// TestJobSurvivesItsDaemon checks that a job's task is not rerun while its node is DOWN but the host is still
+// reachable, because the task's container keeps running.
 func TestJobSurvivesItsDaemon(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		_, tasks := w.starts("complete 10m")
@@ -43,7 +43,7 @@ func TestJobSurvivesItsDaemon(t *testing.T) {
 		}
 		w.wait(35 * time.Minute)
 		node = w.tasks(isRunning)[0].NodeID
-		w.nodeDown(node, true) // for good
+		w.nodeDown(node, true) // This time the node does not come back.
 		w.wait(55 * time.Minute)
 		if n := len(tasks[2]); n != 1 {
 			t.Errorf("it had %d tasks while its node was awaited%s", n, w.dump())
@@ -53,8 +53,8 @@ func TestJobSurvivesItsDaemon(t *testing.T) {
 	})
 }
 
-// TestJobReturnsWithItsNode: if no other node takes a job's task, it goes on when its own
-// is back.
+// TestJobReturnsWithItsNode checks that a job's task continues when its node comes back, if no other node
+// could take over the task.
 func TestJobReturnsWithItsNode(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		_, tasks := w.starts("complete 10m")
@@ -72,8 +72,8 @@ func TestJobReturnsWithItsNode(t *testing.T) {
 	})
 }
 
-// TestJobRanTwice: a job's task whose host is lost is replaced. If it ran on, users are told
-// when its node is back.
+// TestJobRanTwice checks that a job's task is replaced when its host is unreachable. If the original task
+// kept running, users are informed when its node comes back.
 func TestJobRanTwice(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.starts("complete 30m")
@@ -87,7 +87,7 @@ func TestJobRanTwice(t *testing.T) {
 		}
 		w.nodeBack(old.NodeID)
 		w.wait(time.Minute)
-		const want = "ran on beside its replacement until 01:06:00 UTC: its node was down"
+		const want = "kept running alongside its replacement until 01:06:00 UTC: its node was down"
 		if now, _ := w.store.View().Tasks.Get(old.ID); now.Status.State != swarm.TaskStateShutdown || now.Status.Err != want {
 			t.Errorf("the old task is %s: %s", now.Status.State, now.Status.Err)
 		}
@@ -100,7 +100,7 @@ func TestJobRanTwice(t *testing.T) {
 	})
 }
 
-// TestJobAtMostOnce: without retries, a task whose node is lost is not repeated either.
+// TestJobAtMostOnce checks that a job with restarts disabled does not rerun a task even if the task's node is lost.
 func TestJobAtMostOnce(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		_, tasks := w.starts("complete 10m")
@@ -119,7 +119,7 @@ func TestJobAtMostOnce(t *testing.T) {
 		w.nodeDown(w.tasks(isRunning)[0].NodeID, false)
 		w.wait(time.Hour)
 		w.expectRuns("03:00 complete, 06:00 failed")
-		if why := w.service().Schedule.Runs[1].Err; !strings.HasPrefix(why, "not known whether it completed on n") {
+		if why := w.service().Schedule.Runs[1].Err; !strings.HasPrefix(why, "unknown whether the task completed on n") {
 			t.Errorf("it failed because %s", why)
 		}
 		if len(tasks[1]) != 1 || len(tasks[2]) != 1 {
@@ -129,8 +129,8 @@ func TestJobAtMostOnce(t *testing.T) {
 	})
 }
 
-// TestOnlyOneAfterReturn: a service's only node was down. When it is back, the new task
-// starts there only after the old one has ended: both may use the same volume.
+// TestOnlyOneAfterReturn checks that when a service's only node comes back after being down, no new task
+// starts while the old task still runs. Both tasks might use the same volume.
 func TestOnlyOneAfterReturn(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.create(1, "database")
@@ -138,7 +138,7 @@ func TestOnlyOneAfterReturn(t *testing.T) {
 		w.nodeDown("n1", false)
 		w.wait(time.Minute)
 		w.nodeBack("n1")
-		for range 20 {
+		for range 100 {
 			w.wait(50 * time.Millisecond)
 			if n := len(w.tasks(func(t *api.Task) bool { return t.Status.State == swarm.TaskStateRunning })); n > 1 {
 				t.Fatalf("%d tasks run%s", n, w.dump())
@@ -149,8 +149,8 @@ func TestOnlyOneAfterReturn(t *testing.T) {
 	})
 }
 
-// TestJobNeverRepeated: a job without a schedule is not repeated either, however long its
-// node is away.
+// TestJobNeverRepeated checks that an unscheduled job with restarts disabled is not rerun, no matter how long
+// its node is down.
 func TestJobNeverRepeated(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		_, tasks := w.starts("complete 10m")
@@ -170,8 +170,8 @@ func TestJobNeverRepeated(t *testing.T) {
 	})
 }
 
-// TestLongJobReturns: how long a run waits for a lost node does not depend on how long it has
-// lasted before.
+// TestLongJobReturns checks that the time for which a job run waits for a lost node does not depend on how
+// long the job has already been running.
 func TestLongJobReturns(t *testing.T) {
 	for _, global := range []bool{false, true} {
 		inWorld(t, 2, func(w *world) {
@@ -200,8 +200,8 @@ func TestLongJobReturns(t *testing.T) {
 	}
 }
 
-// TestLostJobHoldsUpTheNext: a task that is not replaced while its node is lost may go on, so
-// the next run does not start beside it.
+// TestLostJobHoldsUpTheNext checks that the next run of a scheduled job does not start while a task of the
+// previous run is on a lost node and was not replaced. That task may still be running.
 func TestLostJobHoldsUpTheNext(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.starts("complete 90m")

@@ -6,14 +6,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// absentNodes returns the nodes that the current run still needs. In a global job each has
-// to run a task, and was a member when the run began, but cannot take one, or lost it. A
-// node that is to run no tasks is drained, and is not among them. In a replicated job they
-// are lost with tasks that may not be tried again.
+// absentNodes returns the unavailable nodes that the current job run still needs. For a global job, these are
+// nodes that were members when the run started and must run a task, but cannot accept one or have lost their
+// task. Drained nodes are not included, because they are not supposed to run tasks. For a replicated job,
+// these are lost nodes with tasks that must not be retried.
 func (p *planner) absentNodes() (nodes []*api.Node) {
 	if modeOf(p.service).GlobalJob == nil {
 		for _, s := range p.slots {
@@ -38,7 +38,7 @@ func (p *planner) absentNodes() (nodes []*api.Node) {
 	return nodes
 }
 
-// memberAtStart reports whether a node was a member when the job was started.
+// memberAtStart reports whether a node was a member of the cluster when the job run started.
 func (p *planner) memberAtStart(n *api.Node) bool {
 	if run := p.openRun(); run != nil {
 		return !n.CreatedAt.After(run.StartedAt)
@@ -47,8 +47,8 @@ func (p *planner) memberAtStart(n *api.Node) bool {
 	return st == nil || !n.CreatedAt.After(st.LastExecution)
 }
 
-// waitsForNodes reports whether the current run goes on because a node may still take its
-// task, such as one that reboots, or return with it.
+// waitsForNodes reports whether the current job run should stay open because an unavailable node, such as a
+// rebooting node, may still accept its task or return with it.
 func (p *planner) waitsForNodes(absent []*api.Node) bool {
 	since := p.openRun().StartedAt
 	for _, n := range absent {
@@ -64,10 +64,11 @@ func (p *planner) waitsForNodes(absent []*api.Node) bool {
 	return true
 }
 
-// maxNamed is how many nodes the error of a run names.
+// maxNamed is the maximum number of nodes that the error message of a job run lists by name.
 const maxNamed = 4
 
-// didNotRun says on which nodes a run has no task, and why.
+// didNotRun returns a message that lists the nodes on which a job run did not run or did not report a result,
+// each with the reason.
 func (p *planner) didNotRun(absent []*api.Node) string {
 	var names []string
 	for _, n := range absent[:min(len(absent), maxNamed)] {
@@ -84,7 +85,7 @@ func (p *planner) didNotRun(absent []*api.Node) string {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	if modeOf(p.service).GlobalJob == nil {
-		return "not known whether it completed on " + strings.Join(names, ", ")
+		return "unknown whether the task completed on " + strings.Join(names, ", ")
 	}
 	return "did not run on " + strings.Join(names, ", ")
 }

@@ -6,10 +6,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestGlobalJobWaitsForNodes: a run of a global job is complete only if it was on all nodes.
+// TestGlobalJobWaitsForNodes checks that a run of a global job is only complete after the job has run on all nodes.
 func TestGlobalJobWaitsForNodes(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		state := func(s swarm.NodeState) func(*api.Node) { return func(n *api.Node) { n.Status.State = s } }
@@ -24,7 +24,7 @@ func TestGlobalJobWaitsForNodes(t *testing.T) {
 			s.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
 		})
 		w.wait(59 * time.Minute)
-		for _, id := range []string{"n1", "n2", "n3"} { // the whole cluster starts again
+		for _, id := range []string{"n1", "n2", "n3"} { // Simulate a restart of the whole cluster.
 			w.setNode(id, state(swarm.NodeStateDown))
 		}
 		w.wait(5 * time.Minute)
@@ -32,7 +32,7 @@ func TestGlobalJobWaitsForNodes(t *testing.T) {
 		w.setNode("n1", state(swarm.NodeStateReady))
 		w.setNode("n2", state(swarm.NodeStateReady))
 		w.wait(30 * time.Second)
-		w.setNode("n2", state(swarm.NodeStateDown)) // and loses its task
+		w.setNode("n2", state(swarm.NodeStateDown)) // Node n2 goes down again and loses its task.
 		w.wait(5 * time.Minute)
 		w.expectRuns("01:00")
 		w.setNode("n2", state(swarm.NodeStateReady))
@@ -56,11 +56,12 @@ func TestGlobalJobWaitsForNodes(t *testing.T) {
 		w.setNode("n1", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
 		w.wait(time.Hour)
 		w.expectRuns("01:00 complete, 02:00 failed, 03:00 complete, 04:00 failed")
-		expectErr("no node may run it: they are drained, or its constraints exclude them")
+		expectErr("no node can run the job: the nodes are drained, or the job's constraints exclude them")
 	})
 }
 
-// TestAbsentNodeDelaysNoRun: a node that stays away does not keep the next run from starting.
+// TestAbsentNodeDelaysNoRun checks that a node that stays down does not prevent the next run of a scheduled
+// global job.
 func TestAbsentNodeDelaysNoRun(t *testing.T) {
 	for _, overlap := range []string{"skip", "replace"} {
 		inWorld(t, 2, func(w *world) {

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func (t *leaderState) applyAttachment(v *store.View, id string) {
@@ -20,12 +20,12 @@ func (t *leaderState) applyAttachment(v *store.View, id string) {
 	t.free(t.leases.set(id, held))
 }
 
-// waits reports whether an attachment has neither an address nor an error yet.
+// waits reports whether a container attachment is still pending: it has neither an IP address nor an error.
 func waits(g *api.ContainerAttachment) bool { return !g.Addr.IsValid() && g.Err == "" }
 
-// assignAttachments assigns an address, or an error, to each container attachment that
-// waits for one, and deletes those of removed nodes. It runs here, where all addresses
-// are allocated, so that none is assigned twice.
+// assignAttachments assigns an IP address, or an error, to each pending container attachment, and deletes the
+// attachments of removed nodes. It runs in the orchestrator, which allocates all other addresses too, so that
+// no address is assigned twice.
 func (t *leaderState) assignAttachments(ctx context.Context, v *store.View) {
 	if !t.guests {
 		return
@@ -40,7 +40,8 @@ func (t *leaderState) assignAttachments(ctx context.Context, v *store.View) {
 			node, _ := v.Nodes.Get(g.NodeID)
 			n.Dual = t.leases.networks[g.NetworkID].Dual(node)
 			addr, err := t.leases.admit(g)
-			if n.Addr = addr; err != nil {
+			n.Addr = addr
+			if err != nil {
 				n.Err = err.Error()
 			}
 			answered = append(answered, n)
@@ -75,7 +76,7 @@ func (t *leaderState) assignAttachments(ctx context.Context, v *store.View) {
 		return nil
 	})
 	if err == nil {
-		for _, g := range refused { // another owner has that subnet; try again after the next change from the store
+		for _, g := range refused { // The address's subnet now belongs to another owner. Retry after the next change in the store.
 			t.leases.set(g.ID, nil)
 			t.guests = true
 		}
@@ -83,12 +84,12 @@ func (t *leaderState) assignAttachments(ctx context.Context, v *store.View) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
-	// The caller has timed out by now and will ask again. If the outcome is unknown,
-	// the addresses stay leased while this manager leads.
-	t.log.Log(store.LogLevel(err), "cannot save the addresses of containers", zap.Error(err))
+	// The caller has timed out by now and will ask again. If the outcome of the write is unknown, the
+	// addresses stay reserved for as long as this manager is the leader.
+	t.log.Log(store.LogLevel(err), "cannot save the IP addresses of standalone containers", zap.Error(err))
 }
 
-// admit leases the requested address, or the next free one.
+// admit reserves an IP address for a container attachment: the requested address, or otherwise the next free address.
 func (l *leases) admit(g *api.ContainerAttachment) (netip.Prefix, error) {
 	pool, ok := l.pools[g.NetworkID]
 	if !ok {

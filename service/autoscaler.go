@@ -11,58 +11,59 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/notify"
 	"shoal/service/autoscale"
 	"shoal/service/scheduler"
 )
 
-// AutoscalerConfig is what an Autoscaler needs.
+// AutoscalerConfig holds the dependencies of an Autoscaler.
 type AutoscalerConfig struct {
 	Store *store.Store
-	// Usage returns the latest figures of a task; ok is false if there are none.
+	// Usage returns the latest metrics of a task. ok is false if the task has no metrics.
 	Usage func(taskID string) (usage api.TaskUsage, ok bool)
-	// Asked has the services without replicas that clients connect to, by ID.
+	// Asked holds the IDs of services that are scaled to zero and that clients are trying to connect to.
 	Asked *notify.Set
 	Log   *zap.Logger
 }
 
-// Autoscaler sets the number of replicas of services that have the label shoal.autoscale.
-// The orchestrator does the rest, as after a change by a user.
+// Autoscaler sets the number of replicas of services that have the label shoal.autoscale. The orchestrator
+// then creates or removes tasks, as it does when a user scales a service.
 type Autoscaler struct {
 	cfg AutoscalerConfig
 	log *zap.Logger
 
 	mu   sync.Mutex
-	last map[string]autoscale.Decision // by service ID
+	last map[string]autoscale.Decision // the last decision for each service, keyed by service ID
 }
 
-// NewAutoscaler returns an Autoscaler; Run does the work.
+// NewAutoscaler returns an Autoscaler. It does nothing until Run is called.
 func NewAutoscaler(c AutoscalerConfig) *Autoscaler {
 	return &Autoscaler{cfg: c, log: c.Log.Named("autoscale")}
 }
 
-// autoscaleInterval is the time between two decisions. It is short so that new figures, which
-// nodes send every 2 s, wait for none.
+// autoscaleInterval is the time between two autoscaling decisions. It is shorter than the 2 seconds at which
+// nodes send metrics, so that new metrics are used promptly.
 const autoscaleInterval = time.Second
 
-// scaled is a service that the autoscaler follows.
+// scaled holds the autoscaler's state for one service.
 type scaled struct {
-	version  uint64 // of the service that settings were read from
+	version  uint64 // the service version that settings was parsed from
 	settings *autoscale.Settings
 	policy   autoscale.Policy
 }
 
-// Run works until ctx ends, which is when this manager stops leading. All that it remembers
-// is since when fewer replicas have been enough, or none has run: a new leader waits the whole
-// time again before it removes any. What it adds follows from the figures and the present number alone.
+// Run autoscales services until ctx is canceled, which happens when this manager stops being the leader. Its
+// only in-memory state is since when fewer replicas have been enough, or no replica has been running. A new
+// leader therefore waits for the full cooldown again before it scales down. Scaling up depends only on the
+// metrics and the current number of replicas.
 func (a *Autoscaler) Run(ctx context.Context) error {
 	feed := a.cfg.Store.Watch(api.KindService)
 	defer feed.Close()
 	defer a.remember(nil)
 	services := map[string]*scaled{}
-	var tick <-chan time.Time // nil while there is nothing to scale
+	var tick <-chan time.Time // nil while no service is autoscaled
 	for {
 		select {
 		case <-ctx.Done():
@@ -86,7 +87,7 @@ func (a *Autoscaler) Run(ctx context.Context) error {
 	}
 }
 
-// follow updates the set of services that are scaled.
+// follow updates the set of autoscaled services from the store's change feed.
 func follow(services map[string]*scaled, feed *store.Feed, from *store.Store) {
 	dirty, all := feed.Take()
 	v := from.View()
@@ -116,7 +117,7 @@ func follow(services map[string]*scaled, feed *store.Feed, from *store.Store) {
 func (a *Autoscaler) round(ctx context.Context, services map[string]*scaled, now time.Time) {
 	v := a.cfg.Store.View()
 	decisions := map[string]autoscale.Decision{}
-	why := sync.OnceValue(func() string { return sleepless(v) })
+	why := sync.OnceValue(func() string { return scaleToZeroBlocker(v) })
 	stacks := stackUses{}
 	for _, id := range slices.Sorted(maps.Keys(services)) {
 		s, ok := v.Services.Get(id)
@@ -127,7 +128,7 @@ func (a *Autoscaler) round(ctx context.Context, services map[string]*scaled, now
 		if m.settings == nil || m.version != s.Version {
 			settings, err := autoscale.Parse(s.Spec.Labels)
 			if err != nil || settings == nil {
-				continue // validated when the service was stored
+				continue // The labels were validated when the service was stored.
 			}
 			m.settings, m.version = settings, s.Version
 		}
@@ -145,28 +146,29 @@ func (a *Autoscaler) round(ctx context.Context, services map[string]*scaled, now
 	a.remember(decisions)
 }
 
-// wake starts the first replica of a service that sleeps. Nodes ask again while a client
-// waits, so that nothing is lost if this fails.
+// wake starts the first replica of a service that is scaled to zero. Nodes repeat their request while a
+// client is waiting, so a failure here is retried.
 func (a *Autoscaler) wake(ctx context.Context, id string) {
 	s, ok := a.cfg.Store.View().Services.Get(id)
 	if !ok || s.Wake() == nil || api.Replicas(s.Spec.Mode) > 0 {
 		return
 	}
-	a.scale(ctx, s, api.ScaleStep{At: time.Now().UTC(), To: 1, Why: "a client connects"})
+	a.scale(ctx, s, api.ScaleStep{At: time.Now().UTC(), To: 1, Why: "a client is connecting"})
 }
 
-// sleepless returns why no service may be left without replicas; "" if they may. Nodes that
-// have just joined have not reported yet what they can do.
-func sleepless(v *store.View) string {
+// scaleToZeroBlocker returns the reason why no service may scale to zero in this cluster, or "" if services may. It
+// considers only ready nodes, because nodes that have just joined have not reported their features yet.
+func scaleToZeroBlocker(v *store.View) string {
 	for n := range v.Nodes.All() {
 		if n.Status.State == swarm.NodeStateReady && !slices.Contains(n.Features, api.FeatureWake) {
-			return "node " + n.Description.Hostname + " cannot hold connections meanwhile, as its kernel or its version of shoal is too old"
+			return "node " + n.Description.Hostname + " cannot hold connections while a service is scaled to zero, because its " +
+				"kernel or its version of shoal is too old"
 		}
 	}
 	return ""
 }
 
-// input gathers the figures of a service's tasks.
+// input collects the metrics of a service's tasks for an autoscaling decision.
 func (a *Autoscaler) input(v *store.View, s *api.Service, now time.Time) autoscale.Input {
 	in := autoscale.Input{Now: now, Replicas: api.Replicas(s.Spec.Mode)}
 	if s.Scaled != nil {
@@ -180,7 +182,7 @@ func (a *Autoscaler) input(v *store.View, s *api.Service, now time.Time) autosca
 				in.Unplaced++
 			}
 		case t.Status.State == swarm.TaskStateRunning:
-			// The last change of a running task is usually its start.
+			// The last update of a running task is usually its start, so UpdatedAt serves as the start time.
 			l := t.Listening
 			task := autoscale.Task{Since: t.UpdatedAt, Silent: l != nil && len(l.Closed) > 0 && len(l.Open) == 0}
 			if r, ok := v.Revisions.Get(t.Revision); ok {
@@ -197,12 +199,12 @@ func (a *Autoscaler) input(v *store.View, s *api.Service, now time.Time) autosca
 	return in
 }
 
-// errServiceChanged means that a decision is outdated.
+// errServiceChanged means that an autoscaling decision is outdated.
 var errServiceChanged = errors.New("the service or its stack has changed")
 
-// scale writes a number of replicas, unless the service has changed since the decision: a
-// former leader's step then does no harm, and nor does one that overlaps with a user's. It is
-// no update: revision, previous spec and update status stay.
+// scale stores a new replica count, unless the service has changed since the decision was made. This makes a
+// late write by a former leader harmless, and also a write that races with a user's change. Scaling is not a
+// service update: the revision, the previous spec and the update status stay unchanged.
 func (a *Autoscaler) scale(ctx context.Context, s *api.Service, step api.ScaleStep) {
 	err := a.cfg.Store.Update(ctx, func(tx *store.Tx) error {
 		present, ok := tx.Services.Get(s.ID)
@@ -216,7 +218,7 @@ func (a *Autoscaler) scale(ctx context.Context, s *api.Service, step api.ScaleSt
 			return err
 		}
 		if WithinQuota(tx, present, n) != nil {
-			return errServiceChanged // another one took the room: the next decision sees that
+			return errServiceChanged // Another service has used up the stack's quota. The next decision takes that into account.
 		}
 		return nil
 	})
@@ -225,7 +227,7 @@ func (a *Autoscaler) scale(ctx context.Context, s *api.Service, step api.ScaleSt
 	case err == nil:
 		a.log.Info("scaled", fields...)
 	case ctx.Err() == nil && !errors.Is(err, errServiceChanged):
-		a.log.Warn("cannot scale; retrying", append(fields, zap.Error(err))...)
+		a.log.Warn("cannot scale a service; retrying", append(fields, zap.Error(err))...)
 	}
 }
 
@@ -235,8 +237,8 @@ func (a *Autoscaler) remember(decisions map[string]autoscale.Decision) {
 	a.last = decisions
 }
 
-// Autoscaling returns what the autoscaler last saw of a service and decided; ok is false if it
-// has not looked at it since this manager became the leader.
+// Autoscaling returns the autoscaler's latest observations and decision for a service. ok is false if the
+// autoscaler has not evaluated the service since this manager became the leader.
 func (a *Autoscaler) Autoscaling(serviceID string) (state api.Autoscaling, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -12,16 +12,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// demand is the load of the service web: cores that its running tasks share evenly.
+// demand simulates the load on the service "web", as a number of CPU cores that its running tasks share evenly.
 type demand struct {
 	w *world
 
 	mu    sync.Mutex
-	cores float64 // negative: no figures
+	cores float64 // a negative value means that no metrics are reported
 	idle  time.Duration
 }
 
@@ -64,8 +64,8 @@ func (w *world) expectReplicas(n int) {
 	}
 }
 
-// TestAutoscaler scales a service up and down through changes of leader and the loss of a
-// node: none repeats a step or takes one back.
+// TestAutoscaler scales a service up and down during leader changes and the loss of a node. None of these
+// events may repeat or undo a scaling step.
 func TestAutoscaler(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.create(2, "v1", scaledBy("2-10"))
@@ -98,7 +98,7 @@ func TestAutoscaler(t *testing.T) {
 
 		d.set(0.1)
 		w.wait(4 * time.Minute)
-		depose() // the next leader waits for a whole cooldown
+		depose() // The new leader must wait for a full cooldown period before it scales down.
 		_, depose = w.scaler(d)
 		w.wait(4 * time.Minute)
 		w.expectReplicas(6)
@@ -111,8 +111,8 @@ func TestAutoscaler(t *testing.T) {
 	})
 }
 
-// TestAutoscalerQuota: two services of a stack grow until its quota is used up, and say why
-// they do not grow further. An outdated decision does not exceed it.
+// TestAutoscalerQuota checks that two services of a stack scale up until the stack's quota is used up, and
+// report why they stop. An outdated scaling decision must not exceed the quota.
 func TestAutoscalerQuota(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		inShop := func(s *swarm.ServiceSpec) { s.Labels[api.StackLabel] = "shop" }
@@ -142,7 +142,8 @@ func TestAutoscalerQuota(t *testing.T) {
 	})
 }
 
-// TestAutoscalerInPreview checks that a preview grows only into what the other previews of its stack leave of the quota.
+// TestAutoscalerInPreview checks that a preview environment only scales up into the part of the quota that
+// the stack's other previews do not use.
 func TestAutoscalerInPreview(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.create(2, "v1", scaledBy("2-10"), func(s *swarm.ServiceSpec) { s.Labels[api.StackLabel] = "shop--a" })
@@ -170,7 +171,8 @@ func TestAutoscalerInPreview(t *testing.T) {
 	})
 }
 
-// TestAutoscalerOutdated checks that a decision is dropped if the service has changed since.
+// TestAutoscalerOutdated checks that a scaling decision is discarded if the service has changed since the
+// decision was made.
 func TestAutoscalerOutdated(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.create(2, "v1", scaledBy("1-10"))
@@ -187,8 +189,8 @@ func TestAutoscalerOutdated(t *testing.T) {
 	})
 }
 
-// TestAutoscalerAndUpdates scales a service during an update, while a failed one is paused,
-// and through an automatic rollback.
+// TestAutoscalerAndUpdates autoscales a service during an update, while a failed update is paused, and during
+// an automatic rollback.
 func TestAutoscalerAndUpdates(t *testing.T) {
 	for action, want := range map[string]string{swarm.UpdateFailureActionPause: "paused", swarm.UpdateFailureActionRollback: "rollback_completed"} {
 		t.Run(action, func(t *testing.T) {
@@ -206,7 +208,7 @@ func TestAutoscalerAndUpdates(t *testing.T) {
 				w.wait(time.Minute)
 				w.change("bad")
 				if action == swarm.UpdateFailureActionRollback {
-					d.set(3) // before the update has failed
+					d.set(3) // Raise the load before the update fails.
 				}
 				w.wait(time.Minute)
 				if st := w.service().UpdateStatus; st == nil || string(st.State) != want {
@@ -234,8 +236,8 @@ func TestAutoscalerAndUpdates(t *testing.T) {
 	}
 }
 
-// TestSleep checks that a service that nobody uses loses its last replica, that a client gets
-// one at once, however often it asks, and that neither happens where it must not.
+// TestSleep checks that an unused service scales to zero, and that a client connection immediately starts one
+// replica, no matter how often the client retries. It also checks the cases in which neither may happen.
 func TestSleep(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.create(2, "v1", scaledBy("0-5"))
@@ -253,7 +255,8 @@ func TestSleep(t *testing.T) {
 		w.wait(3 * time.Second)
 		w.expectReplicas(2)
 
-		// A node that would refuse clients meanwhile keeps the service awake.
+		// The service must not scale to zero while a node does not support wake-on-connection, because that
+		// node would refuse clients.
 		w.setNode("n3", func(n *api.Node) { n.Features = nil })
 		idle(15 * time.Minute)
 		w.wait(3 * time.Second)
@@ -267,7 +270,8 @@ func TestSleep(t *testing.T) {
 		w.wait(time.Hour)
 		w.expectReplicas(0)
 
-		// If such a node comes later, its clients would be refused, and wake nobody.
+		// If a node without wake-on-connection support joins later, the service must scale up. That node
+		// would refuse clients without waking the service.
 		w.setNode("n3", func(n *api.Node) { n.Features, n.Status.State = nil, swarm.NodeStateUnknown })
 		w.wait(3 * time.Second)
 		w.expectReplicas(0)
@@ -286,7 +290,7 @@ func TestSleep(t *testing.T) {
 		}
 		w.wait(starts)
 		w.expectReplicas(1)
-		depose() // a new leader neither stops nor starts anything
+		depose() // A new leader must neither stop nor start any replica.
 		_, depose = w.scaler(d)
 		w.asked.Add("web")
 		w.wait(10 * time.Minute)
@@ -305,8 +309,8 @@ func TestSleep(t *testing.T) {
 	})
 }
 
-// TestWaitingClient checks that a client which waits for a service that cannot start wakes it once
-// in each idle time, and not with each packet.
+// TestWaitingClient checks that a client waiting for a service that cannot start triggers a scale-up from
+// zero once per idle period, not once per packet.
 func TestWaitingClient(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = func(*api.Task, string) string { return "reject" }
@@ -315,7 +319,7 @@ func TestWaitingClient(t *testing.T) {
 		defer depose()
 		w.wait(time.Minute)
 		steps := map[time.Time]int{}
-		for range 3600 { // all but the last wake-up are followed by sleep
+		for range 3600 { // After every wake-up except the last, the service scales back to zero.
 			w.asked.Add("web")
 			w.wait(time.Second)
 			steps[w.service().Scaled.At] = w.service().Scaled.To
@@ -330,17 +334,17 @@ func TestWaitingClient(t *testing.T) {
 	})
 }
 
-// TestSleepWithoutStart checks that a service whose tasks cannot start sleeps again, and wakes for
-// each client, while a slow start and a task without figures keep it awake.
+// TestSleepWithoutStart checks that a service whose tasks cannot start scales back to zero, and scales up
+// again for each new client. A slowly starting task or a task without metrics keeps the service scaled up.
 func TestSleepWithoutStart(t *testing.T) {
 	for _, test := range []struct {
 		fate, idle string
-		after      time.Duration // when it sleeps; 0 for never
+		after      time.Duration // time until the service scales to zero; 0 means never
 	}{
 		{"reject", "15m", 15 * time.Minute},
 		{"reject", "1m", time.Minute},
 		{"crash 1s", "15m", 15 * time.Minute},
-		{"never", "1m", 15 * time.Minute}, // it may just be slow
+		{"never", "1m", 15 * time.Minute}, // A task that has not started yet may just be slow.
 		{"", "1m", 0},
 	} {
 		t.Run(test.fate+" "+test.idle, func(t *testing.T) {
@@ -350,7 +354,7 @@ func TestSleepWithoutStart(t *testing.T) {
 				a, depose := w.scaler(&demand{w: w, cores: -1})
 				defer depose()
 				w.wait(time.Hour)
-				for range 2 { // the second client still waits
+				for range 2 { // The second iteration simulates a client that is still waiting.
 					w.asked.Add("web")
 					w.wait(cmp.Or(test.after, 3*time.Hour) - 3*time.Second)
 					if state, _ := a.Autoscaling("web"); api.Replicas(w.service().Spec.Mode) != 1 {

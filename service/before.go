@@ -9,26 +9,28 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/autoscale"
 )
 
-// The transaction of an update stores the task for api.BeforeLabel, together with a hold on the service.
-// Plans never create one, so no change of leaders can run a command twice. They start it, keep the
-// service at its previous spec meanwhile, and end the hold by its result.
+// When a service with a pre-deploy command (api.BeforeLabel) is updated, the update's transaction stores the
+// task for that command, together with a marker (the hold) that makes the update wait for the command. The
+// planner never creates such a task, so a leader change cannot run the command twice. The planner only starts
+// the task, keeps the service at its previous spec in the meantime, and lets the update proceed or fail
+// according to the command's result.
 
-// lostCommandWait is how long the node of a command may be down before its result counts as unknown: a node
-// that returns still knows it.
+// lostCommandWait is how long the node of a pre-deploy command may be down before the command's result counts
+// as unknown. A node that returns within this time can still report the result.
 const lostCommandWait = time.Minute
 
-// held reports whether the service's revision waits for its command.
+// held reports whether the service's new revision is waiting for its pre-deploy command.
 func (p *planner) held() bool { return p.service != nil && p.service.Hold != nil }
 
-// holds reports whether a task is the one that the service waits for.
+// holds reports whether a task runs the pre-deploy command that the service is waiting for.
 func (p *planner) holds(t *task) bool { return p.held() && p.service.Hold.Task == t.ID }
 
-// keepPrevious plans the slots of a service that is held: as its previous spec has them, and without an
-// update. A new service has none.
+// keepPrevious plans the slots of a service that is waiting for its pre-deploy command. It keeps the slots as
+// the previous spec defines them and does not update them. A new service gets no slots yet.
 func (p *planner) keepPrevious() {
 	p.trimSlots()
 	switch {
@@ -41,7 +43,7 @@ func (p *planner) keepPrevious() {
 	p.restart()
 }
 
-// replicas returns how many slots a replicated service is to have now.
+// replicas returns how many slots a replicated service should have now.
 func (p *planner) replicas() int {
 	if s := p.service; p.held() && s.Previous != nil {
 		return api.Replicas(autoscale.Keep(*s.Previous, &s.Spec, p.now).Mode)
@@ -49,13 +51,14 @@ func (p *planner) replicas() int {
 	return api.Replicas(p.service.Spec.Mode)
 }
 
-// planBefore starts or stops the task of a command. One that has begun goes on after a newer update, which
-// waits for it: half a migration is worse than a late one. A rollback stops it.
+// planBefore starts or stops the task of a pre-deploy command. A command that has already started keeps
+// running after a newer update, and that update waits for it, because a half-finished migration is worse than
+// a late one. A rollback stops the command.
 func (p *planner) planBefore(t *task) {
 	begun := t.DesiredState == swarm.TaskStateRunning
 	if _, ended := p.commandResult(t); ended || !p.held() || !p.holds(t) && (!begun || t.NodeID == "") {
 		if t.NodeID == "" && t.OneOff.Until.IsZero() {
-			t.remove() // no attempt was made
+			t.remove() // The task never ran, so no history is kept.
 		} else {
 			t.stop()
 		}
@@ -70,13 +73,15 @@ func (p *planner) planBefore(t *task) {
 	p.replanAt(n.OneOff.Until)
 }
 
-// awaitsItsTurn reports whether a task is that of a command that may not start yet. It gets no node until it
-// may: it could fail there, and so take back the update of a stopped service, or stop an earlier command.
+// awaitsItsTurn reports whether a task is a pre-deploy command that is not allowed to start yet. Such a task
+// is not scheduled until it may start. Otherwise it could fail on its node, which would roll back the update
+// of a stopped service or stop an earlier command.
 func (t *task) awaitsItsTurn() bool {
 	return t.OneOff != nil && t.OneOff.Kind == api.OneOffBefore && t.DesiredState == swarm.TaskStateReady
 }
 
-// earlierCommand returns the task of an earlier update that has to end before another one starts.
+// earlierCommand returns the pre-deploy task of an earlier update that must finish before the task t can
+// start, or nil.
 func (p *planner) earlierCommand(t *task) *task {
 	for _, o := range p.oneOffs.tasks {
 		if o != t && o.OneOff.Kind == api.OneOffBefore && (p.stopping(o) || o.wanted() && !o.over()) {
@@ -86,7 +91,8 @@ func (p *planner) earlierCommand(t *task) *task {
 	return nil
 }
 
-// commandResult reports whether the command of a task has ended or is given up, and why if it has failed.
+// commandResult reports whether the pre-deploy command of a task has finished or has been given up. If the
+// command failed, it also returns the reason.
 func (p *planner) commandResult(t *task) (failure string, ended bool) {
 	until, n := t.OneOff.Until, p.node(t.NodeID)
 	switch {
@@ -97,19 +103,19 @@ func (p *planner) commandResult(t *task) (failure string, ended bool) {
 	case !until.IsZero() && !until.After(p.now):
 		limit := fmt.Sprintf("within %s (%s)", api.BeforeTimeout(p.revision(t).Spec.Labels), api.BeforeTimeoutLabel)
 		if t.NodeID == "" {
-			return "it did not start " + limit + ": " + t.Status.Err, true
+			return "the command did not start " + limit + ": " + t.Status.Err, true
 		}
-		return "it did not end " + limit, true
+		return "the command did not finish " + limit, true
 	case t.over() || !t.wanted():
-		return "it was stopped", true
+		return "the command was stopped", true
 	case t.NodeID != "" && n == nil:
-		return "its node has left the cluster, and how far it got is not known", true
+		return "the command's node has left the cluster, so its result is unknown", true
 	case p.lostVolumes(t):
-		return "its volumes have left its node", true
+		return "the command's volumes have moved to another node", true
 	case n != nil && n.Status.State == swarm.NodeStateDown && !n.HostUp:
 		lost := n.DownSince.Add(lostCommandWait)
 		if !lost.After(p.now) {
-			return "node " + nameOf(n) + " is down, and how far it got is not known", true
+			return "node " + nameOf(n) + " is down, so the command's result is unknown", true
 		}
 		p.replanAt(lost)
 	}
@@ -119,7 +125,8 @@ func (p *planner) commandResult(t *task) (failure string, ended bool) {
 	return "", false
 }
 
-// followHold ends the hold when its command has ended, and says until then what the update waits for.
+// followHold ends a service update's wait for its pre-deploy command when the command has finished. Until
+// then, it reports in the update status what the update is waiting for.
 func (p *planner) followHold() {
 	if !p.held() {
 		return
@@ -130,75 +137,91 @@ func (p *planner) followHold() {
 	switch {
 	case failure != "":
 	case i < 0:
-		failure = "its task is gone"
+		failure = "the command's task no longer exists"
 	default:
 		failure, ended = p.commandResult(p.oneOffs.tasks[i])
 	}
 	switch {
 	case !ended:
-		p.tellHold(swarm.UpdateStateUpdating, p.holdMessage(p.oneOffs.tasks[i]))
+		message, why := p.holdMessage(p.oneOffs.tasks[i])
+		p.setHoldStatus(swarm.UpdateStateUpdating, message, why)
 	case failure == "":
 		s := p.edit()
 		EndHold(s, maps.Values(p.revisions), s.Revision)
-		s.UpdateStatus = nil // the update begins as any other
+		s.ClearUpdate() // The update now starts like any other update.
 	case hold.Failed != "":
-		p.tellHold(swarm.UpdateStatePaused, "update paused "+blame(hold.Task, failure))
+		p.pauseHold(hold.Task, failure)
 	default:
 		p.failHold(failure)
 	}
 }
 
-func blame(taskID, failure string) string {
-	return "due to failure or early termination of task " + taskID + api.BeforeFailed + failure
+// blame describes a service update whose pre-deploy command has failed. It returns the last part of the
+// update's status message, and the structured reason.
+func blame(taskID, failure string) (string, api.Reason) {
+	why := api.Reason{Code: api.ReasonBeforeFailed, Task: taskID, Cause: failure}
+	return "due to failure or early termination of task " + taskID + api.BeforeFailed + failure, why
 }
 
-func (p *planner) holdMessage(t *task) string {
+// pauseHold pauses a service update whose pre-deploy command has failed.
+func (p *planner) pauseHold(taskID, failure string) {
+	because, why := blame(taskID, failure)
+	p.setHoldStatus(swarm.UpdateStatePaused, "update paused "+because, why)
+}
+
+func (p *planner) holdMessage(t *task) (string, api.Reason) {
+	why := api.Reason{Code: api.ReasonBeforeRunning}
 	switch o := p.earlierCommand(t); {
 	case o != nil && t.DesiredState == swarm.TaskStateReady:
-		return fmt.Sprintf("%s, which starts when that of an earlier update has ended (task %.12s)", api.BeforeWaits, o.ID)
+		return fmt.Sprintf("%s, which starts when the command of an earlier update has finished (task %.12s)", api.BeforeWaits, o.ID), why
 	case p.unschedulable(t):
-		return api.BeforeWaits + "; it waits for a node: " + t.Status.Err
+		why.NoNode = t.Status.Err
 	}
-	return api.BeforeWaits
+	return api.BeforeWaits + noNodeMessage(why.NoNode), why
 }
 
-// tellHold sets the status of the update, unless it is so already. That of a stopped service says that.
-func (p *planner) tellHold(state swarm.UpdateState, message string) {
+// setHoldStatus sets the service's update status, unless it is already up to date. It leaves a stopped service's
+// status alone, because that status reports that the service is stopped.
+func (p *planner) setHoldStatus(state swarm.UpdateState, message string, why api.Reason) {
 	switch st := p.service.UpdateStatus; {
 	case p.service.Settings().Stopped:
 	case st == nil || st.State != state:
-		p.status(state, message)
+		p.status(state, message, why)
 	case st.Message != message:
-		p.edit().UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: st.StartedAt, Message: message}
+		p.edit().SetUpdate(&swarm.UpdateStatus{State: state, StartedAt: st.StartedAt, Message: message}, why)
 	}
 }
 
-// failHold returns a service to its previous spec, whatever its failure action: no task has the new one.
-// If it cannot, the hold stays until another update.
+// failHold rolls a service back to its previous spec after its pre-deploy command has failed. It does so
+// regardless of the configured failure action, because no task has the new spec yet. If the rollback is not
+// possible, the new spec stays blocked until the next update.
 func (p *planner) failHold(failure string) {
 	hold := *p.service.Hold
-	because := blame(hold.Task, failure)
-	if err := p.rollBack(rolledBack + because); err != nil {
-		if hold.Failed = failure; p.service.Previous != nil {
+	because, why := blame(hold.Task, failure)
+	if err := p.rollBack(rolledBack+because, why); err != nil {
+		hold.Failed = failure
+		if p.service.Previous != nil {
 			hold.Failed += "; rolling back is not possible: " + err.Error()
 		}
 		p.edit().Hold = &hold
-		p.tellHold(swarm.UpdateStatePaused, "update paused "+blame(hold.Task, hold.Failed))
+		p.pauseHold(hold.Task, hold.Failed)
 		return
 	}
 	s := p.edit()
 	EndHold(s, maps.Values(p.revisions), "")
 	switch hold.Interrupted {
-	case swarm.UpdateStateUpdating, swarm.UpdateStateRollbackStarted: // it goes on, as a rollback
-	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused: // the previous spec has failed, too, and must not spread
+	case swarm.UpdateStateUpdating, swarm.UpdateStateRollbackStarted: // The interrupted update continues as a rollback.
+	// The previous spec had failed too, so it must not be rolled out to more tasks.
+	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused:
 		s.UpdateStatus.State = swarm.UpdateStateRollbackPaused
 	default:
 		s.UpdateStatus.State, s.UpdateStatus.CompletedAt = swarm.UpdateStateRollbackCompleted, s.UpdateStatus.StartedAt
 	}
 }
 
-// EndHold ends the hold of a service. The revisions that have waited are noted as unprepared, except the one
-// that goes ahead.
+// EndHold ends a service's wait for its pre-deploy command. Every revision that was waiting is recorded as
+// not having had a successful pre-deploy command. The exception is the revision named by the parameter ahead,
+// which may now be rolled out.
 func EndHold(s *api.Service, revisions iter.Seq[*api.Revision], ahead string) {
 	var unprepared []string
 	for r := range revisions {
@@ -210,7 +233,7 @@ func EndHold(s *api.Service, revisions iter.Seq[*api.Revision], ahead string) {
 	s.Hold, s.Unprepared = nil, unprepared
 }
 
-// Unprepared reports whether a revision has a command before it that has not succeeded.
+// Unprepared reports whether a revision has a pre-deploy command that has not succeeded.
 func Unprepared(s *api.Service, r *api.Revision) bool {
 	return s.Hold != nil && r.Number >= s.Hold.Since || slices.Contains(s.Unprepared, r.ID)
 }

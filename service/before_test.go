@@ -9,12 +9,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
+	"shoal/service/health"
 	"shoal/service/scheduler"
 )
 
-// commandFate gives one-off tasks a fate, by their image.
+// commandFate returns a function that decides the simulated outcome of one-off tasks by their image.
 func commandFate(fates map[string]string) func(*api.Task, string) string {
 	return func(t *api.Task, image string) string {
 		if t.OneOff == nil {
@@ -28,8 +29,9 @@ func commandTimeout(timeout string) option {
 	return func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.BeforeTimeoutLabel: timeout} }
 }
 
-// held makes a change as serviceapi does for a service with a command before its updates, and returns the ID
-// of that one's task. No leader sees the change without the hold, so each also changes leaders.
+// held applies a change in the way serviceapi does for a service that runs a pre-update command, and returns
+// the ID of the command's task. The leader is stopped and restarted around the change, so that no leader sees
+// the change before the update is put on hold.
 func (w *world) held(change func()) (id string) {
 	w.t.Helper()
 	w.depose()
@@ -62,7 +64,8 @@ func (w *world) task(id string) *api.Task {
 	return t
 }
 
-// expectServing compares the revisions of the service's own tasks that run.
+// expectServing checks that exactly n of the service's regular tasks are running, and that all have the given
+// revision.
 func (w *world) expectServing(n int, revision string) {
 	w.t.Helper()
 	up := w.tasks(func(t *api.Task) bool { return t.OneOff == nil && isRunning(t) })
@@ -73,8 +76,9 @@ func (w *world) expectServing(n int, revision string) {
 
 func (w *world) expectFailure(state swarm.UpdateState, id, text string) {
 	w.t.Helper()
-	u := w.service().UpdateStatus
-	if task, why := api.BeforeFailure(u); task != id || !strings.Contains(why, text) || u.State != state || !UpdateFailed(u) {
+	w.checkReasons()
+	u := health.StoredUpdate(w.service())
+	if !u.BeforeFailed() || u.Reason.Task != id || !strings.Contains(u.Reason.Cause, text) || u.State != state {
 		w.t.Fatalf("status %+v, want %s for %q%s", u, state, text, w.dump())
 	}
 }
@@ -135,9 +139,9 @@ func TestBeforeFails(t *testing.T) {
 	}{
 		{name: "exit", fate: "crash 2s", want: "non-zero exit (1)"},
 		{name: "image", fate: "reject", want: "No such image"},
-		{name: "timeout", want: "did not end within 2m0s"},
+		{name: "timeout", want: "did not finish within 2m0s"},
 		{name: "no node", spec: nowhere, want: "did not start within 2m0s (shoal.before.timeout): " + scheduler.NoSuitableNode},
-		{name: "node lost", fault: down, want: "is down, and how far it got is not known"},
+		{name: "node lost", fault: down, want: "is down, so the command's result is unknown"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, 3, func(w *world) {
@@ -146,7 +150,8 @@ func TestBeforeFails(t *testing.T) {
 				w.wait(time.Second)
 				id := w.held(func() {
 					w.change("v2", commandTimeout("2m"), func(s *swarm.ServiceSpec) {
-						if s.Mode.Replicated = (&swarm.ReplicatedService{Replicas: new(uint64(1))}); tt.spec != nil {
+						s.Mode.Replicated = (&swarm.ReplicatedService{Replicas: new(uint64(1))})
+						if tt.spec != nil {
 							tt.spec(s)
 						}
 					})
@@ -184,7 +189,8 @@ func TestBeforeOfNewService(t *testing.T) {
 	})
 }
 
-// TestBeforeOneAtATime makes two more updates while a command runs: it ends first, and only the last follows.
+// TestBeforeOneAtATime requests two more updates while a pre-update command is running. The running command
+// must finish first, and only the last update may follow.
 func TestBeforeOneAtATime(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.fate = commandFate(map[string]string{"v2": "complete 30s", "v4": "complete 30s"})
@@ -212,7 +218,8 @@ func TestBeforeOneAtATime(t *testing.T) {
 	})
 }
 
-// TestBeforeAfterPausedUpdate checks that the return to a spec that has failed does not spread it.
+// TestBeforeAfterPausedUpdate checks that when a failed pre-update command reverts a service to a spec whose
+// own update had failed, that spec is not rolled out to more tasks.
 func TestBeforeAfterPausedUpdate(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.fate = commandFate(map[string]string{"tasks of v2": "reject", "v3": "crash 1s"})
@@ -223,7 +230,7 @@ func TestBeforeAfterPausedUpdate(t *testing.T) {
 		id := w.held(func() { w.change("v3") })
 		w.wait(time.Minute)
 		w.expectFailure(swarm.UpdateStateRollbackPaused, id, "non-zero exit")
-		w.expectServing(2, "web-1")
+		w.expectServing(3, "web-1")
 	})
 }
 
@@ -270,7 +277,8 @@ func TestClientRunEndsWithItsLease(t *testing.T) {
 	})
 }
 
-// TestBeforeOutlastsABrokenUpdate checks that an update whose image does not exist stops no command halfway.
+// TestBeforeOutlastsABrokenUpdate checks that an update to a nonexistent image does not interrupt a
+// pre-update command that is already running.
 func TestBeforeOutlastsABrokenUpdate(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = commandFate(map[string]string{"v2": "complete 30s", "v3": "reject"})
@@ -287,7 +295,8 @@ func TestBeforeOutlastsABrokenUpdate(t *testing.T) {
 	})
 }
 
-// TestBeforeOfStoppedServiceNeedsNoNode has all nodes down for a while, as in the maintenance that a service is stopped for.
+// TestBeforeOfStoppedServiceNeedsNoNode checks that the pre-update command of a stopped service tolerates all
+// nodes being down for a while, as happens during maintenance.
 func TestBeforeOfStoppedServiceNeedsNoNode(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.create(1, "v1")

@@ -6,16 +6,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// heldUpMost bounds how many services BlockedByAvailability checks.
-const heldUpMost = 20
+// maxBlockedServices is the maximum number of services that BlockedByAvailability checks.
+const maxBlockedServices = 20
 
-// BlockedByAvailability finds nodes that are drained or paused and would otherwise take
-// tasks that wait. It returns the names of these services by node ID.
+// BlockedByAvailability finds the drained or paused nodes that could run pending tasks if they were active.
+// It returns the names of the affected services, keyed by node ID.
 func BlockedByAvailability(v *store.View) map[string][]string {
 	closed := map[string]*api.Node{}
 	for n := range v.Nodes.All() {
@@ -28,9 +28,9 @@ func BlockedByAvailability(v *store.View) map[string][]string {
 	if len(closed) == 0 {
 		return nil
 	}
-	waiting := map[string]*api.Task{} // one per service
+	waiting := map[string]*api.Task{} // one pending task per service
 	for t := range v.Tasks.All() {
-		if t.NodeID == "" && t.Home == "" && scheduler.Wanted(t) && t.Status.Err != "" && !inBackoff(t) && len(waiting) < heldUpMost {
+		if t.NodeID == "" && t.Home == "" && scheduler.Wanted(t) && t.Status.Err != "" && !inBackoff(t) && len(waiting) < maxBlockedServices {
 			waiting[t.ServiceID] = t
 		}
 	}
@@ -49,7 +49,7 @@ func BlockedByAvailability(v *store.View) map[string][]string {
 		}
 		q, err := request(v, r)
 		if err != nil {
-			continue // no node would take it
+			continue // No node could run this task, regardless of availability.
 		}
 		of, _ := v.Services.Get(id)
 		for _, verdict := range s.Explain(pinOf(v, of, &r.Spec, waiting[id].Slot).restrict(v, q)) {

@@ -8,11 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestHeldUp checks that a drained node is listed for waiting tasks that it would
-// otherwise take, and for no others.
+// TestHeldUp checks that a drained node is reported as blocking only those pending tasks that could run on
+// the node if it were active.
 func TestHeldUp(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		expect := func(want ...string) {
@@ -34,14 +34,15 @@ func TestHeldUp(t *testing.T) {
 		w.setNode("n2", availability(swarm.NodeAvailabilityPause))
 		w.create(1, "v1")
 		w.wait(time.Second)
-		expect() // it runs on n3
+		expect() // No node is reported, because the task runs on n3.
 		w.change("v2", constrained("node.hostname!=n3"))
 		w.wait(time.Minute)
 		expect("n1", "n2")
 		w.change("v2", constrained("node.hostname!=n3", "node.hostname!=n2"))
 		w.wait(time.Minute)
 		expect("n1")
-		w.setNode("n1", func(n *api.Node) { n.NoEngine = true }) // the tasks wait because of that
+		// The unavailable engine, not the drain, is now the reason why the tasks are pending.
+		w.setNode("n1", func(n *api.Node) { n.NoEngine = true })
 		w.wait(time.Second)
 		expect()
 		w.setNode("n1", func(n *api.Node) { n.NoEngine = false })

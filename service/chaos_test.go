@@ -11,15 +11,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// TestChaos combines everything that can happen to a service: scaling, new specs, good
-// and bad, crashes, and changes of nodes and leaders. At any time no address has two
-// owners, and no slot has more tasks than the update order allows; in the end the
-// service reaches its desired state.
+// TestChaos randomly combines everything that can happen to a service: scaling, working and broken updates,
+// crashes, node changes and leader changes. No IP address may ever have two owners, and no slot may have more
+// tasks than the update order allows. In the end, the service must reach its desired state.
 func TestChaos(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -64,7 +63,7 @@ func chaos(w *world, rnd *rand.Rand) {
 		case 5:
 			w.depose()
 			w.lead()
-		case 6: // another network, possibly where this one would grow
+		case 6: // Create another network, possibly in the range that the service's network would use for its next subnet.
 			w.update(func(tx *store.Tx) error {
 				if err := tx.Delete(api.KindNetwork, "other"); err != nil {
 					return err
@@ -124,8 +123,10 @@ func (w *world) checkInvariants() {
 	for _, task := range w.tasks(nil) {
 		n, ok := w.store.View().Nodes.Get(task.NodeID)
 		lasts := isRunning(task) && ok && n.Spec.Availability == swarm.NodeAvailabilityDrain
-		spared := task.NodeID == "" && task.DesiredState == swarm.TaskStateReady // without a node for it, the old task keeps running
-		if scheduler.Wanted(task) && !lasts && !spared {                         // outgoing tasks are stopped once their replacement serves
+		// The old task of an update keeps running while its replacement is being prepared.
+		spared := task.DesiredState == swarm.TaskStateReady && (task.NodeID == "" || task.Revision == w.service().Revision)
+		// An outgoing task is only stopped once its replacement is serving, so it is not counted.
+		if scheduler.Wanted(task) && !lasts && !spared {
 			wanted[task.Slot]++
 		}
 		if api.Terminal(task.Status.State) {

@@ -9,21 +9,21 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// step is a part of a plan that is applied as a whole or not at all: the changes of one
-// slot, of the service itself, or some history to delete.
+// step is a part of a plan that is committed atomically: the changes to one slot, the changes to the service
+// itself, or a batch of task history to delete.
 type step struct {
 	serviceID string
-	service   *api.Service // as it was when the plan was made; nil: it must not exist
+	service   *api.Service // the service as it was when the plan was made; nil means that the service must not exist
 	puts      []api.Object
 	deletes   []api.Object
-	volumes   []*api.Volume // that it is based on
+	volumes   []*api.Volume // the volumes that the step's decisions depend on
 }
 
-// steps lists what a plan changes.
+// steps splits the plan's changes into steps that are committed atomically.
 func (p *planner) steps() (out []step) {
 	add := func(s step) {
 		if len(s.puts)+len(s.deletes) > 0 {
@@ -37,7 +37,7 @@ func (p *planner) steps() (out []step) {
 	for _, s := range p.slots {
 		add(step{puts: s.puts(), volumes: p.volumesOf(s)})
 	}
-	// History is deleted last: there may be any amount of it.
+	// Delete task history last, because there may be a lot of it.
 	for _, s := range p.slots {
 		for chunk := range slices.Chunk(s.deletes(), maxDeletes) {
 			add(step{deletes: chunk})
@@ -49,8 +49,8 @@ func (p *planner) steps() (out []step) {
 	return out
 }
 
-// maxDeletes bounds how many tasks one step deletes, so that it fits into a transaction
-// whatever their size.
+// maxDeletes is the maximum number of tasks that one atomic step of an orchestration plan deletes, so that
+// the step fits into a store transaction regardless of the tasks' size.
 const maxDeletes = 64
 
 func (s *slot) puts() (out []api.Object) {
@@ -88,7 +88,7 @@ func (s *step) holds(tx *store.Tx) bool {
 	return !slices.ContainsFunc(s.volumes, func(v *api.Volume) bool { return version(tx, v) != v.Version })
 }
 
-// version returns the present version of an object; 0 if it does not exist.
+// version returns the current version of an object in the store, or 0 if the object does not exist.
 func version(tx *store.Tx, o api.Object) uint64 {
 	switch o := o.(type) {
 	case *api.Task:
@@ -111,7 +111,7 @@ func version(tx *store.Tx, o api.Object) uint64 {
 	return 0
 }
 
-// given lists the addresses that the step assigns and that the store does not have yet.
+// given lists the IP addresses that the step newly assigns, which are not in the store yet.
 func (s *step) given(v *store.View) (out []lease) {
 	for _, o := range s.puts {
 		var leases []lease
@@ -133,7 +133,7 @@ func (s *step) given(v *store.View) (out []lease) {
 
 func (t *leaderState) write(tx *store.Tx, s step) error {
 	for _, o := range s.puts {
-		// Only a rollback gives a service another revision here.
+		// A plan changes a service's revision only when it rolls the service back.
 		if is, ok := o.(*api.Service); ok && t.onRollback != nil {
 			if was, ok := tx.Services.Get(is.ID); ok && was.Revision != is.Revision {
 				if err := t.onRollback(tx, was, is); err != nil {
@@ -159,11 +159,11 @@ func (t *leaderState) write(tx *store.Tx, s step) error {
 	return nil
 }
 
-// batchSize is how many steps go into one transaction. A task takes well under a
-// kilobyte, so they usually fit; otherwise the batch is split.
+// batchSize is the number of plan steps per store transaction. A task takes well under a kilobyte, so a batch
+// usually fits. If it does not, the batch is split.
 const batchSize = 256
 
-// batch collects the steps of a round and commits them in few transactions.
+// batch collects the plan steps of one orchestration round and commits them in few transactions.
 type batch struct {
 	leader *leaderState
 	steps  []step
@@ -182,8 +182,8 @@ func (b *batch) flush(ctx context.Context) {
 	}
 }
 
-// commit writes the first n steps, or fewer if they are too large for one transaction.
-// Outdated steps are planned again.
+// commit writes the first n steps, or fewer if they are too large for one transaction. Services with outdated
+// steps are planned again.
 func (b *batch) commit(ctx context.Context, n int) {
 	var stale []step
 	err := b.leader.store.Update(ctx, func(tx *store.Tx) error {
@@ -216,8 +216,9 @@ func (b *batch) commit(ctx context.Context, n int) {
 	b.steps = b.steps[n:]
 }
 
-// stale reverts what was planned for outdated steps, and plans their services again.
-// The change that outdated them is in the store, or in the feed.
+// stale handles the steps of an orchestration plan that could not be committed because their objects have
+// changed. It undoes the steps' in-memory effects and schedules their services to be planned again. The
+// change that made the steps outdated is already in the store or in the change feed.
 func (t *leaderState) stale(steps []step) {
 	if len(steps) == 0 {
 		return
@@ -229,10 +230,10 @@ func (t *leaderState) stale(steps []step) {
 	}
 }
 
-// failed handles a transaction that failed, or whose outcome is unknown. If it is
-// unknown, its addresses stay leased, because a deposed leader's entry may still be
-// applied; the next leader starts from what the store has. After a certain failure they
-// are free again, or each retry would use up new ones.
+// failed handles a transaction that failed or whose outcome is unknown. If the outcome is unknown, the
+// transaction's IP addresses stay reserved, because a deposed leader's raft entry may still be applied. The
+// next leader starts from the contents of the store. After a definite failure the addresses are freed,
+// because otherwise each retry would use up new addresses.
 func (t *leaderState) failed(ctx context.Context, steps []step, err error) {
 	if ctx.Err() != nil {
 		return
@@ -245,7 +246,7 @@ func (t *leaderState) failed(ctx context.Context, steps []step, err error) {
 	}
 }
 
-// revert resets what is remembered of a step's objects to what the store has.
+// revert resets the leader's in-memory state for a step's objects to match the store.
 func (t *leaderState) revert(v *store.View, s step, keepLeases bool) {
 	for _, o := range s.puts {
 		id := o.GetMeta().ID
@@ -262,7 +263,7 @@ func (t *leaderState) revert(v *store.View, s step, keepLeases bool) {
 	}
 }
 
-// storedLeases returns the addresses that an object has in the store.
+// storedLeases returns the IP addresses that an object has in the store.
 func storedLeases(v *store.View, o api.Object) []lease {
 	switch o := o.(type) {
 	case *api.Task:

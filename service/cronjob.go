@@ -8,24 +8,26 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
 )
 
-// The labels of crazymax/swarm-cronjob, an add-on for Docker Swarm. It scales an
-// ordinary service up when a run is due. Here such a service runs as a job, and the
-// add-on is not needed.
+// cronjobPrefix is the prefix of the labels of crazymax/swarm-cronjob, an add-on for Docker Swarm that scales
+// an ordinary service up when a run is due. In shoal, a service with these labels runs as a scheduled job, so
+// the add-on is not needed.
 
 const cronjobPrefix = "swarm.cronjob."
 
-// cronjob holds the add-on's labels that have a meaning here. Credentials and the
-// image's digest are stored with the service, so those that ask for them do nothing.
+// cronjob holds the swarm-cronjob labels that have an effect in shoal. The labels for registry credentials
+// and digest lookup have no effect, because shoal stores the credentials and the image's digest with the
+// service.
 type cronjob struct {
 	schedule string
 	skip     bool
 	replicas uint64
 }
 
-// readCronjob returns nil if the labels enable no schedule.
+// readCronjob parses a service's swarm-cronjob labels. It returns nil if the labels do not enable a schedule.
 func readCronjob(labels map[string]string) (*cronjob, error) {
 	if _, ok := labels[cronjobPrefix+"enable"]; !ok {
 		return nil, nil
@@ -36,7 +38,7 @@ func readCronjob(labels map[string]string) (*cronjob, error) {
 		if !ok {
 			continue
 		}
-		on, err := strconv.ParseBool(value)
+		on, err := parse.BasicBool(value)
 		if err != nil {
 			return nil, fmt.Errorf("label %s%s=%s: must be true or false", cronjobPrefix, name, value)
 		}
@@ -56,7 +58,8 @@ func readCronjob(labels map[string]string) (*cronjob, error) {
 	return c, nil
 }
 
-// modeOf returns the mode that a service's tasks run in.
+// modeOf returns the effective mode of a service. A service with a schedule runs as a job, even if its spec
+// has another mode.
 func modeOf(s *api.Service) swarm.ServiceMode {
 	if s.Schedule == nil || api.Job(s.Spec.Mode) {
 		return s.Spec.Mode
@@ -71,11 +74,11 @@ func modeOf(s *api.Service) swarm.ServiceMode {
 	return swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: &n, TotalCompletions: &n}}
 }
 
-// CronjobCapabilitiesLabel is the add-on's label that gives tasks capabilities.
+// CronjobCapabilitiesLabel is the swarm-cronjob label that adds Linux capabilities to tasks.
 const CronjobCapabilitiesLabel = cronjobPrefix + "capabilities"
 
-// WithCronjobCapabilities returns a service's spec as its tasks get it: with the
-// capabilities of the add-on's label.
+// WithCronjobCapabilities returns a service's spec as its tasks receive it, with the Linux capabilities from
+// the swarm-cronjob label added.
 func WithCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
 	if names := cronjobCapabilities(s.Labels); len(names) > 0 && s.TaskTemplate.ContainerSpec != nil {
 		container := *s.TaskTemplate.ContainerSpec
@@ -85,8 +88,8 @@ func WithCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
 	return s
 }
 
-// WithoutCronjobCapabilities returns the spec of a revision as a user would write it: what
-// the add-on's label gives is not in it.
+// WithoutCronjobCapabilities returns a revision's spec as a user would write it, without the Linux
+// capabilities that the swarm-cronjob label adds.
 func WithoutCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
 	if names, _ := api.Capabilities(cronjobCapabilities(s.Labels), nil); len(names) > 0 && s.TaskTemplate.ContainerSpec != nil {
 		container := *s.TaskTemplate.ContainerSpec
@@ -96,7 +99,8 @@ func WithoutCronjobCapabilities(s swarm.ServiceSpec) swarm.ServiceSpec {
 	return s
 }
 
-// HasCronjobCapabilities reports whether labels give tasks capabilities. They do so only while the add-on is enabled.
+// HasCronjobCapabilities reports whether swarm-cronjob labels add Linux capabilities to tasks. They do so
+// only if the swarm-cronjob enable label is true.
 func HasCronjobCapabilities(labels map[string]string) bool {
 	return len(cronjobCapabilities(labels)) > 0
 }
@@ -109,17 +113,17 @@ func cronjobCapabilities(labels map[string]string) []string {
 	return strings.Split(list, ",")
 }
 
-// SentByCronjob reports whether an update is the add-on's start of a run. Only the add-on
-// sets ForceUpdate to the service's version.
+// SentByCronjob reports whether a service update was sent by the swarm-cronjob add-on to start a run. Only
+// that add-on sets ForceUpdate to the service's version.
 func SentByCronjob(s *api.Service, spec *swarm.ServiceSpec, version uint64) bool {
 	c, err := readCronjob(s.Spec.Labels)
 	return err == nil && c != nil && spec.TaskTemplate.ForceUpdate == version && s.Spec.TaskTemplate.ForceUpdate != version
 }
 
-// LeftToCronjob reports whether the add-on starts a service's runs: a release without
-// schedules stored it, and no user has deployed or updated it since. The time zone of its
-// schedule is a setting of the add-on, so taking it over by itself could start it at the
-// wrong time.
+// LeftToCronjob reports whether the swarm-cronjob add-on, rather than shoal, still starts a service's runs.
+// This is the case if a release without schedule support stored the service and no user has deployed or
+// updated it since. The schedule's time zone is a setting of the add-on, so taking over automatically could
+// start runs at the wrong time.
 func LeftToCronjob(s *api.Service) bool {
 	c, err := readCronjob(s.Spec.Labels)
 	return err == nil && c != nil && s.Schedule == nil

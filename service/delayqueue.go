@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// delayQueue holds when to plan which service again. Setting a time replaces the
-// previous one; outdated entries of the heap are skipped.
+// delayQueue holds the time at which each service must be planned again. Setting a time replaces the
+// service's previous time, and outdated heap entries are skipped.
 type delayQueue struct {
 	at    map[string]time.Time
 	heap  delayHeap
-	clock time.Time // as it was at the last call of due
+	clock time.Time // the wall-clock time at the last call to due
 }
 
 type delayedPlan struct {
@@ -35,7 +35,7 @@ func (w *delayQueue) set(id string, at time.Time) {
 	heap.Push(&w.heap, delayedPlan{at, id})
 }
 
-// first returns the earliest time.
+// first returns the earliest time in the queue.
 func (w *delayQueue) first() (time.Time, bool) {
 	for len(w.heap) > 0 {
 		if top := w.heap[0]; w.at[top.id].Equal(top.at) {
@@ -46,10 +46,10 @@ func (w *delayQueue) first() (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// due removes and returns the services whose time has come; all of them if the clock was
-// set back, as their times may then lie in a future that comes much too late.
+// due removes and returns the services that are due to be planned. If the clock was set back, it returns all
+// services, because their times may now be much too far in the future.
 func (w *delayQueue) due(now time.Time) (ids []string) {
-	clock := now.Round(0) // without the monotonic reading, which hides that the clock was set
+	clock := now.Round(0) // Strip the monotonic clock reading, which would hide a change of the wall clock.
 	back := clock.Before(w.clock)
 	w.clock = clock
 	if back {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 // TestEncryptedNetwork checks that tasks on an encrypted network run only on nodes that
@@ -25,7 +25,8 @@ func TestEncryptedNetwork(t *testing.T) {
 		})
 		w.setNode("n1", func(n *api.Node) { n.WireGuard.Error = "no IPv6" })
 		w.create(2, "v1", func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "closed"}} // by name, as clients may
+			// Clients may refer to a network by name instead of by ID.
+			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "closed"}}
 		})
 		w.wait(time.Second)
 		const why = "no suitable node (encrypted network not possible on 2 nodes: no IPv6)"
@@ -58,7 +59,7 @@ func TestEncryptedNetwork(t *testing.T) {
 				t.Errorf("a task is on %s%s", task.NodeID, w.dump())
 			}
 		}
-		// A later failure moves no tasks: they may still be useful.
+		// If encryption fails on a node later, the node's tasks are not moved, because they may still be useful.
 		w.setNode("n2", func(n *api.Node) { n.WireGuard.Error = "device is gone" })
 		w.scale(3)
 		w.wait(2 * time.Second)

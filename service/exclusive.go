@@ -3,25 +3,25 @@ package service
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// A task of an exclusive revision runs only while it has the lease (Task.Leased), which a plan
-// gives to one task at a time. The lease belongs to the service's name, so that it also holds
-// between a removed service and a new one. It ends when the task's node reports that the
-// container has ended, or has not renewed it for so long that it must have killed the container.
+// A task of an exclusive service runs only while it holds the lease (Task.Leased), and the planner gives the
+// lease to one task at a time. The lease belongs to the service's name, so it also applies between a removed
+// service and a new service with the same name. The lease ends when the task's node reports that the
+// container has exited, or when the node has not renewed the lease for so long that it must have killed the
+// container.
 
-// MayStillRun reports whether a task of an exclusive service may be running, whatever its status
-// and that of its node say. Once it is false for a task that was told to run, it stays so.
+// MayStillRun reports whether a task of an exclusive service may be running, regardless of the status of the
+// task and of its node. Once it returns false for a task that was told to run, it never returns true again.
 func MayStillRun(t *api.Task) bool { return t.Leased }
 
-// exclusiveTask reports whether a task runs only with the lease.
+// exclusiveTask reports whether a task may run only while it holds the service's lease.
 func (p *planner) exclusiveTask(t *task) bool { return api.Exclusive(&p.revision(t).Spec) }
 
 // needsLease reports whether the service is exclusive, or still has tasks from when it was.
@@ -39,8 +39,8 @@ func (p *planner) needsLease() bool {
 	return false
 }
 
-// endLeases takes the lease from tasks that have certainly stopped, and replaces those that were
-// stopped for lack of it. That is no failure of theirs, so the restart policy has no say.
+// endLeases revokes the lease from tasks that have definitely stopped, and replaces tasks that were stopped
+// because their lease expired. That is not a failure of the task, so the restart policy does not apply.
 func (p *planner) endLeases() {
 	if !p.exclusive {
 		return
@@ -64,7 +64,8 @@ func (p *planner) endLeases() {
 }
 
 func (p *planner) endLease(t *task) {
-	if t.over() && t.Status.State != swarm.TaskStateOrphaned { // all other ends are reports of its node
+	// Every final state except orphaned was reported by the task's node, so the container has definitely stopped.
+	if t.over() && t.Status.State != swarm.TaskStateOrphaned {
 		t.edit().Leased = false
 		return
 	}
@@ -75,23 +76,24 @@ func (p *planner) endLease(t *task) {
 	n := t.edit()
 	n.Leased = false
 	if !t.over() {
-		n.Status = swarm.TaskStatus{
+		status := swarm.TaskStatus{
 			Timestamp: p.now, State: swarm.TaskStateShutdown, Message: "shutdown", ContainerStatus: t.Status.ContainerStatus,
 			Err: errNotRenewed,
 		}
+		n.SetStatus(status, &api.Reason{Code: api.ReasonLeaseExpired})
 	}
 }
 
 const errNotRenewed = exclusivePrefix + "stopped because its node did not renew the lease"
 
-// notRenewed reports whether a task's lease ran out a moment ago. A short lease does that before its
-// node is DOWN, and the replacement should not go there.
+// notRenewed reports whether a task's lease expired recently. A short lease expires before its node is marked
+// DOWN, and the replacement task should not be placed on that node.
 func (p *planner) notRenewed(t *task) bool {
-	return t.Status.Err == errNotRenewed && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
+	return t.StatusReason().Code == api.ReasonLeaseExpired && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
 }
 
-// keepsLease reports whether a task on a node that is DOWN goes on if the node returns before the
-// lease ends. Its replacement could not start any sooner, and is prepared meanwhile.
+// keepsLease reports whether a task on a node that is DOWN may continue if the node returns before the lease
+// expires. Its replacement could not start any sooner anyway, and is prepared in the meantime.
 func (p *planner) keepsLease(t *task) bool {
 	if !t.Leased || t.over() || !p.nodeLost(t) {
 		return false
@@ -100,33 +102,35 @@ func (p *planner) keepsLease(t *task) bool {
 	return n != nil && scheduler.Eligible(n, p.request(t.Revision))
 }
 
-// takesOver reports whether a replacement lacks nothing but the end of the outgoing task.
+// takesOver reports whether the replacement task of an exclusive service, which runs at most one task at a
+// time, is ready and only waits for the old task to stop.
 func (p *planner) takesOver(next *task) bool {
 	return p.exclusive && next.Status.State == swarm.TaskStateReady
 }
 
-// exclusivePrefix begins the messages about leases in a task's status.
+// exclusivePrefix is the prefix of the messages about leases in a task's status.
 const exclusivePrefix = "exclusive: "
 
-// waitsForLease reports whether a task must not run yet because another one may still do so,
-// and says that in its status.
+// waitsForLease reports whether a task must not start yet because another task of the exclusive service may
+// still be running. It records the reason in the task's status.
 func (p *planner) waitsForLease(t *task) bool {
 	if !p.exclusive && len(p.namesakes) == 0 {
 		return false
 	}
 	why := p.leaseObstacle(t)
-	// A task without a node has the scheduler's reason, and one that pulls its image the progress.
-	free := t.Status.Err == "" || strings.HasPrefix(t.Status.Err, exclusivePrefix) || why != "" && inBackoff(t.Task)
+	// Do not overwrite other messages: an unscheduled task shows the scheduler's reason, and a task that is
+	// pulling its image shows the progress.
+	free := t.Status.Err == "" || t.StatusReason().Code == api.ReasonWaitsForLease || why != "" && inBackoff(t.Task)
 	if why != "" {
 		why = exclusivePrefix + why
 	}
 	if free && t.NodeID != "" && t.Status.Err != why {
-		t.edit().Status.Err = why
+		t.edit().SetError(why, api.Reason{Code: api.ReasonWaitsForLease})
 	}
 	return why != ""
 }
 
-// leaseObstacle returns what a task waits for; "" if it may run.
+// leaseObstacle describes what a task must wait for before it can get the lease, or returns "" if the task may run.
 func (p *planner) leaseObstacle(t *task) string {
 	alone := p.exclusiveTask(t)
 	for _, o := range p.namesakes {
@@ -139,7 +143,8 @@ func (p *planner) leaseObstacle(t *task) string {
 	}
 	for _, s := range p.slots {
 		for _, o := range s.tasks {
-			// The end of a lease is stored before the next one begins: steps of a plan can fail one by one.
+			// The end of a lease must be stored before the next lease is granted, because the steps of a plan
+			// can fail individually.
 			leased := o.Leased || o.before != nil && o.before.Leased
 			if o != t && (leased || alone && !p.exclusiveTask(o) && p.runsWithoutLease(o.Task)) {
 				return p.waitingFor(o.Task, "")
@@ -153,8 +158,8 @@ func (p *planner) leaseObstacle(t *task) string {
 	return ""
 }
 
-// runsWithoutLease reports whether a task that is not exclusive may be running. On a node that is
-// DOWN nothing stops it, so only the removal of the node ends the wait.
+// runsWithoutLease reports whether a non-exclusive task may be running. Nothing stops such a task on a node
+// that is DOWN, so in that case only removing the node ends the wait.
 func (p *planner) runsWithoutLease(t *api.Task) bool {
 	switch {
 	case api.Terminal(t.Status.State) || t.DesiredState == swarm.TaskStateReady:
@@ -165,7 +170,7 @@ func (p *planner) runsWithoutLease(t *api.Task) bool {
 	return p.node(t.NodeID) != nil
 }
 
-// waitingFor says until when a task waits for another one.
+// waitingFor returns the status message for a task that is waiting for the task o to stop.
 func (p *planner) waitingFor(o *api.Task, whose string) string {
 	which := fmt.Sprintf("task %.12s%s", o.ID, whose)
 	n := p.node(o.NodeID)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
 func exclusive(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.ExclusiveLabel: "true"} }
@@ -26,14 +26,15 @@ func replicas(n uint64) option {
 	return func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
 }
 
-// leaseFree is how long the leader waits for a lease of the default length.
+// leaseFree is how long the leader waits before it treats an unrenewed lease of the default duration as free.
 var leaseFree = api.LeaseTermsOf(&swarm.ServiceSpec{}).Free
 
-// renewEvery is how often the nodes of these tests ask, and so the error of their times.
+// renewEvery is the interval at which the simulated nodes renew leases. It is also the precision of the times
+// that these tests measure.
 const renewEvery = 100 * time.Millisecond
 
-// inExclusiveWorld is a world whose nodes renew leases. It fails if a task with the lease may run
-// beside another one.
+// inExclusiveWorld runs a test in a simulated cluster whose nodes renew leases. The test fails if the task
+// that holds the lease could run at the same time as another task.
 func inExclusiveWorld(t *testing.T, nodes int, f func(w *world)) {
 	inWorld(t, nodes, func(w *world) {
 		ctx, cancel := context.WithCancel(w.t.Context())
@@ -61,7 +62,7 @@ func inExclusiveWorld(t *testing.T, nodes int, f func(w *world)) {
 	})
 }
 
-// holder returns the task with the lease, which must run.
+// holder returns the task that holds the lease. It fails the test if that task is not running.
 func (w *world) holder() *api.Task {
 	w.t.Helper()
 	all := w.tasks(MayStillRun)
@@ -142,7 +143,7 @@ func TestExclusiveLostNode(t *testing.T) {
 }
 
 func TestExclusiveNodeReturnsInTime(t *testing.T) {
-	for _, nodes := range []int{1, 2} { // with and without room for a replacement
+	for _, nodes := range []int{1, 2} { // Test with and without a second node for a replacement task.
 		inExclusiveWorld(t, nodes, func(w *world) {
 			w.create(1, "v1", exclusive)
 			w.wait(time.Second)
@@ -190,14 +191,14 @@ func TestExclusiveRenewal(t *testing.T) {
 		if !renews("n1") || renews("n2") {
 			w.t.Error("only the task's own node may renew its lease")
 		}
-		time.Sleep(leaseFree) // the plan may not have run yet
+		time.Sleep(leaseFree) // The orchestrator may not have noticed the expired lease yet.
 		if renews("n1") {
 			w.t.Error("a lease was renewed after its end")
 		}
 	})
 }
 
-// TestExclusiveSilentNode: a lease runs out while its node is still READY.
+// TestExclusiveSilentNode tests a lease that expires while its node is still READY.
 func TestExclusiveSilentNode(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		for _, id := range []string{"n1", "n2"} {
@@ -213,8 +214,8 @@ func TestExclusiveSilentNode(t *testing.T) {
 	})
 }
 
-// TestExclusiveMoves: the old task of a working node ends first, but not before the new one is
-// prepared, and nothing waits for the lease to run out.
+// TestExclusiveMoves checks how an exclusive task moves away from a healthy node. The old task stops after
+// the new task is prepared and before the new task starts, without waiting for the lease to expire.
 func TestExclusiveMoves(t *testing.T) {
 	for name, move := range map[string]func(w *world, old *api.Task){
 		"drain": func(w *world, old *api.Task) {
@@ -226,7 +227,8 @@ func TestExclusiveMoves(t *testing.T) {
 			moved := api.Clone(old)
 			moved.Leave = true
 			w.update(func(tx *store.Tx) error { return tx.Put(moved) })
-			w.setNode(old.NodeID, func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityPause }) // so that the other is better
+			// Pause the current node so that the scheduler prefers the other node.
+			w.setNode(old.NodeID, func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityPause })
 		},
 		"update": func(w *world, _ *api.Task) {
 			w.change("v2", updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}))

@@ -5,13 +5,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// Explain asks every node whether it would take one more task of a revision, in a slot. It
-// builds the scheduler's state from the store, as it is rarely called.
+// Explain reports for every node whether it could run one more task of a revision in the given slot. It
+// builds the scheduler's state from the store each time, because it is rarely called.
 func Explain(v *store.View, r *api.Revision, slot int) ([]scheduler.NodeFit, error) {
 	q, err := request(v, r)
 	if err != nil {
@@ -30,8 +30,8 @@ func Explain(v *store.View, r *api.Revision, slot int) ([]scheduler.NodeFit, err
 	return all, nil
 }
 
-// addressFor returns why one more task of a revision would get no address on any node.
-// Nothing is leased.
+// addressFor returns an error if one more task of a revision could not get an IP address on any node. It does
+// not reserve any address.
 func addressFor(v *store.View, r *api.Revision) error {
 	networks, err := networksOf(v, &r.Spec)
 	if err != nil {

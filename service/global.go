@@ -3,19 +3,18 @@ package service
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// scaleGlobal gives each eligible node its task of a global service, and stops the
-// tasks on other nodes.
+// scaleGlobal creates a global service's task on each eligible node, and stops its tasks on all other nodes.
 func (p *planner) scaleGlobal() {
 	wanted := p.eligibleNodes(func(*api.Node) bool { return true })
 	open := p.slotsToOpen()
 	for n := range wanted.each {
 		s := p.slot(slotKey{home: n.ID})
 		switch {
-		case !wanted.take(n) || len(s.wanted()) > 0:
+		case !wanted.take(n) || len(s.wanted()) > 0 || p.awaitsConfirmation(s):
 		case open == 0:
 			p.closed = true
 		default:
@@ -26,14 +25,14 @@ func (p *planner) scaleGlobal() {
 	p.stopIneligible(wanted)
 }
 
-// nodeSet is the set of nodes that may run tasks of the current revision, or of that of a
-// job's run.
+// nodeSet is the set of nodes that are eligible to run tasks of the service's current revision, or of the
+// revision of a job's run.
 type nodeSet struct {
-	nodes []*api.Node // in the store's order
+	nodes []*api.Node // in the order of the store
 	is    map[string]bool
 }
 
-// eligibleNodes returns the nodes of a global service or job.
+// eligibleNodes returns the ready nodes that are eligible to run a global service or global job.
 func (p *planner) eligibleNodes(also func(*api.Node) bool) nodeSet {
 	q := p.request(p.runRevision())
 	h := nodeSet{is: map[string]bool{}}
@@ -55,14 +54,14 @@ func (h nodeSet) each(yield func(*api.Node) bool) {
 	}
 }
 
-// take reports whether a node accepts new tasks. A paused node, and one without an
-// engine, only keeps those that it has.
+// take reports whether a node accepts new tasks. A paused node, or a node whose engine is unavailable, only
+// keeps its existing tasks.
 func (nodeSet) take(n *api.Node) bool {
 	return n.Spec.Availability == swarm.NodeAvailabilityActive && !n.NoEngine
 }
 
-// stopIneligible stops tasks on nodes that are not eligible any more. The history of a
-// node that left the cluster is deleted.
+// stopIneligible stops the tasks on nodes that are no longer eligible. It also deletes the task history of
+// nodes that have left the cluster.
 func (p *planner) stopIneligible(h nodeSet) {
 	for _, s := range p.slots {
 		switch {
@@ -70,7 +69,7 @@ func (p *planner) stopIneligible(h nodeSet) {
 			p.removeSlots([]*slot{s})
 		case !h.is[s.home]:
 			for _, t := range s.wanted() {
-				if t.Iteration == nil && !p.stays(t) || t.Iteration != nil && !t.over() && p.current(t) && !p.returns(t) {
+				if t.Iteration == nil && !p.staysOnDownNode(t) || t.Iteration != nil && !t.over() && p.current(t) && !p.returns(t) {
 					t.stop()
 				}
 			}

@@ -3,12 +3,11 @@ package service
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// iteration returns the number of the run of a job that is being planned: the last one,
-// unless planRuns plans an earlier one that has not ended. It is nil if the service is no
-// job.
+// iteration returns the number of the job run that is being planned. This is the latest run, unless planRuns
+// is planning an earlier run that has not finished. It returns nil if the service is not a job.
 func (p *planner) iteration() *uint64 {
 	s := p.service
 	switch {
@@ -22,15 +21,15 @@ func (p *planner) iteration() *uint64 {
 	return &s.JobStatus.JobIteration.Index
 }
 
-// current reports whether a task belongs to the run that is being planned.
+// current reports whether a task belongs to the job run that is being planned.
 func (p *planner) current(t *task) bool {
 	it := p.iteration()
 	return it != nil && t.Iteration != nil && *t.Iteration == *it
 }
 
-// job runs each slot of a job until one of its tasks has completed. Without a schedule,
-// every change of a job's spec starts a new run, and the tasks of earlier ones are
-// history. A job has no rolling updates, as nothing of it has to keep serving.
+// job plans a job service: each slot runs until one of its tasks has completed. For a job without a schedule,
+// every change of the spec starts a new run, and the tasks of earlier runs become history. Jobs have no
+// rolling updates, because they do not have to stay available.
 func (p *planner) job() {
 	if p.service.Schedule != nil {
 		p.scheduledJob()
@@ -38,10 +37,10 @@ func (p *planner) job() {
 		p.runJob()
 	}
 	p.retire()
-	p.tellOverlaps()
+	p.reportOverlaps()
 }
 
-// runJob opens the slots of the current run.
+// runJob creates the tasks for the slots of the current job run.
 func (p *planner) runJob() {
 	p.expire()
 	if modeOf(p.service).GlobalJob != nil {
@@ -79,14 +78,14 @@ func (p *planner) jobOnNodes() {
 	p.stopIneligible(h)
 }
 
-// attempt is the progress of one slot in a run of a job.
+// attempt is the progress of one slot in a job run.
 type attempt struct {
-	done bool  // a task has completed
-	last *task // the task that counts; nil if there is none
-	lost bool  // its node is lost; see planner.absent
+	done bool  // a task in the slot has completed
+	last *task // the task that represents the slot; nil if the slot has no task
+	lost bool  // that task's node is lost; see planner.absent
 }
 
-// active reports whether the slot has a task that has not ended.
+// active reports whether the slot has a task that is still pending or running.
 func (a attempt) active() bool {
 	return !a.done && a.last != nil && a.last.wanted() && !a.last.over() && !a.lost
 }
@@ -107,8 +106,8 @@ func (p *planner) attempt(s *slot) (a attempt) {
 	return a
 }
 
-// countsMore reports which of two tasks of a slot stands for it. Two are wanted only if the
-// node of one was lost: the one that runs stays, to repeat no work.
+// countsMore reports whether task a rather than task b represents their slot. A slot has two wanted tasks
+// only if the node of one of them was lost. The running task is then preferred, so that no work is repeated.
 func (p *planner) countsMore(a, b *task) bool {
 	rank := func(t *task) int {
 		switch {
@@ -127,7 +126,7 @@ func (p *planner) countsMore(a, b *task) bool {
 	return x > y || x == y && newer(a, b)
 }
 
-// newer orders tasks of a slot. One that this plan created is the newest.
+// newer reports whether task a was created after task b. A task that the current plan created is the newest.
 func newer(a, b *task) bool {
 	if a.before == nil || b.before == nil {
 		return a.before == nil
@@ -135,8 +134,8 @@ func newer(a, b *task) bool {
 	return a.CreatedAt.After(b.CreatedAt)
 }
 
-// expire stops all tasks of the current run but one in a slot. Completed tasks stay: they
-// are what is counted.
+// expire stops the extra tasks in each slot of the current job run, so that one task remains. Completed tasks
+// are kept, because they count toward the job's completions.
 func (p *planner) expire() {
 	for _, s := range p.slots {
 		a := p.attempt(s)
@@ -150,8 +149,8 @@ func (p *planner) expire() {
 	}
 }
 
-// retire stops the tasks of runs that have ended. What ended in the last run stays, because
-// it is counted.
+// retire stops the tasks of job runs that have finished. Finished tasks of the latest run are kept, because
+// they count toward its result.
 func (p *planner) retire() {
 	lasting := map[uint64]bool{}
 	last := *p.iteration()
@@ -170,8 +169,8 @@ func (p *planner) retire() {
 	}
 }
 
-// open creates a task in a slot that has not completed, unless one is active or none
-// may follow. It reports whether it did.
+// open creates a task in a job slot that has not completed, unless the slot has an active task or the restart
+// policy forbids another attempt. It reports whether it created a task.
 func (p *planner) open(s *slot) bool {
 	switch a := p.attempt(s); {
 	case a.done || a.active():
@@ -179,10 +178,10 @@ func (p *planner) open(s *slot) bool {
 	case a.last == nil:
 		p.create(s, p.runRevision())
 	case a.lost && policyOf(p.revision(a.last)).condition == swarm.RestartPolicyConditionNone:
-		return false // it may have completed
-	case a.last.wanted() && !a.lost: // it failed
+		return false // The task on the lost node may have completed, so do not run it again.
+	case a.last.wanted() && !a.lost: // The last task failed.
 		return p.replace(s, a.last)
-	default: // it was taken from a node
+	default: // The last task was evicted from its node, or its node was lost.
 		p.createReplacement(s, a.last)
 	}
 	return true

@@ -9,40 +9,45 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// leaderState is what the orchestrator remembers while this manager leads. One
-// goroutine uses it.
+// leaderState is the orchestrator's in-memory state while this manager is the leader. Only one goroutine uses it.
 type leaderState struct {
 	store *store.Store
 	log   *zap.Logger
-	// These may be nil; see Config.
+	// mayReturn returns an error if a service must not be rolled back automatically. onRollback is called in
+	// the transaction of each automatic rollback. Both callbacks may be nil.
 	mayReturn  func(v *store.View, s *api.Service) error
 	onRollback func(tx *store.Tx, was, is *api.Service) error
 
-	atOnce     int             // see input
-	dirty      map[string]bool // services to plan
+	atOnce     int             // atOnce is the maximum number of replica slots that one plan for a service may open.
+	dirty      map[string]bool // the services that need to be planned
 	delayQueue delayQueue
 	nodes      *scheduler.State
 	leases     *leases
-	global     map[string]bool       // global services
-	running    map[string]time.Time  // see runningSince
-	slots      map[string]*openSlots // by service; none: its next plan needs all slots
-	guests     bool                  // container attachments may wait for an address, or be left over
+	global     map[string]bool // the IDs of global services
+	// running holds, by task ID, when each task was first seen running. It contains only tasks that have
+	// changed after they started; see runningSince.
+	running map[string]time.Time
+	// slots holds, by service ID, the replica slots that the service's next plan must examine. For a service
+	// without an entry, the next plan examines all slots.
+	slots  map[string]*openSlots
+	guests bool // some container attachments may be waiting for an IP address or may belong to removed nodes
 
-	// homesChosen has the IDs of the volumes that have got a home in this round.
+	// homesChosen holds the IDs of the volumes that were assigned a home node in this round.
 	homesChosen map[string]bool
 
-	renewals  *renewals
-	removed   map[string]string // names of removed services that still have tasks, by ID
-	recovered time.Time         // see Orchestrator
+	renewals *renewals
+	removed  map[string]string // names of removed services that still have tasks, by ID
+	// recovered is when this manager replaced the former managers in a disaster recovery. It is zero if there
+	// was no recovery.
+	recovered time.Time
 
-	// waiting has the services with tasks that have no node or no address. They are
-	// retried when something was freed, at most once per retryWaiting: each retry may
-	// have to ask all nodes.
+	// waiting holds the services with tasks that have no node or no IP address yet. They are retried when
+	// resources are freed, at most once per retryWaiting, because each retry may have to evaluate all nodes.
 	waiting map[string]bool
 	freed   bool
 	tried   time.Time
@@ -50,14 +55,14 @@ type leaderState struct {
 
 const retryWaiting = time.Second
 
-// waitingID stands for all waiting services in the delay queue.
+// waitingID is the delay queue key that stands for all waiting services.
 const waitingID = ""
 
 func newLeaderState(s *store.Store, log *zap.Logger) *leaderState {
 	return &leaderState{store: s, log: log, atOnce: maxOpenedAtOnce, renewals: &renewals{}, removed: map[string]string{}, homesChosen: map[string]bool{}}
 }
 
-// rebuild loads everything from the store.
+// rebuild reloads the whole leader state from the store.
 func (t *leaderState) rebuild(v *store.View) {
 	t.dirty, t.waiting, t.global, t.running = map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]time.Time{}
 	t.slots, t.delayQueue, t.freed = map[string]*openSlots{}, delayQueue{}, false
@@ -74,7 +79,7 @@ func (t *leaderState) rebuild(v *store.View) {
 		t.leases.set(s.ID, vipLeases(s))
 	}
 	for r := range v.Revisions.All() {
-		t.dirty[r.ServiceID] = true // the service may be gone, with this left to delete
+		t.dirty[r.ServiceID] = true // The service may have been removed, leaving this revision to be deleted.
 	}
 	for task := range v.Tasks.All() {
 		t.dirty[task.ServiceID] = true
@@ -87,9 +92,9 @@ func (t *leaderState) rebuild(v *store.View) {
 	t.leases.resume(v)
 }
 
-// applyChanges applies what has changed since the last round.
+// applyChanges updates the leader state with the store changes since the last round.
 func (t *leaderState) applyChanges(v *store.View, dirty []store.Dirty) {
-	for _, d := range dirty { // nodes first: the scheduler counts only tasks of nodes that it knows
+	for _, d := range dirty { // Apply nodes first, because the scheduler only counts tasks on nodes that it knows.
 		if d.Kind == api.KindNode {
 			t.applyNode(v, d.ID)
 		}
@@ -110,7 +115,9 @@ func (t *leaderState) applyChanges(v *store.View, dirty []store.Dirty) {
 			t.applyCluster(v, d)
 		}
 	}
-	for _, d := range dirty { // last: tasks that changed as well have opened their slots
+	// Mark the replica slots with tasks on changed nodes for replanning. Do this last, after the slots of
+	// changed tasks have been marked.
+	for _, d := range dirty {
 		if d.Kind == api.KindNode {
 			for task := range v.Tasks.By(store.ByNode, d.ID) {
 				if slots := t.slots[task.ServiceID]; slots != nil {
@@ -129,7 +136,7 @@ func (t *leaderState) applyNode(v *store.View, id string) {
 	} else {
 		t.nodes.RemoveNode(id)
 	}
-	t.guests = true // attachments of a removed node are deleted
+	t.guests = true // The container attachments of a removed node must be deleted.
 	t.leases.stale = true
 	for task := range v.Tasks.By(store.ByNode, id) {
 		t.dirty[task.ServiceID] = true
@@ -139,7 +146,7 @@ func (t *leaderState) applyNode(v *store.View, id string) {
 	t.freed = true
 }
 
-// follow remembers global services: they change with the nodes.
+// follow records global services, which must be planned again whenever a node changes.
 func (t *leaderState) follow(s *api.Service) {
 	if api.Global(s.Spec.Mode) {
 		t.global[s.ID] = true
@@ -182,7 +189,7 @@ func (t *leaderState) applyTask(v *store.View, d store.Dirty) {
 	case ok:
 		serviceID = task.ServiceID
 	default:
-		return // created and deleted in between
+		return // The task was created and deleted between two rounds.
 	}
 	t.dirty[serviceID] = true
 	if slots := t.slots[serviceID]; slots != nil {
@@ -200,8 +207,8 @@ func (t *leaderState) applyCluster(v *store.View, d store.Dirty) {
 	}
 }
 
-// trackTask updates what is remembered of a task from the store. old is the task as it was
-// tracked before; nil if it was not.
+// trackTask updates the in-memory state for a task from the store. old is the previously tracked version of
+// the task, or nil.
 func (t *leaderState) trackTask(v *store.View, old, task *api.Task) {
 	r, _ := v.Revisions.Get(task.Revision)
 	t.free(t.nodes.SetTask(task, r))
@@ -215,9 +222,9 @@ func (t *leaderState) trackTask(v *store.View, old, task *api.Task) {
 	}
 }
 
-// runningSince returns when a task was first seen running, also if it has ended since;
-// zero if it never ran, or is not wanted. Only tasks that have changed since then are in
-// the map: a cluster may have a million that run.
+// runningSince returns when a task was first seen running, even if it has exited since. It returns zero if
+// the task never ran or is no longer wanted. The map contains only tasks that have changed after they
+// started, because a cluster may have a million running tasks.
 func (t *leaderState) runningSince(v *store.View, id string) time.Time {
 	if since, ok := t.running[id]; ok {
 		return since
@@ -263,7 +270,7 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 	b.flush(ctx)
 }
 
-// wakeWaiting plans waiting services again if something was freed.
+// wakeWaiting schedules the waiting services for planning if resources have been freed.
 func (t *leaderState) wakeWaiting(now time.Time) {
 	if !t.freed {
 		return
@@ -282,7 +289,7 @@ func (t *leaderState) wakeWaiting(now time.Time) {
 	}
 }
 
-// planService plans one service, and allocates addresses and nodes for its tasks.
+// planService plans one service, and assigns nodes and IP addresses to its tasks.
 func (t *leaderState) planService(v *store.View, id string, now time.Time) []step {
 	p := t.plan(v, id, now)
 	t.delayQueue.set(id, p.wake)
@@ -291,8 +298,8 @@ func (t *leaderState) planService(v *store.View, id string, now time.Time) []ste
 		changed := p.changed != nil
 		err := t.endpoint(v, p)
 		if err == nil && !changed && p.changed != nil && len(p.slots) > batchSize {
-			// The tasks follow in the next plan: this change of the service would outdate
-			// all those that do not fit into the same transaction.
+			// Commit only the change to the service, and leave the tasks to the next plan. The service change
+			// would invalidate all task steps that do not fit into the same transaction.
 			delete(t.slots, id)
 			return p.steps()[:1]
 		}
@@ -304,11 +311,11 @@ func (t *leaderState) planService(v *store.View, id string, now time.Time) []ste
 	return p.steps()
 }
 
-// maxOpenedAtOnce bounds how many slots one plan opens, and so its memory. The next plan
-// follows as soon as these are stored.
+// maxOpenedAtOnce is the maximum number of slots that one plan opens, which limits its memory use. The next
+// plan follows as soon as these slots are stored.
 const maxOpenedAtOnce = 10_000
 
-// input returns what a plan depends on, except for the tasks.
+// input returns everything that a service's plan depends on, except for its tasks.
 func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 	s, _ := v.Services.Get(id)
 	in := &input{
@@ -323,15 +330,16 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 			return PlanPorts(v, id, spec, s, nil, PortsOfStack(v, s))
 		},
 		refers: func(spec *swarm.ServiceSpec) error {
-			if err := refers(v, spec); err != nil || t.mayReturn == nil {
+			if err := checkSpecReferences(v, spec); err != nil || t.mayReturn == nil {
 				return err
 			}
 			return t.mayReturn(v, s)
 		},
-		takes:     t.taker(v, s),
-		leaseEnd:  func(task *api.Task) time.Time { return t.renewals.end(v, task) },
-		namesakes: t.namesakes(v, s),
-		recovered: t.recovered,
+		takes:      t.taker(v, s),
+		overbooked: t.nodes.Overbooked,
+		leaseEnd:   func(task *api.Task) time.Time { return t.renewals.end(v, task) },
+		namesakes:  t.namesakes(v, s),
+		recovered:  t.recovered,
 	}
 	if s != nil && (len(s.Homes) > 0 || v.Volumes.Len() > 0) {
 		in.pins = func(spec *swarm.ServiceSpec, slot int) pin { return pinOf(v, s, spec, slot) }
@@ -342,19 +350,20 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 	return in
 }
 
-// taker returns a function that asks the nodes on behalf of a plan. All nodes are asked
-// once per revision: whether another task is gone matters only on its own node.
+// taker returns the function that a plan uses to find out whether any node would accept a new task. All nodes
+// are evaluated only once per revision, because the removal of another task affects only that task's node.
 func (t *leaderState) taker(v *store.View, s *api.Service) func(r *api.Revision, gone *api.Task) string {
 	type answer struct {
 		q   scheduler.Request
-		why string // "" if some node takes one more
+		why string // "" if some node can accept one more task
 		bad error
 	}
 	asked := map[string]answer{}
 	return func(r *api.Revision, gone *api.Task) string {
 		a, ok := asked[r.ID]
 		if !ok {
-			if a.q, a.bad = request(v, r); a.bad == nil {
+			a.q, a.bad = request(v, r)
+			if a.bad == nil {
 				a.why = t.nodes.Refusal(a.q)
 			}
 			asked[r.ID] = a
@@ -370,14 +379,14 @@ func (t *leaderState) taker(v *store.View, s *api.Service) func(r *api.Revision,
 			return ""
 		}
 		own := t.nodes.RefusalToReplace(a.q, gone)
-		if own == "" || gone.Home != "" { // a task of a global service has only one possible node
+		if own == "" || gone.Home != "" { // A task of a global service can run on only one node.
 			return own
 		}
 		return a.why
 	}
 }
 
-// defaultHistory is Swarm's default.
+// defaultHistory is the default task history limit, which is the same as in Swarm.
 const defaultHistory = 5
 
 func historyLimit(c *api.Cluster) int {
@@ -391,12 +400,12 @@ func historyLimit(c *api.Cluster) int {
 	return int(limit)
 }
 
-// historyBudget is the number of tasks from which on history is cut: ended tasks must
+// historyBudget is the total number of tasks above which task history is reduced, so that finished tasks do
 // not slow the cluster down.
 const historyBudget = 200_000
 
-// withinBudget returns how many tasks to keep per slot: the configured limit, or only
-// the last one if there are more tasks in all than historyBudget.
+// withinBudget returns how many tasks to keep per slot. This is the configured limit, or 1 if the cluster has
+// more than historyBudget tasks in total.
 func withinBudget(limit, tasks int) int {
 	if tasks > historyBudget && (limit < 0 || limit > 1) {
 		return 1

@@ -12,12 +12,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestStalePlanIsDropped commits a plan made before the service changed: nothing of it
-// is written, and its addresses and nodes are free again.
+// TestStalePlanIsDropped commits a plan that was made before the service changed. No part of the plan may be
+// written, and the IP addresses and node capacity that it reserved must be released.
 func TestStalePlanIsDropped(t *testing.T) {
 	changes := map[string]func(tx *store.Tx) error{
 		"scaled": func(tx *store.Tx) error {
@@ -54,15 +54,15 @@ func TestStalePlanIsDropped(t *testing.T) {
 	}
 }
 
-// TestFailedWrites checks that after a write of unknown outcome, its addresses are not
-// allocated again, because it may still be applied; after a write that certainly
-// failed, they are.
+// TestFailedWrites checks that IP addresses stay reserved after a store write with an unknown outcome,
+// because the write may still be applied. After a write that definitely failed, the addresses are released.
 func TestFailedWrites(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		kept int
 	}{
-		{fmt.Errorf("leadership lost while committing: %w", errdefs.ErrUnknown), 3}, // the VIP and two tasks'
+		// one virtual IP and the IP addresses of two tasks
+		{fmt.Errorf("leadership lost while committing: %w", errdefs.ErrUnknown), 3},
 		{fmt.Errorf("not the leader: %w", errdefs.ErrUnavailable), 0},
 		{store.ErrTooLarge, 0},
 	} {
@@ -98,7 +98,7 @@ func (l *losing) Apply(context.Context, []byte) error {
 	return l.err
 }
 
-// TestTooLargeIsSplit checks that a batch that does not fit into one entry is split.
+// TestTooLargeIsSplit checks that a batch of writes that does not fit into one raft entry is split.
 func TestTooLargeIsSplit(t *testing.T) {
 	w := stoppedWorld(t, 1)
 	w.create(1, "v1")
@@ -109,7 +109,7 @@ func TestTooLargeIsSplit(t *testing.T) {
 	b := &batch{leader: term}
 	for i := range 20 {
 		task := &api.Task{Meta: api.Meta{ID: fmt.Sprint("t", i)}, ServiceID: "web", Slot: i + 1}
-		task.Status.Err = string(make([]byte, store.MaxTxn/50)) // JSON takes six bytes for each
+		task.Status.Err = string(make([]byte, store.MaxTxn/50)) // JSON encodes each zero byte as six bytes.
 		b.steps = append(b.steps, step{serviceID: "web", service: s, puts: []api.Object{task}})
 	}
 	b.flush(t.Context())
@@ -118,7 +118,7 @@ func TestTooLargeIsSplit(t *testing.T) {
 	}
 }
 
-// stoppedWorld returns a world without a leader, whose nodes run nothing.
+// stoppedWorld returns a test cluster that has no leader and whose nodes do not run tasks.
 func stoppedWorld(t *testing.T, nodes int) *world {
 	w := &world{t: t, store: store.New()}
 	w.update(func(tx *store.Tx) error {
@@ -165,8 +165,8 @@ func TestWaitingTasksAreWoken(t *testing.T) {
 	})
 }
 
-// TestFailuresAddUp checks that failures of several slots are added up, even if each
-// slot recovered before the next one failed.
+// TestFailuresAddUp checks that task failures in different slots are added up during an update, even if each
+// slot recovered before the next slot failed.
 func TestFailuresAddUp(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		crashed := map[int]bool{}
@@ -188,8 +188,8 @@ func TestFailuresAddUp(t *testing.T) {
 	})
 }
 
-// TestNewLeaderDoesNotReuseAddresses checks that addresses freed just before a change
-// of leaders are not reused at once after it.
+// TestNewLeaderDoesNotReuseAddresses checks that a new leader does not immediately reuse IP addresses that
+// were released just before the leader change.
 func TestNewLeaderDoesNotReuseAddresses(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.create(3, "v1", published)
@@ -214,8 +214,8 @@ func TestNewLeaderDoesNotReuseAddresses(t *testing.T) {
 	})
 }
 
-// Benchmark10kTasks1kNodes measures the time from storing the service until every task
-// has a node in the store: plan, schedule, allocate addresses, encode, apply.
+// Benchmark10kTasks1kNodes measures the time from storing a service until every task has a node in the store.
+// This includes planning, scheduling, allocating IP addresses, and encoding and applying the changes.
 func Benchmark10kTasks1kNodes(b *testing.B) {
 	const replicas = 10_000
 	for b.Loop() {

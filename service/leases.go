@@ -10,31 +10,31 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/network/ipam"
 )
 
-// leases tracks which addresses are in use: a task's until it has ended or is deleted,
-// a service's virtual ones as long as it wants them, a container attachment's until the
-// container leaves.
+// leases tracks which IP addresses are in use. A task holds its addresses until it has exited or is deleted.
+// A service holds its virtual IPs as long as it needs them. A container attachment holds its address until
+// the container leaves the network.
 type leases struct {
 	log      *zap.Logger
 	networks map[string]*api.Network
-	pools    map[string]*ipam.Pool // by network ID
-	owners   map[string][]lease    // by ID of the task, service or attachment
-	early    map[string]bool       // networks with an address in use that is in no known subnet
+	pools    map[string]*ipam.Pool // keyed by network ID
+	owners   map[string][]lease    // keyed by the ID of the task, service or container attachment
+	early    map[string]bool       // networks that have an address in use that is outside all known subnets
 
-	view        *store.View             // ranges that a new subnet must avoid
-	uncommitted map[string][]api.Subnet // subnets that were added to a network and are not in the store yet
-	spent       map[string]error        // networks without a free address in this round
+	view        *store.View             // provides the ranges that a new subnet must avoid
+	uncommitted map[string][]api.Subnet // subnets that were added to a network but are not in the store yet
+	spent       map[string]error        // networks that have run out of addresses in this round
 
-	inUse []api.Range // that nodes use for something else
-	stale bool        // nodes may have reported other ranges since inUse was read
+	inUse []api.Range // IP ranges that nodes use for other purposes
+	stale bool        // nodes may have reported different ranges since inUse was read
 }
 
-// lease is an address on a network. A task's are those of the task in the store, which
-// saves their memory.
+// lease is an allocated IP address on a network. A task's leases share their memory with the task's
+// attachments in the store.
 type lease = api.Attachment
 
 func newLeases(log *zap.Logger) *leases {
@@ -45,7 +45,7 @@ func newLeases(log *zap.Logger) *leases {
 	}
 }
 
-// begin starts a round with the current content of the store.
+// begin starts an allocation round with the current content of the store.
 func (l *leases) begin(v *store.View) {
 	l.view = v
 	clear(l.spent)
@@ -61,8 +61,8 @@ func (l *leases) begin(v *store.View) {
 	}
 }
 
-// avoidRanges keeps a network that may grow from allocating addresses that a node uses
-// for something else, as long as it has or gets others.
+// avoidRanges keeps a network that can grow from allocating IP addresses that a node uses for other purposes,
+// as long as the network has or can get other addresses.
 func (l *leases) avoidRanges(id string) {
 	var avoid []netip.Prefix
 	if c := l.view.Cluster(); c != nil {
@@ -75,8 +75,8 @@ func (l *leases) avoidRanges(id string) {
 	l.pools[id].Avoid(avoid)
 }
 
-// taskLeases returns the addresses that a task holds. It keeps them until its node
-// reports that it has ended: until then it may still answer there.
+// taskLeases returns the IP addresses that a task holds. The task keeps them until its node reports that it
+// has exited, because until then it may still respond on them.
 func taskLeases(t *api.Task) []lease {
 	if api.Terminal(t.Status.State) {
 		return nil
@@ -84,7 +84,7 @@ func taskLeases(t *api.Task) []lease {
 	return t.Networks
 }
 
-// attachmentLeases returns the address of a standalone container.
+// attachmentLeases returns the IP address that a standalone container holds.
 func attachmentLeases(g *api.ContainerAttachment) []lease {
 	if !g.Addr.IsValid() {
 		return nil
@@ -101,15 +101,15 @@ func vipLeases(s *api.Service) (all []lease) {
 	return all
 }
 
-// setNetwork adds or updates a network, with what is already leased of it.
+// setNetwork adds or updates a network's address pool, and marks the addresses that are already allocated.
 func (l *leases) setNetwork(n *api.Network) {
 	l.networks[n.ID] = n
 	l.pruneSubnets()
 	l.fill(n.ID)
 }
 
-// fill gives the pool of a network its subnets. The others keep their state: a new pool
-// would not know which addresses were freed recently.
+// fill adds and removes subnets so that a network's pool matches the network. Unchanged subnets keep their
+// state, because a new pool would not know which addresses were freed recently.
 func (l *leases) fill(id string) {
 	n, pool := l.networks[id], l.pools[id]
 	if pool == nil {
@@ -120,7 +120,7 @@ func (l *leases) fill(id string) {
 	for _, p := range pool.Subnets() {
 		if !slices.ContainsFunc(subnets, func(s api.Subnet) bool { return s.Prefix.Masked() == p }) {
 			pool.Remove(p)
-			changed, l.early[id] = true, true // its leases are to be found again if it comes back
+			changed, l.early[id] = true, true // If the subnet is added again, its allocated addresses must be marked again.
 		}
 	}
 	have := pool.Subnets()
@@ -129,7 +129,7 @@ func (l *leases) fill(id string) {
 			continue
 		}
 		if err := pool.Add(s); err != nil {
-			l.log.Error("subnet without usable addresses", zap.String("network", id), zap.Error(err))
+			l.log.Error("cannot use a subnet for IP address allocation", zap.String("network", id), zap.Error(err))
 		}
 		have, changed = append(have, s.Prefix.Masked()), true
 	}
@@ -138,7 +138,7 @@ func (l *leases) fill(id string) {
 	}
 	l.avoidRanges(id)
 	if !l.early[id] {
-		return // no address in the added ones is in use
+		return // No address in the added subnets is in use.
 	}
 	delete(l.early, id)
 	for _, held := range l.owners {
@@ -161,7 +161,7 @@ func (l *leases) removeNetwork(id string) {
 	delete(l.early, id)
 }
 
-// set replaces the leases of an owner. It reports whether any were released.
+// set replaces the IP addresses that an owner holds. It reports whether any address was released.
 func (l *leases) set(owner string, want []lease) (freed bool) {
 	held := l.owners[owner]
 	if len(held) == 0 && len(want) == 0 {
@@ -182,7 +182,7 @@ func (l *leases) set(owner string, want []lease) (freed bool) {
 		if pool, ok := l.pools[a.NetworkID]; !ok || !pool.Contains(a.Addr.Addr()) {
 			l.early[a.NetworkID] = true
 		} else if !pool.MarkUsed(a.Addr.Addr()) {
-			l.log.Error("address in use twice", zap.String("network", a.NetworkID), zap.Stringer("address", a.Addr.Addr()), zap.String("owner", owner))
+			l.log.Error("an IP address is allocated twice", zap.String("network", a.NetworkID), zap.Stringer("address", a.Addr.Addr()), zap.String("owner", owner))
 		}
 	}
 	if len(want) == 0 {
@@ -202,8 +202,9 @@ func contains(all []lease, a lease) bool {
 	return false
 }
 
-// resume keeps every pool from reusing at once what was freed just before this manager
-// became leader, as far as the newest addresses in use show where the last one stopped.
+// resume keeps the pools from immediately reusing IP addresses that were freed just before this manager
+// became the leader. It estimates where the previous leader stopped allocating from the newest address in
+// use.
 func (l *leases) resume(v *store.View) {
 	newest := map[string]time.Time{}
 	note := func(at time.Time, held []lease) {
@@ -225,7 +226,7 @@ func (l *leases) resume(v *store.View) {
 	}
 }
 
-// attach leases an address for a task on each of its networks, or none at all.
+// attach allocates an IP address for a task on each of its networks. If any allocation fails, it allocates none.
 func (l *leases) attach(taskID string, networks []wantedNetwork) (out []api.Attachment, err error) {
 	for _, n := range networks {
 		a, err := l.next(n.id)
@@ -247,8 +248,8 @@ func (l *leases) release(got []lease) {
 	}
 }
 
-// vips returns the virtual addresses of a service: those it has, and new ones on
-// networks where it has none.
+// vips returns the virtual IPs of a service. It keeps the existing virtual IPs and allocates new ones on
+// networks where the service has none.
 func (l *leases) vips(s *api.Service, networks []wantedNetwork) (out []swarm.EndpointVirtualIP, err error) {
 	have := map[string]string{}
 	for _, v := range s.Endpoint.VirtualIPs {
@@ -274,7 +275,7 @@ func (l *leases) vips(s *api.Service, networks []wantedNetwork) (out []swarm.End
 	return out, nil
 }
 
-// next leases an address of a network, and adds a subnet if all are in use.
+// next allocates an IP address on a network. If all addresses are in use, it adds a subnet to the network.
 func (l *leases) next(networkID string) (netip.Prefix, error) {
 	pool, ok := l.pools[networkID]
 	if !ok {
@@ -286,7 +287,7 @@ func (l *leases) next(networkID string) (netip.Prefix, error) {
 	}
 	if err := l.addSubnet(networkID, err); err != nil {
 		if a, avoided := pool.NextAvoided(); avoided == nil {
-			return a, nil // better than none
+			return a, nil // An address from an avoided range is better than no address.
 		}
 		return netip.Prefix{}, err
 	}

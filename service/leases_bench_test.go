@@ -9,11 +9,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// million returns a network that grew to a million addresses, and a task at each.
+// million returns a network that has grown to a million IP addresses, and one task for each address.
 func million(b *testing.B) (*api.Network, []*api.Task) {
 	b.Helper()
 	n := &api.Network{Meta: api.Meta{ID: "ingress"}}
@@ -47,8 +47,8 @@ func allocated() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkMillionLeases measures what a new leader needs to learn a million leases, and
-// what one more then costs.
+// BenchmarkMillionLeases measures the cost for a new leader to load a million IP address leases, and the cost
+// of allocating one more address afterwards.
 func BenchmarkMillionLeases(b *testing.B) {
 	n, tasks := million(b)
 	var l *leases

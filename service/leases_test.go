@@ -7,12 +7,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestLeasesComeAndGo creates and removes ten thousand services with tasks on two
-// networks, and standalone containers. Each time all their addresses are free again,
-// and none is reused at once.
+// TestLeasesComeAndGo creates and removes ten thousand services with tasks on two networks, as well as
+// standalone containers. After each removal all their IP addresses must be free, and no address may be reused
+// immediately.
 func TestLeasesComeAndGo(t *testing.T) {
 	l := newLeases(zap.NewNop())
 	var nets []wantedNetwork
@@ -41,7 +41,7 @@ func TestLeasesComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Endpoint.VirtualIPs = vips
-		l.set(s.ID, vipLeases(s)) // as read from the store
+		l.set(s.ID, vipLeases(s)) // Register the leases again, as the leader does when it reads the service from the store.
 		for _, v := range vips {
 			take(s.ID, netip.MustParsePrefix(v.Addr).Addr())
 		}

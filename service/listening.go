@@ -6,21 +6,22 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// A container without a health check shows that it is ready by accepting connections. Whether it
-// ever will is known only from earlier tasks: some services publish ports on which nothing
-// listens. So a new task has to listen where those that run do, before it gets traffic and the
-// next old one stops. In some services only one task listens, such as the leader of a database.
-// There, nothing is expected of a new one.
+// A container without a health check shows that it is ready by accepting connections. Only earlier tasks
+// reveal whether it will ever do so, because some services publish ports on which nothing listens. A new task
+// must therefore listen on the same ports as the running tasks before it gets traffic and before the next old
+// task is stopped. In some services only one task listens, such as the leader of a database. In that case a
+// new task is not required to listen.
 
-// portCounts counts, by TCP port, the tasks that listen there and those that run without.
+// portCounts counts, for each TCP port, the tasks that listen on the port and the running tasks that do not.
 type portCounts map[uint16]struct{ open, closed int }
 
-// add adds a task, or subtracts it. A task that has not listened yet stands for those before it,
-// and one whose node cannot tell does so for as long as it runs.
+// add adds a task to the counts if sign is 1, or subtracts it if sign is -1. A task that is not listening yet
+// counts with the ports of its predecessors. So does a task whose node cannot detect listening ports, for as
+// long as the task runs.
 func (c portCounts) add(t *api.Task, sign int) {
 	change := func(port uint16, open, closed int) {
 		n := c[port]
@@ -35,21 +36,29 @@ func (c portCounts) add(t *api.Task, sign int) {
 	if t.Listening == nil {
 		return
 	}
-	for _, port := range t.Listening.Open {
+	open, closed := t.Listening.Open, t.Listening.Closed
+	if route := t.Listening.Route; route != nil {
+		open = slices.Concat(open, route.Open)
+		// An old task that still serves on the former port of a route says nothing about the new port.
+		if len(route.Open) == 0 {
+			closed = slices.Concat(closed, route.Closed)
+		}
+	}
+	for _, port := range open {
 		change(port, 1, 0)
 		if port == t.Exposed {
 			change(api.ExposedPort, 1, 0)
 		}
 	}
 	missing := t.MissingPorts()
-	for _, port := range t.Listening.Closed {
+	for _, port := range closed {
 		if t.Status.State == swarm.TaskStateRunning && !slices.Contains(missing, port) {
 			change(port, 0, 1)
 		}
 	}
 }
 
-// listened returns the ports on which all tasks listen.
+// listened returns the ports that all of the counted tasks listen on.
 func (c portCounts) listened() (ports []uint16) {
 	for _, port := range slices.Sorted(maps.Keys(c)) {
 		if n := c[port]; n.open > 0 && n.closed == 0 {
@@ -59,7 +68,7 @@ func (c portCounts) listened() (ports []uint16) {
 	return ports
 }
 
-// countPorts counts those of all tasks that were wanted when the plan began.
+// countPorts counts the listening ports of all tasks that were wanted when the plan started.
 func (p *planner) countPorts() portCounts {
 	counts := portCounts{}
 	if p.settled != nil {
@@ -75,8 +84,8 @@ func (p *planner) countPorts() portCounts {
 	return counts
 }
 
-// rememberPorts stores where the tasks of a service listened that is to have none: their records
-// may be deleted.
+// rememberPorts stores in the service which ports its tasks listened on. It is called when the service is
+// stopped or scaled to zero, because the task records may then be deleted.
 func (p *planner) rememberPorts() {
 	counts := p.countPorts()
 	if now := counts.listened(); len(counts) > 0 && !slices.Equal(now, p.service.Listened) {
@@ -84,7 +93,7 @@ func (p *planner) rememberPorts() {
 	}
 }
 
-// mustListen returns the ports on which a new task of a revision has to listen.
+// mustListen returns the ports that a new task of a revision must listen on before it counts as ready.
 func (p *planner) mustListen(revision string) []uint16 {
 	r, ok := p.revisions[revision]
 	if !ok || api.Job(modeOf(p.service)) {
@@ -95,7 +104,8 @@ func (p *planner) mustListen(revision string) []uint16 {
 	}
 	if p.listened == nil {
 		counts := p.countPorts()
-		if p.listened = counts.listened(); len(counts) == 0 {
+		p.listened = counts.listened()
+		if len(counts) == 0 {
 			p.listened = p.service.Listened
 		}
 	}
@@ -110,11 +120,14 @@ func (p *planner) mustListen(revision string) []uint16 {
 				ports = append(ports, port)
 			}
 		}
+		if revision == p.service.Revision {
+			ports = p.withPresentRoutes(ports, &r.Spec)
+		}
 	}
 	p.expected[revision] = ports
 	return ports
 }
 
-// lacksPort reports whether a task runs and still refuses connections on a port on which it has to
-// accept them. Its node has waited for as long as a start may take.
+// lacksPort reports whether a running task still refuses connections on a port that it must listen on. Its
+// node has already waited for the maximum start time.
 func (t *task) lacksPort() bool { return t.running() && len(t.MissingPorts()) > 0 }

@@ -9,17 +9,18 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Times of a node; see package task/docker.
+// These timeouts mirror the ones that a node uses; see package task/docker.
 const (
 	readyWithin  = 5 * time.Second
 	listenWithin = 5 * time.Minute
 )
 
-// listen reports as a node does whose task accepts connections on its ports after some time.
+// listen sends the status reports that a node would send for a task that starts accepting connections on its
+// ports after the given delay.
 func (w *world) listen(id string, after time.Duration, pause func(time.Duration) bool) (heard bool) {
 	t, _ := w.store.View().Tasks.Get(id)
 	r, _ := w.store.View().Revisions.Get(t.Revision)
@@ -31,7 +32,8 @@ func (w *world) listen(id string, after time.Duration, pause func(time.Duration)
 				return nil
 			}
 			t = api.Clone(t)
-			t.Status, t.Listening = swarm.TaskStatus{Timestamp: time.Now(), State: state, Err: err}, &l
+			t.SetStatus(swarm.TaskStatus{Timestamp: time.Now(), State: state, Err: err}, nil)
+			t.Listening = &l
 			return tx.Put(t)
 		})
 	}
@@ -61,7 +63,7 @@ func (w *world) listen(id string, after time.Duration, pause func(time.Duration)
 	return true
 }
 
-// slowly makes tasks listen after the time that their image names.
+// slowly makes simulated tasks start listening after a delay. The task's image name specifies the delay.
 func slowly(w *world) {
 	w.fate = func(_ *api.Task, image string) string { return "listens " + image }
 }
@@ -77,13 +79,14 @@ func onPort(target uint32) option {
 	}
 }
 
-// TestSlowStart checks that an update replaces the next task only once the last new one listens.
+// TestSlowStart checks that a rolling update only replaces the next task after the previous new task accepts
+// connections.
 func TestSlowStart(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		spec swarm.UpdateConfig
-		port uint32 // of the new version
-		keep int    // as many of four tasks serve at any time
+		port uint32 // port on which the updated tasks listen
+		keep int    // minimum number of the four tasks that must be serving at any time
 	}{
 		{"stop first", swarm.UpdateConfig{Parallelism: 1}, 80, 3},
 		{"start first", swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst}, 80, 4},
@@ -113,8 +116,8 @@ func TestSlowStart(t *testing.T) {
 	}
 }
 
-// TestNeverListens checks that a new version fails its update if it does not listen as the present
-// one does, and that the tasks which serve stay.
+// TestNeverListens checks that an update fails if the new tasks do not listen on the ports on which the old
+// tasks listen, and that the tasks that are still serving keep running.
 func TestNeverListens(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -137,7 +140,7 @@ func TestNeverListens(t *testing.T) {
 				w.wait(listenWithin - time.Second)
 				w.expectUpdate(swarm.UpdateStateUpdating, "")
 				w.depose()
-				w.lead() // the new leader goes on waiting
+				w.lead() // The new leader continues to wait for the new task to listen.
 				w.wait(time.Minute)
 				w.expectUpdate(c.state, "no connection accepted on port 80")
 				w.expectRunning(c.running)
@@ -145,7 +148,7 @@ func TestNeverListens(t *testing.T) {
 					t.Errorf("%d tasks serve, want %d%s", n, c.serving, w.dump())
 				}
 				w.expectQuiet()
-				if c.state == swarm.UpdateStatePaused { // an update that goes on tries again
+				if c.state == swarm.UpdateStatePaused { // Resuming the paused update retries the failed task.
 					w.update(func(tx *store.Tx) error {
 						old, _ := tx.Services.Get("web")
 						s := api.Clone(old)
@@ -162,7 +165,8 @@ func TestNeverListens(t *testing.T) {
 					w.expectRunning(c.running)
 					w.expectQuiet()
 				}
-				if c.state == swarm.UpdateStatePaused { // the version that failed says nothing about the next
+				// The ports that the next update must listen on are not derived from the failed revision.
+				if c.state == swarm.UpdateStatePaused {
 					w.change("12s")
 					w.wait(readyWithin + 2*time.Second)
 					if w.serving() == 0 {
@@ -176,8 +180,8 @@ func TestNeverListens(t *testing.T) {
 	}
 }
 
-// TestNobodyListens checks that services whose tasks do not all listen on their ports are updated
-// without waiting for that, as in Swarm.
+// TestNobodyListens checks that if not all of a service's current tasks listen on their ports, an update does
+// not wait for the new tasks to listen. This matches Swarm's behavior.
 func TestNobodyListens(t *testing.T) {
 	for name, first := range map[string]string{"none": "24h", "one of three": "1s"} {
 		inWorld(t, 2, func(w *world) {
@@ -199,7 +203,7 @@ func TestNobodyListens(t *testing.T) {
 	}
 }
 
-// TestMustListen checks where new tasks have to listen.
+// TestMustListen checks on which ports new tasks are required to listen.
 func TestMustListen(t *testing.T) {
 	must := func(w *world) string {
 		var all []string
@@ -236,7 +240,7 @@ func TestMustListen(t *testing.T) {
 		w.wait(time.Minute)
 		expect("if the service does not want it", "[]")
 	})
-	inWorld(t, 1, func(w *world) { // a node of an earlier release says nothing of ports
+	inWorld(t, 1, func(w *world) { // A node that runs an earlier release does not report listening ports.
 		w.create(2, "v1", onPort(80))
 		w.wait(time.Minute)
 		w.change("v2")

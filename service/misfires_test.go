@@ -7,16 +7,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Cases in which other orchestrators failed. Further ones are TestFailuresAddUp,
-// TestNewerSpecSupersedesStuckOne and TestFailedUpdatePauses (a newer spec waits behind
-// one that is stuck or paused), and TestCrashLoopBacksOff.
+// The tests in this file cover cases that other orchestrators got wrong. Further such tests are
+// TestFailuresAddUp, TestCrashLoopBacksOff, TestNewerSpecSupersedesStuckOne and TestFailedUpdatePauses. The
+// last two cover a newer spec that waits behind a stuck or paused update.
 
-// TestRestartDuringRollback checks that a task that crashes during a rollback restarts
-// with the revision to be restored, never with the failed one.
+// TestRestartDuringRollback checks that a task that crashes during a rollback restarts with the revision that
+// is being restored, never with the failed revision.
 func TestRestartDuringRollback(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.fate = badV2("crash 3s")
@@ -32,7 +32,7 @@ func TestRestartDuringRollback(t *testing.T) {
 			w.wait(100 * time.Millisecond)
 		}
 		begun := time.Now()
-		for i := range 10 { // old and new tasks crash meanwhile
+		for i := range 10 { // Crash both old and new tasks during the rollback.
 			if all := w.tasks(isRunning); len(all) > 0 {
 				w.report(all[i%len(all)].ID, swarm.TaskStateFailed, "killed")
 			}
@@ -48,7 +48,7 @@ func TestRestartDuringRollback(t *testing.T) {
 	})
 }
 
-// TestNewSpecDuringRollback checks that a change during a rollback is applied and ends
+// TestNewSpecDuringRollback checks that a new service spec submitted during a rollback is applied and cancels
 // the rollback.
 func TestNewSpecDuringRollback(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
@@ -67,14 +67,14 @@ func TestNewSpecDuringRollback(t *testing.T) {
 	})
 }
 
-// TestAttemptsAndWindow checks that with a window, the restarts within it are limited,
-// as in Swarm, and without one, the consecutive crashes.
+// TestAttemptsAndWindow checks the maximum attempts of a restart policy. With a window, the limit applies to
+// the restarts within the window, as in Swarm. Without a window, the limit applies to consecutive crashes.
 func TestAttemptsAndWindow(t *testing.T) {
 	for _, tt := range []struct {
 		name                 string
 		window, delay, crash time.Duration
 		attempts             uint64
-		tasks                int // in an hour; 0: unlimited
+		tasks                int // expected number of tasks within an hour; 0 means unlimited
 	}{
 		{"window shorter than the delay", time.Second, 10 * time.Second, 100 * time.Millisecond, 2, 0},
 		{"window longer than all attempts", 10 * time.Minute, time.Second, 100 * time.Millisecond, 2, 3},
@@ -112,9 +112,9 @@ func TestAttemptsAndWindow(t *testing.T) {
 	}
 }
 
-// TestEveryStopIsAnnounced checks that a task gets a stop request for whatever reason,
-// and stays in the store until its node reports the end. That lets the session keep new
-// connections away from it before the stop signal.
+// TestEveryStopIsAnnounced checks that, whatever the reason for stopping a task, the task first gets a stop
+// request and stays in the store until its node reports that it has exited. This allows new connections to be
+// routed away from the task before it receives the stop signal.
 func TestEveryStopIsAnnounced(t *testing.T) {
 	for name, stop := range map[string]func(w *world){
 		"update":     func(w *world) { w.change("v2") },
@@ -130,7 +130,9 @@ func TestEveryStopIsAnnounced(t *testing.T) {
 			w.update(func(tx *store.Tx) error { return tx.Delete(api.KindService, "web") })
 		},
 		"rebalance": func(w *world) {
-			w.update(func(tx *store.Tx) error { // in one transaction: a task may not move to the node where it is
+			// Mark the task and add the new node in one transaction, because a task cannot move to the node
+			// that it is already on.
+			w.update(func(tx *store.Tx) error {
 				for task := range tx.Tasks.All() {
 					if task.NodeID == "n1" {
 						task = api.Clone(task)
@@ -147,7 +149,7 @@ func TestEveryStopIsAnnounced(t *testing.T) {
 				w.create(4, "v1", published, constrained("node.labels.out!=true"))
 				w.wait(time.Second)
 				before := w.tasks(isRunning)
-				ended := map[string]swarm.TaskState{} // by task: desired state before it ended
+				ended := map[string]swarm.TaskState{} // desired state of each task before it exited, by task ID
 				stop(w)
 				for range 400 {
 					w.wait(10 * time.Millisecond)

@@ -8,10 +8,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// place assigns the tasks of a plan to the nodes that they are for, or any.
+// place assigns each unscheduled task to the node that the task is bound to, or to any usable node if the
+// task is not bound.
 func (m *model) place() {
 	for _, id := range m.ordered() {
 		t := m.tasks[id]
@@ -29,9 +30,9 @@ func (m *model) place() {
 	}
 }
 
-// TestModesConvergeFromAnyState tests global services and jobs that start from
-// arbitrary, even impossible, tasks, with crashes, drained, dead and removed nodes, new
-// specs and stops on the way.
+// TestModesConvergeFromAnyState checks that global services and jobs converge from arbitrary, even
+// impossible, sets of tasks. During the test, tasks crash, nodes are drained, go down or are removed, and the
+// service is updated or stopped.
 func TestModesConvergeFromAnyState(t *testing.T) {
 	states := []swarm.TaskState{"pending", "assigned", "preparing", "ready", "starting", "running", "complete", "shutdown", "failed", "rejected", "orphaned"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -114,13 +115,13 @@ func TestModesConvergeFromAnyState(t *testing.T) {
 				m.service = api.Clone(m.service)
 				m.service.Spec.Labels = api.SetStopped(nil, true)
 			case 18:
-				if n := m.count(alive); n > 2 { // the state on a dead node is unknown
+				if n := m.count(alive); n > 2 { // Tasks on a node that is down may still count as running, because their state is unknown.
 					t.Fatalf("%d tasks are up of a stopped service, %s", n, m)
 				}
 				m.service = api.Clone(m.service)
 				m.service.Spec.Labels, m.service.UpdateStatus = nil, nil
 				if !job {
-					m.service.UpdateStatus = Starting(m.now)
+					SetStarting(m.service, m.now)
 				}
 			case 20:
 				delete(m.nodes, "n1")

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func global(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }
@@ -39,13 +39,13 @@ func (w *world) setStopped(stopped bool) {
 		s = api.Clone(s)
 		s.Spec.Labels, s.UpdateStatus = api.SetStopped(s.Spec.Labels, stopped), nil
 		if !stopped && !api.Job(s.Spec.Mode) {
-			s.UpdateStatus = Starting(time.Now())
+			SetStarting(s, time.Now())
 		}
 		return tx.Put(s)
 	})
 }
 
-// TestGlobalFollowsTheNodes checks that each eligible node has one task, whatever
+// TestGlobalFollowsTheNodes checks that a global service has exactly one task on each eligible node, whatever
 // happens to the nodes.
 func TestGlobalFollowsTheNodes(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
@@ -79,7 +79,7 @@ func TestGlobalFollowsTheNodes(t *testing.T) {
 		w.wait(time.Second)
 		w.expectRunning("n1:1 n2:1 n4:1")
 		w.setNode("n3", func(n *api.Node) { n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateReady}, time.Now()) })
-		w.wait(stops + time.Second)
+		w.wait(confirmTimeout)
 		w.expectRunning("n1:1 n2:1 n3:1 n4:1")
 
 		w.update(func(tx *store.Tx) error { return tx.Delete(api.KindNode, "n4") })
@@ -98,8 +98,7 @@ func TestGlobalFollowsTheNodes(t *testing.T) {
 	})
 }
 
-// TestGlobalUpdate updates in groups, with a crash on the way, and rolls back
-// automatically.
+// TestGlobalUpdate updates a global service in batches, lets a new task crash, and checks the automatic rollback.
 func TestGlobalUpdate(t *testing.T) {
 	inWorld(t, 4, func(w *world) {
 		w.fate = func(task *api.Task, image string) string {
@@ -127,8 +126,8 @@ func TestGlobalUpdate(t *testing.T) {
 	})
 }
 
-// TestGlobalConstraints checks that exactly the nodes that meet the constraints have a
-// task, also after the nodes or the spec change.
+// TestGlobalConstraints checks that a global service has a task on exactly the nodes that meet its placement
+// constraints, also after the nodes or the spec change.
 func TestGlobalConstraints(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.setNode("n1", func(n *api.Node) { n.Spec.Labels = map[string]string{"zone": "a"} })
@@ -154,8 +153,8 @@ func TestGlobalConstraints(t *testing.T) {
 	})
 }
 
-// TestGlobalWithoutEngine checks that a node whose engine does not answer keeps its
-// task, and gets a new one only when it answers.
+// TestGlobalWithoutEngine checks that a node whose container engine is unavailable keeps its global service
+// task, and only gets a new task once the engine is available again.
 func TestGlobalWithoutEngine(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.setNode("n1", func(n *api.Node) { n.NoEngine = true })
@@ -171,8 +170,8 @@ func TestGlobalWithoutEngine(t *testing.T) {
 	})
 }
 
-// TestGlobalWaitsForItsNode checks that a task waits for room on its node, without
-// affecting others.
+// TestGlobalWaitsForItsNode checks that a task of a global service waits until its node has enough free
+// resources, without affecting the tasks on other nodes.
 func TestGlobalWaitsForItsNode(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.setNode("n2", func(n *api.Node) { n.Description.Resources.MemoryBytes = 64 << 20 })
@@ -192,8 +191,8 @@ func TestGlobalWaitsForItsNode(t *testing.T) {
 	})
 }
 
-// completed counts the completed tasks in a job's current iteration, and checks that it
-// never had more concurrent tasks than allowed.
+// completed counts the completed tasks in a job's current iteration, and checks that the job never ran more
+// concurrent tasks than allowed.
 func (w *world) completed() (n int) {
 	w.t.Helper()
 	it := w.service().JobStatus.JobIteration.Index
@@ -240,7 +239,7 @@ func TestJob(t *testing.T) {
 		w.wait(time.Hour)
 		w.expectQuiet()
 
-		w.change("v2") // another iteration
+		w.change("v2") // Changing the spec starts a new iteration of the job.
 		w.wait(20 * time.Second)
 		if n := w.completed(); n != 5 {
 			t.Fatalf("%d completed in the second run%s", n, w.dump())
@@ -254,8 +253,8 @@ func TestJob(t *testing.T) {
 	})
 }
 
-// TestJobRetries checks that a failed task is retried within the policy's limit, and
-// that neither a crash nor a lost node makes the job run anything twice.
+// TestJobRetries checks that a failed job task is retried up to the restart policy's limit, and that neither
+// a crash nor a lost node makes the job run any work twice.
 func TestJobRetries(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		attempts := map[int]int{}
@@ -279,7 +278,7 @@ func TestJobRetries(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = func(task *api.Task, _ string) string {
 			if task.Slot == 0 {
-				return "crash 2m" // longer than a stable run
+				return "crash 2m" // The task crashes only after it has run long enough to count as stable.
 			}
 			return "complete 1s"
 		}
@@ -296,7 +295,7 @@ func TestJobRetries(t *testing.T) {
 	})
 }
 
-// TestNewRunStopsTheOld checks that tasks of two iterations never share a slot.
+// TestNewRunStopsTheOld checks that tasks from two iterations of a job never run in the same slot at the same time.
 func TestNewRunStopsTheOld(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.fate = func(_ *api.Task, image string) string {
@@ -333,7 +332,7 @@ func TestGlobalJob(t *testing.T) {
 		w.setNode("n3", func(n *api.Node) { n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateReady}, time.Now()) })
 		w.update(func(tx *store.Tx) error { return tx.Put(readyNode("later")) })
 		w.wait(10 * time.Second)
-		if n := w.completed(); n != 3 { // the node that joined later was not part of this iteration
+		if n := w.completed(); n != 3 { // The node that joined later is not part of this iteration of the global job.
 			t.Fatalf("%d completed%s", n, w.dump())
 		}
 		w.expectQuiet()
@@ -346,7 +345,7 @@ func TestGlobalJob(t *testing.T) {
 	})
 }
 
-// TestStopAndStart checks that a stopped service keeps everything but its tasks.
+// TestStopAndStart checks that stopping a service stops its tasks but preserves everything else.
 func TestStopAndStart(t *testing.T) {
 	for name, options := range map[string][]option{
 		"replicated": {published}, "global": {global, published}, "job": {job(3, 3)},

@@ -4,18 +4,19 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// namesake is a task of a removed service whose name another one has now.
+// namesake is a task of a removed service whose name is now used by another service.
 type namesake struct {
 	*api.Task
 	exclusive bool
 }
 
-// followRemoved remembers the names of removed services until their last task is gone. If one of
-// them is to be planned, so is the service that has its name now: it may wait for these tasks.
+// followRemoved remembers the name of each removed service until its last task is gone. When a removed
+// service is planned, the service that now has its name is planned too, because it may be waiting for those
+// tasks to stop.
 func (t *leaderState) followRemoved(v *store.View) {
 	for id := range t.dirty {
 		if _, ok := v.Services.Get(id); ok {
@@ -35,7 +36,8 @@ func (t *leaderState) followRemoved(v *store.View) {
 	}
 }
 
-// namesakes returns the tasks of removed services that those of a service may have to wait for.
+// namesakes returns the tasks of removed services with the same name as s. The tasks of s may have to wait
+// for them to stop.
 func (t *leaderState) namesakes(v *store.View, s *api.Service) (out []namesake) {
 	if s == nil {
 		return nil

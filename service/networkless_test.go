@@ -6,11 +6,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestNetworklessNode checks that a node that cannot have networks gets only tasks that
-// need none, and that the others show the reason.
+// TestNetworklessNode checks that a node that does not support cluster networks only gets tasks that need no
+// network, and that the other tasks report why they cannot run there.
 func TestNetworklessNode(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.setNode("n1", func(n *api.Node) { n.Networkless = "no CAP_NET_ADMIN" })

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
@@ -18,9 +18,9 @@ type wantedNetwork struct {
 	aliases []string
 }
 
-// networksOf resolves the networks on which a spec's tasks get addresses of the
-// cluster: the ingress network if it publishes ports through the mesh or has HTTP routes,
-// then those it names, each once.
+// networksOf returns the networks on which the cluster allocates IP addresses for a spec's tasks. The ingress
+// network comes first if the spec publishes ports through the routing mesh or has reverse proxy routes. It is
+// followed by the networks that the spec names, each once.
 func networksOf(v *store.View, spec *swarm.ServiceSpec) ([]wantedNetwork, error) {
 	var out []wantedNetwork
 	if n := v.Ingress(); n != nil && (api.PublishesIngress(spec) || api.OnIngress(spec.Labels) && len(api.PredefinedOf(&spec.TaskTemplate)) == 0) {
@@ -30,7 +30,7 @@ func networksOf(v *store.View, spec *swarm.ServiceSpec) ([]wantedNetwork, error)
 	}
 	for _, c := range spec.TaskTemplate.Networks {
 		if _, own := api.Predefined(c.Target); own {
-			continue // the engine assigns its addresses
+			continue // The engine assigns the addresses on its predefined networks.
 		}
 		n := network(v, c.Target)
 		if n == nil {
@@ -43,8 +43,8 @@ func networksOf(v *store.View, spec *swarm.ServiceSpec) ([]wantedNetwork, error)
 	return out, nil
 }
 
-// request returns what the tasks of a revision ask of a node. Errors of their networks
-// are reported when addresses are allocated.
+// request returns the scheduling requirements of a revision's tasks. It ignores errors about their networks,
+// which are reported when IP addresses are allocated.
 func request(v *store.View, r *api.Revision) (scheduler.Request, error) {
 	q, err := scheduler.NewRequest(r)
 	if err != nil {

@@ -6,11 +6,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestNewLabelPlacement: tasks of a service with a label that the last release does not know run only
-// on nodes that know it.
+// TestNewLabelPlacement checks that a service with a label that the previous shoal release does not support
+// only runs on nodes that support the label.
 func TestNewLabelPlacement(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.setNode("n2", func(n *api.Node) { n.Features = api.Features() })

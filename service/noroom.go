@@ -6,38 +6,23 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/scheduler"
 )
 
-// An update may find no node for its new tasks: because none accepts them, or because
-// the old tasks still have what the new ones need.
+// A service update may find no node for its new tasks, either because no node accepts them or because the old
+// tasks still hold the resources that the new tasks need. In the first case, the old tasks keep running and
+// the update status says why it is waiting. In the second case, a new task is prepared on the node of its old
+// task and starts when the old task has exited.
 
-// keepOld reports whether a task due for replacement keeps running: it serves, and no
-// node could take its replacement, even without the old task. The replacement waits
-// with the reason, and once a node accepts it, the update order applies again. The
-// constraints may be a mistake, or the node may still join: in neither case should the
-// service lose both tasks.
-func (p *planner) keepOld(old *task) bool {
-	r, ok := p.revisions[p.service.Revision]
-	return ok && p.takes != nil && old.serves() && !p.nodeLost(old) && p.takes(r, old.Task) != ""
-}
-
-// blockedByOld reports whether a task must not run yet because keepOld keeps the one
-// that it replaces: the update order allows only one at a time.
-func (p *planner) blockedByOld(s *slot, t *task) bool {
-	return p.config().Order != swarm.UpdateOrderStartFirst && slices.ContainsFunc(s.tasks, func(o *task) bool {
-		return o.wanted() && o.Revision != t.Revision && o.serves() && !p.nodeLost(o) && !p.besideRun(t, o)
-	})
-}
-
-// noNode begins the part of an update's message that says why it waits for a node.
+// noNode is the prefix of the part of an update's message that explains why the update is waiting for a node.
 const noNode = "; it waits for a node: "
 
-// tellWaiting adds to the update's message why a task has no node, unless something else
-// is on its way: that may make room.
-func (p *planner) tellWaiting(filled []*slot) {
+// reportUnschedulable adds the reason why a task cannot be scheduled to the update's message. It omits the reason
+// while another task is still starting or stopping, because that may free resources.
+func (p *planner) reportUnschedulable(filled []*slot) {
 	if p.starting() {
-		return // starting ends without tasks that find no room
+		return // Starting a service completes without waiting for tasks that cannot be scheduled.
 	}
 	why := ""
 	for _, s := range filled {
@@ -45,59 +30,152 @@ func (p *planner) tellWaiting(filled []*slot) {
 		if t == nil {
 			continue
 		}
-		if p.starts(s, t) || old != nil && p.unschedulable(t) && p.inTheWay(old) {
+		if p.starts(s, t) || old != nil && p.unschedulable(t) && p.oldTaskBlocksUpdate(old) {
 			why = ""
 			break
 		}
 		if p.unschedulable(t) && why == "" {
-			why = noNode + t.Status.Err
+			why = t.Status.Err
 		}
 	}
-	st := *p.service.UpdateStatus
-	st.Message, _, _ = strings.Cut(st.Message, noNode)
-	if st.Message += why; st.Message != p.service.UpdateStatus.Message {
-		p.edit().UpdateStatus = &st
+	st, reason := *p.service.UpdateStatus, p.service.StatusReason()
+	if reason.NoNode == why {
+		return
 	}
+	st.Message = strings.TrimSuffix(st.Message, noNodeMessage(reason.NoNode)) + noNodeMessage(why)
+	reason.NoNode = why
+	p.edit().SetUpdate(&st, reason)
 }
 
-// starts reports whether a slot's new task is about to run, or waits for the old one to
-// end. One that has failed says nothing about the others.
+// noNodeMessage returns the end of the message of an update that waits for a node; "" if it does not wait.
+func noNodeMessage(why string) string {
+	if why == "" {
+		return ""
+	}
+	return noNode + why
+}
+
+// starts reports whether a slot's new task is about to run or is waiting for the old task to stop. It returns
+// false for a slot whose update has failed, because such a slot says nothing about the progress of other
+// slots.
 func (p *planner) starts(s *slot, t *task) bool {
 	return !p.failed(s) && (t.NodeID != "" && !t.running() && !t.over() || slices.ContainsFunc(s.tasks, p.stopping))
 }
 
-// inTheWay reports whether a start-first update waits for nothing but the old task: its
-// node would take the new one in its place, and no node takes both.
-func (p *planner) inTheWay(old *task) bool {
+// oldTaskBlocksUpdate reports whether only the old task blocks a start-first update: its node would accept the new task
+// in its place, but no node has room for the new task while the old task runs.
+func (p *planner) oldTaskBlocksUpdate(old *task) bool {
 	r, ok := p.revisions[p.service.Revision]
 	return ok && p.takes != nil && p.config().Order == swarm.UpdateOrderStartFirst && p.takes(r, old.Task) == "" &&
 		p.takes(r, &api.Task{NodeID: old.NodeID, Slot: old.Slot, Home: old.Home}) != ""
 }
 
-// makeRoom stops an old task that is in the way of its replacement: one at a time,
-// whatever the parallelism, because start-first means that none should be missing.
-func (p *planner) makeRoom(filled []*slot, c swarm.UpdateConfig) {
-	if c.Order != swarm.UpdateOrderStartFirst {
-		return
+// inPlaceOf reports whether a new task is being prepared on the node of an old task, and the node has no room
+// to run both.
+func (p *planner) inPlaceOf(t, old *task) bool {
+	if t.NodeID == "" || t.NodeID != old.NodeID || t.DesiredState != swarm.TaskStateReady || p.overbooked == nil {
+		return false
 	}
-	var first *task
-	for _, s := range filled {
-		current, old := s.split(p.service.Revision)
-		switch {
-		case current == nil:
-		case old == nil && p.tookRoom(s, current) && p.inFlight(s, current, c):
-			return // the last one that was stopped is not replaced yet
-		case old != nil && first == nil && p.unschedulable(current) && p.inTheWay(old):
-			first = old
-		}
-	}
-	if first != nil {
-		first.stop()
-	}
+	return p.overbooked(t.ID, p.request(t.Revision).MaxPerNode)
 }
 
-// tookRoom reports whether a slot's new task follows one that this update stopped. It
-// may have got its node already, and the old task's record may be deleted.
+// inPlace tracks, within one plan, the new tasks that are prepared to replace old tasks on the same node.
+type inPlace struct {
+	// replaced holds the old tasks whose replacements are waiting on the same node, keyed by node ID.
+	replaced map[string][]*api.Task
+	// leaving counts the old tasks whose replacements have been scheduled on any node, keyed by the old
+	// task's node ID.
+	leaving map[string]int
+	// busy is true while a task is being replaced on its own node. A start-first update replaces only one
+	// task at a time in this way, regardless of its parallelism, because start-first means that no replica
+	// should be missing.
+	busy bool
+}
+
+func newInPlace(p *planner) *inPlace {
+	in := &inPlace{replaced: map[string][]*api.Task{}, leaving: map[string]int{}}
+	c := p.config()
+	for _, s := range p.slots {
+		current, old := s.split(p.service.Revision)
+		switch {
+		case current == nil || current.over():
+		case old == nil:
+			in.busy = in.busy || p.tookRoom(s, current) && p.inFlight(s, current, c)
+		case current.NodeID != "":
+			in.leaving[old.NodeID]++
+			if p.inPlaceOf(current, old) {
+				in.add(old)
+			}
+		}
+	}
+	return in
+}
+
+func (in *inPlace) add(old *task) {
+	in.replaced[old.NodeID] = append(in.replaced[old.NodeID], old.Task)
+	in.busy = true
+}
+
+// placeInstead places a new task on the node of the task that it replaces, if it fits there once the old task
+// is gone. chosen is the node that the scheduler found, or "" if it found none. With a limit of replicas per
+// node, the old tasks fill the nodes and distort the scheduler's choice. A stop-first update therefore moves
+// a slot to another node only if that spreads the service better.
+func (pl *placer) placeInstead(p *planner, t *task, pin pin, chosen string) (spot placement, ok bool) {
+	if t.OneOff != nil || t.Iteration != nil || !p.updating() || pin.wait {
+		return spot, false
+	}
+	startFirst := p.config().Order == swarm.UpdateOrderStartFirst
+	if chosen != "" && (startFirst || pl.pass.Request().MaxPerNode == 0) {
+		return spot, false
+	}
+	current, old := p.bySlot[keyOf(t.Task)].split(p.service.Revision)
+	if current != t || old == nil || old.NodeID == "" {
+		return spot, false
+	}
+	if pl.inPlace == nil {
+		pl.inPlace = newInPlace(p)
+	}
+	in, nodes := pl.inPlace, pl.term.nodes
+	q, allowed := pl.requestWith(pin)
+	if allowed && !(startFirst && in.busy) && !pl.betterThanOwn(p, chosen, old.NodeID) {
+		spot.nodeID = old.NodeID
+		spot.generic, ok = nodes.PlaceInstead(q, t.Task, old.Task, in.replaced[old.NodeID])
+	}
+	if ok || chosen != "" {
+		in.leaving[old.NodeID]++
+	}
+	if !ok {
+		return placement{}, false
+	}
+	in.add(old)
+	t.edit().DesiredState = swarm.TaskStateReady
+	if chosen != "" { // Start a new scheduling pass, because the current pass has counted the task on another node.
+		pl.pass = nodes.Pass(pl.pass.Request())
+	}
+	return spot, true
+}
+
+// betterThanOwn reports whether a new task should go to the node that the scheduler chose rather than to the
+// node of its old task.
+func (pl *placer) betterThanOwn(p *planner, chosen, own string) bool {
+	if chosen == "" {
+		return false
+	}
+	afterUpdate := func(nodeID string) int { return pl.term.nodes.Wanted(p.serviceID, nodeID) - pl.inPlace.leaving[nodeID] }
+	return chosen == own || pl.pass.Request().Avoid[own] > 0 || afterUpdate(chosen) < afterUpdate(own)
+}
+
+// requestWith returns the scheduling requirements of a task with volumes. ok is false if another task has
+// chosen the home node for one of these volumes in this round and that choice is not stored yet.
+func (pl *placer) requestWith(pin pin) (q scheduler.Request, ok bool) {
+	if slices.ContainsFunc(pin.volumes, func(vol *api.Volume) bool { return pl.term.homesChosen[vol.ID] }) {
+		return q, false
+	}
+	return pin.restrict(pl.term.leases.view, pl.pass.Request()), true
+}
+
+// tookRoom reports whether a slot's new task replaces a task that this update has stopped. A new task that
+// already has a node always counts, because the old task's record may have been deleted.
 func (p *planner) tookRoom(s *slot, current *task) bool {
 	return current.NodeID != "" || slices.ContainsFunc(s.tasks, func(t *task) bool {
 		return !t.wanted() && t.Revision != current.Revision && !t.UpdatedAt.Before(*p.service.UpdateStatus.StartedAt)

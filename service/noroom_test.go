@@ -8,12 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestOrderWithoutRoom tests start-first updates without room for one more task on any
-// node. One old task at a time is stopped first, whatever the parallelism, and only
-// those that are in the way.
+// TestOrderWithoutRoom tests start-first updates when no node has capacity for an additional task. Old tasks
+// are then stopped first, one at a time regardless of the parallelism, and only if they block a new task.
 func TestOrderWithoutRoom(t *testing.T) {
 	onePerNode := func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} }
 	hostPort := func(s *swarm.ServiceSpec) {
@@ -62,8 +61,8 @@ func TestOrderWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestRoomThatAppears checks that a node that joins takes the new task, so that no old
-// one is stopped first.
+// TestRoomThatAppears checks that during a start-first update, a node that becomes available gets the new
+// task, so that no old task has to be stopped first.
 func TestRoomThatAppears(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.setNode("n2", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityPause })

@@ -9,16 +9,18 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// oneOffSlot is where a plan keeps the one-off tasks of a service. It joins the other slots only when these
-// are planned, so that nothing counts, updates or restarts its tasks.
+// oneOffSlot is the pseudo-slot in which a plan keeps a service's one-off tasks. It is added to the list of
+// slots only after the other slots have been planned, so that its tasks are never counted, updated or
+// restarted.
 var oneOffSlot = slotKey{number: -1}
 
-// NewOneOff returns a one-off task of a service, and its revision. spec has the command; the container
-// keeps all of it that is not there for clients. The task is prepared, and waits to be started.
+// NewOneOff returns a one-off task for a service, together with its revision. spec contains the command to
+// run. The container keeps all settings of the spec except those for serving clients. The task is prepared on
+// its node and then waits to be started.
 func NewOneOff(serviceID string, spec swarm.ServiceSpec, images api.ImageSet, o api.OneOff, now time.Time) (*api.Revision, *api.Task) {
 	spec.EndpointSpec, spec.UpdateConfig, spec.RollbackConfig = nil, nil, nil
 	labels := map[string]string{}
@@ -34,7 +36,7 @@ func NewOneOff(serviceID string, spec swarm.ServiceSpec, images api.ImageSet, o 
 	t.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 	t.ContainerSpec = api.Clone(t.ContainerSpec)
 	t.ContainerSpec.Healthcheck = &container.HealthConfig{Test: []string{"NONE"}}
-	t.ContainerSpec.Hostname = "" // engines answer it to the other containers of the node
+	t.ContainerSpec.Hostname = "" // Clear the hostname, because the engine would resolve it for other containers on the node.
 	t.Networks = slices.Clone(t.Networks)
 	for i := range t.Networks {
 		t.Networks[i].Aliases = nil
@@ -50,7 +52,7 @@ func NewOneOff(serviceID string, spec swarm.ServiceSpec, images api.ImageSet, o 
 	}
 }
 
-// planOneOffs starts, stops and deletes the one-off tasks.
+// planOneOffs starts, stops and deletes a service's one-off tasks.
 func (p *planner) planOneOffs() {
 	var past []*task
 	for _, t := range p.oneOffs.tasks {
@@ -68,11 +70,11 @@ func (p *planner) planOneOffs() {
 			t.gone = p.ended(t)
 		}
 	}
-	p.deleteOldest(past, max(p.history, 1)) // the output of the last one is always there to be read
+	p.deleteOldest(past, max(p.history, 1)) // Always keep the last task, so that its output can be read.
 }
 
-// planClientRun removes the task of a client that is gone. The request that made it starts it, renews it and
-// removes it, unless its manager is lost.
+// planClientRun removes a one-off task whose client has disappeared. Normally the API request that created
+// the task also starts, renews and removes it. That does not happen if the request's manager fails.
 func (p *planner) planClientRun(t *task) {
 	switch {
 	case t.DesiredState == swarm.TaskStateRemove:
@@ -86,11 +88,11 @@ func (p *planner) planClientRun(t *task) {
 	}
 }
 
-// lostVolumes reports whether the data of a task's volumes is not on its node any more.
+// lostVolumes reports whether the data of a task's volumes is no longer on the task's node.
 func (p *planner) lostVolumes(t *task) bool { return t.NodeID != "" && !t.over() && !p.withData(t) }
 
-// OneOffWaits returns why the volumes of a one-off task do not let it start yet; "" if they do. The
-// transaction that starts it depends on them.
+// OneOffWaits returns the reason why a one-off task cannot start yet because of its volumes, or "" if it can
+// start. It also makes the transaction fail if those volumes change before it commits.
 func OneOffWaits(tx *store.Tx, t *api.Task) string {
 	s, _ := tx.Services.Get(t.ServiceID)
 	r, ok := tx.Revisions.Get(t.Revision)

@@ -3,20 +3,20 @@ package service
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/autoscale"
 )
 
-// A volume with a home that a service writes with one task at a time must never have two writers: two
-// database servers on one directory corrupt it. The node enforces that (api.TaskVolume.OneWriter). The
-// orchestrator stops the old task of a slot in time, so that the node does not hold the new task forever.
+// If a service writes to a volume that has a home node with only one task at a time, the volume must never
+// have two writers, because two database servers corrupt a shared data directory. The node enforces this (see
+// api.TaskVolume.OneWriter). The orchestrator stops a slot's old task at the right moment, so that the node
+// does not block the new task forever.
 
-// RunsOneTask reports whether a service asks for at most one task at a time.
+// RunsOneTask reports whether a service spec asks for at most one task at a time.
 func RunsOneTask(spec *swarm.ServiceSpec) bool {
 	if spec.Mode.ReplicatedJob != nil {
 		total, concurrent := api.JobSize(spec.Mode)
@@ -32,7 +32,7 @@ func RunsOneTask(spec *swarm.ServiceSpec) bool {
 	return err == nil && scale.Most() <= 1
 }
 
-// runsConcurrently reports whether the schedule of a service asks for several tasks at the same time.
+// runsConcurrently reports whether a scheduled service may run several tasks at the same time.
 func runsConcurrently(s *api.Service) bool {
 	if s.Schedule == nil {
 		return false
@@ -41,8 +41,8 @@ func runsConcurrently(s *api.Service) bool {
 	return s.Settings().Overlap == api.OverlapAllow || !api.Job(s.Spec.Mode) && concurrent > 1
 }
 
-// writesAlone reports whether a task of a service must be the only writer of a mounted volume that has a
-// home. vol is nil if the volume is not stored yet.
+// writesAlone reports whether a service's task must be the only writer of a mounted volume that has a home
+// node. vol is nil if the volume is not stored yet.
 func writesAlone(s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
 	if m.ReadOnly || m.AllowsOverlap(vol) {
 		return false
@@ -55,15 +55,15 @@ func OneWriterMounts(v *store.View, s *api.Service) (out []api.VolumeMount) {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		hasHome := stored && vol.State != api.VolumeShared || !stored && slices.Contains(s.Homes, m.Source)
-		if hasHome && m.Follows() && writesAlone(s, m, vol) {
+		if hasHome && m.RunsOnHomeNode() && writesAlone(s, m, vol) {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// CanaryConflict returns why a canary must not run: it would write a volume that the task of its stable
-// service writes alone. It returns "" if there is no conflict, or if the service is not a canary.
+// CanaryConflict returns the reason why a canary must not run: it would write to a volume that only the task
+// of its stable service may write to. It returns "" if there is no conflict or the service is not a canary.
 func CanaryConflict(v *store.View, canary *api.Service) string {
 	name := canary.Spec.Labels[api.CanaryOfLabel]
 	if name == "" {
@@ -83,8 +83,8 @@ func CanaryConflict(v *store.View, canary *api.Service) string {
 	return ""
 }
 
-// soleVolumes returns the names of the volumes that a task must write alone. Users ask explicitly for
-// one-off tasks to run next to the service's task.
+// soleVolumes returns the names of the volumes that a task must be the only writer of. One-off tasks are
+// exempt, because users explicitly ask for them to run alongside the service's task.
 func (p pin) soleVolumes(t *api.Task) []string {
 	if t.OneOff != nil {
 		return nil
@@ -92,8 +92,8 @@ func (p pin) soleVolumes(t *api.Task) []string {
 	return p.oneWriter
 }
 
-// otherWriter returns a task of the slot that may be writing a volume that t must write alone, and the name
-// of that volume. It returns nil if there is none.
+// otherWriter returns another task in the slot that may be writing to a volume that t must be the only writer
+// of, and the name of that volume. It returns nil if there is no such task.
 func (p *planner) otherWriter(s *slot, t *task) (*task, string) {
 	sole := p.pin(t).soleVolumes(t.Task)
 	if len(sole) == 0 {
@@ -113,9 +113,9 @@ func (p *planner) otherWriter(s *slot, t *task) (*task, string) {
 	return nil, ""
 }
 
-// handOverVolumes stops tasks that would otherwise run until their replacement does, if the replacement has
-// to write their volume alone. The old task serves until the new container is created, so an image that
-// cannot be pulled stops nothing.
+// handOverVolumes stops old tasks that would otherwise run until their replacement is running, if the
+// replacement must be the only writer of their volume. The old task keeps serving until the new container has
+// been created, so an image that cannot be pulled causes no downtime.
 func (p *planner) handOverVolumes() {
 	if p.pins == nil {
 		return
@@ -128,26 +128,27 @@ func (p *planner) handOverVolumes() {
 			}
 			old, _ := p.otherWriter(s, t)
 			if old == nil || old.DesiredState != swarm.TaskStateRunning || old.RunsOnce() {
-				continue // it is stopping already, or is a job that ends when its work is done
+				continue // The old task is already stopping, or it is a job task that exits when its work is done.
 			}
 			if old.outgoing || t.Revision == p.service.Revision {
 				old.stopOutgoing()
-				t.edit().StartBy = nil // the old task's grace period does not count as start time
+				t.edit().StartBy = nil // The old task's stop grace period must not count toward the new task's start timeout.
 			}
 		}
 	}
 }
 
-// blockedByWriter reports whether a task must not run yet because another task of its slot writes its volume.
+// blockedByWriter reports whether a task must not start yet because another task in its slot is writing to
+// its volume.
 func (p *planner) blockedByWriter(s *slot, t *task) bool {
 	other, _ := p.otherWriter(s, t)
 	return other != nil
 }
 
-// showWriter says in the status of a prepared task which other task it waits for, and removes that text
+// showWriter records in a prepared task's status which other task it is waiting for, and removes that message
 // when the wait is over.
 func (p *planner) showWriter(s *slot, t *task) {
-	if t.Status.State != swarm.TaskStateReady || t.Status.Err != "" && !strings.HasPrefix(t.Status.Err, api.OneWriterPrefix) {
+	if t.Status.State != swarm.TaskStateReady || t.Status.Err != "" && t.StatusReason().Code != api.ReasonWaitsForWriter {
 		return
 	}
 	why := ""
@@ -155,12 +156,13 @@ func (p *planner) showWriter(s *slot, t *task) {
 		why = api.WaitsForWriter(volume, other.ID)
 	}
 	if t.Status.Err != why {
-		t.edit().Status.Err = why
+		t.edit().SetError(why, api.Reason{Code: api.ReasonWaitsForWriter})
 	}
 }
 
-// markOneWriter sets which volumes a task has to write alone. That is repeated when the task is told to run, as
-// the number of replicas or the volume's labels may have changed since the task got its node.
+// markOneWriter marks the volumes that a task must be the only writer of. It is called again when the task is
+// told to run, because the number of replicas or the volume's labels may have changed since the task was
+// scheduled.
 func (t *task) markOneWriter(pin pin) {
 	if len(t.Volumes) == 0 {
 		return

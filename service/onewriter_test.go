@@ -9,11 +9,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// The nodes of these tests do not enforce one writer, like those of earlier releases.
+// writes returns an option that mounts a volume read-write. Like nodes of earlier releases, the simulated
+// nodes in these tests do not enforce a single writer per volume.
 
 func writes(source string, labels map[string]string) option {
 	return func(s *swarm.ServiceSpec) {
@@ -30,7 +31,7 @@ func startsFirst(failureAction string) option {
 	}
 }
 
-// homeOnN1 stores a volume of the service "web".
+// homeOnN1 stores a volume for the service "web" with n1 as the volume's home node.
 func (w *world) homeOnN1(name string, labels map[string]string) {
 	w.update(func(tx *store.Tx) error {
 		return tx.Put(&api.Volume{Meta: api.Meta{ID: name}, Name: name, Home: "n1", Services: []string{"web"}, Labels: labels})
@@ -40,7 +41,7 @@ func (w *world) homeOnN1(name string, labels map[string]string) {
 // watchOverlap returns a flag that is set once two tasks of a slot have been allowed to run at the same time.
 func (w *world) watchOverlap() *atomic.Bool {
 	overlap := &atomic.Bool{}
-	started := map[string]int{} // slots, by the IDs of tasks that have not ended
+	started := map[string]int{} // slot of each task that was started and has not exited, by task ID
 	w.store.Observe(func(_ time.Time, _, now api.Object) {
 		t, ok := now.(*api.Task)
 		switch {
@@ -101,7 +102,8 @@ func TestStartFirstWithVolume(t *testing.T) {
 	}
 }
 
-// withOneWriter runs a test on a service that is the only writer of its volume, and checks that it stays so.
+// withOneWriter runs a test on a service whose task is the only writer of its volume, and checks that the
+// volume never has two writers at once.
 func withOneWriter(t *testing.T, failureAction, fateOfV2 string, test func(w *world), options ...option) {
 	inWorld(t, 2, func(w *world) {
 		w.fate = func(_ *api.Task, image string) string {
@@ -181,8 +183,9 @@ func TestWriterOnNodeThatIsDrainedBriefly(t *testing.T) {
 	}
 }
 
-// A task that was prepared as the only writer must not keep that mark: its node would wait for an old task
-// that a start-first update stops only afterwards.
+// When the service gets more replicas, a task that was prepared as the volume's only writer must lose that
+// mark. Otherwise its node would wait for the old task to stop, which a start-first update only does after
+// the new task runs.
 func TestWriterGetsMoreReplicasDuringUpdate(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.homeOnN1("data", nil)
@@ -199,7 +202,8 @@ func TestWriterGetsMoreReplicasDuringUpdate(t *testing.T) {
 	})
 }
 
-// The API refuses such a canary, but an earlier release may have stored it.
+// The API rejects a canary of a service that is the only writer of a volume, but an earlier release may have
+// stored such a canary.
 func TestCanaryOfWriterGetsNoNode(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.homeOnN1("data", nil)

@@ -9,39 +9,39 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// openSlots is what a leader remembers between two plans of a replicated service: the
-// slots that the next one has to look at. The others are settled: planning them changes
-// nothing until one of their tasks, its node or the service changes. They are only
-// counted, so a plan costs as much as has changed, whatever the size of the service.
+// openSlots is the leader's state between two plans of a replicated service. It holds the open slots, which
+// the next plan must examine. All other slots are settled: planning them changes nothing until one of their
+// tasks, that task's node or the service changes. Settled slots are only counted, so the cost of a plan
+// depends on what has changed and not on the size of the service.
 type openSlots struct {
-	version uint64 // of the service that was planned
-	target  string // its revision
-	history int    // see input
+	version uint64 // the version of the service that was planned
+	target  string // the revision of the service that was planned
+	history int    // history is the task history limit that the plan used: how many tasks to keep per replica slot.
 
-	tasks   map[slotKey][]*api.Task // by open slot
-	several map[slotKey][]*api.Task // by settled slot with more than one task
+	tasks   map[slotKey][]*api.Task // the tasks of each open slot
+	several map[slotKey][]*api.Task // the tasks of each settled slot that has more than one task
 	settled settledSlots
 	next    tasksBySlot      // tasks in settled slots that the update will replace
-	atOnce  int              // how many slots one plan of the update may replace; 0: no update
-	opened  map[slotKey]bool // slots that were opened for that, and have not changed since
+	atOnce  int              // how many slots one plan of the update may replace; 0 if no update is in progress
+	opened  map[slotKey]bool // slots that were opened for the update and have not changed since
 	unknown bool             // a task appeared in a slot whose other tasks are not known
 }
 
-// settledSlots sums up the slots that a plan leaves out. Nil means none.
+// settledSlots summarizes the slots that a plan skips. A nil value means that no slot is skipped.
 type settledSlots struct {
 	filled    int
-	outdated  int            // how many of them do not have the service's revision
-	revisions map[string]int // number of tasks by revision, past ones included
-	ports     portCounts     // of the wanted tasks
-	// highest is the highest number of a slot, settled or not; it may be too high.
+	outdated  int            // number of settled slots that do not run the service's current revision
+	revisions map[string]int // number of tasks per revision, including finished tasks
+	ports     portCounts     // the listening ports of the wanted tasks
+	// highest is the highest slot number, whether the slot is settled or not. It may be an overestimate.
 	highest int
-	// until is when a task of theirs becomes orphaned, because its node is down; zero:
-	// never. It may be early, as the node may have come back.
+	// until is the earliest time at which a task in a settled slot becomes orphaned because its node is down.
+	// Zero means never. The time may be too early, because the node may have come back.
 	until time.Time
 }
 
@@ -52,16 +52,15 @@ func (s *settledSlots) count() int {
 	return s.filled
 }
 
-// consecutive reports whether the slots are numbered from 1 without a gap, together with
-// the open ones.
+// consecutive reports whether the settled and the open slots together are numbered from 1 without gaps.
 func (s *settledSlots) consecutive(open []*slot) bool { return s.highest == s.filled+len(open) }
 
 func (s *settledSlots) uses(revision string) bool { return s != nil && s.revisions[revision] > 0 }
 
-// hasOutdated reports whether an update has yet to replace some of them.
+// hasOutdated reports whether an update still has to replace the task in some settled slot.
 func (s *settledSlots) hasOutdated() bool { return s != nil && s.outdated > 0 }
 
-// add adds the tasks of a slot, or subtracts them.
+// add adds the tasks of a slot to the summary if sign is 1, or subtracts them if sign is -1.
 func (s *settledSlots) add(tasks []*api.Task, target string, sign int) {
 	s.filled += sign
 	for _, t := range tasks {
@@ -78,33 +77,36 @@ func (s *settledSlots) add(tasks []*api.Task, target string, sign int) {
 	}
 }
 
-// plan plans the open slots of a service, or all if they do not suffice.
+// plan computes the changes for a service. It examines only the replica slots that may need changes (the open
+// slots), or all slots if a decision depends on the other slots too.
 func (t *leaderState) plan(v *store.View, id string, now time.Time) *planner {
 	in := t.input(v, id, now)
 	if slots := t.slots[id]; slots.suffices(in) {
-		slots.openNext(v.Tasks.Get) // others may have been replaced since the last plan
+		slots.openNext(v.Tasks.Get) // Other slots may have been updated since the last plan, so more slots may be due.
 		in.tasks, in.settled = slots.all(), &slots.settled
 		if p := plan(in); !p.needsAll {
 			return p
 		}
-		in = t.input(v, id, now) // a plan changes its input
+		in = t.input(v, id, now) // Build the input again, because planning modifies it.
 	}
 	in.tasks = slices.Collect(v.Tasks.By(store.ByService, id))
 	return plan(in)
 }
 
-// remember keeps what the next plan of a service needs to leave out settled slots.
+// remember saves the state that lets the service's next plan skip settled slots.
 func (t *leaderState) remember(v *store.View, p *planner) {
 	if slots := p.openSlots(t.slots[p.serviceID]); slots != nil {
-		slots.openNext(v.Tasks.Get) // now: tasks that appear in closed slots need a plan of all
+		// Mark the slots that the update replaces next for planning now. If a task appeared in a slot that is
+		// not marked, the next plan would have to examine all slots.
+		slots.openNext(v.Tasks.Get)
 		t.slots[p.serviceID] = slots
 	} else {
 		delete(t.slots, p.serviceID)
 	}
 }
 
-// suffices reports whether a plan may leave out the settled slots: only if the service
-// and the limit of the history are those under which they settled.
+// suffices reports whether a plan may skip the settled slots. It may only if the service and the task history
+// limit are unchanged since the slots settled.
 func (o *openSlots) suffices(in *input) bool {
 	if o == nil || o.unknown || in.service == nil || in.service.Version != o.version || in.history != o.history {
 		return false
@@ -112,7 +114,7 @@ func (o *openSlots) suffices(in *input) bool {
 	return o.settled.until.IsZero() || o.settled.until.After(in.now)
 }
 
-// all returns the tasks of the open slots in the store's order.
+// all returns the tasks of the open slots, sorted by ID as in the store.
 func (o *openSlots) all() []*api.Task {
 	all := make([]*api.Task, 0, len(o.tasks))
 	for _, tasks := range o.tasks {
@@ -122,8 +124,8 @@ func (o *openSlots) all() []*api.Task {
 	return all
 }
 
-// change replaces a task by its present state. old is nil if it was created, now if its
-// record was deleted.
+// change records a change to a task, and marks the task's replica slot so that the next plan examines it. old
+// is nil if the task was created, and the parameter "now" is nil if the task was deleted.
 func (o *openSlots) change(old, now *api.Task) {
 	if old != nil {
 		k := keyOf(old)
@@ -140,7 +142,8 @@ func (o *openSlots) change(old, now *api.Task) {
 	}
 }
 
-// open opens the slot of a task, unless it is open.
+// open marks a task's replica slot so that the next plan for the service examines it. It does nothing if the
+// slot is already marked.
 func (o *openSlots) open(t *api.Task) {
 	k := keyOf(t)
 	if _, ok := o.tasks[k]; ok {
@@ -162,11 +165,11 @@ func keyOf(t *api.Task) slotKey {
 	return slotKey{t.Slot, t.Home}
 }
 
-// openSlots returns what to remember after a plan; nil if the next one needs all slots.
-// before is what this plan was based on.
+// openSlots returns the state to keep after a plan, or nil if the next plan needs all slots. before is the
+// state that this plan was based on.
 func (p *planner) openSlots(before *openSlots) *openSlots {
-	// The other modes, stopping and starting look at all slots. So does the plan after a
-	// change of the service.
+	// All slots are needed for modes other than replicated, while the service is stopping or starting, and in
+	// the plan that follows a change of the service.
 	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive || p.held() {
 		return nil
 	}
@@ -180,11 +183,11 @@ func (p *planner) openSlots(before *openSlots) *openSlots {
 		o.atOnce = parallelism(p.config())
 	}
 	for _, s := range p.slots {
-		if s == p.oneOffs { // it never settles
+		if s == p.oneOffs { // The pseudo-slot that holds one-off tasks is never skipped: every plan must examine it.
 			o.tasks[oneOffSlot] = s.stored()
 			continue
 		}
-		if s.number < 1 || s.home != "" { // of a job that became an ordinary service
+		if s.number < 1 || s.home != "" { // This slot is left over from a job that became an ordinary service.
 			o.settled.highest = math.MaxInt
 		}
 		o.settled.highest = max(o.settled.highest, s.number)
@@ -206,10 +209,11 @@ func (p *planner) openSlots(before *openSlots) *openSlots {
 	return o
 }
 
-// settleUntilOrphaned notes when a task on a node that is down needs a plan.
+// settleUntilOrphaned records when a settled slot must be planned again because a task on a node that is down
+// becomes orphaned.
 func (p *planner) settleUntilOrphaned(s *slot, all *settledSlots) {
 	for _, t := range s.tasks {
-		if t.wanted() || t.over() {
+		if t.wanted() || t.over() || t.MayResume() {
 			continue
 		}
 		if due := orphanedFrom(p.node(t.NodeID)); all.until.IsZero() || due.Before(all.until) {
@@ -218,7 +222,7 @@ func (p *planner) settleUntilOrphaned(s *slot, all *settledSlots) {
 	}
 }
 
-// stored returns the tasks of a slot as the store has them.
+// stored returns a slot's tasks as they are in the store, without the plan's changes.
 func (s *slot) stored() []*api.Task {
 	tasks := make([]*api.Task, 0, len(s.tasks))
 	for _, t := range s.tasks {
@@ -229,28 +233,32 @@ func (s *slot) stored() []*api.Task {
 	return tasks
 }
 
-// openNext opens outdated slots, the first in the order of the update, until there are as
-// many as the next plan may replace. stored returns a task of the store.
+// openNext marks replica slots that still run an old revision for planning, in the order of the rolling
+// update, until as many slots are marked as the next plan may replace. The function in the parameter "stored"
+// looks up a task in the store.
 func (o *openSlots) openNext(stored func(id string) (*api.Task, bool)) {
 	for len(o.opened) < o.atOnce && len(o.next) > 0 {
 		t := heap.Pop(&o.next).(*api.Task)
 		_, open := o.tasks[keyOf(t)]
-		if now, _ := stored(t.ID); now == t && !open { // otherwise the slot has changed since
+		// Mark the slot for planning only if its task is unchanged in the store and the slot is not marked
+		// yet. In any other case, the slot has changed since the task was queued for the update.
+		if now, _ := stored(t.ID); now == t && !open {
 			o.open(t)
 			o.opened[keyOf(t)] = true
 		}
 	}
 }
 
-// settledTask returns the only wanted task of a settled slot; nil if the slot is open.
+// settledTask returns the only task that should run in a replica slot if later plans can skip the slot (the
+// slot is settled). It returns nil if the next plan must examine the slot again.
 func (p *planner) settledTask(s *slot) *task {
 	var only *task
 	for _, t := range s.tasks {
 		switch {
 		case t.gone || t.Task != t.before:
-			return nil // the change may still fail
+			return nil // The plan changes this task, and the change may still fail to commit.
 		case failedAttempt(t) && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow:
-			return nil // failuresByNode counts it
+			return nil // failuresByNode must still be able to count this recent failure.
 		case t.wanted() && only == nil:
 			only = t
 		case t.wanted() || !t.over() && (!p.nodeLost(t) || p.node(t.NodeID) == nil):
@@ -258,7 +266,7 @@ func (p *planner) settledTask(s *slot) *task {
 		}
 	}
 	switch {
-	case only == nil || only.Leave || only.lacksPort() || p.stays(only) || p.justMoved(s, p.config()):
+	case only == nil || only.Leave || only.lacksPort() || p.staysOnDownNode(only) || p.justMoved(s, p.config()):
 		return nil
 	case p.updating():
 		if !only.running() || only.Revision == p.service.Revision && !p.watched(s, only) {
@@ -267,7 +275,7 @@ func (p *planner) settledTask(s *slot) *task {
 		return only
 	case only.Revision != p.service.Revision && !p.paused():
 		return nil
-	case only.over(): // its restart policy does not replace it
+	case only.over(): // The task has exited, and its restart policy does not replace it.
 		return only
 	case only.NodeID == "" || only.DesiredState != swarm.TaskStateRunning || only.StartBy != nil && !only.running():
 		return nil
@@ -275,7 +283,7 @@ func (p *planner) settledTask(s *slot) *task {
 	return only
 }
 
-// watched reports whether an update is done with a slot whose new task runs.
+// watched reports whether an update has finished monitoring a slot whose new task is running.
 func (p *planner) watched(s *slot, t *task) bool {
 	c := p.config()
 	return !p.failed(s) && (t.Passed || !p.runningSince(t.ID).Add(max(c.Delay, c.Monitor)).After(p.now))

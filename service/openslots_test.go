@@ -15,11 +15,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// comparePlans follows a world until ctx ends.
+// comparePlans watches the test cluster until ctx is canceled, and checks that each incremental plan equals
+// the full plan.
 func (w *world) comparePlans(ctx context.Context) {
 	f := w.follow()
 	defer f.feed.Close()
@@ -41,8 +42,8 @@ func (w *world) comparePlans(ctx context.Context) {
 	}
 }
 
-// follower plans as a leader does, without writing. It may miss what the leader did in
-// between, as the feed has only the result.
+// follower computes plans like a leader but does not write them. It may miss the real leader's intermediate
+// changes, because the store's change feed only delivers the latest state.
 type follower struct {
 	*leaderState
 	w    *world
@@ -56,8 +57,8 @@ func (w *world) follow() *follower {
 	return f
 }
 
-// round plans what has changed. Each plan of the open slots must equal that of all slots.
-// It counts the slots that were left out.
+// round plans the services that have changed. The incremental plan, which covers only slots with pending
+// work, must equal the plan over all slots. round also counts the slots that the incremental plan skipped.
 func (f *follower) round() (equal bool) {
 	v, dirty, all := f.feed.TakeView()
 	if all {
@@ -79,7 +80,7 @@ func (f *follower) round() (equal bool) {
 		in.tasks = slices.Collect(v.Tasks.By(store.ByService, id))
 		full := plan(in)
 		if p.settled != nil && p.wake.Equal(p.settled.until) && (full.wake.IsZero() || full.wake.After(p.wake)) {
-			full.wake = p.wake // the node has come back since: a plan too many does no harm
+			full.wake = p.wake // The node has come back in the meantime. Planning once more than necessary is harmless.
 		}
 		if got, want := describe(p), describe(full); got != want {
 			f.w.t.Errorf("%s: the plan of %d open slots is\n%s\nthat of all is\n%s", now, len(p.slots), got, want)
@@ -92,7 +93,7 @@ func (f *follower) round() (equal bool) {
 	return true
 }
 
-// describe returns everything that a plan decides, without the IDs of created tasks.
+// describe returns all decisions of a plan as text, without the IDs of newly created tasks.
 func describe(p *planner) string {
 	out := []string{"again at " + p.wake.String()}
 	revisions := map[string]bool{}
@@ -121,8 +122,8 @@ func describe(p *planner) string {
 	return strings.Join(out, "\n")
 }
 
-// TestOpenSlots goes through random histories of a service that is large enough for
-// settled slots; comparePlans checks each plan.
+// TestOpenSlots applies random sequences of changes to a service that is large enough for incremental
+// planning to skip stable slots. comparePlans checks each plan.
 func TestOpenSlots(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -136,8 +137,8 @@ func TestOpenSlots(t *testing.T) {
 	}
 }
 
-// TestSlotsReplacedUnseen checks the plan of a leader's state that has not seen how the slot
-// was replaced that it had opened as the next one of an update.
+// TestSlotsReplacedUnseen checks incremental planning when the planner has marked a slot as the next one to
+// update, but missed the intermediate changes in which that slot's task was replaced.
 func TestSlotsReplacedUnseen(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.fate = badV2("crash 1s")
@@ -147,7 +148,7 @@ func TestSlotsReplacedUnseen(t *testing.T) {
 		w.wait(100 * time.Millisecond)
 		f := w.follow()
 		defer f.feed.Close()
-		f.round() // the first slot is being replaced, the second is next
+		f.round() // The first slot is being updated, and the second slot is next.
 		second := func(t *api.Task) bool { return t.Slot == 2 && t.Revision == "web-2" }
 		for len(w.tasks(second)) == 0 {
 			w.wait(100 * time.Millisecond)
@@ -156,15 +157,15 @@ func TestSlotsReplacedUnseen(t *testing.T) {
 		defer w.lead()
 		w.report(w.tasks(second)[0].ID, swarm.TaskStateRejected, "No such image")
 		before := w.leftOut.Load()
-		f.round() // the third has to follow
+		f.round() // The plan must now continue with the third slot.
 		if w.leftOut.Load() == before {
 			t.Error("the plan had all slots")
 		}
 	})
 }
 
-// TestRevisionsOfSettledSlots checks that revisions are kept as long as the history of a
-// slot needs them that the plan leaves out.
+// TestRevisionsOfSettledSlots checks that a revision is kept while a slot's task history refers to it, even
+// if incremental planning skips that slot.
 func TestRevisionsOfSettledSlots(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.update(func(tx *store.Tx) error {
@@ -238,7 +239,7 @@ func (w *world) history(rnd *rand.Rand) {
 		case 8:
 			w.depose()
 			w.lead()
-		case 9: // as "service rebalance" does
+		case 9: // Mark tasks to be moved, as "service rebalance" does.
 			w.update(func(tx *store.Tx) error {
 				for task := range w.store.View().Tasks.All() {
 					if isRunning(task) && rnd.IntN(4) == 0 {
@@ -251,7 +252,7 @@ func (w *world) history(rnd *rand.Rand) {
 				}
 				return nil
 			})
-		case 10: // as "service rollback" does
+		case 10: // Restore the previous spec, as "service rollback" does.
 			w.update(func(tx *store.Tx) error {
 				s, _ := tx.Services.Get("web")
 				if s.Previous == nil {
@@ -282,8 +283,8 @@ func (w *world) history(rnd *rand.Rand) {
 	}
 }
 
-// TestGrowsInParts checks that a service that opens its slots in parts is planned without
-// the settled ones, and has no gap in the end.
+// TestGrowsInParts checks that when a service's slots are created in several batches, each plan skips the
+// slots that are already stable, and no slot is missing at the end.
 func TestGrowsInParts(t *testing.T) {
 	s := store.New()
 	put := func(all ...api.Object) {
@@ -306,7 +307,7 @@ func TestGrowsInParts(t *testing.T) {
 	l.atOnce = 10
 	leftOut := 0
 	for rounds := 0; s.View().Tasks.Len() < 95; rounds++ {
-		if rounds > 12 { // the endpoint takes one
+		if rounds > 12 { // One of the planning rounds is used to allocate the service's endpoint.
 			t.Fatalf("%d tasks after %d rounds", s.View().Tasks.Len(), rounds)
 		}
 		v, dirty, all := feed.TakeView()

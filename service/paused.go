@@ -7,13 +7,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// revisionToAdd returns the revision of further tasks. The autoscaler may add some while a
-// failed update or rollback is paused: they get what serves, not what failed. That is what
-// most running tasks have. The previous revision alone does not tell: it may be that of an
-// earlier update that failed, too.
+// revisionToAdd returns the revision for additional tasks. The autoscaler may add tasks while a failed update
+// or rollback is paused, and these tasks should get the revision that works, not the revision that failed.
+// That is the revision that most running tasks have. The previous revision is not always the right choice,
+// because it may belong to an earlier update that also failed.
 func (p *planner) revisionToAdd() string {
 	s := p.service
 	if !p.paused() && !p.held() {
@@ -40,8 +40,8 @@ func (p *planner) revisionToAdd() string {
 	return most
 }
 
-// proven reports whether a running task, or one before it, has outlived the monitor time:
-// one that crashes again and again runs, too, for a moment.
+// proven reports whether a running task, or its predecessor, has run for longer than the update's monitor
+// time. Being in the running state is not enough, because a crash-looping task also runs briefly.
 func (p *planner) proven(t *task) bool {
 	since := p.runningSince(t.ID)
 	return t.Passed || !since.IsZero() && p.now.Sub(since) >= p.config().Monitor

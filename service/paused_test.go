@@ -6,14 +6,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestAddWhilePaused adds replicas after failed updates: they get the revision that serves.
+// TestAddWhilePaused checks that replicas added after failed updates use the revision that is currently serving.
 func TestAddWhilePaused(t *testing.T) {
 	for name, test := range map[string]struct {
-		images []string // of the updates, one after the other
+		images []string // images of the successive updates
 		want   string
 	}{
 		"one failed":                  {[]string{"reject"}, "1:1 2:1 3:1 4:1 5:1 6:1"},
@@ -47,7 +47,8 @@ func TestAddWhilePaused(t *testing.T) {
 	}
 }
 
-// TestAddWhileRollbackPaused: the revision that a rollback returns to may not work any more.
+// TestAddWhileRollbackPaused adds replicas while a rollback is paused. The revision that the rollback
+// restores may no longer work.
 func TestAddWhileRollbackPaused(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		careful := swarm.UpdateConfig{Parallelism: 1, Monitor: 5 * time.Second, Delay: 10 * time.Second, Order: swarm.UpdateOrderStartFirst}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,18 +10,21 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// allocate assigns a node and addresses to the tasks of a service, unless its virtual
-// addresses failed. A task that gets none has the reason in its status; the error means
-// that something is still missing.
+// allocate assigns nodes and IP addresses to a service's tasks. If failed is set, the service's virtual IPs
+// could not be allocated, and no task is placed. A task that cannot be placed gets the reason in its status.
+// A non-nil error means that something is still unallocated.
 func (t *leaderState) allocate(v *store.View, p *planner, failed error) error {
 	passes := map[string]*placer{}
 	t.stopPlanned(p)
 	for _, s := range p.slots {
+		if p.awaitsConfirmation(s) {
+			continue
+		}
 		for _, task := range s.wanted() {
 			if task.NodeID != "" || task.over() || p.backingOff(task) || task.awaitsItsTurn() {
 				continue
@@ -38,8 +42,8 @@ func (t *leaderState) allocate(v *store.View, p *planner, failed error) error {
 	return failed
 }
 
-// stopPlanned tells the scheduler which tasks a plan stops: they no longer keep others of the
-// service from their nodes. If a step turns out to be outdated, revert takes that back.
+// stopPlanned tells the scheduler which tasks a plan stops, so that they no longer block other tasks of the
+// service from their nodes. If a step turns out to be outdated, revert undoes this.
 func (t *leaderState) stopPlanned(p *planner) {
 	for _, s := range p.slots {
 		for _, task := range s.tasks {
@@ -50,8 +54,8 @@ func (t *leaderState) stopPlanned(p *planner) {
 	}
 }
 
-// leaving counts, by node, the tasks that run only until others of their slots do: those on
-// drained nodes, and the old ones of a start-first update.
+// leaving counts, per node, the tasks that run only until their replacements are running. These are tasks on
+// drained nodes and the old tasks of a start-first update.
 func (p *planner) leaving() map[string]int {
 	count := map[string]int{}
 	for _, s := range p.slots {
@@ -66,24 +70,26 @@ func (p *planner) leaving() map[string]int {
 	return count
 }
 
-// placer places the tasks of one revision.
+// placer schedules the tasks of one revision.
 type placer struct {
 	term     *leaderState
 	pass     *scheduler.Pass
 	networks []wantedNetwork
-	err      error // why none of them can be placed
+	inPlace  *inPlace // nil until a task cannot be scheduled normally
+	err      error    // the reason why no task of this revision can be placed
 }
 
 const (
-	// nodeFailureLimit is how many tasks of a revision must fail on a node before
-	// others are preferred: the cause may be the node, for example an image that it
-	// cannot pull. Two failures may be chance.
+	// nodeFailureLimit is how many tasks of a revision must fail on a node before the scheduler prefers other
+	// nodes. The node itself may be the cause, for example if it cannot pull the image. Two failures could
+	// still be a coincidence.
 	nodeFailureLimit = 3
-	// nodeFailureWindow is how long such failures count. It is Swarm's value.
+	// nodeFailureWindow is how long task failures count against a node. The value is the same as in Swarm.
 	nodeFailureWindow = 5 * time.Minute
 )
 
-// failuresByNode counts the failures of a revision on each node that reached the limit.
+// failuresByNode returns the number of recent task failures of a revision for each node that has reached
+// nodeFailureLimit.
 func (p *planner) failuresByNode(revision string) map[string]int {
 	count := map[string]int{}
 	for _, s := range p.slots {
@@ -122,15 +128,14 @@ func (t *leaderState) placer(v *store.View, p *planner, revision string, err err
 	return pl
 }
 
-// place assigns a node and addresses to a task, or records why there are none.
+// place assigns a node and IP addresses to a task, or records in the task's status why that is not possible.
 func (pl *placer) place(p *planner, t *task) error {
 	pin := p.pin(t)
-	spot, err := pl.find(t, pin)
+	spot, err := pl.find(p, t, pin)
 	if err != nil {
 		if t.Status.Err != err.Error() && !errors.Is(err, errVolumeWait) {
-			t.edit().Status = swarm.TaskStatus{
-				Timestamp: p.now, State: swarm.TaskStatePending, Message: "pending task scheduling", Err: err.Error(),
-			}
+			status := swarm.TaskStatus{Timestamp: p.now, State: swarm.TaskStatePending, Message: "pending task scheduling", Err: err.Error()}
+			t.edit().SetStatus(status, cmp.Or(api.ErrorReason(err), &api.Reason{Code: api.ReasonUnschedulable}))
 		}
 		return err
 	}
@@ -138,20 +143,20 @@ func (pl *placer) place(p *planner, t *task) error {
 	n.NodeID, n.Networks, n.Generic = spot.nodeID, spot.networks, spot.generic
 	n.Status.Timestamp, n.Status.State, n.Status.Message = p.now, swarm.TaskStateAssigned, "scheduler assigned task to node"
 	if !inBackoff(n) {
-		n.Status.Err = ""
+		n.ClearError()
 	}
 	pl.claim(t, pin)
 	return nil
 }
 
-// placement is where a task goes: a node, addresses, generic resources.
+// placement holds what the scheduler assigns to a task: a node, IP addresses and generic resources.
 type placement struct {
 	nodeID   string
 	networks []api.Attachment
 	generic  []swarm.GenericResource
 }
 
-func (pl *placer) find(t *task, pin pin) (s placement, err error) {
+func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	if pl.err != nil {
 		return s, pl.err
 	}
@@ -163,6 +168,13 @@ func (pl *placer) find(t *task, pin pin) (s placement, err error) {
 		s.nodeID, s.generic, err = pl.placeWithData(t, pin)
 	default:
 		s.nodeID, s.generic, err = pl.pass.Place(t.Task)
+	}
+	chosen := s.nodeID
+	if err != nil {
+		chosen = ""
+	}
+	if instead, ok := pl.placeInstead(p, t, pin, chosen); ok {
+		s, err = instead, nil
 	}
 	if err != nil {
 		return s, err
@@ -177,8 +189,8 @@ func (pl *placer) find(t *task, pin pin) (s placement, err error) {
 	return s, err
 }
 
-// endpoint updates Endpoint.Spec and the virtual addresses to the spec. An address that
-// is still wanted never changes.
+// endpoint updates a service's Endpoint.Spec and virtual IPs to match its spec. A virtual IP that is still
+// needed never changes.
 func (t *leaderState) endpoint(v *store.View, p *planner) error {
 	s := p.service
 	want := swarm.EndpointSpec{}
@@ -195,12 +207,12 @@ func (t *leaderState) endpoint(v *store.View, p *planner) error {
 	if want.Mode == swarm.ResolutionModeVIP {
 		var err error
 		if networks, err = networksOf(v, &s.Spec); err != nil {
-			return fmt.Errorf("allocate virtual addresses: %w", err)
+			return fmt.Errorf("allocate virtual IPs: %w", err)
 		}
 	}
 	vips, err := t.leases.vips(s, networks)
 	if err != nil {
-		return fmt.Errorf("allocate virtual addresses: %w", err)
+		return fmt.Errorf("allocate virtual IPs: %w", err)
 	}
 	if len(vips) != len(s.Endpoint.VirtualIPs) || len(vips) > 0 && !reflect.DeepEqual(vips, s.Endpoint.VirtualIPs) {
 		p.edit().Endpoint.VirtualIPs = vips
@@ -208,8 +220,8 @@ func (t *leaderState) endpoint(v *store.View, p *planner) error {
 	return nil
 }
 
-// sameEndpoint compares two specs. No list of ports and an empty one are equal:
-// encoding turns one into the other.
+// sameEndpoint compares two endpoint specs. A nil port list equals an empty list, because encoding turns one
+// into the other.
 func sameEndpoint(a, b swarm.EndpointSpec) bool {
 	return a.Mode == b.Mode && (len(a.Ports) == 0 && len(b.Ports) == 0 || reflect.DeepEqual(a.Ports, b.Ports))
 }

@@ -5,94 +5,104 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// input is everything that a plan depends on.
+// input holds everything that the plan for one service depends on.
 type input struct {
 	serviceID string
-	service   *api.Service // nil once it is removed
+	service   *api.Service // nil if the service has been removed
 	tasks     []*api.Task
-	// settled counts the slots whose tasks are left out, because planning them would
-	// change nothing. Nil: tasks has those of all slots.
+	// settled summarizes the slots whose tasks are omitted because planning them would change nothing. If it
+	// is nil, tasks contains the tasks of all slots.
 	settled   *settledSlots
-	revisions map[string]*api.Revision // of the service, by ID
+	revisions map[string]*api.Revision // the service's revisions, keyed by ID
 	node      func(id string) *api.Node
-	nodes     func(yield func(*api.Node) bool) // all nodes, for decisions that need every one
-	// runningSince returns when a task was first seen running, also if it has ended
-	// since; zero if it never ran.
+	nodes     func(yield func(*api.Node) bool) // iterates over all nodes, for decisions that need every node
+	// runningSince returns when a task was first seen running, even if it has exited since. It returns zero
+	// if the task never ran.
 	runningSince func(taskID string) time.Time
 	// ports returns the ports that the service would publish with another spec; see
 	// PlanPorts.
 	ports func(*swarm.EndpointSpec) ([]swarm.PortConfig, error)
-	// refers returns an error if an object that a spec refers to is missing.
+	// refers returns an error if a spec refers to an object that does not exist.
 	refers func(*swarm.ServiceSpec) error
-	// takes returns why no node would take a task of a revision if another task were
-	// gone; "" if one would. Nil accepts everything.
+	// takes returns the reason why no node would accept a new task of a revision, assuming that the existing
+	// task in the parameter "gone" is removed first. It returns "" if some node would accept the task. If the
+	// function is nil, every task is accepted.
 	takes func(r *api.Revision, gone *api.Task) string
-	// pins returns what the volumes of a spec demand of the tasks in a slot. Nil: there are none with a home.
+	// overbooked reports whether a task's node has also promised a resource that the task needs to other
+	// tasks; see scheduler.State.Overbooked. If the function is nil, no node is overbooked.
+	overbooked func(taskID string, maxPerNode int) bool
+	// pins returns the placement requirements that a spec's volumes impose on the tasks in a slot. It is nil
+	// if no volume has a home node.
 	pins func(spec *swarm.ServiceSpec, slot int) pin
-	// leaseEnd returns when the lease of an exclusive task ends, unless it is renewed.
+	// leaseEnd returns when the lease of an exclusive task expires unless it is renewed.
 	leaseEnd  func(*api.Task) time.Time
 	namesakes []namesake
-	recovered time.Time // see Orchestrator
+	// recovered is when this manager replaced the former managers in a disaster recovery. It is zero if there
+	// was no recovery.
+	recovered time.Time
 
-	atOnce  int // how many slots a plan may open at once
-	history int // how many tasks to keep in a slot, ended ones included; negative: all
+	atOnce  int // the maximum number of slots that one plan may open
+	history int // how many tasks to keep per slot, including finished tasks; a negative value keeps all
 	now     time.Time
 	newID   func() string
 }
 
-// planner holds a plan while it is made: the slots as they will be.
+// planner holds a service's plan while it is being computed, with the slots in their planned state.
 type planner struct {
 	*input
-	slots   []*slot
-	bySlot  map[slotKey]*slot
-	oneOffs *slot        // see oneOffSlot
-	changed *api.Service // the service, if the plan changes it
+	slots  []*slot
+	bySlot map[slotKey]*slot
+	// oneOffs is the pseudo-slot that holds the service's one-off tasks, which are never counted as replicas,
+	// updated or restarted.
+	oneOffs *slot
+	changed *api.Service // the modified service; nil if the plan does not change it
 	dropped []*api.Revision
-	closed  bool      // some slots have to wait for their turn to open
-	wake    time.Time // when to plan again even if nothing changes; zero: never
-	// needsAll is set if a decision needs the settled slots. The plan is then void, and
-	// has to be made again with all tasks.
+	closed  bool      // some slots could not be opened in this plan and must wait for the next plan
+	wake    time.Time // when to plan again even if nothing changes; zero means never
+	// needsAll is set if a decision depends on the settled slots. The plan is then invalid and must be
+	// computed again with all tasks.
 	needsAll bool
-	// exclusive is set if the service or one of its tasks is; see exclusive.go.
+	// exclusive is true if the service or any of its tasks is exclusive, which means that a task may run only
+	// while it holds a lease from the leader; see exclusive.go.
 	exclusive bool
-	// run is the number of the run of a job that is being planned; nil: the last.
+	// run is the number of the job run that is being planned. nil means the latest run.
 	run      *uint64
 	requests map[string]*scheduler.Request
-	// listened are the ports on which the service's tasks listen, and expected those on which new
-	// ones have to, by revision. See mustListen.
+	// listened holds the ports that the service's tasks listen on. expected holds the ports that new tasks
+	// must listen on, by revision. See mustListen.
 	listened []uint16
 	expected map[string][]uint16
-	silent   []*api.Node // see nodesWithoutEngine; nil: not computed yet
+	silent   []*api.Node // cached result of nodesWithoutEngine; nil if not computed yet
 }
 
-// slotKey names a slot: by its number, or by its node in a global service.
+// slotKey identifies a slot by its number or, in a global service, by its node.
 type slotKey struct {
 	number int
 	home   string
 }
 
-// slot is one place in a service, with all its tasks, past ones included.
+// slot is one replica position in a service, with all its current and past tasks.
 type slot struct {
 	slotKey
 	tasks []*task
 }
 
-// task is a task as the plan changes it.
+// task wraps a task together with the changes that the plan makes to it.
 type task struct {
 	*api.Task
-	before   *api.Task // nil if the plan creates it
-	gone     bool      // the plan deletes it
-	outgoing bool      // it must leave its node, and runs until its replacement does
-	rests    bool      // it ended recently; its replacement waits for the restart delay
-	// homes are the volumes that get its node as their home.
+	before   *api.Task // the task as it is in the store; nil if the plan creates the task
+	gone     bool      // the plan deletes the task
+	outgoing bool      // the task must leave its node, and runs until its replacement is running
+	rests    bool      // the task exited recently, and its replacement is waiting for the restart delay
+	// homes are the volumes whose home node becomes this task's node.
 	homes []*api.Volume
 }
 
-// edit returns the task for writing. The stored object is not changed.
+// edit returns a writable copy of the task. The object in the store is never modified.
 func (t *task) edit() *api.Task {
 	if t.Task == t.before {
 		t.Task = api.Clone(t.before)
@@ -104,7 +114,7 @@ func (t *task) wanted() bool  { return !t.gone && !t.outgoing && scheduler.Wante
 func (t *task) over() bool    { return api.Terminal(t.Status.State) }
 func (t *task) running() bool { return t.Status.State == swarm.TaskStateRunning }
 
-// serves reports whether stopping the task now would be noticed by clients.
+// serves reports whether the task is running and healthy, so that clients would notice if it were stopped now.
 func (t *task) serves() bool {
 	return t.running() && !t.Unhealthy && t.DesiredState == swarm.TaskStateRunning
 }
@@ -128,7 +138,7 @@ func plan(in *input) *planner {
 	p.endLeases()
 	if in.service == nil {
 		p.removeSlots(p.slots)
-		p.tidy()
+		p.cleanUp()
 		return p
 	}
 	p.followHold()
@@ -136,6 +146,7 @@ func plan(in *input) *planner {
 		p.rememberPorts()
 	}
 	p.adoptSchedule()
+	p.resume()
 	p.adopt()
 	p.evict()
 	switch mode := modeOf(p.service); {
@@ -157,12 +168,13 @@ func plan(in *input) *planner {
 	}
 	p.handOverVolumes()
 	p.promote()
-	p.tidy()
+	p.cleanUp()
 	return p
 }
 
-// tidy ends a plan: it deals with what is no slot's task, and deletes what is not needed any more.
-func (p *planner) tidy() {
+// cleanUp finishes a plan. It handles orphaned and one-off tasks, and deletes tasks and revisions that are no
+// longer needed.
+func (p *planner) cleanUp() {
 	p.markOrphaned(p.slots...)
 	p.reap()
 	if len(p.oneOffs.tasks) > 0 {
@@ -185,8 +197,8 @@ func (p *planner) slot(k slotKey) *slot {
 
 func (s *slot) add(t *task) { s.tasks = append(s.tasks, t) }
 
-// wanted returns the tasks of a slot that should run: normally one, and two while a
-// start-first update replaces one by the other. Outgoing tasks are not included.
+// wanted returns the tasks of a slot that should run. This is normally one task, and two while a start-first
+// update replaces one with the other. Outgoing tasks are not included.
 func (s *slot) wanted() (tasks []*task) {
 	for _, t := range s.tasks {
 		if t.wanted() {
@@ -196,8 +208,8 @@ func (s *slot) wanted() (tasks []*task) {
 	return tasks
 }
 
-// split returns the slot's wanted task of the target revision, and that of another one.
-// After trimSlots there is at most one of each.
+// split returns two of the tasks that should run in a replica slot: the task with the target revision, and
+// the task with another revision. After trimSlots has removed surplus tasks, there is at most one of each.
 func (s *slot) split(target string) (current, outdated *task) {
 	for _, t := range s.tasks {
 		switch {
@@ -211,7 +223,7 @@ func (s *slot) split(target string) (current, outdated *task) {
 	return current, outdated
 }
 
-// filled returns the slots that have a wanted task.
+// filled returns the slots that have a task that should run.
 func (p *planner) filled() (slots []*slot) {
 	for _, s := range p.slots {
 		for _, t := range s.tasks {
@@ -224,8 +236,8 @@ func (p *planner) filled() (slots []*slot) {
 	return slots
 }
 
-// create adds a task to a slot, with desired state "ready". promote lets it run, in
-// this same plan if nothing prevents that.
+// create adds a task with the desired state "ready" to a slot. promote later tells the task to run, in the
+// same plan if nothing prevents it.
 func (p *planner) create(s *slot, revision string) *task { return p.createAs(p.newID(), s, revision) }
 
 func (p *planner) createAs(id string, s *slot, revision string) *task {
@@ -244,17 +256,17 @@ func (p *planner) createAs(id string, s *slot, revision string) *task {
 	return t
 }
 
-// stop ends a task; its record stays as the slot's history.
+// stop sets a task's desired state to shutdown. Its record stays in the slot's history.
 func (t *task) stop() { t.edit().DesiredState = swarm.TaskStateShutdown }
 
-// replanAt requests another plan at a later time.
+// replanAt requests that the service be planned again at the given time.
 func (p *planner) replanAt(at time.Time) {
 	if p.wake.IsZero() || at.Before(p.wake) {
 		p.wake = at
 	}
 }
 
-// edit returns the service for writing.
+// edit returns a writable copy of the service.
 func (p *planner) edit() *api.Service {
 	if p.changed == nil {
 		p.changed = api.Clone(p.service)
@@ -263,8 +275,8 @@ func (p *planner) edit() *api.Service {
 	return p.changed
 }
 
-// revision returns the revision of a task. Revisions in use are kept, so it exists
-// unless the store is damaged; then the defaults apply.
+// revision returns a task's revision. Revisions are kept while they are in use, so the revision exists unless
+// the store is damaged. In that case it returns an empty revision, so that the defaults apply.
 func (p *planner) revision(t *task) *api.Revision {
 	if r, ok := p.revisions[t.Revision]; ok {
 		return r
@@ -272,17 +284,17 @@ func (p *planner) revision(t *task) *api.Revision {
 	return &api.Revision{}
 }
 
-// nodeLost reports whether a task's node has left the cluster or is down. A job waits for
-// a node whose containers go on.
+// nodeLost reports whether a task's node has left the cluster or is down. For a job's task, a node does not
+// count as lost while only its daemon is down and its containers keep running.
 func (p *planner) nodeLost(t *task) bool {
 	if t.NodeID == "" {
 		return false
 	}
 	n := p.node(t.NodeID)
-	return n == nil || n.Status.State == swarm.NodeStateDown && (t.Iteration == nil || !p.onlyDaemonAway(n))
+	return n == nil || n.Status.State == swarm.NodeStateDown && (t.Iteration == nil || !p.onlyDaemonDown(n))
 }
 
-// ended reports whether a task has certainly stopped for good.
+// ended reports whether a task has definitely and permanently stopped.
 func (p *planner) ended(t *task) bool {
 	if t.Leased && t.NodeID != "" {
 		return false

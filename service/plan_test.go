@@ -11,13 +11,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 var t0 = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// model is a service with its tasks in memory: the test applies plans to it, and
-// advances its tasks.
+// model is an in-memory service with its tasks. A test applies plans to the model and advances the states of
+// its tasks.
 type model struct {
 	service *api.Service
 	tasks   map[string]*api.Task
@@ -75,7 +75,7 @@ func (m *model) plan() *planner {
 	return plan(in)
 }
 
-// step applies one plan and places the tasks that it created. It reports whether
+// step applies one plan to the model and assigns the newly created tasks to nodes. It reports whether
 // anything changed.
 func (m *model) step() bool {
 	p := m.plan()
@@ -118,7 +118,7 @@ func (m *model) usable(node string) bool {
 	return n != nil && n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
 }
 
-// lasts reports whether a task serves on a node that it has to leave.
+// lasts reports whether a task is an outgoing task: it is still serving on a node that it has to leave.
 func (m *model) lasts(t *api.Task) bool {
 	n := m.nodes[t.NodeID]
 	return n != nil && n.Status.State == swarm.NodeStateReady && !m.usable(t.NodeID) && (&task{Task: t}).serves()
@@ -186,9 +186,9 @@ func (m *model) String() string {
 	return b.String()
 }
 
-// TestConvergesFromAnyState starts from arbitrary, even impossible, tasks, with a
-// crash, a drained and a dead node on the way: in the end every slot has one running
-// task of the current revision, and no change remains.
+// TestConvergesFromAnyState starts from arbitrary, even impossible, sets of tasks. During the test a task
+// crashes, a node is drained and another node goes down. In the end, every slot must have one running task of
+// the current revision, and no changes may be pending.
 func TestConvergesFromAnyState(t *testing.T) {
 	states := []swarm.TaskState{"pending", "assigned", "preparing", "ready", "starting", "running", "complete", "shutdown", "failed", "rejected", "orphaned"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -207,7 +207,7 @@ func TestConvergesFromAnyState(t *testing.T) {
 				Revision:     rapid.SampledFrom([]string{"r1", "r2", "lost"}).Draw(t, "revision"),
 				DesiredState: rapid.SampledFrom([]swarm.TaskState{"ready", "running", "shutdown", "remove"}).Draw(t, "desired"),
 				NodeID:       rapid.SampledFrom([]string{"", "n1", "n2", "n3", "gone"}).Draw(t, "node"),
-				Failures:     rapid.IntRange(0, 4).Draw(t, "failures"),
+				Failures:     rapid.Int32Range(0, 4).Draw(t, "failures"),
 			}
 			task.Status.State = "pending"
 			if task.NodeID != "" {
@@ -229,9 +229,16 @@ func TestConvergesFromAnyState(t *testing.T) {
 			}
 			for slot := range 8 {
 				wanted := m.count(func(t *api.Task) bool { return t.Slot == slot && (&task{Task: t}).wanted() && !m.lasts(t) })
-				if limit := map[bool]int{false: 1, true: 2}[order == swarm.UpdateOrderStartFirst]; wanted > limit {
+				preparing := m.count(func(t *api.Task) bool {
+					return t.Slot == slot && t.DesiredState == swarm.TaskStateReady && t.Revision == m.service.Revision
+				})
+				if wanted > 2 || wanted == 2 && order != swarm.UpdateOrderStartFirst && preparing != 1 {
 					t.Fatalf("%d wanted tasks in slot %d, %s", wanted, slot, m)
 				}
+			}
+			if st := m.service.UpdateStatus; st != nil && strings.HasSuffix(st.Message, oldTaskKept) {
+				m.service = api.Clone(m.service) // Simulate the user retrying the update after a task was rejected.
+				m.service.UpdateStatus = nil
 			}
 			switch tick {
 			case 5:
@@ -272,8 +279,8 @@ func TestConvergesFromAnyState(t *testing.T) {
 	})
 }
 
-// TestDrainedNodeServesUntilOthersDo drains the nodes of a healthy service one after
-// another, with an update on the way: a slot that served never stops serving.
+// TestDrainedNodeServesUntilOthersDo drains the nodes of a healthy service one after another, and also
+// updates the service. A slot that was serving must never stop serving.
 func TestDrainedNodeServesUntilOthersDo(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 6).Draw(t, "replicas")
@@ -337,10 +344,9 @@ func TestDrainedNodeServesUntilOthersDo(t *testing.T) {
 	})
 }
 
-// TestUpdateKeepsItsPromise updates a healthy service whose tasks take any time, in any
-// order, with newer specs on the way. With stop-first, never more tasks than the
-// parallelism are out of service; with start-first, none are, and never more than the
-// parallelism run in addition.
+// TestUpdateKeepsItsPromise updates a healthy service whose tasks change state after random delays and in
+// random order, while newer specs arrive. With stop-first, at most "parallelism" tasks may be out of service.
+// With start-first, no task may be out of service, and at most "parallelism" extra tasks may run.
 func TestUpdateKeepsItsPromise(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 8).Draw(t, "replicas")
@@ -373,7 +379,7 @@ func TestUpdateKeepsItsPromise(t *testing.T) {
 			})
 			up := m.count(alive)
 			if startFirst {
-				// A task that is stopping still counts as up.
+				// A task that is stopping still counts as running.
 				stopping := m.count(func(t *api.Task) bool { return alive(t) && t.DesiredState == swarm.TaskStateShutdown })
 				if serving < n || up-stopping > n+parallelism {
 					t.Fatalf("%d serve and %d are up of %d, %s", serving, up, n, m)
@@ -432,8 +438,8 @@ func TestBackOff(t *testing.T) {
 	}
 }
 
-// TestCompletedAttemptsAreNoFailures checks that a task that completed many times and
-// then fails has one failure. All of these restarts count.
+// TestCompletedAttemptsAreNoFailures checks that a task that completes successfully many times and then fails
+// has a failure count of one. All of its restarts still count as restart attempts.
 func TestCompletedAttemptsAreNoFailures(t *testing.T) {
 	m := newModel(1, swarm.UpdateConfig{})
 	end := func(state swarm.TaskState) (restarted *api.Task) {
@@ -490,8 +496,8 @@ func TestSurplus(t *testing.T) {
 	}
 }
 
-// TestRevisionsAreForgotten checks that only revisions in use and the newest few are
-// kept.
+// TestRevisionsAreForgotten checks that a service only keeps the revisions that are in use and the few most
+// recent ones.
 func TestRevisionsAreForgotten(t *testing.T) {
 	m := newModel(1, swarm.UpdateConfig{})
 	for range 4 + keptRevisions {
@@ -512,8 +518,8 @@ func TestRevisionsAreForgotten(t *testing.T) {
 	}
 }
 
-// TestHistoryLimitZero checks that only ended tasks are deleted: a task that is
-// stopping still blocks its slot.
+// TestHistoryLimitZero checks that with a task history limit of 0, only tasks that have exited are deleted. A
+// task that is still stopping continues to occupy its slot.
 func TestHistoryLimitZero(t *testing.T) {
 	m := newModel(1, swarm.UpdateConfig{})
 	m.service.Spec.Mode.Replicated.Replicas = new(uint64)

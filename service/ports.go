@@ -9,22 +9,21 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// autoPorts are those that the cluster chooses from, unless the quota of the service's stack
-// names others. As in Swarm, they lie below the ports that the kernel uses for outgoing
-// connections.
+// autoPorts returns the range from which published ports are assigned automatically, unless the quota of the
+// service's stack specifies other ports. As in Swarm, the range is below the kernel's ephemeral ports.
 func autoPorts() []api.PortRange { return []api.PortRange{{First: 30000, Last: 32767}} }
 
-// BusyPorts are ports that are in use outside the cluster, by store.PortKey.
+// BusyPorts is the set of ports that are in use outside the cluster, keyed by store.PortKey.
 type BusyPorts map[string]bool
 
-// PlanPorts returns a service's ports with all numbers chosen, or an error that names
-// the service which has one already. A number that was chosen automatically before is
-// kept. spec and old may be nil: a service without ports, and a new one. from are the ports
-// to choose from; see PortsOfStack.
+// PlanPorts returns a service's ports with all published port numbers assigned. If a port is already in use,
+// the error names the service that uses it. A number that was assigned automatically earlier is kept. spec is
+// nil for a service without ports, and old is nil for a new service. from holds the port ranges to choose
+// from; see PortsOfStack.
 func PlanPorts(v *store.View, id string, spec *swarm.EndpointSpec, old *api.Service, busy BusyPorts, from []api.PortRange) ([]swarm.PortConfig, error) {
 	if spec == nil || len(spec.Ports) == 0 {
 		return nil, nil
@@ -80,7 +79,7 @@ func choose(p swarm.PortConfig, kept []swarm.PortConfig, taken *takenPorts, busy
 	return 0, errdefs.ErrFailedPrecondition.WithMessage("dynamic port space is exhausted: no free port in " + api.PortRanges(from))
 }
 
-// chosenBefore returns the ingress ports of a service whose numbers it did not ask for.
+// chosenBefore returns the ingress ports of a service whose numbers were assigned automatically.
 func chosenBefore(s *api.Service) []swarm.PortConfig {
 	if s == nil {
 		return nil
@@ -97,12 +96,13 @@ func chosenBefore(s *api.Service) []swarm.PortConfig {
 // takenPorts looks up which service publishes a port.
 type takenPorts struct {
 	view *store.View
-	id   string // the service that asks
+	id   string // the ID of the service whose ports are being planned
 	mine map[string]bool
 }
 
-// after returns the first port from one on that no other service has in the routing mesh. There may be thousands, so
-// it follows the index, as long as that has one port after the other.
+// after returns the first port, starting at the given port, that no other service publishes in the routing
+// mesh. Thousands of ports may be taken, so it walks the store's index for as long as the ports are
+// consecutive.
 func (t *takenPorts) after(protocol string, port uint32) uint32 {
 	for key, id := range t.view.Services.KeysFrom(store.ByPort, store.PortKey(protocol, port)) {
 		number, found := strings.CutPrefix(key, protocol+"/")
@@ -114,8 +114,8 @@ func (t *takenPorts) after(protocol string, port uint32) uint32 {
 	return port
 }
 
-// onHost returns the service that publishes a port in host mode. Of several it is the first by name, as a preview does
-// not know the IDs of new services.
+// onHost returns the service that publishes a port in host mode. If several services do, it returns the first
+// by name, because a dry run does not know the IDs of new services.
 func (t *takenPorts) onHost(key string) (first *api.Service) {
 	for s := range t.view.Services.By(store.ByHost, key) {
 		if s.ID != t.id && (first == nil || s.Spec.Name < first.Spec.Name) {
@@ -125,9 +125,9 @@ func (t *takenPorts) onHost(key string) (first *api.Service) {
 	return first
 }
 
-// conflict checks a port. The routing mesh uses its ports on every node, so they
-// exclude all others. Host-mode ports of two services can be on different nodes; the
-// scheduler keeps them apart.
+// conflict returns an error if a port conflicts with another service's port. Routing mesh ports are used on
+// every node, so they conflict with all other uses of the port. Host-mode ports of two services do not
+// conflict, because the scheduler puts the tasks on different nodes.
 func (t *takenPorts) conflict(p swarm.PortConfig) error {
 	key := portKey(p)
 	if s, ok := t.view.Services.One(store.ByPort, key); ok && s.ID != t.id {

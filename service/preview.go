@@ -5,21 +5,22 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// previewMost bounds how many tasks of one service a preview places.
-const previewMost = 10_000
+// maxDryRunTasks is the maximum number of tasks of one service that a dry run places on nodes.
+const maxDryRunTasks = 10_000
 
-// PlannedChange is a service before and after a change: Old is nil if it is new, and Next if it
-// is removed. Both are nil if nothing changes.
+// PlannedChange holds a service before and after a change. Old is nil if the service is new, and Next is nil
+// if the service is removed. Both are nil if nothing changes.
 type PlannedChange struct{ Old, Next *api.Service }
 
-// Preview places the tasks of new or changed services, one service after the other, as
-// if everything that they replace had ended. A task whose replacement has no node goes
-// on, and keeps its room. Nothing is written. v is the state after all changes.
+// Preview simulates scheduling for a dry run and writes nothing. It places the tasks of new or changed
+// services, one service after the other, as if all tasks that they replace had exited. An old task whose
+// replacement fits on no node keeps running and keeps its resources. v is the cluster state after all
+// changes.
 func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 	s := scheduler.New()
 	for n := range v.Nodes.All() {
@@ -43,8 +44,8 @@ func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 	return out
 }
 
-// runsOn reports whether a change of a job leaves its last run as it is.
-func (c PlannedChange) runsOn() bool {
+// keepsLatestRun reports whether a change to a job keeps the job's latest run instead of starting a new run.
+func (c PlannedChange) keepsLatestRun() bool {
 	var before uint64
 	if c.Old != nil && c.Old.JobStatus != nil {
 		before = c.Old.JobStatus.JobIteration.Index
@@ -52,10 +53,10 @@ func (c PlannedChange) runsOn() bool {
 	return c.Next.JobStatus != nil && c.Next.JobStatus.JobIteration.Index == before
 }
 
-// startsLater returns when a job with a schedule starts, if the change does not start it;
-// "" for all other services.
+// startsLater describes when a scheduled job will start, if the change itself does not start the job. It
+// returns "" for all other services.
 func startsLater(c PlannedChange) string {
-	if c.Next.Schedule == nil || !c.runsOn() {
+	if c.Next.Schedule == nil || !c.keepsLatestRun() {
 		return ""
 	}
 	switch next := NextRun(c.Next); {
@@ -68,13 +69,14 @@ func startsLater(c PlannedChange) string {
 	}
 }
 
-// goesOn returns which tasks of a service survive its change.
-func goesOn(v *store.View, c PlannedChange, constraints []scheduler.Constraint) func(*api.Task) bool {
+// keptTaskFilter returns a function that reports whether a task of the service is kept, rather than replaced, when
+// the change is applied.
+func keptTaskFilter(v *store.View, c PlannedChange, constraints []scheduler.Constraint) func(*api.Task) bool {
 	next, _ := v.Revisions.Get(c.Next.Revision)
 	job := api.Job(c.Next.Spec.Mode)
 	return func(t *api.Task) bool {
 		if t.Revision == c.Next.Revision {
-			return !job || c.runsOn()
+			return !job || c.keepsLatestRun()
 		}
 		of, ok := v.Revisions.Get(t.Revision)
 		return ok && next != nil && !job && of.SameExceptPlacement(next) && allowed(v, constraints, t)
@@ -83,7 +85,8 @@ func goesOn(v *store.View, c PlannedChange, constraints []scheduler.Constraint) 
 
 func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[string]string) (p api.Preview) {
 	id, spec := c.Next.ID, &c.Next.Spec
-	if p.Starts = startsLater(c); p.Starts != "" {
+	p.Starts = startsLater(c)
+	if p.Starts != "" {
 		for t := range v.Tasks.By(store.ByService, id) {
 			if scheduler.Wanted(t) && !api.Terminal(t.Status.State) && t.OneOff == nil {
 				p.Kept++
@@ -99,7 +102,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 	var replaced []*api.Task
 	blocked := ""
 	if c.Old != nil {
-		stays := goesOn(v, c, q.Constraints)
+		stays := keptTaskFilter(v, c, q.Constraints)
 		for t := range v.Tasks.By(store.ByService, id) {
 			switch {
 			case t.OneOff != nil:
@@ -112,7 +115,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 			}
 		}
 		if u := spec.UpdateConfig; u != nil && u.Order == swarm.UpdateOrderStartFirst {
-			blocked = noRoomBeside(s, q, replaced)
+			blocked = startFirstRefusal(s, q, replaced)
 		}
 		for _, t := range replaced {
 			s.RemoveTask(t.ID)
@@ -122,7 +125,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 	mode := spec.Mode
 	switch {
 	case mode.Global != nil || mode.GlobalJob != nil:
-		// One on each eligible node: as many as find a place.
+		// A global service gets one task on each eligible node, so place as many tasks as the nodes accept.
 		q.MaxPerNode, want = 1, v.Nodes.Len()
 	case mode.ReplicatedJob != nil:
 		_, concurrent := api.JobSize(mode)
@@ -134,7 +137,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 	if !global {
 		p.Kept = min(p.Kept, want)
 	}
-	want = min(want, previewMost)
+	want = min(want, maxDryRunTasks)
 	pass := s.Pass(q)
 	for n := p.Kept; n < want; n++ {
 		t := &api.Task{Meta: api.Meta{ID: id + "/" + strconv.Itoa(n)}, ServiceID: id, DesiredState: swarm.TaskStateRunning}
@@ -160,7 +163,8 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 	return p
 }
 
-// previewPlace places one task. homes has the nodes that new volumes have got so far, by their names.
+// previewPlace chooses a node for one task in a dry run. homes maps the name of each new volume to the node
+// that the dry run has assigned to the volume so far.
 func previewPlace(v *store.View, s *scheduler.State, pass *scheduler.Pass, pin pin, t *api.Task, homes map[string]string) (nodeID string, err error) {
 	switch {
 	case pin.why != "":
@@ -181,9 +185,9 @@ func previewPlace(v *store.View, s *scheduler.State, pass *scheduler.Pass, pin p
 	return nodeID, err
 }
 
-// noRoomBeside returns why no node would take a new task while the old ones still run;
-// "" if one would.
-func noRoomBeside(s *scheduler.State, q scheduler.Request, old []*api.Task) string {
+// startFirstRefusal returns the reason why no node would accept a new task while the old tasks are still running.
+// It returns "" if a node would accept the task.
+func startFirstRefusal(s *scheduler.State, q scheduler.Request, old []*api.Task) string {
 	for _, t := range old {
 		if t.Home == "" {
 			return s.Refusal(q)
@@ -195,7 +199,7 @@ func noRoomBeside(s *scheduler.State, q scheduler.Request, old []*api.Task) stri
 	return ""
 }
 
-// allowed reports whether a task may stay where it is under other constraints.
+// allowed reports whether the current node of a task satisfies the given placement constraints.
 func allowed(v *store.View, constraints []scheduler.Constraint, t *api.Task) bool {
 	n, ok := v.Nodes.Get(t.NodeID)
 	return ok && scheduler.Allow(constraints, n)

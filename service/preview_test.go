@@ -8,15 +8,15 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Revisions of a service, by which of its tasks can stay as they are: all, those whose node the
-// constraints still allow, or none.
+// These revision IDs stand for three kinds of service change. The change keeps all existing tasks, keeps only
+// the tasks whose node still satisfies the constraints, or keeps no tasks.
 const keptEverywhere, keptWhereAllowed, keptNowhere = "present", "placed", "other"
 
-// planned returns a change of a service, or a new one if old is nil.
+// planned returns a planned change to the service old, or the planned creation of a new service if old is nil.
 func planned(old *api.Service, spec swarm.ServiceSpec) PlannedChange {
 	if old == nil {
 		return PlannedChange{Next: &api.Service{Meta: api.Meta{ID: "new"}, Spec: spec}}
@@ -26,8 +26,8 @@ func planned(old *api.Service, spec swarm.ServiceSpec) PlannedChange {
 	return PlannedChange{old, next}
 }
 
-// TestPreview previews placement on two nodes, one of which runs the service that is to
-// be changed.
+// TestPreview tests a dry run of task placement on two nodes. One of the nodes runs the service that is being
+// changed.
 func TestPreview(t *testing.T) {
 	s := store.New()
 	err := s.Update(t.Context(), func(tx *store.Tx) error {
@@ -68,7 +68,7 @@ func TestPreview(t *testing.T) {
 		return spec
 	}
 	for name, test := range map[string]struct {
-		changed  bool // the service that is there, not a new one
+		changed  bool // If set, the test changes the existing service instead of creating a new service.
 		spec     swarm.ServiceSpec
 		revision string
 		want     api.Preview
@@ -89,7 +89,7 @@ func TestPreview(t *testing.T) {
 		},
 		"everywhere":    {false, global, keptNowhere, api.Preview{Nodes: map[string]int{"n1": 1, "n2": 1}}},
 		"nowhere":       {false, wrong, keptNowhere, api.Preview{Waiting: 1, Why: "no suitable node (constraint node.hostname==n3 not satisfied on 2 nodes)"}},
-		"without bound": {false, wishFor(1<<40, 1<<29), keptNowhere, api.Preview{Nodes: map[string]int{"n2": 2}, Waiting: previewMost - 2, Why: "no suitable node (insufficient memory on 2 nodes: at most 256MiB free, 512MiB reserved by the service)"}},
+		"without bound": {false, wishFor(1<<40, 1<<29), keptNowhere, api.Preview{Nodes: map[string]int{"n2": 2}, Waiting: maxDryRunTasks - 2, Why: "no suitable node (insufficient memory on 2 nodes: at most 256MiB free, 512MiB reserved by the service)"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			change := planned(nil, test.spec)
@@ -106,7 +106,8 @@ func TestPreview(t *testing.T) {
 	}
 }
 
-// TestPreviewOfRoom checks that removed services make room for later ones.
+// TestPreviewOfRoom checks that in a dry run, removing a service frees resources for the services that come
+// later in the request.
 func TestPreviewOfRoom(t *testing.T) {
 	s := store.New()
 	err := s.Update(t.Context(), func(tx *store.Tx) error {
@@ -135,7 +136,7 @@ func TestPreviewOfRoom(t *testing.T) {
 	}
 }
 
-// TestPreviewOfSchedule checks that a change of a job replaces no task of its run.
+// TestPreviewOfSchedule checks that in a dry run, changing a scheduled job replaces no task of the job's current run.
 func TestPreviewOfSchedule(t *testing.T) {
 	now := time.Date(2026, 12, 20, 1, 0, 0, 0, time.UTC)
 	var spec swarm.ServiceSpec

@@ -8,19 +8,20 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/quota"
 )
 
-// A preview inherits the quota of its real stack, and the previews of a stack may together use that quota once more.
-// A preview to which an administrator has given a quota of its own is exempt from both rules.
+// A preview environment inherits the quota of the stack that it was created from. In addition, all previews
+// of a stack together may use at most the amount of that quota, separately from the stack itself. A preview
+// to which an administrator has given its own quota is exempt from both rules.
 
-// defaultPreviewTasks limits a preview if the quota of its real stack does not limit tasks.
+// defaultPreviewTasks is the task limit of a preview environment whose parent stack has no quota on tasks.
 const defaultPreviewTasks = 20
 
-// InheritQuota gives a preview the limits of its real stack, unless an administrator has set others. It changes p,
-// which the caller stores.
+// InheritQuota gives a preview environment the quota limits of its parent stack, unless an administrator has
+// set different limits for the preview. It modifies p, and the caller must store p.
 func InheritQuota(tx *store.Tx, p *api.StackPreview) error {
 	q, ok := tx.Quotas.One(store.ByName, p.Stack)
 	if ok && !q.Equal(p.Limits) {
@@ -39,7 +40,7 @@ func InheritQuota(tx *store.Tx, p *api.StackPreview) error {
 	return tx.Put(q)
 }
 
-// UpdatePreviewQuotas passes a change of a stack's quota on to its previews.
+// UpdatePreviewQuotas applies a change of a stack's quota to the preview environments of that stack.
 func UpdatePreviewQuotas(tx *store.Tx, stack string) error {
 	for _, p := range inheritingPreviews(&tx.View, stack) {
 		next := api.Clone(p)
@@ -50,7 +51,8 @@ func UpdatePreviewQuotas(tx *store.Tx, stack string) error {
 	return nil
 }
 
-// inheritingPreviews returns the previews of a stack that have no quota of their own.
+// inheritingPreviews returns the preview environments of a stack that inherit the stack's quota instead of
+// having their own.
 func inheritingPreviews(v *store.View, stack string) (out []*api.StackPreview) {
 	for p := range v.StackPreviews.All() {
 		if p.Of != stack {
@@ -63,8 +65,8 @@ func inheritingPreviews(v *store.View, stack string) (out []*api.StackPreview) {
 	return out
 }
 
-// sharedQuota returns the quota that a preview shares with the other previews of its real stack, and the names of all
-// of them. It returns nil for a stack that shares none.
+// sharedQuota returns the quota that a preview environment shares with the other previews of its parent
+// stack, and the names of all these previews. It returns nil if the named stack does not share a quota.
 func sharedQuota(v *store.View, name string) (shared *api.Quota, previews []string) {
 	stack := v.Stack(name)
 	if !stack.IsPreview() {
@@ -80,8 +82,9 @@ func sharedQuota(v *store.View, name string) (shared *api.Quota, previews []stri
 	return shared, previews
 }
 
-// withinSharedQuota returns an error if the previews of a stack would together use more than its quota allows. The
-// service's use grows from before to after; unstored is the part of that which the transaction does not have yet.
+// withinSharedQuota returns an error if the preview environments of a stack would together exceed the stack's
+// quota. before and after are the service's resource usage before and after the change. unstored is the part
+// of that usage that has not been written to the transaction yet.
 func withinSharedQuota(tx *store.Tx, s *api.Service, before, after, unstored api.QuotaUse) error {
 	stack := StackOf(&tx.View, s.Spec.Labels)
 	shared, previews := sharedQuota(&tx.View, stack)
@@ -91,9 +94,11 @@ func withinSharedQuota(tx *store.Tx, s *api.Service, before, after, unstored api
 	all := quota.Sum(stackUses{}.of(&tx.View, previews...), unstored)
 	if over := quota.Exceeded(shared.QuotaLimits, all); over != "" {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"the previews of stack %s may together use as much as its quota allows, which leaves no room for service %s (%s): "+
-				"remove one with 'shoal stack rm', or have an administrator give this one a quota of its own with 'shoal quota set %s'",
+			"the previews of stack %s share the limits of its quota, which leaves no room for service %s (%s): "+
+				"remove a preview with 'shoal stack rm', or ask an administrator to give this preview its own quota with 'shoal quota set %s'",
 			shared.Stack, s.Spec.Name, over, stack))
 	}
-	return tx.Put(api.Clone(shared)) // see WithinQuota
+	// Write the unchanged quota object back, so that the transactions of concurrent requests conflict and
+	// cannot exceed the quota together; see WithinQuota.
+	return tx.Put(api.Clone(shared))
 }

@@ -2,17 +2,16 @@ package service
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// failures counts the attempts that failed among the tasks of one run of a job. Tasks
-// remember the attempts before them, as history is deleted.
+// failures counts the failed attempts among the tasks of one job run. Old tasks are deleted from the task
+// history, so each task records the number of attempts that came before it.
 func failures(tasks []*api.Task) (n uint64) {
 	slots := map[slotKey]uint64{}
 	for _, t := range tasks {
@@ -28,7 +27,7 @@ func failures(tasks []*api.Task) (n uint64) {
 	return n
 }
 
-// RunProgress says how a run of a job is getting on that has not ended, from its tasks.
+// RunProgress summarizes the progress of an unfinished job run, based on the tasks of the run.
 func RunProgress(r api.Run, tasks []*api.Task, node func(id string) (*api.Node, bool), now time.Time) api.RunSummary {
 	sum := api.RunSummary{Run: r, State: api.RunRunning}
 	sum.Failures = max(r.Failures, failures(tasks))
@@ -45,13 +44,13 @@ func RunProgress(r api.Run, tasks []*api.Task, node func(id string) (*api.Node, 
 			if sum.RetryAt.IsZero() || t.NotBefore.Before(sum.RetryAt) {
 				sum.RetryAt = t.NotBefore
 			}
-			if _, cause, ok := strings.Cut(t.Status.Err, backoffMessage(t)+": "); ok && sum.Err == "" {
-				sum.Err = cause // the history may have no room for the task that failed
+			if sum.Err == "" {
+				sum.Err = t.StatusReason().Cause // the failed task may already have been deleted from the task history
 			}
 		case t.DesiredState == swarm.TaskStateReady && t.Status.State == swarm.TaskStateReady:
 			waits = "an earlier task has not ended yet"
 		case n != nil && n.HostUp:
-			working, away = true, "the daemon on "+nameOf(n)+" does not answer; the task goes on there"
+			working, away = true, "the daemon on "+nameOf(n)+" does not respond; the task keeps running there"
 		case n != nil && n.Status.State == swarm.NodeStateDown:
 			waits = "node " + nameOf(n) + " is down"
 		case t.NodeID == "" && t.Status.Err != "":

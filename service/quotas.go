@@ -6,14 +6,15 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/quota"
 	"shoal/service/scheduler"
 )
 
-// StackOf returns the stack that a service belongs to, by its labels. A new version that runs
-// beside the present one has no label of its own, or "stack deploy --prune" would remove it.
+// StackOf returns the stack that a service belongs to, based on the service's labels. A canary belongs to the
+// stack of its stable service. The canary has no stack label itself, because "stack deploy --prune" would
+// then remove it.
 func StackOf(v *store.View, labels map[string]string) string {
 	if stack := labels[api.StackLabel]; stack != "" {
 		return stack
@@ -24,7 +25,7 @@ func StackOf(v *store.View, labels map[string]string) string {
 	return ""
 }
 
-// inStack iterates over the services that count for a stack.
+// inStack iterates over the services that count toward a stack's quota, including canaries.
 func inStack(v *store.View, stack string) iter.Seq[*api.Service] {
 	return func(yield func(*api.Service) bool) {
 		for s := range v.Services.By(store.ByStack, stack) {
@@ -40,7 +41,7 @@ func inStack(v *store.View, stack string) iter.Seq[*api.Service] {
 	}
 }
 
-// quotaOf returns the quota of a service's stack; nil if it has none.
+// quotaOf returns the quota of a service's stack, or nil if the stack has no quota.
 func quotaOf(v *store.View, s *api.Service) *api.Quota {
 	if v.Quotas.Len() == 0 {
 		return nil
@@ -53,8 +54,8 @@ func quotaOf(v *store.View, s *api.Service) *api.Quota {
 	return q
 }
 
-// PortsOfStack returns the ports that the cluster may choose from for a service; none if its
-// stack has no quota that names some.
+// PortsOfStack returns the port ranges from which the cluster may choose published ports for a service. It
+// returns nil if the service's stack has no quota that restricts ports.
 func PortsOfStack(v *store.View, s *api.Service) []api.PortRange {
 	if q := quotaOf(v, s); q != nil {
 		return q.Ports
@@ -62,7 +63,8 @@ func PortsOfStack(v *store.View, s *api.Service) []api.PortRange {
 	return nil
 }
 
-// quotaUse returns what a service uses when all its tasks run, with the commands of clients.
+// quotaUse returns the quota usage of a service when all its tasks are running, including the one-off
+// commands that clients run with the service's spec.
 func quotaUse(v *store.View, s *api.Service) api.QuotaUse {
 	use := quota.Of(wantedTasks(v, s), s.Spec.TaskTemplate.Resources)
 	for _, r := range ClientRuns(v, s.ID) {
@@ -71,8 +73,8 @@ func quotaUse(v *store.View, s *api.Service) api.QuotaUse {
 	return use
 }
 
-// ClientRuns returns the revisions of the commands that clients run like a service. Each has one task, and
-// they are found faster than these.
+// ClientRuns returns the revisions of the one-off commands that clients run with a service's spec. Each of
+// these revisions has one task, and looking up the revisions is faster than looking up the tasks.
 func ClientRuns(v *store.View, serviceID string) (out []*api.Revision) {
 	for r := range v.Revisions.By(store.ByService, serviceID) {
 		if r.OneOff == api.OneOffRun {
@@ -82,8 +84,8 @@ func ClientRuns(v *store.View, serviceID string) (out []*api.Revision) {
 	return out
 }
 
-// RunWithinQuota returns an error if the quota of a service's stack has no room for the command of a
-// client, whose revision is not stored yet.
+// RunWithinQuota returns an error if a client's one-off command would exceed the quota of the service's
+// stack. The command's revision r has not been stored yet.
 func RunWithinQuota(tx *store.Tx, s *api.Service, r *api.Revision) error {
 	q := quotaOf(&tx.View, s)
 	if q == nil {
@@ -98,16 +100,20 @@ func RunWithinQuota(tx *store.Tx, s *api.Service, r *api.Revision) error {
 	if err := withinSharedQuota(tx, s, before, after, run); err != nil {
 		return err
 	}
-	return tx.Put(api.Clone(q)) // see WithinQuota
+	// Write the unchanged quota object back, so that the transactions of concurrent requests conflict and
+	// cannot exceed the quota together; see WithinQuota.
+	return tx.Put(api.Clone(q))
 }
 
-// wantedTasks returns how many tasks of a service are meant to run at once. Those that an
-// update starts before it stops others do not count: it could not proceed in a full stack.
+// wantedTasks returns how many tasks of a service should run at the same time. The extra tasks of a
+// start-first update are not counted, because otherwise a stack that has used up its quota could not be
+// updated.
 func wantedTasks(v *store.View, s *api.Service) int {
 	if s.Settings().Stopped {
 		return 0
 	}
-	// Runs that last at the same time count each; a job between two runs keeps its room.
+	// Overlapping runs of a job each count toward the quota. A job that is idle between two runs still counts
+	// as one run.
 	runs := max(1, len(s.Schedule.AllOpen()))
 	switch mode := modeOf(s); {
 	case api.Global(mode):
@@ -118,18 +124,18 @@ func wantedTasks(v *store.View, s *api.Service) int {
 	default:
 		n := api.Replicas(mode)
 		if n == 0 && (s.Wake() != nil || s.Spec.Labels[api.BeforeLabel] != "") {
-			return 1 // for the next client, or the next update's command
+			return 1 // reserve one task for the next client that wakes the service, or for the next pre-update command
 		}
 		return n
 	}
 }
 
-// nodesFor returns how many nodes have a task of a global service. One that is down counts,
-// as it still has its task when it returns.
+// nodesFor returns how many nodes have a task of a global service. A node that is down is counted, because
+// the node still has its task when it comes back.
 func nodesFor(v *store.View, s *swarm.ServiceSpec) (n int) {
 	var q scheduler.Request
 	if p := s.TaskTemplate.Placement; p != nil {
-		q.Constraints, _ = scheduler.ParseConstraints(p.Constraints) // validated when the service was stored
+		q.Constraints, _ = scheduler.ParseConstraints(p.Constraints) // the constraints were validated when the service was stored
 	}
 	for node := range v.Nodes.All() {
 		if scheduler.Eligible(node, &q) {
@@ -139,7 +145,7 @@ func nodesFor(v *store.View, s *swarm.ServiceSpec) (n int) {
 	return n
 }
 
-// QuotaStatus returns what is used of a quota.
+// QuotaStatus returns the limits of a quota and their current usage.
 func QuotaStatus(v *store.View, q *api.Quota) api.QuotaStatus {
 	out := api.QuotaStatus{Stack: q.Stack, Limits: q.QuotaLimits, Services: []api.ServiceUse{}}
 	for s := range inStack(v, q.Stack) {
@@ -155,7 +161,7 @@ func QuotaStatus(v *store.View, q *api.Quota) api.QuotaStatus {
 	return out
 }
 
-// stackUse returns what the services of a stack use together.
+// stackUse returns the total quota usage of all services in a stack.
 func stackUse(v *store.View, stack string) (sum api.QuotaUse) {
 	for s := range inStack(v, stack) {
 		sum = quota.Sum(sum, quotaUse(v, s))
@@ -163,10 +169,11 @@ func stackUse(v *store.View, stack string) (sum api.QuotaUse) {
 	return sum
 }
 
-// stackUses has what stacks use in one view, so that each is added up once.
+// stackUses caches the quota usage of stacks for one view of the store, so that each stack's usage is
+// computed only once.
 type stackUses map[string]api.QuotaUse
 
-// of returns what stacks use together.
+// of returns the combined quota usage of the given stacks.
 func (u stackUses) of(v *store.View, stacks ...string) (sum api.QuotaUse) {
 	for _, stack := range stacks {
 		if _, ok := u[stack]; !ok {
@@ -177,8 +184,8 @@ func (u stackUses) of(v *store.View, stacks ...string) (sum api.QuotaUse) {
 	return sum
 }
 
-// room returns how many replicas the quota of a service's stack allows it, and why; "" if
-// nothing limits them.
+// room returns the maximum number of replicas that the stack's quota allows for a service, and a description
+// of the limit. The description is "" if no quota limits the replicas.
 func (u stackUses) room(v *store.View, s *api.Service) (most int, why string) {
 	q := quotaOf(v, s)
 	if q == nil {
@@ -194,8 +201,8 @@ func (u stackUses) room(v *store.View, s *api.Service) (most int, why string) {
 	return most, why
 }
 
-// WithinQuota returns an error if a change of a service, which the transaction has made,
-// exceeds the quota of its stack. was is nil for a new service.
+// WithinQuota returns an error if a change to a service exceeds the quota of the service's stack. The change
+// must already be written to the transaction. was is nil for a new service.
 func WithinQuota(tx *store.Tx, was, is *api.Service) error {
 	q := quotaOf(&tx.View, is)
 	if q == nil {
@@ -219,7 +226,7 @@ func WithinQuota(tx *store.Tx, was, is *api.Service) error {
 	if err := withinSharedQuota(tx, is, before, after, api.QuotaUse{}); err != nil {
 		return err
 	}
-	// Two requests that fit one by one may not fit together. As both write the quota, the
-	// second is decided anew.
+	// Two concurrent requests may each fit in the quota but exceed it together. Both requests write the quota
+	// object, so their transactions conflict and the second request is checked again.
 	return tx.Put(api.Clone(q))
 }

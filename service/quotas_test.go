@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func TestWantedTasks(t *testing.T) {
@@ -52,8 +52,8 @@ func TestWantedTasks(t *testing.T) {
 	}
 }
 
-// BenchmarkWithinQuota measures what a quota adds to the transaction of a service that grows,
-// in a cluster with 10,000 services.
+// BenchmarkWithinQuota measures the overhead that a quota check adds to the transaction that scales up a
+// service, in a cluster with 10,000 services.
 func BenchmarkWithinQuota(b *testing.B) {
 	for _, perStack := range []int{20, 1000, 10_000} {
 		b.Run(fmt.Sprint("stack-of-", perStack), func(b *testing.B) {

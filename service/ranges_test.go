@@ -11,18 +11,18 @@ import (
 	"go.uber.org/zap"
 	"pgregory.net/rapid"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func containers(prefix string) []api.Range {
 	return []api.Range{{Prefix: netip.MustParsePrefix(prefix), Use: api.RangeContainers, Owner: "Docker network bridge"}}
 }
 
-// TestSubnetsAvoidRanges checks that no subnet of a network, whether its first or added
-// later, overlaps a range that a node uses, as long as another is free.
+// TestSubnetsAvoidRanges checks that no subnet of a network overlaps an IP range that a node uses, as long as
+// another subnet is free. This applies to the network's first subnet and to subnets that are added later.
 func TestSubnetsAvoidRanges(t *testing.T) {
-	pool := netip.MustParsePrefix("10.0.0.0/22") // 32 subnets of five addresses
+	pool := netip.MustParsePrefix("10.0.0.0/22") // This pool holds 32 subnets with five usable IP addresses each.
 	uses := []api.RangeUse{api.RangeContainers, api.RangeLink, api.RangeRoute}
 	rapid.Check(t, func(t *rapid.T) {
 		s := store.New()
@@ -52,7 +52,7 @@ func TestSubnetsAvoidRanges(t *testing.T) {
 		}
 		first, err := AllocateSubnet(s.View(), []netip.Prefix{pool})
 		if err != nil {
-			return // the nodes use all of it
+			return // The nodes already use the whole address pool.
 		}
 		l := newLeases(zap.NewNop())
 		l.begin(s.View())
@@ -71,9 +71,9 @@ func TestSubnetsAvoidRanges(t *testing.T) {
 	})
 }
 
-// TestNetworkGetsOutOfTheWay: a node that joins has containers of its own in the range
-// of the ingress network. Running tasks continue; new ones get addresses elsewhere, or
-// in this range if there are no others.
+// TestNetworkGetsOutOfTheWay covers a joining node whose own containers use IP addresses in the range of the
+// ingress network. Running tasks must keep running. New tasks get IP addresses from another range, or from
+// the conflicting range if no other addresses are free.
 func TestNetworkGetsOutOfTheWay(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.pools("10.9.0.0/28")
@@ -108,8 +108,9 @@ func TestNetworkGetsOutOfTheWay(t *testing.T) {
 	})
 }
 
-// TestChosenSubnetKeepsOffNode checks that a network with a subnet chosen by the user
-// places no new tasks on a node that uses the range, and keeps those that run there.
+// TestChosenSubnetKeepsOffNode covers a network with a user-defined subnet that overlaps an IP range used by
+// a node. No new tasks of that network may be placed on the node, and tasks that already run there must be
+// kept.
 func TestChosenSubnetKeepsOffNode(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.update(func(tx *store.Tx) error {
@@ -135,7 +136,8 @@ func TestChosenSubnetKeepsOffNode(t *testing.T) {
 	})
 }
 
-// TestPoolsUsedUp checks that the error lists what uses the pools.
+// TestPoolsUsedUp checks that when the address pools are exhausted, the error lists the networks and node IP
+// ranges that use the pools.
 func TestPoolsUsedUp(t *testing.T) {
 	w := stoppedWorld(t, 1)
 	w.update(func(tx *store.Tx) error {
@@ -147,7 +149,8 @@ func TestPoolsUsedUp(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "hosts use 10.9.0.0/29 (Docker network bridge on node n1)") {
 		t.Errorf("%v", err)
 	}
-	w.setNode("n1", func(n *api.Node) { n.Ranges = containers("10.0.0.0/8") }) // like a default route
+	// A range that is this large is treated like a default route, so it does not block the pool.
+	w.setNode("n1", func(n *api.Node) { n.Ranges = containers("10.0.0.0/8") })
 	if s, err := AllocateSubnet(w.store.View(), pools); err != nil || s.Prefix != pools[0] {
 		t.Errorf("%v, %v", s, err)
 	}

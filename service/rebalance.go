@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
@@ -17,10 +17,10 @@ type Move struct {
 	From, To string // node IDs
 }
 
-// Balance finds which tasks to move so that each of the services, and all together, are
-// spread as if they were placed now. It moves no task for an equal place, and none
-// twice, so balancing again finds nothing. Only serving tasks of services with no other
-// change under way are moved.
+// Balance returns the task moves that spread the services, individually and together, as if they were
+// scheduled now. It never moves a task to a node that is only equally good, and never moves a task twice, so
+// a second call finds nothing to move. It moves only tasks that are serving, and only for services with no
+// other change in progress.
 func Balance(v *store.View, services []*api.Service) (moves []Move) {
 	s := nodesOf(v)
 	for _, of := range services {
@@ -33,10 +33,10 @@ func Balance(v *store.View, services []*api.Service) (moves []Move) {
 		}
 		q, err := request(v, r)
 		if err != nil {
-			continue // none of its tasks can be placed at all
+			continue // no task of this service can be scheduled on any node
 		}
 		tasks := movableTasks(v, of)
-		// Tasks that share their node with most others go first.
+		// Tasks on the nodes with the most tasks are moved first.
 		slices.SortFunc(tasks, func(a, b *api.Task) int {
 			return cmp.Or(cmp.Compare(s.Tasks(b.NodeID), s.Tasks(a.NodeID)), b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(a.ID, b.ID))
 		})
@@ -49,8 +49,8 @@ func Balance(v *store.View, services []*api.Service) (moves []Move) {
 	return moves
 }
 
-// Movable reports whether tasks of a service may be moved now: it has replicas, and no
-// other change is under way.
+// Movable reports whether tasks of a service may be moved to other nodes now. The service must be replicated
+// and must have no other change in progress.
 func Movable(s *api.Service) bool {
 	if api.Global(s.Spec.Mode) || api.Job(modeOf(s)) || s.Settings().Stopped {
 		return false
@@ -81,9 +81,9 @@ func nodesOf(v *store.View) *scheduler.State {
 	return s
 }
 
-// moving decides which of the tasks that should move may do so now: as many at a time
-// as an update may replace, with its delay between, and none while an update is under
-// way. Their replacements start first, as for a drained node.
+// moving selects which of the tasks marked for rebalancing may move now. Moves follow the parallelism and
+// delay of the service's update config, and no task moves during an update. The replacement of a task starts
+// before the task stops, as when a node is drained.
 func (p *planner) moving() map[*task]bool {
 	leaving := map[*task]bool{}
 	if p.updating() {
@@ -114,8 +114,8 @@ func (p *planner) moving() map[*task]bool {
 	return leaving
 }
 
-// justMoved reports whether a slot's task moved so recently that the delay between
-// updates holds the next one back.
+// justMoved reports whether the task of a slot moved to another node so recently that the next move must
+// still wait for the update delay.
 func (p *planner) justMoved(s *slot, c swarm.UpdateConfig) bool {
 	moved := slices.ContainsFunc(s.tasks, func(t *task) bool { return t.Leave && !t.wanted() })
 	if !moved || c.Delay == 0 {
@@ -133,7 +133,7 @@ func (p *planner) justMoved(s *slot, c swarm.UpdateConfig) bool {
 	return false
 }
 
-// cancelMove cancels a move: the task stays where it is.
+// cancelMove cancels the move of a task to another node. The task keeps running on its current node.
 func (p *planner) cancelMove(s *slot, t *task) {
 	t.outgoing = false
 	for _, next := range s.wanted() {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// rebalance marks the tasks that Balance returns, as control does, and returns their
-// number.
+// rebalance marks the tasks that Balance selects as having to leave their nodes, as the control package does.
+// It returns the number of marked tasks.
 func (w *world) rebalance() int {
 	w.t.Helper()
 	v := w.store.View()
@@ -39,8 +39,8 @@ func (w *world) perNode() string {
 	return fmt.Sprint(count)
 }
 
-// TestRebalance checks that new nodes get their share, one task at a time, and that
-// never fewer tasks run than before.
+// TestRebalance checks that rebalancing moves a fair share of the tasks to new nodes, one task at a time, and
+// that the number of running tasks never drops.
 func TestRebalance(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		c := swarm.UpdateConfig{Parallelism: 2, Delay: time.Second}
@@ -50,7 +50,7 @@ func TestRebalance(t *testing.T) {
 			w.update(func(tx *store.Tx) error { return tx.Put(readyNode(id)) })
 		}
 		w.wait(time.Second)
-		w.expectQuiet() // nothing moves by itself
+		w.expectQuiet() // No task moves automatically when nodes are added.
 		if n := w.rebalance(); n != 4 {
 			t.Fatalf("%d tasks to move%s", n, w.dump())
 		}
@@ -76,7 +76,8 @@ func TestRebalance(t *testing.T) {
 	})
 }
 
-// TestRebalanceIsCalledOff checks that a task whose replacement does not start stays.
+// TestRebalanceIsCalledOff checks that during rebalancing, a task stays on its node if its replacement fails
+// to start.
 func TestRebalanceIsCalledOff(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = func(task *api.Task, _ string) string {
@@ -108,7 +109,7 @@ func TestRebalanceIsCalledOff(t *testing.T) {
 	})
 }
 
-// TestRebalanceTakesAll checks that many services with one task each are spread, too.
+// TestRebalanceTakesAll checks that rebalancing also spreads many services with one task each across the nodes.
 func TestRebalanceTakesAll(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		for i := range 6 {

@@ -8,12 +8,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestRemovedOnDeadNode: a task that is removed while its node is down may still run
-// there. It keeps its address until the node reports its end, or the task is orphaned.
+// TestRemovedOnDeadNode covers a task that is removed while its node is down, and that may therefore still be
+// running. The task must keep its IP address until the node reports that the task has stopped, or until the
+// task is orphaned.
 func TestRemovedOnDeadNode(t *testing.T) {
 	for name, back := range map[string]bool{"the node returns": true, "it never does": false} {
 		t.Run(name, func(t *testing.T) {
@@ -52,8 +53,8 @@ func TestRemovedOnDeadNode(t *testing.T) {
 	}
 }
 
-// TestLongHistory checks that any amount of history is deleted with its service, after
-// the running tasks are told to stop.
+// TestLongHistory checks that a task history of any size is deleted along with its service, after the running
+// tasks have been told to stop.
 func TestLongHistory(t *testing.T) {
 	const ended = 7000
 	inWorld(t, 1, func(w *world) {
@@ -84,8 +85,9 @@ func TestLongHistory(t *testing.T) {
 	})
 }
 
-// TestRollbackToWhatIsGone: an object that the previous version needs was removed. The
-// update is paused with that reason, instead of rolling back to tasks that cannot run.
+// TestRollbackToWhatIsGone covers a failed update where the previous spec needs an object, such as a network
+// or secret, that has been removed. The update must pause with that reason instead of rolling back to tasks
+// that cannot run.
 func TestRollbackToWhatIsGone(t *testing.T) {
 	for says, needs := range map[string]option{
 		"network gone not found": func(s *swarm.ServiceSpec) {
@@ -103,7 +105,8 @@ func TestRollbackToWhatIsGone(t *testing.T) {
 				w.fate = badV2("crash 1s")
 				w.create(1, "v1", updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionRollback}))
 				w.wait(time.Second)
-				w.update(func(tx *store.Tx) error { // as if it had existed until now
+				// Add the reference to the spec directly, as if the missing object had existed until now.
+				w.update(func(tx *store.Tx) error {
 					s, _ := tx.Services.Get("web")
 					s = api.Clone(s)
 					c := *s.Spec.TaskTemplate.ContainerSpec

@@ -7,21 +7,22 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// renewals has the times at which the leases of exclusive tasks end, on this manager's monotonic
-// clock. They are not stored, and last for one leadership: a lease that a leader sees for the first
-// time counts as just renewed, which outlasts whatever an earlier leader gave.
+// renewals holds the times at which the leases of exclusive tasks expire, on this manager's monotonic clock.
+// The times are kept only in memory and only while this manager is the leader. A new leader treats a lease
+// that it sees for the first time as just renewed, so the lease lasts longer than any renewal granted by an
+// earlier leader.
 type renewals struct {
 	mu   sync.Mutex
 	ends map[string]time.Time // by task ID
 }
 
-// Renew renews the leases that tasks of a node have, and returns the IDs of these. Since the node
-// asked, the caller must have committed an entry to raft's log: that proves that no other manager
-// had begun to wait for their end.
+// Renew renews the leases of a node's tasks and returns the IDs of the tasks whose leases were renewed. The
+// caller must have committed a raft log entry after receiving the node's request. That commit proves that no
+// other manager had become leader and started waiting for the leases to expire.
 func (o *Orchestrator) Renew(nodeID string, taskIDs []string) (renewed []string) {
 	r := o.renewals.Load()
 	if r == nil {
@@ -29,13 +30,14 @@ func (o *Orchestrator) Renew(nodeID string, taskIDs []string) (renewed []string)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	v, now := o.store.View(), time.Now() // under the lock, or a plan could end a lease in between
+	// read under the lock, or the planner could treat a lease as expired between this read and the renewal
+	v, now := o.store.View(), time.Now()
 	if n, ok := v.Nodes.Get(nodeID); !ok || n.Status.State == swarm.NodeStateDown {
-		return nil // a node without an engine is DOWN, too, and its tasks have to move
+		return nil // a node whose engine is unavailable is also DOWN, and its tasks must move to other nodes
 	}
 	for _, id := range taskIDs {
 		t, ok := v.Tasks.Get(id)
-		// A lease that has ended is never renewed: a plan may have seen that.
+		// An expired lease is never renewed, because the planner may already have acted on the expiry.
 		if ok && t.Leased && t.NodeID == nodeID && r.endLocked(v, t, now).After(now) {
 			r.ends[id] = now.Add(termsOf(v, t).Free)
 			renewed = append(renewed, id)
@@ -44,7 +46,7 @@ func (o *Orchestrator) Renew(nodeID string, taskIDs []string) (renewed []string)
 	return renewed
 }
 
-// end returns when the lease of a task ends, unless it is renewed before.
+// end returns the time at which the lease of a task expires unless it is renewed.
 func (r *renewals) end(v *store.View, t *api.Task) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +63,7 @@ func (r *renewals) endLocked(v *store.View, t *api.Task, now time.Time) time.Tim
 	return r.ends[t.ID]
 }
 
-// prune forgets tasks without a lease.
+// prune removes the expiry times of tasks that no longer hold a lease.
 func (r *renewals) prune(v *store.View) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,7 +75,7 @@ func (r *renewals) prune(v *store.View) {
 
 func termsOf(v *store.View, t *api.Task) api.LeaseTerms {
 	r, ok := v.Revisions.Get(t.Revision)
-	if !ok { // the store is damaged; see planner.revision
+	if !ok { // a revision is missing only if the store is corrupted; see planner.revision
 		r = &api.Revision{}
 	}
 	return api.LeaseTermsOf(&r.Spec)

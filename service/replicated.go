@@ -7,16 +7,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// evict replaces tasks on nodes that cannot or may not run them any more: down,
-// removed, drained, or excluded by the service's constraints. The replacement keeps the
-// revision: only an update changes that.
+// evict replaces tasks whose nodes are down, removed, drained, or excluded by the service's placement
+// constraints. A replacement has the same revision as the task that it replaces, because only an update
+// changes the revision.
 func (p *planner) evict() {
-	// A task of a global service has no other node, and a job opens its slots itself:
-	// only replicas move.
+	// Only tasks of replicated services move to another node. A task of a global service is tied to its node,
+	// and a job creates its own replacement tasks.
 	mode := modeOf(p.service)
 	movable := !api.Global(mode) && !api.Job(mode) && !p.service.Settings().Stopped
 	moving := p.moving()
@@ -26,16 +26,16 @@ func (p *planner) evict() {
 			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
 		}
 		for _, t := range s.wanted() {
-			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) || p.stays(t) {
+			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) || p.staysOnDownNode(t) {
 				continue
 			}
 			if p.node(t.NodeID) == nil {
-				t.edit().Status = swarm.TaskStatus{
+				t.edit().SetStatus(swarm.TaskStatus{
 					Timestamp: p.now, State: swarm.TaskStateOrphaned, Message: "node left the cluster",
 					ContainerStatus: t.Status.ContainerStatus,
-				}
+				}, nil)
 			}
-			t.stop()
+			p.evictTask(s, t)
 			if movable && len(s.wanted()) == 0 {
 				p.createReplacement(s, t)
 			}
@@ -44,17 +44,17 @@ func (p *planner) evict() {
 	}
 }
 
-// createReplacement creates a task in the same slot, for another node. It inherits the
-// count of failures.
+// createReplacement creates a task in the same slot as t, to be scheduled on another node. The new task
+// inherits the failure counts of t.
 func (p *planner) createReplacement(s *slot, t *task) {
 	n := p.create(s, t.Revision)
 	n.Attempts, n.Failures, n.NotBefore = t.Attempts, t.Failures, t.NotBefore
 	n.Restarts, n.RestartCount, n.Passed = t.Restarts, t.RestartCount, t.Passed
 }
 
-// replaceOutgoing keeps a serving task until its replacement serves, whatever the
-// update order: its node still works. If no replacement can run, it stops the task
-// anyway, or the node could never be drained.
+// replaceOutgoing keeps a task that must leave its node running until its replacement is serving. It does so
+// regardless of the update order, because the node still works. If no replacement can run, the task is
+// stopped anyway, because otherwise the node could never be drained.
 func (p *planner) replaceOutgoing(s *slot) {
 	var last *task
 	for _, t := range s.tasks {
@@ -77,7 +77,7 @@ func (p *planner) replaceOutgoing(s *slot) {
 		return
 	}
 	for _, next := range s.wanted() {
-		free := last.Leave && p.mayStay(last) // to stay
+		free := last.Leave && p.mayStay(last) // the task is only being rebalanced, so it may stay on its node
 		switch {
 		case p.keepsLease(last), p.pin(last).prepare:
 		case free && next.NodeID == last.NodeID || free && p.replacementFailed(next, last):
@@ -86,7 +86,7 @@ func (p *planner) replaceOutgoing(s *slot) {
 		case next.running() || p.takesOver(next):
 			last.stopOutgoing()
 			return
-		case !p.replacementFailed(next, last):
+		case !p.replacementFailed(next, last), p.updateDecides(s, next):
 		default:
 			last.stopOutgoing()
 			return
@@ -94,18 +94,18 @@ func (p *planner) replaceOutgoing(s *slot) {
 	}
 }
 
-// stopOutgoing stops an outgoing task.
+// stopOutgoing stops a task that was kept running while it waited for its replacement on another node.
 func (t *task) stopOutgoing() {
 	t.outgoing = false
 	t.stop()
 }
 
-// maxReplacementFailures is how many replacements in a row may fail before the outgoing
-// task is stopped all the same. One failure may be chance.
+// maxReplacementFailures is how many replacement tasks in a row may fail before the task that must leave its
+// node is stopped anyway. A single failure may be transient.
 const maxReplacementFailures = 3
 
-// replacementFailed reports whether a replacement will not run: it is unschedulable, or
-// failed for good or too often.
+// replacementFailed reports whether a replacement task is not going to run, because it is unschedulable, has
+// failed permanently, or has failed too often.
 func (p *planner) replacementFailed(next, last *task) bool {
 	if next.over() {
 		return !policyOf(p.revision(next)).restarts(next, p.stable(next))
@@ -113,15 +113,16 @@ func (p *planner) replacementFailed(next, last *task) bool {
 	return p.unschedulable(next) && !p.mayFitSoon(next) || next.Failures >= last.Failures+maxReplacementFailures
 }
 
-// mayFitSoon reports whether a node may soon accept a task that none accepts now: its
-// engine does not answer, which is temporary, or the node will be down within seconds.
+// mayFitSoon reports whether an unschedulable task may get a node soon, because an eligible node has an
+// unresponsive engine. That state is short: either the engine recovers or the node is marked down within
+// seconds.
 func (p *planner) mayFitSoon(t *task) bool {
 	q := p.request(t.Revision)
 	return slices.ContainsFunc(p.nodesWithoutEngine(), func(n *api.Node) bool { return scheduler.Eligible(n, q) })
 }
 
-// nodesWithoutEngine returns the nodes that lack nothing but an answering engine. They
-// are few, and looked up once per plan.
+// nodesWithoutEngine returns the nodes that are ready and active but whose engine does not respond. There are
+// few such nodes, and they are looked up once per planning pass.
 func (p *planner) nodesWithoutEngine() []*api.Node {
 	if p.silent == nil {
 		p.silent = []*api.Node{}
@@ -144,8 +145,8 @@ func (p *planner) mayStay(t *task) bool {
 	return n != nil && n.Status.State != swarm.NodeStateDown && scheduler.Eligible(n, p.request(t.Revision)) && p.withData(t)
 }
 
-// request returns what a revision requires of nodes, parsed once for all its tasks. What cannot be
-// read stops no task that already runs.
+// request returns the scheduling requirements of a revision, parsed once for all its tasks. Parse errors are
+// ignored, so that they do not stop tasks that are already running.
 func (p *planner) request(revision string) *scheduler.Request {
 	q, ok := p.requests[revision]
 	if ok {
@@ -159,8 +160,8 @@ func (p *planner) request(revision string) *scheduler.Request {
 	return q
 }
 
-// trimSlots leaves at most one wanted task of the target revision in a slot, and one of
-// another revision where the update order allows two at a time.
+// trimSlots stops surplus tasks so that each slot keeps at most one task of the target revision. A slot may
+// also keep one task of another revision if the update order allows two tasks at a time.
 func (p *planner) trimSlots() {
 	target := p.service.Revision
 	for _, s := range p.slots {
@@ -180,17 +181,14 @@ func (p *planner) trimSlots() {
 				t.stop()
 			}
 		}
-		if current == nil || outdated == nil {
-			continue
-		}
-		if current.running() && !current.lacksPort() || p.meantToEnd(current) || outdated.over() ||
-			p.config().Order != swarm.UpdateOrderStartFirst && (current.NodeID != "" || !p.keepOld(outdated)) {
-			outdated.stop() // the new task took over, or is allowed to
+		if current != nil && outdated != nil {
+			p.stopOldTask(s, current, outdated)
 		}
 	}
 }
 
-// compareStopCost orders tasks of a slot by what is lost if they are stopped.
+// compareStopCost sorts the tasks of a slot so that the task that is most costly to stop comes first: running
+// tasks, then starting tasks, then exited tasks.
 func compareStopCost(a, b *task) int {
 	rank := func(t *task) int {
 		switch {
@@ -204,15 +202,15 @@ func compareStopCost(a, b *task) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
 }
 
-// promote lets prepared tasks run, once their backoff has passed and the task that they
-// replace has ended: only one task runs in a slot at a time, unless the update order
-// says otherwise.
+// promote sets the desired state of prepared tasks to running, once their restart backoff has passed and the
+// task that they replace has exited. Only one task runs in a slot at a time, unless the update order is
+// start-first.
 func (p *planner) promote() {
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
 			if t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning && (p.waitsForOld(s, t) || p.blockedByWriter(s, t)) {
-				// The node of the task that it replaces was down, and is back: both may get
-				// the same node.
+				// The node of the replaced task was down and has come back. The new task must wait, because
+				// it could be scheduled on the same node as the old task.
 				t.edit().DesiredState = swarm.TaskStateReady
 			}
 			if t.over() || p.heldByVolumes(t) || t.DesiredState != swarm.TaskStateReady {
@@ -232,7 +230,7 @@ func (p *planner) promote() {
 			}
 			limit := p.service.Settings().StartTimeout
 			if p.blockedByOld(s, t) || p.blockedByWriter(s, t) {
-				if limit > 0 && t.StartBy == nil { // an update does not wait for room forever
+				if limit > 0 && t.StartBy == nil { // set a deadline, so that an update does not wait forever for free resources
 					t.edit().StartBy = new(p.now.Add(limit))
 				}
 				continue
@@ -244,33 +242,32 @@ func (p *planner) promote() {
 				n.StartBy = new(p.now.Add(limit))
 			}
 			if inBackoff(n) {
-				n.Status.Err = ""
+				n.ClearError()
 			}
 		}
 	}
 }
 
-// waitsForOld reports whether another task of the slot has to end before a task may run.
+// waitsForOld reports whether t must wait for another task in its slot to exit before t may run.
 func (p *planner) waitsForOld(s *slot, t *task) bool {
 	return slices.ContainsFunc(s.tasks, func(o *task) bool { return p.stopping(o) && !p.besideRun(t, o) })
 }
 
-// stopping reports whether a task was told to stop and may still run. A node that is
-// down cannot report that, and is not waited for.
+// stopping reports whether a task was told to stop and may still be running. It returns false for a task on a
+// node that is down, because that node cannot report the exit.
 func (p *planner) stopping(t *task) bool {
 	return !t.gone && !t.outgoing && !t.wanted() && !p.ended(t) && !p.nodeLost(t)
 }
 
-// orphanAfter is how long a node must be down until its tasks are given up. It is
-// Swarm's value.
+// orphanAfter is how long a node must be down before its tasks are marked as orphaned. Swarm uses the same value.
 const orphanAfter = 24 * time.Hour
 
-// markOrphaned marks tasks of nodes that have been down for too long. Until then such a
-// task may still run, and keeps its address; afterwards it is history.
+// markOrphaned marks tasks as orphaned when their node has been down for too long. Until then, such a task
+// may still be running and keeps its IP address. Afterwards, the task is only part of the task history.
 func (p *planner) markOrphaned(slots ...*slot) {
 	for _, s := range slots {
 		for _, t := range s.tasks {
-			if t.before == nil || t.over() || t.wanted() && !p.absent(t) || t.NodeID == "" {
+			if t.before == nil || t.over() || t.wanted() && !p.absent(t) || t.NodeID == "" || t.MayResume() {
 				continue
 			}
 			n := p.node(t.NodeID)
@@ -281,30 +278,31 @@ func (p *planner) markOrphaned(slots ...*slot) {
 				p.replanAt(due)
 				continue
 			}
-			// Without retries it stays the one that counts, as it may have completed.
+			// With the restart condition "none", the orphaned task remains the slot's current task, because
+			// it may have completed.
 			if t.wanted() && policyOf(p.revision(t)).condition != swarm.RestartPolicyConditionNone {
 				t.stop()
 			}
-			t.edit().Status = swarm.TaskStatus{
+			t.edit().SetStatus(swarm.TaskStatus{
 				Timestamp: p.now, State: swarm.TaskStateOrphaned,
 				Message:         "node has been down for " + orphanAfter.String(),
 				ContainerStatus: t.Status.ContainerStatus,
-			}
+			}, nil)
 		}
 	}
 }
 
-// orphanedFrom returns when the tasks of a node that is down are given up.
+// orphanedFrom returns the time at which the tasks of a node that is down are marked as orphaned.
 func orphanedFrom(n *api.Node) time.Time {
 	since := n.DownSince
-	if since.IsZero() { // older versions did not record that time
+	if since.IsZero() { // older shoal versions did not record when a node went down
 		since = n.UpdatedAt
 	}
 	return since.Add(orphanAfter)
 }
 
-// reap deletes removed tasks that have ended, and excess history. What is kept of closed
-// slots is as much as for one other slot, however many they were.
+// reap deletes removed tasks that have exited, and old tasks beyond the task history limit. All slots that
+// were closed by scaling down share the history limit of a single slot.
 func (p *planner) reap() {
 	var closed []*task
 	for _, s := range p.slots {
@@ -315,13 +313,15 @@ func (p *planner) reap() {
 			case t.before == nil:
 				keep--
 			case t.DesiredState == swarm.TaskStateRemove:
-				t.gone = p.ended(t) // on a node that is down it may still run, with its address
+				t.gone = p.ended(t) // a task on a node that is down may still be running and using its IP address
 			case !t.wanted() && t.NodeID == "" && !t.over():
-				t.gone = true // it was never sent to a node: no attempt was made
+				t.gone = true // the task was never sent to a node, so it is not kept in the task history
 			case t.wanted() || !p.ended(t) || t.rests || p.counts(t):
-				if !p.inEarlierRun(t) { // such runs leave room for the history
+				if !p.inEarlierRun(t) { // tasks of earlier job runs do not count toward the task history limit
 					keep--
 				}
+			case t.endedWithItsNode() && p.service != nil && p.updating() && p.oldTask(s) == t:
+				// Keep this task: the slot goes back to the task's revision if the update cannot prepare a new task.
 			default:
 				past = append(past, t)
 			}
@@ -335,7 +335,7 @@ func (p *planner) reap() {
 	p.deleteOldest(closed, p.history)
 }
 
-// deleteOldest deletes all but the newest tasks.
+// deleteOldest deletes old tasks from the task history and retains only the newest tasks, up to the number keep.
 func (p *planner) deleteOldest(past []*task, keep int) {
 	if p.history < 0 || len(past) <= max(keep, 0) {
 		return
@@ -348,24 +348,22 @@ func (p *planner) deleteOldest(past []*task, keep int) {
 	}
 }
 
-// closedSlot reports whether a slot has history alone, because the service was scaled
-// down.
+// closedSlot reports whether a slot contains only old tasks because the service was scaled down.
 func (p *planner) closedSlot(s *slot) bool {
 	return p.service != nil && p.service.Spec.Mode.Replicated != nil && !p.service.Settings().Stopped &&
 		!slices.ContainsFunc(s.tasks, func(t *task) bool { return t.wanted() || t.outgoing })
 }
 
-// keptRevisions is how many of the newest revisions are kept although nothing uses
-// them, for rollbacks.
+// keptRevisions is how many of a service's newest revisions are kept for rollbacks even if no task uses them.
 const keptRevisions = 10
 
-// dropRevisions finds the revisions that nothing refers to any more.
+// dropRevisions marks for deletion the service revisions that are no longer referenced.
 func (p *planner) dropRevisions() {
 	used := map[string]bool{}
 	for _, s := range p.slots {
 		for _, t := range s.tasks {
-			// A task that this plan deletes counts as well: its revision must exist
-			// until it is really gone.
+			// Tasks that this plan deletes also count as using their revision, because the revision must
+			// exist until the task has actually been deleted.
 			used[t.Revision] = true
 		}
 	}

@@ -5,31 +5,30 @@ import (
 	"hash/fnv"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
 )
 
 const (
-	// DefaultDelay is the wait before the first restart if the spec has none. Swarm
-	// always waits 5 s, because nothing else slows down a crash loop there. Here the
-	// backoff does that, so a single crash costs only a moment.
+	// DefaultDelay is the delay before the first restart of a task if the service spec sets no delay. Swarm
+	// always waits 5 s, because it has no other way to slow down a crash loop. shoal uses exponential backoff
+	// for crash loops, so it can restart a task quickly after a single crash.
 	DefaultDelay = api.DefaultRestartDelay
-	// maxBackOff bounds the backoff, so that a service recovers within minutes once the
-	// cause is gone. A longer delay in the spec is kept.
+	// maxBackOff caps the restart backoff, so that a service recovers within minutes once the cause of its
+	// failures is fixed. A longer restart delay in the service spec still applies.
 	maxBackOff = 5 * time.Minute
-	// stableRun is the least that a task must have run for the count of failures to
-	// start again.
+	// stableRun is the minimum time that a task must run before its count of consecutive failures is reset.
 	stableRun = time.Minute
-	// minBackOff is what doubles if the spec's delay is zero.
+	// minBackOff is the starting value of the exponential restart backoff if the restart delay in the spec is zero.
 	minBackOff = time.Second
-	// minShownBackoff is the shortest wait that is shown in a task's status again after
-	// its node reported something else.
+	// minShownBackoff is the shortest remaining restart backoff that is written back to a task's status after
+	// a report from the task's node has overwritten the status.
 	minShownBackoff = 3 * time.Second
-	// maxRestarts is how many restarts a task remembers.
+	// maxRestarts is the maximum number of restart times that are recorded in a task.
 	maxRestarts = 100
 )
 
@@ -39,7 +38,7 @@ type policy struct {
 	delay     time.Duration
 
 	maxAttempts int           // 0 for no limit
-	window      time.Duration // in which restarts count; 0 if attempts in a row do
+	window      time.Duration // period in which restarts count toward maxAttempts; 0 means that consecutive attempts count instead
 }
 
 func policyOf(r *api.Revision) policy {
@@ -58,17 +57,17 @@ func policyOf(r *api.Revision) policy {
 		return p
 	}
 	p.window = *spec.Window
-	if p.maxAttempts > maxRestarts { // as many per second, in a shorter time
+	if p.maxAttempts > maxRestarts { // keep the same rate of restarts, but with fewer attempts in a shorter window
 		p.window = max(1, time.Duration(float64(p.window)*maxRestarts/float64(p.maxAttempts)))
 		p.maxAttempts = maxRestarts
 	}
 	return p
 }
 
-// restarts reports whether a task that ended by itself is to be replaced. With a window,
-// the restarts within it are limited, as in Swarm. Without one, Swarm counts for as long
-// as the service lives; here a stable run begins a new row, so that a few crashes in a
-// year end no service. Neither depends on the length of the history.
+// restarts reports whether the restart policy replaces a task that exited on its own. If the policy has a
+// window, it limits the restarts within that window, as in Swarm. Without a window, Swarm counts attempts
+// over the whole life of the service. shoal instead resets the count after a task has run stably, so that a
+// few crashes per year do not stop a service for good. Neither count depends on the task history limit.
 func (p policy) restarts(t *task, stable bool) bool {
 	switch p.condition {
 	case swarm.RestartPolicyConditionNone:
@@ -81,7 +80,7 @@ func (p policy) restarts(t *task, stable bool) bool {
 	return stable && p.window == 0 || !p.exhausted(t.Task)
 }
 
-// exhausted reports whether a task that ended was the last that the policy allows.
+// exhausted reports whether an exited task was the last attempt that the restart policy allows.
 func (p policy) exhausted(t *api.Task) bool {
 	switch {
 	case p.maxAttempts == 0:
@@ -89,51 +88,52 @@ func (p policy) exhausted(t *api.Task) bool {
 	case p.window > 0:
 		return len(p.recent(t)) >= p.maxAttempts
 	}
-	return t.Attempts >= p.maxAttempts
+	return int(t.Attempts) >= p.maxAttempts
 }
 
-// AttemptsExhausted reports whether a task that ended has no replacement because its
-// restart policy limits them.
+// AttemptsExhausted reports whether an exited task is not replaced because the maximum number of attempts in
+// its restart policy has been reached.
 func AttemptsExhausted(r *api.Revision, t *api.Task) bool { return policyOf(r).exhausted(t) }
 
-// recent returns the restarts of a slot within the window that ends with its task.
+// recent returns the times of a slot's restarts that fall within the restart policy's window, counted back
+// from the last update of task t.
 func (p policy) recent(t *api.Task) []time.Time {
 	begin := t.UpdatedAt.Add(-p.window)
 	return slices.DeleteFunc(slices.Clone(t.Restarts), func(at time.Time) bool { return !at.After(begin) })
 }
 
-// wait returns the backoff before a replacement starts, after a number of failures in a
-// row: the policy's delay, doubling from the second failure on. A task that completed
-// has not failed: some services run on a timer this way.
+// wait returns the backoff before a replacement task starts, given the number of consecutive failures. The
+// backoff is the restart policy's delay, doubled for each failure from the second failure on. A task that
+// completed successfully gets only the plain delay, because some services use the restart delay to run
+// periodically.
 func (p policy) wait(t *api.Task, failures int) time.Duration {
 	if p.window > 0 {
-		failures -= p.maxAttempts // longer waits would keep the window from filling up
+		failures -= p.maxAttempts // with a longer backoff, the restart limit could never be reached within the window
 	}
 	if failures <= 1 || t.Status.State == swarm.TaskStateComplete {
 		return p.delay
 	}
-	d := float64(max(p.delay, minBackOff)) * math.Pow(2, float64(failures-1))
-	limit := max(p.delay, maxBackOff)
-	wait := time.Duration(min(d, float64(limit)))
+	wait := reconcile.Delay(max(p.delay, minBackOff), max(p.delay, maxBackOff), failures-1)
 	return wait + time.Duration(float64(wait)*jitter(t.ID, failures))
 }
 
-// jitter spreads restarts of tasks that failed together by up to a tenth. It depends
-// only on the task and the attempt, so that every plan gets the same time.
+// jitter returns a fraction of up to one tenth that is added to the backoff, so that tasks that failed
+// together do not restart together. The fraction depends only on the task and the attempt, so that every
+// planning pass computes the same restart time.
 func jitter(taskID string, failures int) float64 {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s/%d", taskID, failures)
 	return float64(h.Sum64()%1000) / 10000
 }
 
-// stable reports whether a task that ended had run long enough for its end to say
-// nothing about its start. One that was never seen running had not.
+// stable reports whether an exited task ran long enough that its exit does not count as a failed start. A
+// task that was never seen running is not stable.
 func (p *planner) stable(t *task) bool {
 	return p.ranFor(t, max(stableRun, p.config().Monitor))
 }
 
-// passed reports whether a task that ended had outlived the monitor time, or one before
-// it: its end is no failure of the update.
+// passed reports whether an exited task, or an earlier task in its slot, ran for longer than the update's
+// monitor period. If so, the exit does not count as a failure of the update.
 func (p *planner) passed(t *task) bool { return t.Passed || p.ranFor(t, p.config().Monitor) }
 
 func (p *planner) ranFor(t *task, d time.Duration) bool {
@@ -141,7 +141,7 @@ func (p *planner) ranFor(t *task, d time.Duration) bool {
 	return !since.IsZero() && t.UpdatedAt.Sub(since) >= d
 }
 
-// restart replaces tasks that ended by themselves. Failures are counted per slot.
+// restart replaces tasks that exited on their own. Failures are counted per slot.
 func (p *planner) restart() {
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
@@ -154,9 +154,9 @@ func (p *planner) restart() {
 	}
 }
 
-// startTimedOut reports whether a task has exceeded its service's start timeout.
-// Without a node it is only late in an update, which must not wait for room forever;
-// otherwise its replacement would have no node either.
+// startTimedOut reports whether a task has exceeded its service's start timeout. A task that has no node yet
+// times out only during an update, because an update must not wait forever for free resources. Outside an
+// update, a timeout would not help, because the replacement task would find no node either.
 func (p *planner) startTimedOut(t *task) bool {
 	switch {
 	case t.StartBy == nil || t.running():
@@ -170,24 +170,24 @@ func (p *planner) startTimedOut(t *task) bool {
 	return true
 }
 
-// stopTimedOut stops a task that did not start in time. The attempt counts as failed,
-// whatever the restart policy says about tasks that ended by themselves.
+// stopTimedOut stops and replaces a task that did not start in time. The attempt counts as failed, regardless
+// of how the restart policy treats tasks that exit on their own.
 func (p *planner) stopTimedOut(s *slot, t *task) {
 	n := p.create(s, t.Revision)
 	n.Attempts, n.Failures, n.Passed = t.Attempts+1, t.Failures+1, t.Passed
 	n.RestartCount = t.RestartCount + 1
-	n.NotBefore = p.now.Add(policyOf(p.revision(t)).wait(t.Task, n.Failures))
-	n.Status.Err = backoffMessage(n.Task) + ": it was not running within the time that shoal.start-timeout gives"
+	n.NotBefore = p.now.Add(policyOf(p.revision(t)).wait(t.Task, int(n.Failures)))
+	cause := "it was not running within the time that shoal.start-timeout gives"
 	if t.Status.Err != "" {
-		n.Status.Err += " (" + t.Status.Err + ")"
+		cause += " (" + t.Status.Err + ")"
 	}
+	setBackoff(n.Task, cause, t.StatusReason().Code)
 	t.stop()
 }
 
-// replace creates a new task in place of one that ended by itself, if the restart
-// policy allows it.
+// replace creates a new task in place of a task that exited on its own, if the restart policy allows a restart.
 func (p *planner) replace(s *slot, t *task) (replaced bool) {
-	// A job's task that ran for long before it failed has failed all the same.
+	// A failed task of a job always counts as a failed attempt, even if the task ran for a long time.
 	policy, stable := policyOf(p.revision(t)), p.stable(t) && t.Iteration == nil
 	if !policy.restarts(t, stable) {
 		return false
@@ -203,33 +203,31 @@ func (p *planner) replace(s *slot, t *task) (replaced bool) {
 			n.Failures = t.Failures + 1
 		}
 	}
-	if wait := policy.wait(t.Task, n.Failures); wait > 0 {
+	if wait := policy.wait(t.Task, int(n.Failures)); wait > 0 {
 		n.NotBefore = t.UpdatedAt.Add(wait)
-		if t.UpdatedAt.Sub(p.now) > clockSkew { // the clock was set back
+		if t.UpdatedAt.Sub(p.now) > clockSkew { // the system clock was set back
 			n.NotBefore = p.now.Add(wait)
 		}
-		n.Status.Err = backoffMessage(n.Task)
-		if t.Status.Err != "" {
-			n.Status.Err += ": " + t.Status.Err
-		}
+		setBackoff(n.Task, t.Status.Err, t.StatusReason().Code)
 	}
 	t.stop()
 	return true
 }
 
-// backingOff reports whether a task must not even be prepared yet. After a stable run a
-// node may prepare the replacement early; after a failure preparing it may be what
-// fails, for example if the image does not exist, and that must not be repeated without
-// a pause.
+// backingOff reports whether a task is in a restart backoff during which its node must not even prepare the
+// container. After a stable run, a node may prepare the replacement task early. After a failure, preparation
+// itself may be the failing step, for example if the image does not exist, so it must not be retried without
+// a delay.
 func (p *planner) backingOff(t *task) bool { return t.Failures > 0 && p.waitsToRestart(t) }
 
-// waitsToRestart reports whether a task must not run yet. One that was created in the future
-// does not wait: the clock was set back since, and its time may be days away.
+// waitsToRestart reports whether a task must still wait for its restart delay. A task whose creation time is
+// in the future does not wait, because the system clock has been set back and the task's start time may be
+// days away.
 func (p *planner) waitsToRestart(t *task) bool {
 	return t.NotBefore.After(p.now) && t.CreatedAt.Sub(p.now) <= clockSkew && !p.volumeRepaired(t)
 }
 
-// backoffMessage says what a task in backoff waits for.
+// backoffMessage returns the status message of a task in restart backoff, which says when the task will start.
 func backoffMessage(t *api.Task) string {
 	at := t.NotBefore.UTC().Format("15:04:05")
 	switch t.Failures {
@@ -241,17 +239,26 @@ func backoffMessage(t *api.Task) string {
 	return fmt.Sprintf("restart %d waits until %s UTC after %d failures in a row", t.Failures, at, t.Failures)
 }
 
-// inBackoff reports whether a task's status is about its backoff. The cause follows in
-// the same text.
-func inBackoff(t *api.Task) bool { return strings.HasPrefix(t.Status.Err, backoffMessage(t)) }
+// setBackoff records in a task's status that the task is waiting for its restart backoff. cause is the error
+// of the previous attempt, if there was one.
+func setBackoff(t *api.Task, cause string, causeCode api.ReasonCode) {
+	text := backoffMessage(t)
+	if cause != "" {
+		text += ": " + cause
+	}
+	t.SetError(text, api.Reason{Code: api.ReasonBackoff, Failures: int(t.Failures), Cause: cause, CauseCode: causeCode})
+}
 
-// showBackoff restores the backoff in the status of a task that its node has prepared:
-// the node's report replaced it.
+// inBackoff reports whether a task's status says that the task is waiting for its restart backoff.
+func inBackoff(t *api.Task) bool { return t.StatusReason().Code == api.ReasonBackoff }
+
+// showBackoff writes the restart backoff message back to the status of a task that its node has prepared,
+// because the node's status report overwrote the message.
 func (p *planner) showBackoff(t *task) {
 	if t.NodeID == "" || t.Status.Err != "" || t.Status.State != swarm.TaskStateReady {
 		return
 	}
 	if t.NotBefore.Sub(p.now) > minShownBackoff {
-		t.edit().Status.Err = backoffMessage(t.Task)
+		setBackoff(t.edit(), "", "")
 	}
 }

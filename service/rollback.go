@@ -4,26 +4,26 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/rolledback"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/autoscale"
 )
 
-// rollBack swaps the current spec and the previous one.
-func (p *planner) rollBack(message string) error {
+// rollBack rolls a service back by swapping its current spec and its previous spec.
+func (p *planner) rollBack(message string, why api.Reason) error {
 	s := p.service
 	if s.Previous == nil || s.PreviousRevision == "" {
 		return errors.New("there is no previous version")
 	}
-	if s.PreviousRevision == s.Revision {
-		return errors.New("the previous version asks for the same tasks")
+	if s.PreviousRevision == s.Revision && sameRoutes(&s.Spec, s.Previous) {
+		return errors.New("the previous version has the same task spec")
 	}
 	if _, ok := p.revisions[s.PreviousRevision]; !ok {
-		return errors.New("the previous version is not kept any more")
+		return errors.New("the previous version is no longer stored")
 	}
 	if slices.Contains(s.Unprepared, s.PreviousRevision) {
 		return errors.New("the previous version never ran, as its " + api.BeforeLabel + " has not succeeded")
@@ -38,22 +38,24 @@ func (p *planner) rollBack(message string) error {
 	n := p.edit()
 	failed, logins := n.Spec, n.AuthsByRegistry()
 	n.Spec, n.Previous, n.Unchanged = *n.Previous, &failed, false
+	n.RolledBackImages = rolledback.AfterChange(n.RolledBackImages, &failed, &n.Spec, true)
 	n.Spec.Labels = api.KeepStopped(n.Spec.Labels, failed.Labels)
 	n.Spec = autoscale.Keep(n.Spec, &failed, p.now)
 	n.SetRegistryAuths(logins)
+	MarkRouteChange(n, &failed)
 	n.Revision, n.PreviousRevision = n.PreviousRevision, n.Revision
 	n.Requester, n.PreviousRequester = n.PreviousRequester, n.Requester
 	n.Endpoint.Ports, n.Endpoint.Spec = ports, swarm.EndpointSpec{}
 	if e := n.Spec.EndpointSpec; e != nil {
 		n.Endpoint.Spec = *e
 	}
-	p.status(swarm.UpdateStateRollbackStarted, message)
+	p.status(swarm.UpdateStateRollbackStarted, message, why)
 	return nil
 }
 
-// refers checks that the networks, secrets and configs of a spec still exist: they can
-// be removed while no service uses them.
-func refers(v *store.View, spec *swarm.ServiceSpec) error {
+// checkSpecReferences checks that the networks, secrets and configs of a service spec still exist. These objects can be
+// removed while no service uses them.
+func checkSpecReferences(v *store.View, spec *swarm.ServiceSpec) error {
 	if _, err := networksOf(v, spec); err != nil {
 		return err
 	}
@@ -72,9 +74,4 @@ func refers(v *store.View, spec *swarm.ServiceSpec) error {
 		}
 	}
 	return nil
-}
-
-// UpdateFailed reports whether a rollback that is complete was the cluster's own decision, not a user's.
-func UpdateFailed(u *swarm.UpdateStatus) bool {
-	return !strings.HasPrefix(u.Message, completed("rollback", 0, 0))
 }

@@ -3,18 +3,20 @@ package service
 import (
 	"errors"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// TestRollbackHasItsLogins: a failed update to an image of another registry returns to the earlier
-// image with the credentials for it, also if an earlier release stored them.
+// TestRollbackHasItsLogins covers a failed update to an image from a different registry. The rollback must
+// use the registry credentials of the previous image, even if an earlier shoal release stored these
+// credentials.
 func TestRollbackHasItsLogins(t *testing.T) {
 	for name, logins := range map[string]map[string]string{
 		"by registry": {"old.example.com": "a", "new.example.com": "b"}, "of an earlier release": nil,
@@ -62,8 +64,8 @@ func (w *world) changeInVain() {
 	w.change("v2")
 }
 
-// TestRollbackNamesRequesters: the earlier spec comes back with the rights of whoever asked for it, and the
-// log gets the name of the one whose update failed.
+// TestRollbackNamesRequesters checks that a rollback restores the previous spec with the permissions of the
+// user who requested that spec. The log must name the user whose update failed.
 func TestRollbackNamesRequesters(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		var logged []string
@@ -91,7 +93,8 @@ func TestRollbackNamesRequesters(t *testing.T) {
 	})
 }
 
-// TestNoRollbackWithoutRights: the update stays paused and says why.
+// TestNoRollbackWithoutRights checks that if a rollback is not permitted, the update stays paused and its
+// status message gives the reason.
 func TestNoRollbackWithoutRights(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.depose()
@@ -101,4 +104,43 @@ func TestNoRollbackWithoutRights(t *testing.T) {
 		w.wait(time.Minute)
 		w.expectUpdate(swarm.UpdateStatePaused, "rolling back is not possible: the host is taken")
 	})
+}
+
+// TestRollbackContinuesWhenNodeReturns rolls an update back while a node that runs the new version is down. When the node
+// returns, its task is replaced as part of the rollback: the service must not report that the update has completed.
+func TestRollbackContinuesWhenNodeReturns(t *testing.T) {
+	for name, options := range map[string][]option{"task resumes": nil, "task stays": {stay("true")}} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, 3, func(w *world) {
+				for _, id := range []string{"n1", "n2", "n3"} {
+					w.setNode(id, func(n *api.Node) { n.Features = api.Features() })
+				}
+				w.fate = func(task *api.Task, image string) string {
+					if image == "v2" && task.NodeID == "n3" {
+						return "crash 30s"
+					}
+					return ""
+				}
+				config := swarm.UpdateConfig{Monitor: time.Minute, FailureAction: swarm.UpdateFailureActionRollback}
+				w.create(0, "v1", append(options, everywhere, updating(config))...)
+				w.wait(2 * time.Minute)
+				w.change("v2")
+				w.wait(10 * time.Second)
+				w.nodeDown("n1", false)
+				w.wait(5 * time.Minute)
+				w.expectUpdate(swarm.UpdateStateRollbackCompleted, "update rolled back")
+
+				w.nodeBack("n1")
+				w.wait(5 * time.Minute)
+				w.expectUpdate(swarm.UpdateStateRollbackCompleted, "update rolled back")
+				if message := w.service().UpdateStatus.Message; strings.Contains(message, "node is back") {
+					t.Errorf("the status still waits for the node: %s", message)
+				}
+				if old := w.tasks(func(t *api.Task) bool { return isRunning(t) && t.Revision == "web-1" }); len(old) != 3 {
+					t.Errorf("%d tasks run the previous version, want 3%s", len(old), w.dump())
+				}
+				w.expectQuiet()
+			})
+		})
+	}
 }

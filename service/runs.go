@@ -5,23 +5,24 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// SetSchedule gives a service that a user creates or changes its schedule. A change
-// starts no run, except with forced, or if it scales up a service with the labels of
-// swarm-cronjob. old is nil for a new service. A job keeps the record of its runs when its
-// schedule is removed: it says that nothing has to start now.
+// SetSchedule sets the cron schedule of a service that a user creates or updates. An update starts a run only
+// if forced is set, or if the update scales up a service that has swarm-cronjob labels. old is nil for a new
+// service. When the schedule of a job is removed, the job keeps its run history, which shows that no run
+// needs to start now.
 func SetSchedule(s, old *api.Service, forced bool, now time.Time) {
 	had := old != nil && old.Schedule != nil
 	if !Scheduled(&s.Spec) && (!had || !api.Job(s.Spec.Mode)) {
 		s.Schedule = nil
 		if had {
-			s.JobStatus = nil // an ordinary service again
+			s.JobStatus = nil // without a schedule, the service is no longer treated as a job
 		}
 		return
 	}
-	s.JobStatus, s.UpdateStatus = nil, nil
+	s.JobStatus = nil
+	s.ClearUpdate()
 	if old != nil {
 		s.JobStatus = old.JobStatus
 	}
@@ -36,7 +37,7 @@ func SetSchedule(s, old *api.Service, forced bool, now time.Time) {
 	}
 	resumed := had && old.Settings().Stopped
 	if resumed || had && scheduleText(&old.Spec) != scheduleText(&s.Spec) {
-		s.Schedule.Until = now.UTC() // what was due before does not count
+		s.Schedule.Until = now.UTC() // runs that were due before now are skipped
 	}
 	if forced || !api.Job(s.Spec.Mode) && scaledUp(s, old) {
 		endRuns(s, api.RunReplaced, now)
@@ -44,33 +45,34 @@ func SetSchedule(s, old *api.Service, forced bool, now time.Time) {
 	}
 }
 
-// Scheduled reports whether a spec has a valid schedule.
+// Scheduled reports whether a service spec has a valid cron schedule.
 func Scheduled(spec *swarm.ServiceSpec) bool {
-	t, err := readTimetable(spec)
+	t, err := readJobSchedule(spec)
 	return err == nil && t != nil
 }
 
-// StartsOnUpdate reports whether a job that has a record of its runs starts with each
-// update, as jobs do in Swarm: it has no schedule any more, and this update does not remove
-// it.
+// StartsOnUpdate reports whether a formerly scheduled job starts a run on this update, as jobs do in Swarm.
+// This is the case if the job still has a run history, but its schedule was already removed before this
+// update.
 func StartsOnUpdate(old *api.Service, spec *swarm.ServiceSpec) bool {
 	return old.Schedule != nil && !Scheduled(&old.Spec) && !Scheduled(spec)
 }
 
-// endRuns ends the runs that last. The schedule must be a copy.
+// endRuns ends all unfinished runs of a scheduled job. It modifies s.Schedule, which must therefore be a copy.
 func endRuns(s *api.Service, result api.RunResult, now time.Time) {
 	for _, run := range s.Schedule.AllOpen() {
 		run.End(result, "", now)
 	}
 }
 
-// scaledUp reports whether a replicated service gets its first replicas.
+// scaledUp reports whether a replicated service is scaled up from zero replicas, or is created with at least
+// one replica.
 func scaledUp(s, old *api.Service) bool {
 	return s.Spec.Mode.Replicated != nil && api.Replicas(s.Spec.Mode) > 0 && (old == nil || api.Replicas(old.Spec.Mode) == 0)
 }
 
-// firstSchedule begins the schedule of a service that had none. If it is a job, it may
-// be running.
+// firstSchedule creates the schedule state for a service that had no schedule. If the service is a job, its
+// latest run is recorded, because that run may still be in progress.
 func firstSchedule(s *api.Service, now time.Time) *api.Schedule {
 	n := &api.Schedule{Until: now.UTC()}
 	if s.JobStatus == nil {
@@ -89,9 +91,8 @@ func nextIteration(s *swarm.JobStatus, now time.Time) *swarm.JobStatus {
 	return n
 }
 
-// StartRun starts a run of a job. If it has a schedule, the run takes the place of one
-// that has not ended, unless both may last at the same time. due is zero if a user starts
-// it.
+// StartRun starts a run of a job. If the job has a schedule, the new run replaces any unfinished run, unless
+// the job allows overlapping runs. due is the scheduled time of the run, or zero if a user starts the run.
 func StartRun(s *api.Service, due, now time.Time) {
 	s.JobStatus = nextIteration(s.JobStatus, now)
 	if s.Schedule == nil {

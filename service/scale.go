@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// scale opens or removes slots until there are as many as replicas.
+// scale adds or removes slots until the number of slots equals the service's number of replicas.
 func (p *planner) scale() {
 	want, filled := p.replicas(), p.filled()
 	missing := want - len(filled) - p.settled.count()
@@ -15,7 +15,9 @@ func (p *planner) scale() {
 		return
 	}
 	if p.settled.count() > 0 && (missing < 0 || p.paused() || p.starting() || !p.settled.consecutive(p.slots)) {
-		p.needsAll = true // the settled slots decide, or their numbers are not known
+		// Plan the service again with all its replica slots loaded. This plan skipped the unchanged slots,
+		// but they affect the scaling decision, or their slot numbers are needed.
+		p.needsAll = true
 		return
 	}
 	if missing < 0 {
@@ -28,7 +30,7 @@ func (p *planner) scale() {
 		return
 	}
 	revision := p.revisionToAdd()
-	// With ascending IDs, tasks that are written together are neighbors in the store.
+	// Sort the IDs, so that tasks that are written together are stored next to each other.
 	ids := make([]string, open)
 	for i := range ids {
 		ids[i] = p.newID()
@@ -52,16 +54,17 @@ func (p *planner) scale() {
 	}
 }
 
-// slotsToRemove chooses the slots to remove: first those that do not run, then those on
-// the nodes with most tasks of the service, and of these the newest. Those that stay on a node that
-// is DOWN come last: they may be all that its clients have. If each has data of its own, the highest
-// are removed: which data is in use must follow from the number of replicas.
+// slotsToRemove chooses the slots to remove when a service is scaled down. Slots without a running task come
+// first, then slots on the nodes with the most tasks of the service, and among those the newest. Slots whose
+// task stays on a DOWN node come last, because such a task may be the only one that the clients of that node
+// can reach. If each slot has its own volumes, the slots with the highest numbers are removed, so that the
+// number of replicas determines which volumes are in use.
 func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 	type candidate struct {
 		*slot
 		running bool
 		staying bool
-		nth     int // counts the service's tasks on this node
+		nth     int // this is the nth running task of the service on its node
 	}
 	slices.SortFunc(filled, func(a, b *slot) int { return cmp.Compare(a.number, b.number) })
 	if p.hasSlotVolumes() {
@@ -70,7 +73,7 @@ func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 	perNode := map[string]int{}
 	var all []candidate
 	for _, s := range filled {
-		c := candidate{slot: s, staying: p.staying(s)}
+		c := candidate{slot: s, staying: p.hasTaskOnDownNode(s)}
 		for _, t := range s.wanted() {
 			if t.running() && !c.running {
 				c.running = true
@@ -100,8 +103,8 @@ func falseFirst(a, b bool) int {
 	return 1
 }
 
-// closeSlots removes slots that are not wanted any more, all but the attempts that
-// failed: a service that crashes is often scaled down first, and looked into afterwards.
+// closeSlots removes the tasks of slots that are no longer needed, but keeps failed tasks in the task
+// history. Users often scale down a crashing service first and investigate the failures afterwards.
 func (p *planner) closeSlots(slots []*slot) {
 	for _, s := range slots {
 		for _, t := range s.tasks {
@@ -119,7 +122,7 @@ func failedAttempt(t *task) bool {
 	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
 }
 
-// removeSlots removes slots, with their history.
+// removeSlots removes all tasks of the given slots, including their task history.
 func (p *planner) removeSlots(slots []*slot) {
 	for _, s := range slots {
 		for _, t := range s.tasks {
@@ -128,7 +131,7 @@ func (p *planner) removeSlots(slots []*slot) {
 	}
 }
 
-// remove ends a task, and has its record deleted then.
+// remove marks a task for removal: the task is stopped, and its record is deleted afterwards.
 func (t *task) remove() {
 	if t.DesiredState != swarm.TaskStateRemove {
 		t.edit().DesiredState = swarm.TaskStateRemove

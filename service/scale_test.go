@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 // largeCluster is a store with one large service whose tasks run, and its leader's state.
@@ -20,7 +20,7 @@ type largeCluster struct {
 	s    *store.Store
 	feed *store.Feed
 	t    *leaderState
-	made int // services
+	made int // The number of services created so far.
 }
 
 func newLargeCluster(b *testing.B, nodes, tasks int) *largeCluster {
@@ -55,7 +55,7 @@ func (c *largeCluster) create(replicas uint64) {
 	c.run()
 }
 
-// declare creates a service, and leaves the rest to the next round.
+// declare creates a service. Its tasks are created in the leader's next reconciliation round.
 func (c *largeCluster) declare(replicas uint64) {
 	c.made++
 	r := &api.Revision{Meta: api.Meta{ID: api.NewID()}, ServiceID: api.NewID(), Number: 1}
@@ -65,7 +65,7 @@ func (c *largeCluster) declare(replicas uint64) {
 	c.put(r, &api.Service{Meta: api.Meta{ID: r.ServiceID}, Spec: r.Spec, Revision: r.ID})
 }
 
-// round runs one round of the leader, and returns what had changed before.
+// round runs one reconciliation round of the leader, and returns the store changes that the round processed.
 func (c *largeCluster) round() (*store.View, []store.Dirty) {
 	v, dirty, all := c.feed.TakeView()
 	switch {
@@ -80,7 +80,7 @@ func (c *largeCluster) round() (*store.View, []store.Dirty) {
 	return v, dirty
 }
 
-// run runs the leader, and starts each task that it wants to run.
+// run runs the leader until nothing changes, and simulates the start of every task that the leader wants to run.
 func (c *largeCluster) run() {
 	for first := true; ; first = false {
 		v, dirty := c.round()
@@ -107,9 +107,9 @@ func report(t *api.Task, state swarm.TaskState) *api.Task {
 	return t
 }
 
-// BenchmarkLargeService measures what the leader's part here costs in a cluster with
-// 1,000 nodes and a service of 100,000 tasks: a task that crashes and is replaced, and
-// one more small service. The live heap includes store and leader state.
+// BenchmarkLargeService measures the orchestrator's cost on the leader in a cluster with 1,000 nodes and a
+// service with 100,000 tasks. It measures replacing one crashed task, and adding one small service. The
+// reported live heap includes the store and the leader state.
 func BenchmarkLargeService(b *testing.B) {
 	var before, after runtime.MemStats
 	runtime.GC()

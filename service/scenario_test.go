@@ -12,8 +12,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
@@ -115,8 +115,8 @@ func TestCrashLoopBacksOff(t *testing.T) {
 		}
 		w.expectQuiet()
 
-		// The cause is fixed: the last backoff passes, and after a stable run a single
-		// crash costs no more than the first one did.
+		// Fix the cause of the crashes. After the last backoff has passed and the task has run stably, a
+		// single crash must cause no longer a delay than the very first crash did.
 		w.mu.Lock()
 		crashing = false
 		w.mu.Unlock()
@@ -148,8 +148,8 @@ func TestRejectionBacksOff(t *testing.T) {
 	})
 }
 
-// TestUnluckyNodes: only one of three nodes has the image. The others fail repeatedly,
-// and soon every task runs where it can.
+// TestUnluckyNodes covers a cluster in which only one of three nodes has the image. Tasks fail repeatedly on
+// the other nodes, and all tasks must soon run on the node with the image.
 func TestUnluckyNodes(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.fate = func(task *api.Task, _ string) string {
@@ -173,7 +173,7 @@ func TestRestartPolicies(t *testing.T) {
 		name   string
 		policy *swarm.RestartPolicy
 		end    swarm.TaskState
-		least  int // tasks in the slot after ten minutes, if each ends at once
+		least  int // The minimum number of tasks in the slot after ten minutes, if every task exits immediately.
 		most   int
 	}{
 		{"none", &swarm.RestartPolicy{Condition: "none"}, swarm.TaskStateFailed, 1, 1},
@@ -221,7 +221,7 @@ func TestUpdateStopFirst(t *testing.T) {
 			if n := len(w.tasks(isRunning)); n < 3 {
 				t.Fatalf("%d of 4 run, with parallelism 1%s", n, w.dump())
 			}
-			if i%5 == 0 { // change leaders meanwhile
+			if i%5 == 0 { // Change the leader during the update.
 				w.depose()
 				w.lead()
 			}
@@ -294,8 +294,8 @@ func TestFailedUpdatePauses(t *testing.T) {
 				}
 				w.expectQuiet()
 
-				// A crashed old task restarts with the old revision: while paused,
-				// nothing more is updated.
+				// An old task that crashes must restart with the old revision, because no more tasks are
+				// updated while the update is paused.
 				w.report(old[0].ID, swarm.TaskStateFailed, "killed")
 				w.wait(5 * time.Second)
 				again := w.tasks(func(t *api.Task) bool { return isRunning(t) && t.Slot == old[0].Slot && t.Revision == "web-1" })
@@ -312,8 +312,8 @@ func TestFailedUpdatePauses(t *testing.T) {
 	}
 }
 
-// TestCrashAfterMonitor checks that only the monitor time decides whether an update
-// failed, as in Swarm. Later crashes are left to the restart policy.
+// TestCrashAfterMonitor checks that only crashes within the monitor period make an update fail, as in Docker
+// Swarm. Later crashes are handled by the restart policy.
 func TestCrashAfterMonitor(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.fate = badV2("crash 15s")
@@ -398,8 +398,8 @@ func TestRollbackToTakenPortPauses(t *testing.T) {
 	})
 }
 
-// TestRollbackKeepsChosenPorts checks that two ports with the same target stay two
-// ports across a rollback.
+// TestRollbackKeepsChosenPorts checks that two published ports with the same target port are still two
+// separate ports after a rollback.
 func TestRollbackKeepsChosenPorts(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = badV2("crash 1s")
@@ -444,8 +444,9 @@ func TestFailuresWithinTheRatio(t *testing.T) {
 	})
 }
 
-// TestUpdateEndsOverFailures checks that an update whose tasks never run ends if its
-// settings tolerate that, and that old tasks that served meanwhile are then stopped.
+// TestUpdateEndsOverFailures checks that an update whose new tasks crash immediately still completes if its
+// settings tolerate failures. Old tasks that kept serving requests must then be stopped.
+// TestFailedPreparationStopsNothing covers updates whose tasks are rejected.
 func TestUpdateEndsOverFailures(t *testing.T) {
 	tolerant := map[string]swarm.UpdateConfig{
 		"continue": {FailureAction: swarm.UpdateFailureActionContinue},
@@ -453,59 +454,53 @@ func TestUpdateEndsOverFailures(t *testing.T) {
 	}
 	for name, c := range tolerant {
 		for _, order := range []string{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst} {
-			for _, fate := range []string{"reject", "crash 0s"} {
-				for _, mode := range []string{"replicated", "global"} {
-					t.Run(strings.Join([]string{name, order, fate, mode}, " "), func(t *testing.T) {
-						c.Order, c.Parallelism, c.Monitor = order, 1, 4*time.Second
-						inWorld(t, 3, func(w *world) {
-							w.fate = badV2(fate)
-							options := []option{updating(c)}
-							if mode == "global" {
-								options = append(options, global)
+			for _, mode := range []string{"replicated", "global"} {
+				t.Run(strings.Join([]string{name, order, mode}, " "), func(t *testing.T) {
+					c.Order, c.Parallelism, c.Monitor = order, 1, 4*time.Second
+					inWorld(t, 3, func(w *world) {
+						w.fate = badV2("crash 0s")
+						options := []option{updating(c)}
+						if mode == "global" {
+							options = append(options, global)
+						}
+						w.create(3, "v1", options...)
+						w.wait(time.Second)
+						w.change("v2")
+						for i := 0; w.service().UpdateStatus == nil || w.service().UpdateStatus.State != swarm.UpdateStateCompleted; i++ {
+							if i > 300 {
+								t.Fatalf("the update does not end%s", w.dump())
 							}
-							w.create(3, "v1", options...)
-							w.wait(time.Second)
-							w.change("v2")
-							serves := order == swarm.UpdateOrderStartFirst && fate == "reject"
-							for i := 0; w.service().UpdateStatus == nil || w.service().UpdateStatus.State != swarm.UpdateStateCompleted; i++ {
-								if i > 300 {
-									t.Fatalf("the update does not end%s", w.dump())
-								}
-								if old := w.tasks(func(t *api.Task) bool { return isRunning(t) && t.Revision == "web-1" }); serves && len(old) != 3 {
-									t.Fatalf("%d of 3 serve while others are tried beside them%s", len(old), w.dump())
-								}
-								w.wait(100 * time.Millisecond)
-								if i%5 == 0 {
-									w.depose()
-									w.lead()
-								}
+							w.wait(100 * time.Millisecond)
+							if i%5 == 0 {
+								w.depose()
+								w.lead()
 							}
-							w.expectUpdate(swarm.UpdateStateCompleted, "update completed with failures in 3 of 3 tasks")
-							if wanted := w.tasks(func(t *api.Task) bool { return (&task{Task: t}).wanted() && t.Revision != "web-2" }); len(wanted) > 0 {
-								t.Fatalf("old tasks are left%s", w.dump())
-							}
-							w.wait(time.Second)
-							w.expectQuiet()
+						}
+						w.expectUpdate(swarm.UpdateStateCompleted, "update completed with failures in 3 of 3 tasks")
+						if wanted := w.tasks(func(t *api.Task) bool { return (&task{Task: t}).wanted() && t.Revision != "web-2" }); len(wanted) > 0 {
+							t.Fatalf("old tasks are left%s", w.dump())
+						}
+						w.wait(time.Second)
+						w.expectQuiet()
 
-							// New tasks are still retried.
-							w.mu.Lock()
-							w.fate = badV2("")
-							w.mu.Unlock()
-							w.wait(time.Minute)
-							if n := len(w.tasks(isRunning)); n != 3 {
-								t.Fatalf("%d of 3 run%s", n, w.dump())
-							}
-							w.expectUpdate(swarm.UpdateStateCompleted, "")
-						})
+						// New tasks are still retried.
+						w.mu.Lock()
+						w.fate = badV2("")
+						w.mu.Unlock()
+						w.wait(time.Minute)
+						if n := len(w.tasks(isRunning)); n != 3 {
+							t.Fatalf("%d of 3 run%s", n, w.dump())
+						}
+						w.expectUpdate(swarm.UpdateStateCompleted, "")
 					})
-				}
+				})
 			}
 		}
 	}
 }
 
-// TestFailedTasksAreWatched checks that a new task that failed once has the monitor
-// time to start before the old one is stopped.
+// TestFailedTasksAreWatched checks that when a new task has failed once, its retry gets the monitor period to
+// start before the old task is stopped.
 func TestFailedTasksAreWatched(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = func(task *api.Task, image string) string {
@@ -528,8 +523,8 @@ func TestFailedTasksAreWatched(t *testing.T) {
 	})
 }
 
-// TestUpdateToWhatEnds checks that new tasks that completed replace the old ones, even
-// if they were never seen running.
+// TestUpdateToWhatEnds checks that new tasks which ran to completion count as replacements for the old tasks,
+// even if they were never seen running.
 func TestUpdateToWhatEnds(t *testing.T) {
 	for _, order := range []string{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst} {
 		t.Run(order, func(t *testing.T) {
@@ -578,7 +573,7 @@ func TestPlacementMovesWhatMustMove(t *testing.T) {
 				w.create(3, "v1", updating(swarm.UpdateConfig{Parallelism: 1, Order: order}))
 				w.wait(time.Second)
 				w.expectRunning("1:1 2:1 3:1")
-				on := func(revision string) map[string]string { // task ID to node
+				on := func(revision string) map[string]string { // The function returns a map from task ID to node ID.
 					m := map[string]string{}
 					for _, task := range w.tasks(isRunning) {
 						if task.Revision != revision {
@@ -600,7 +595,7 @@ func TestPlacementMovesWhatMustMove(t *testing.T) {
 				}
 				w.expectQuiet()
 
-				// Preferences and the limit per node move no task.
+				// Changing placement preferences or the replica limit per node must not move any task.
 				w.change("v1", func(s *swarm.ServiceSpec) {
 					s.TaskTemplate.Placement = &swarm.Placement{
 						MaxReplicas: 1, Preferences: []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: "node.labels.zone"}}},
@@ -623,7 +618,7 @@ func TestPlacementMovesWhatMustMove(t *testing.T) {
 				w.expectUpdate(swarm.UpdateStateCompleted, "update completed")
 				w.expectQuiet()
 
-				// Back to constraints that allow all nodes: no task moves.
+				// Roll back to constraints that allow all nodes. No task may move.
 				w.update(func(tx *store.Tx) error {
 					s, _ := tx.Services.Get("web")
 					s = api.Clone(s)
@@ -649,8 +644,9 @@ func TestPlacementMovesWhatMustMove(t *testing.T) {
 	}
 }
 
-// TestPlacementOfWhatWaits checks that a task without a node is placed by the current
-// constraints, and that one about to be evicted stays if they allow it again.
+// TestPlacementOfWhatWaits checks that an unassigned task is scheduled with the service's current
+// constraints. It also checks that a task which is about to be evicted stays if the constraints allow its
+// node again.
 func TestPlacementOfWhatWaits(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(1, "v1", constrained("node.labels.zone==a"))
@@ -663,7 +659,7 @@ func TestPlacementOfWhatWaits(t *testing.T) {
 		if now := w.tasks(nil); len(now) != 1 || now[0].ID != waits[0].ID || now[0].NodeID != "n2" {
 			t.Errorf("it was replaced%s", w.dump())
 		}
-		w.update(func(tx *store.Tx) error { // both at once
+		w.update(func(tx *store.Tx) error { // Change the node's hostname and the service's constraint in the same transaction.
 			n, _ := tx.Nodes.Get("n2")
 			n = api.Clone(n)
 			n.Description.Hostname = "other"
@@ -718,8 +714,8 @@ func TestNodeDownAndBack(t *testing.T) {
 	})
 }
 
-// TestNodeWithoutEngine checks that a node whose engine does not answer keeps its
-// tasks, and gets no new ones until it does.
+// TestNodeWithoutEngine checks that a node whose Docker Engine does not respond keeps its tasks, and gets no
+// new tasks until the engine responds again.
 func TestNodeWithoutEngine(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		away := func(id string, yes bool) {
@@ -755,8 +751,8 @@ func TestNodeWithoutEngine(t *testing.T) {
 		w.wait(2 * time.Second)
 		w.expectRunning("1:1 2:1 3:1")
 
-		// Draining a node waits for an engine that may soon answer again, but not for
-		// one that is gone.
+		// Draining a node waits for another node whose Docker Engine may soon respond again, but does not
+		// wait for an engine that is gone.
 		w.scale(1)
 		w.wait(5 * time.Second)
 		home, other := w.tasks(isRunning)[0].NodeID, "n1"
@@ -785,8 +781,8 @@ func TestNodeWithoutEngine(t *testing.T) {
 	})
 }
 
-// TestDrainPastAnEngine checks that a node can be drained while another one's engine
-// does not answer, if the tasks may not run there.
+// TestDrainPastAnEngine checks that draining a node does not wait for another node whose Docker Engine does
+// not respond, if the tasks are not allowed to run on that other node.
 func TestDrainPastAnEngine(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(1, "v1", constrained("node.hostname==n1"))
@@ -845,8 +841,8 @@ func TestDrainPauseAndConstraints(t *testing.T) {
 	})
 }
 
-// TestDrainedNode checks that tasks leave a drained node once their replacements serve,
-// whatever the update order, or without one if no replacement can run.
+// TestDrainedNode checks that tasks on a drained node stop once their replacements are serving requests,
+// regardless of the update order. If no replacement can run, the tasks stop without a replacement.
 func TestDrainedNode(t *testing.T) {
 	drain := func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain }
 	on := func(w *world, node string) int {
@@ -918,7 +914,7 @@ func TestDrainedNode(t *testing.T) {
 			w.setNode("n2", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityActive })
 			w.setNode("n1", drain)
 			w.wait(time.Second)
-			w.depose() // all of this is stored in the tasks
+			w.depose() // A leader change must not matter, because the state of the drain is stored in the tasks.
 			w.lead()
 			w.setNode("n1", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityActive })
 			w.wait(2 * time.Second)
@@ -955,17 +951,17 @@ func TestAddressesRunOut(t *testing.T) {
 			n.Subnets = []api.Subnet{{Prefix: netip.MustParsePrefix("10.0.0.0/29"), Gateway: netip.MustParseAddr("10.0.0.1")}}
 			return tx.Put(n)
 		})
-		w.create(6, "v1", published) // five addresses: the VIP and four tasks
+		w.create(6, "v1", published) // The network has five IP addresses, enough for the VIP and four tasks.
 		w.wait(2 * time.Second)
 		w.expectRunning("1:1 2:1 3:1 4:1")
 		waiting := w.tasks(func(t *api.Task) bool { return t.NodeID == "" })
-		if len(waiting) != 2 || !strings.Contains(waiting[0].Status.Err, `network "ingress" has no free address: all 5 of 10.0.0.0/29 are in use`) {
+		if len(waiting) != 2 || !strings.Contains(waiting[0].Status.Err, `network "ingress" has no free address: all 5 addresses of 10.0.0.0/29 are in use`) {
 			t.Fatalf("waiting tasks%s", w.dump())
 		}
 		w.expectQuiet()
 		w.scale(4)
 		w.wait(2 * time.Second)
-		for range 30 { // many more replacements than addresses
+		for range 30 { // Replace tasks many more times than the network has IP addresses.
 			task := w.tasks(isRunning)[0]
 			w.report(task.ID, swarm.TaskStateFailed, "killed")
 			w.wait(2 * stableRun)
@@ -990,8 +986,8 @@ func TestServiceWithoutNetworks(t *testing.T) {
 	})
 }
 
-// TestOrphans checks that tasks on a lost node are orphaned after a day, not before,
-// and are then history, with their addresses free.
+// TestOrphans checks that tasks on a down node are marked as orphaned after one day and no earlier. They then
+// become part of the task history, and their IP addresses are released.
 func TestOrphans(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(2, "v1", published)
@@ -1006,7 +1002,7 @@ func TestOrphans(t *testing.T) {
 		if task := now(); task.Status.State != swarm.TaskStateRunning || task.DesiredState != swarm.TaskStateShutdown {
 			t.Fatalf("before its time%s", w.dump())
 		}
-		w.expectQuiet() // a new leader does not restart the count
+		w.expectQuiet() // A new leader must not restart the timer for orphaning the task.
 		w.wait(2 * time.Second)
 		if task := now(); task.Status.State != swarm.TaskStateOrphaned || task.Status.Message != "node has been down for 24h0m0s" {
 			t.Fatalf("after a day%s", w.dump())
@@ -1026,8 +1022,8 @@ func TestOrphans(t *testing.T) {
 	})
 }
 
-// TestOrphansAreReaped checks that the history limit applies to orphans, and that those
-// of a removed service are deleted with it.
+// TestOrphansAreReaped checks that the task history limit applies to orphaned tasks, and that the orphaned
+// tasks of a removed service are deleted with the service.
 func TestOrphansAreReaped(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.update(func(tx *store.Tx) error {
@@ -1051,8 +1047,8 @@ func TestOrphansAreReaped(t *testing.T) {
 	})
 }
 
-// TestNodeBackInTime checks that a node that returns within a day keeps its tasks, and
-// that its next outage is counted from its own start.
+// TestNodeBackInTime checks that a node which comes back within a day keeps its tasks, and that the timer for
+// orphaning tasks starts from zero at the node's next outage.
 func TestNodeBackInTime(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(2, "v1")
@@ -1076,8 +1072,7 @@ func (w *world) down(id string) {
 	w.setNode(id, func(n *api.Node) { n.SetStatus(swarm.NodeStatus{State: swarm.NodeStateDown}, time.Now()) })
 }
 
-// TestEvidenceStays checks that after a crashing service is scaled down, the reason of
-// its crashes is still visible.
+// TestEvidenceStays checks that after a crashing service is scaled down, the reason for the crashes is still visible.
 func TestEvidenceStays(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.fate = func(task *api.Task, _ string) string {

@@ -7,30 +7,30 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// clockSkew is how far the clocks of managers may differ without consequences. If the last
-// due time is further ahead, it was dealt with by a wrong clock.
+// clockSkew is the tolerated clock difference between managers. If a schedule's last processed due time is
+// further in the future than this, a manager with a wrong clock must have processed it.
 const clockSkew = time.Minute
 
-// adoptSchedule begins the schedule of a service again that a leader of a release without
-// schedules has stored without it. Services of swarm-cronjob that never had one are the
-// add-on's; see LeftToCronjob.
+// adoptSchedule restores a job's cron schedule if a leader whose release does not support schedules has
+// stored the service without it. Services with swarm-cronjob labels that never had a shoal schedule are left
+// for the external swarm-cronjob tool to run. See LeftToCronjob.
 func (p *planner) adoptSchedule() {
 	_, own := p.service.Spec.Labels[api.ScheduleLabel]
 	had := !api.Job(p.service.Spec.Mode) && p.service.JobStatus != nil
 	if p.service.Schedule != nil || !own && !had {
 		return
 	}
-	if t, err := readTimetable(&p.service.Spec); err != nil || t == nil {
+	if t, err := readJobSchedule(&p.service.Spec); err != nil || t == nil {
 		return
 	}
 	s := p.edit()
 	s.Schedule = firstSchedule(s, p.now)
 }
 
-// scheduledJob continues the runs of a job, and starts the next if it is due.
+// scheduledJob continues the open runs of a scheduled job and starts the next run if it is due.
 func (p *planner) scheduledJob() {
 	p.eachRun(p.planRun)
 	if p.startDue() {
@@ -43,8 +43,8 @@ func (p *planner) planRun() {
 	p.endRun()
 }
 
-// eachRun calls do for each run that has not ended, the oldest first. Meanwhile it is the
-// one that is planned.
+// eachRun calls do for each job run that has not finished, oldest first. During each call, that run is the
+// run being planned.
 func (p *planner) eachRun(do func()) {
 	for _, r := range p.service.Schedule.AllOpen() {
 		p.run = new(r.Iteration)
@@ -53,8 +53,7 @@ func (p *planner) eachRun(do func()) {
 	p.run = nil
 }
 
-// openRun returns the run that is being planned; nil if it has ended, or if there is no
-// record of it.
+// openRun returns the job run that is being planned, or nil if that run has finished or has no record.
 func (p *planner) openRun() *api.Run {
 	it := p.iteration()
 	if it == nil {
@@ -66,25 +65,26 @@ func (p *planner) openRun() *api.Run {
 	return nil
 }
 
-// editSchedule returns the schedule for writing.
+// editSchedule returns a writable copy of the service's schedule.
 func (p *planner) editSchedule() *api.Schedule {
 	s := p.edit()
 	s.Schedule = s.Schedule.Clone()
 	return s.Schedule
 }
 
-// resumeSchedule lets a schedule go on from the present after the clock was set back. What
-// was missed in the future is still to come. What was started there stays in the history, so
-// that it is not repeated.
+// resumeSchedule continues a schedule from the current time after the clock was set back. Runs that were
+// recorded as missed at future times are removed, because they are still to come. Runs that were started at
+// future times stay in the history, so that they are not repeated.
 func (p *planner) resumeSchedule() {
 	s := p.editSchedule()
 	s.Until = p.now.UTC()
 	s.Runs = slices.DeleteFunc(s.Runs, func(r api.Run) bool { return r.Result == api.RunMissed && r.Due.After(p.now) })
 }
 
-// startDue decides about the runs that are due. Of several, only the last one counts.
+// startDue starts, skips or records as missed the job runs that are due. If several runs are due, only the
+// latest can start.
 func (p *planner) startDue() (started bool) {
-	t, err := readTimetable(&p.service.Spec)
+	t, err := readJobSchedule(&p.service.Spec)
 	if err != nil || t == nil {
 		return false
 	}
@@ -104,7 +104,7 @@ func (p *planner) startDue() (started bool) {
 	}
 	p.editSchedule().Until = due
 	if wasStarted(p.service.Schedule, due) {
-		return false // early, by a wrong clock
+		return false // The run was already started early, because of a wrong clock.
 	}
 	late := p.now.Sub(due) > t.deadline
 	if !late {
@@ -123,13 +123,14 @@ func (p *planner) startDue() (started bool) {
 	return true
 }
 
-// wasStarted reports whether a due time has its run already.
+// wasStarted reports whether a run has already been started for the given due time.
 func wasStarted(s *api.Schedule, due time.Time) bool {
 	return slices.ContainsFunc(s.Runs, func(r api.Run) bool { return r.Result != api.RunMissed && r.Due.Equal(due) })
 }
 
-// giveUpRetries ends the runs that are not at work, because the next is due. If that needs
-// all of them to end, it ends none while another is at work.
+// giveUpRetries marks as failed the job runs that are only retrying or waiting, because the next run is due.
+// If all is true, the next run needs all open runs to finish, so none is given up while another run is still
+// doing work.
 func (p *planner) giveUpRetries(all bool) {
 	var idle []uint64
 	busy := false
@@ -151,9 +152,9 @@ func (p *planner) giveUpRetries(all bool) {
 	p.run = nil
 }
 
-// onlyRetries reports whether nothing of the current run is at work: its tasks have failed
-// before and do not run, or it waits for nodes. Such a run does not hold up the next. A task
-// that may return with its node, and is not replaced, is at work; a global job never waits.
+// onlyRetries reports whether the current job run is doing no work: its tasks have failed and are not
+// running, or it is waiting for nodes. Such a run does not block the next run. A task that may return with
+// its lost node and is not replaced counts as doing work, except in a global job.
 func (p *planner) onlyRetries() bool {
 	global := modeOf(p.service).GlobalJob != nil
 	for _, s := range p.slots {
@@ -165,8 +166,7 @@ func (p *planner) onlyRetries() bool {
 	return true
 }
 
-// endRun records the end of the current run, once no task of it is left to end, and no node
-// may still take one.
+// endRun records the end of the current job run once it has no active tasks and is not waiting for any node.
 func (p *planner) endRun() {
 	ended := p.openRun().StartedAt
 	for _, s := range p.slots {
@@ -191,7 +191,7 @@ func (p *planner) endRun() {
 	p.endAs(result, why, ended)
 }
 
-// endAs records the end of the current run.
+// endAs records that the current job run has ended with the given result.
 func (p *planner) endAs(result api.RunResult, why string, at time.Time) {
 	var tasks []*api.Task
 	for _, s := range p.slots {
@@ -207,7 +207,7 @@ func (p *planner) endAs(result api.RunResult, why string, at time.Time) {
 	run.End(result, why, at)
 }
 
-// failure reports whether a slot of the current run has not completed, and why.
+// failure reports whether any slot of the current job run has not completed, and the reason.
 func (p *planner) failure() (failed bool, why string) {
 	tried := false
 	for _, s := range p.slots {
@@ -223,13 +223,13 @@ func (p *planner) failure() (failed bool, why string) {
 	case len(absent) > 0:
 		return true, p.didNotRun(absent)
 	case !tried && modeOf(p.service).GlobalJob != nil:
-		return true, "no node may run it: they are drained, or its constraints exclude them"
+		return true, "no node can run the job: the nodes are drained, or the job's constraints exclude them"
 	}
 	return failed, why
 }
 
-// jobSize returns how many tasks of a job have to complete, and how many run at once. An
-// update does not change a run that has begun.
+// jobSize returns how many tasks of a job must complete, and how many may run at once. A service update does
+// not change these numbers for a run that has already started.
 func (p *planner) jobSize() (total, concurrent uint64) {
 	if run := p.openRun(); run != nil && run.Concurrent > 0 {
 		return run.Total, run.Concurrent
@@ -237,7 +237,7 @@ func (p *planner) jobSize() (total, concurrent uint64) {
 	return api.JobSize(modeOf(p.service))
 }
 
-// jobSlots returns how many slots the runs of a job need that have not ended.
+// jobSlots returns how many slots a job's unfinished runs need.
 func (p *planner) jobSlots() uint64 {
 	total, _ := p.jobSize()
 	for _, r := range p.service.Schedule.AllOpen() {
@@ -246,8 +246,8 @@ func (p *planner) jobSlots() uint64 {
 	return total
 }
 
-// runRevision returns the revision for new tasks of a job; see jobSize. For a global service, it is
-// the one that its tasks may have now.
+// runRevision returns the revision for new tasks of a job, which is fixed when a run starts, as in jobSize.
+// For a global service, it returns the revision that its tasks may currently use.
 func (p *planner) runRevision() string {
 	if p.held() {
 		return p.service.PreviousRevision
@@ -258,13 +258,12 @@ func (p *planner) runRevision() string {
 	return p.service.Revision
 }
 
-// runNeeds reports whether a run that has not ended may start more tasks of a revision.
+// runNeeds reports whether an unfinished job run may still start tasks of a revision.
 func (p *planner) runNeeds(r *api.Revision) bool {
 	return slices.ContainsFunc(p.service.Schedule.AllOpen(), func(run *api.Run) bool { return run.Revision == r.ID })
 }
 
-// inEarlierRun reports whether a task belongs to a run that has not ended, but is not the
-// last one.
+// inEarlierRun reports whether a task belongs to an unfinished job run other than the latest run.
 func (p *planner) inEarlierRun(t *task) bool {
 	if t.Iteration == nil || p.service == nil || p.current(t) {
 		return false
@@ -273,13 +272,13 @@ func (p *planner) inEarlierRun(t *task) bool {
 	return run != nil && run.Result == ""
 }
 
-// counts reports whether a completed task must be kept, or its run would repeat it.
+// counts reports whether a completed task must be kept, because its job run would otherwise repeat it.
 func (p *planner) counts(t *task) bool {
 	return t.Status.State == swarm.TaskStateComplete && (p.current(t) || p.inEarlierRun(t))
 }
 
-// besideRun reports whether a task need not wait for the end of another one, because their
-// runs may last at the same time.
+// besideRun reports whether a task need not wait for another task to exit, because they belong to different
+// job runs that are allowed to overlap.
 func (p *planner) besideRun(t, old *task) bool {
 	return t.Iteration != nil && old.Iteration != nil && *t.Iteration != *old.Iteration && p.service.Settings().Overlap == api.OverlapAllow
 }

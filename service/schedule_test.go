@@ -11,11 +11,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// scheduled makes a service a job with a schedule, and with further labels, such as
+// scheduled returns an option that turns a service into a scheduled job and adds the given labels, such as
 // "shoal.schedule.overlap=replace".
 func scheduled(schedule string, labels ...string) option {
 	return func(s *swarm.ServiceSpec) {
@@ -29,8 +29,8 @@ func scheduled(schedule string, labels ...string) option {
 	}
 }
 
-// starts records when the first task of each iteration was started, and how many tasks
-// each had. It must be called before the service is created.
+// starts records when the first task of each job run was started, and which tasks each run had. It must be
+// called before the service is created.
 func (w *world) starts(fate string) (at map[uint64]time.Time, tasks map[uint64]map[string]bool) {
 	at, tasks = map[uint64]time.Time{}, map[uint64]map[string]bool{}
 	w.fate = func(t *api.Task, _ string) string {
@@ -46,8 +46,8 @@ func (w *world) starts(fate string) (at map[uint64]time.Time, tasks map[uint64]m
 	return at, tasks
 }
 
-// runs describes the runs in the service's history: when they were due, their results
-// and how many due times were skipped.
+// runs summarizes the job runs in the service's history: when each run was due, its result, and how many
+// scheduled times were skipped.
 func (w *world) runs() string {
 	var out []string
 	for _, r := range w.service().Schedule.Runs {
@@ -71,8 +71,8 @@ func (w *world) expectRuns(want string) {
 	}
 }
 
-// TestScheduledOnce changes leaders at random times, often with two at once, and checks
-// that each due time starts one task.
+// TestScheduledOnce changes the leader at random times, often with two leaders active at once, and checks
+// that each scheduled time starts exactly one task.
 func TestScheduledOnce(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		at, tasks := w.starts("complete 40s")
@@ -80,7 +80,7 @@ func TestScheduledOnce(t *testing.T) {
 		r := rand.New(rand.NewPCG(14, 14))
 		for end := time.Now().Add(6 * time.Hour); time.Now().Before(end); {
 			w.wait(time.Duration(r.IntN(200_000)) * time.Millisecond)
-			if r.IntN(2) == 0 { // the last leader does not know yet that it was deposed
+			if r.IntN(2) == 0 { // In this case the previous leader does not know yet that it has lost leadership.
 				stop := w.stop
 				w.lead()
 				w.wait(time.Duration(r.IntN(300)) * time.Second)
@@ -119,13 +119,13 @@ func TestScheduleWaits(t *testing.T) {
 			t.Errorf("run %+v", r)
 		}
 		w.expectQuiet()
-		w.update(func(tx *store.Tx) error { // by hand
+		w.update(func(tx *store.Tx) error { // Start a run of the job manually.
 			s := api.Clone(w.service())
 			StartRun(s, time.Time{}, time.Now())
 			return tx.Put(s)
 		})
 		w.wait(5 * time.Second)
-		w.change("backup:3") // leaves the run alone
+		w.change("backup:3") // Updating the job must not affect the run in progress.
 		w.wait(time.Minute)
 		w.expectRuns("02:00 complete, by hand complete")
 		if n := len(w.tasks(nil)); n != 2 {
@@ -159,8 +159,8 @@ func TestScheduleOverlap(t *testing.T) {
 	}
 }
 
-// TestRunsBesideEachOther: runs that last at the same time have their own tasks, size and
-// revision, and end by themselves.
+// TestRunsBesideEachOther checks that overlapping runs of a job each have their own tasks, task count and
+// revision, and finish independently.
 func TestRunsBesideEachOther(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		_, tasks := w.starts("complete 25m")
@@ -181,7 +181,8 @@ func TestRunsBesideEachOther(t *testing.T) {
 			}
 		}
 		both()
-		w.setNode("n1", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain }) // they move
+		// Draining the node moves the tasks of the runs to the other node.
+		w.setNode("n1", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
 		w.wait(time.Minute)
 		both()
 		w.wait(50 * time.Minute)
@@ -189,7 +190,8 @@ func TestRunsBesideEachOther(t *testing.T) {
 			t.Errorf("runs: %s%s", got, w.dump())
 		}
 		for n, want := range map[uint64]int{1: 4, 3: 1, 4: 1} {
-			if got := len(tasks[n]); got < want || got > want+2 { // some were moved
+			// Allow extra tasks, because some tasks were replaced when the node was drained.
+			if got := len(tasks[n]); got < want || got > want+2 {
 				t.Errorf("run %d had %d tasks, want %d", n, got, want)
 			}
 		}
@@ -202,7 +204,7 @@ func TestRunsBesideEachOther(t *testing.T) {
 	})
 }
 
-// TestTooManyRuns: runs that never end do not pile up without limit.
+// TestTooManyRuns checks that the number of overlapping job runs is limited when the runs never finish.
 func TestTooManyRuns(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.starts("")
@@ -218,8 +220,8 @@ func TestTooManyRuns(t *testing.T) {
 	})
 }
 
-// TestScheduledJobFails checks that a run whose tasks only fail does not hold up the
-// next one, and that one without retries ends at once.
+// TestScheduledJobFails checks that a job run whose tasks always fail does not block the next run, and that a
+// run without retries finishes immediately.
 func TestScheduledJobFails(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.starts("crash 1s")
@@ -247,7 +249,7 @@ func TestScheduleAfterOutage(t *testing.T) {
 		w.lead()
 		w.wait(time.Minute)
 		w.expectRuns("00:15 missed, 00:30 missed, 00:45 complete")
-		if why := w.service().Schedule.Runs[0].Err; why != "no manager could start it before the next one was due" {
+		if why := w.service().Schedule.Runs[0].Err; why != "no manager could start the scheduled run before the next run was due" {
 			t.Errorf("missed because %s", why)
 		}
 		w.depose()
@@ -255,14 +257,15 @@ func TestScheduleAfterOutage(t *testing.T) {
 		w.lead()
 		w.wait(time.Minute)
 		w.expectRuns("00:15 missed, 00:30 missed, 00:45 complete, 02:45 missed skipped 7, 03:00 missed, 03:15 missed, 03:30 missed, 03:45 missed")
-		if why := w.service().Schedule.Runs[7].Err; why != "no manager could start it within 1h0m0s" {
+		if why := w.service().Schedule.Runs[7].Err; why != "no manager could start the scheduled run within 1h0m0s" {
 			t.Errorf("missed because %s", why)
 		}
 		w.expectQuiet()
 	})
 }
 
-// TestUpdateLeavesRunAlone changes the size and the constraints of jobs while they run.
+// TestUpdateLeavesRunAlone changes the task count and the constraints of running jobs, and checks that the
+// run in progress is not affected.
 func TestUpdateLeavesRunAlone(t *testing.T) {
 	sized := func(total, concurrent uint64) option {
 		return func(s *swarm.ServiceSpec) {
@@ -272,7 +275,7 @@ func TestUpdateLeavesRunAlone(t *testing.T) {
 	everywhere := func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}} }
 	for name, test := range map[string]struct {
 		before, after option
-		tasks         []int // of each run
+		tasks         []int // The expected number of tasks in each run.
 	}{
 		"fewer":       {sized(4, 2), sized(1, 1), []int{4, 1}},
 		"more":        {sized(2, 1), sized(6, 6), []int{2, 6}},
@@ -296,7 +299,7 @@ func TestUpdateLeavesRunAlone(t *testing.T) {
 	}
 }
 
-// TestCronjobLabels runs a service that was written for swarm-cronjob.
+// TestCronjobLabels runs a service that is configured with the labels of the swarm-cronjob add-on.
 func TestCronjobLabels(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.starts("complete 10m")
@@ -317,7 +320,8 @@ func TestCronjobLabels(t *testing.T) {
 		w.expectQuiet()
 		w.wait(20 * time.Minute)
 		w.expectRunning("0:1 1:1")
-		w.change("backup", func(s *swarm.ServiceSpec) { s.Labels = nil }) // an ordinary service without replicas
+		// Without the labels, the job becomes a regular service with zero replicas.
+		w.change("backup", func(s *swarm.ServiceSpec) { s.Labels = nil })
 		w.wait(time.Minute)
 		w.expectRunning("")
 		w.wait(time.Hour)
@@ -328,8 +332,8 @@ func TestCronjobLabels(t *testing.T) {
 	})
 }
 
-// TestScheduleRemoved: without its schedule, a job does what it did before. Only the next
-// update starts it.
+// TestScheduleRemoved checks that removing a job's schedule neither starts nor stops a run. Only the next
+// update starts the job again.
 func TestScheduleRemoved(t *testing.T) {
 	none := func(s *swarm.ServiceSpec) { s.Labels = nil }
 	inWorld(t, 1, func(w *world) {
@@ -341,7 +345,7 @@ func TestScheduleRemoved(t *testing.T) {
 		w.expectRunning("")
 		w.change("backup", scheduled("0 * * * *"))
 		w.wait(65 * time.Minute)
-		w.change("backup", none) // while it runs
+		w.change("backup", none) // Remove the schedule while a run is in progress.
 		w.wait(time.Minute)
 		w.expectRuns("03:00")
 		w.expectRunning("0:3")

@@ -1,10 +1,9 @@
-// Package service turns services into tasks: it creates, places, restarts, updates and
-// removes them. It runs only on the leader.
+// Package service is the orchestrator, which turns services into tasks: it creates, schedules, restarts,
+// updates and removes tasks. It runs only on the leader.
 //
-// plan decides: it is a pure function of one service and its tasks. The loop around it
-// receives changes from the store's feed, plans the services that are affected,
-// allocates addresses and nodes, and commits. Its memory is rebuilt from the store when
-// this manager becomes leader.
+// The function plan makes the decisions, and is a pure function of one service and its tasks. The loop around
+// it receives changes from the store's feed, plans the affected services, allocates IP addresses and nodes,
+// and commits the result. Its in-memory state is rebuilt from the store when this manager becomes the leader.
 package service
 
 import (
@@ -14,21 +13,21 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Config is what an Orchestrator needs.
+// Config holds the dependencies of an Orchestrator.
 type Config struct {
 	Store *store.Store
-	// Planned, if set, is called after each round with the time that it took.
+	// Planned, if set, is called after each orchestration round with the round's duration.
 	Planned func(time.Duration)
-	// MayReturn, if set, returns why a service must not return to its previous spec by itself.
+	// MayReturn, if set, returns an error if a service must not be rolled back to its previous spec automatically.
 	MayReturn func(v *store.View, s *api.Service) error
 	// OnRollback, if set, is called in the transaction of each automatic rollback.
 	OnRollback func(tx *store.Tx, was, is *api.Service) error
-	// Recovered is set if the state comes from a backup or a recovery without a quorum, and so may
-	// lack leases of exclusive tasks that the former managers gave.
+	// Recovered is true if the cluster state comes from a backup or from a recovery without a quorum. Such a
+	// state may be missing leases that the former managers granted to exclusive tasks.
 	Recovered bool
 	Log       *zap.Logger
 }
@@ -40,13 +39,14 @@ type Orchestrator struct {
 	mayReturn  func(v *store.View, s *api.Service) error
 	onRollback func(tx *store.Tx, was, is *api.Service) error
 	log        *zap.Logger
-	atOnce     int // see input
+	atOnce     int // atOnce is the maximum number of replica slots that one plan may open. See input.atOnce.
 
-	renewals  atomic.Pointer[renewals] // of the present leadership; nil without one
-	recovered time.Time                // when this manager replaced the former ones; zero if it did not
+	renewals atomic.Pointer[renewals] // the lease renewals while this manager is the leader; nil otherwise
+	// when this manager replaced the former managers in a recovery; zero if there was no recovery
+	recovered time.Time
 }
 
-// New returns an Orchestrator; Run does the work.
+// New returns an Orchestrator. It does nothing until Run is called.
 func New(c Config) *Orchestrator {
 	if c.Planned == nil {
 		c.Planned = func(time.Duration) {}
@@ -58,16 +58,16 @@ func New(c Config) *Orchestrator {
 	return o
 }
 
-// retryDelay is the pause after a failed commit. The store could not write at all, so
-// retrying sooner would only add load.
+// retryDelay is the delay after a failed commit. The store could not write at all, so retrying sooner would
+// only add load.
 const retryDelay = time.Second
 
-// maxSleep is the longest time between two looks at the clock while something is to be
-// done later: a timer does not notice that the clock was set.
+// maxSleep is the longest time that the orchestrator sleeps while work is scheduled for later. The limit is
+// needed because timers do not notice changes of the wall clock.
 const maxSleep = time.Minute
 
-// Run works until ctx ends, which is when this manager stops leading. It may be called
-// again. If nothing has to change, a new leader changes nothing.
+// Run orchestrates services until ctx is canceled, which happens when this manager stops being the leader. It
+// may be called again afterwards. A new leader changes nothing unless something needs to change.
 func (o *Orchestrator) Run(ctx context.Context) error {
 	feed := o.store.Watch(api.KindCluster, api.KindNode, api.KindService, api.KindTask, api.KindNetwork, api.KindContainerAttachment, api.KindVolume)
 	defer feed.Close()
@@ -86,7 +86,9 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 		case <-feed.Ready():
 		case <-timer.C:
 		}
-		view, dirty, all := feed.TakeView() // not a newer view: the leader's state has to match it
+		// Use the store's read-only snapshot (View) that was taken together with this batch of changes, and
+		// not a newer snapshot, because the leader's in-memory state must match the snapshot.
+		view, dirty, all := feed.TakeView()
 		if all {
 			t.rebuild(view)
 		} else {

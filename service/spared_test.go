@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func reserving(bytes int64) option {
@@ -32,7 +32,7 @@ func TestNoTaskStopsForOneWithoutANode(t *testing.T) {
 		option option
 		why    string
 		cure   func(w *world)
-		where  string // where all tasks are in the end; "" for any node
+		where  string // the node on which all tasks end up; "" for any node
 	}{
 		"constraint that no node meets": {onHost("nope"), "no suitable node (constraint node.hostname==nope not satisfied on 3 nodes)", func(w *world) {
 			w.setNode("n2", func(n *api.Node) { n.Description.Hostname = "nope" })
@@ -92,8 +92,8 @@ func TestNoTaskStopsForOneWithoutANode(t *testing.T) {
 	}
 }
 
-// TestOldTaskMakesRoom checks that an old task is stopped if its own node can take the
-// replacement only without it.
+// TestOldTaskMakesRoom checks that an old task is stopped if its replacement fits on the same node only after
+// the old task has freed its resources.
 func TestOldTaskMakesRoom(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(2, "v1", reserving(1<<30))
@@ -109,8 +109,8 @@ func TestOldTaskMakesRoom(t *testing.T) {
 	})
 }
 
-// TestSparedTaskIsNotInTheWay checks that a task kept this way does not prevent a
-// rollback, a drain or a start timeout.
+// TestSparedTaskIsNotInTheWay checks that an old task that keeps running because its replacement has no node
+// does not block a rollback, a node drain or a start timeout.
 func TestSparedTaskIsNotInTheWay(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(2, "v1", updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionRollback}))
@@ -143,13 +143,13 @@ func TestSparedTaskIsNotInTheWay(t *testing.T) {
 	})
 }
 
-// TestGlobalTaskIsSpared checks the same for a global service, whose tasks have only
-// one possible node.
+// TestGlobalTaskIsSpared checks that an old task of a global service keeps running if its replacement does
+// not fit on the task's node, which is the only possible node.
 func TestGlobalTaskIsSpared(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(0, "v1", global)
 		w.wait(time.Minute)
-		w.update(func(tx *store.Tx) error { // n2 has less
+		w.update(func(tx *store.Tx) error { // give n2 too little memory for the new version
 			n, _ := tx.Nodes.Get("n2")
 			n = api.Clone(n)
 			n.Description.Resources.MemoryBytes = 1 << 20

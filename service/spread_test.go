@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func spreadOver(label string) option {
@@ -23,7 +23,7 @@ func atMostPerNode(n uint64) option {
 	return func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: n} }
 }
 
-// expectSpread checks that no node has two running tasks more than another.
+// expectSpread checks that the numbers of running tasks on any two nodes differ by at most one.
 func (w *world) expectSpread(nodes int) {
 	w.t.Helper()
 	perNode := map[string]int{}
@@ -40,8 +40,8 @@ func (w *world) expectSpread(nodes int) {
 	}
 }
 
-// TestUpdateKeepsTasksSpread checks that updates leave the tasks as evenly spread as those of a
-// new service: a task that is being replaced does not keep others from its node.
+// TestUpdateKeepsTasksSpread checks that after an update, the tasks are spread as evenly as the tasks of a
+// new service. A task that is being replaced must not keep new tasks off its node.
 func TestUpdateKeepsTasksSpread(t *testing.T) {
 	for _, order := range []string{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst} {
 		for _, parallelism := range []uint64{1, 2, 0} {
@@ -52,7 +52,7 @@ func TestUpdateKeepsTasksSpread(t *testing.T) {
 						", limited": atMostPerNode(uint64((replicas + nodes - 1) / nodes)),
 					} {
 						if name == ", limited" && order == swarm.UpdateOrderStartFirst && parallelism != 1 {
-							continue // the old tasks use up the limit: new ones go where others of them made room
+							continue // skip: the old tasks use up the per-node limit, so new tasks go wherever an old task has stopped
 						}
 						t.Run(fmt.Sprintf("%s, %d at once, %d on %d%s", order, parallelism, replicas, nodes, name), func(t *testing.T) {
 							inWorld(t, nodes, func(w *world) {
@@ -65,7 +65,8 @@ func TestUpdateKeepsTasksSpread(t *testing.T) {
 									w.wait(5 * time.Minute)
 									w.expectUpdate(swarm.UpdateStateCompleted, "update completed")
 									w.expectSpread(nodes)
-									// Which of several equal nodes get one more depends on the order of the update.
+									// If the replicas do not divide evenly, the order of the update determines
+									// which nodes get an extra task.
 									if got := w.perNode(); replicas%nodes == 0 && got != fmt.Sprint(foreseen) {
 										t.Errorf("tasks per node: %v, but the preview said %v", got, foreseen)
 									}
@@ -80,8 +81,8 @@ func TestUpdateKeepsTasksSpread(t *testing.T) {
 	}
 }
 
-// TestRollbackKeepsTasksSpread checks the same if the new version fails, and tasks that were to be
-// replaced stay.
+// TestRollbackKeepsTasksSpread checks that tasks stay evenly spread when an update fails and is rolled back,
+// so that some old tasks are never replaced.
 func TestRollbackKeepsTasksSpread(t *testing.T) {
 	for _, order := range []string{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst} {
 		for _, replicas := range []int{2, 3, 4} {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func timeout(v string) option {
@@ -26,7 +26,7 @@ func TestStartTimeout(t *testing.T) {
 		}
 	}
 	roll := updating(swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback})
-	inWorld(t, 2, func(w *world) { // without a timeout
+	inWorld(t, 2, func(w *world) { // without a start timeout
 		stuck(w)
 		w.create(2, "v1", roll)
 		w.wait(time.Second)
@@ -34,7 +34,7 @@ func TestStartTimeout(t *testing.T) {
 		w.wait(time.Hour)
 		w.expectUpdate(swarm.UpdateStateUpdating, "")
 	})
-	inWorld(t, 2, func(w *world) { // the image pull does not end
+	inWorld(t, 2, func(w *world) { // the image pull never finishes
 		stuck(w)
 		w.create(2, "v1", roll, timeout("1m"))
 		w.wait(time.Second)
@@ -42,13 +42,13 @@ func TestStartTimeout(t *testing.T) {
 		w.wait(59 * time.Second)
 		w.expectUpdate(swarm.UpdateStateUpdating, "")
 		w.depose()
-		w.lead() // the new leader continues the count
+		w.lead() // the new leader keeps the existing deadline
 		w.wait(20 * time.Second)
 		w.expectUpdate(swarm.UpdateStateRollbackCompleted, "update rolled back")
 		w.expectRunning("1:1 2:1")
 		w.expectQuiet()
 	})
-	inWorld(t, 2, func(w *world) { // no room for the new task
+	inWorld(t, 2, func(w *world) { // no node can run the new task
 		w.create(2, "v1", roll, timeout("1m"))
 		w.wait(time.Second)
 		w.change("v2", constrained("node.hostname==nowhere"))
@@ -56,7 +56,7 @@ func TestStartTimeout(t *testing.T) {
 		w.expectUpdate(swarm.UpdateStateRollbackCompleted, "update rolled back")
 		w.expectRunning("1:1 2:1")
 	})
-	inWorld(t, 1, func(w *world) { // no update: the task is retried, with the reason
+	inWorld(t, 1, func(w *world) { // outside an update, the task is retried and shows the timeout as the reason
 		stuck(w)
 		w.create(1, "stuck", timeout("10s"))
 		w.wait(10*time.Second + starts + time.Millisecond)
@@ -72,7 +72,7 @@ func TestStartTimeout(t *testing.T) {
 			t.Errorf("%d tasks kept%s", n, w.dump())
 		}
 	})
-	inWorld(t, 1, func(w *world) { // no room and no update: the task waits
+	inWorld(t, 1, func(w *world) { // outside an update, a task that no node can run keeps waiting
 		w.create(1, "v1", timeout("10s"), constrained("node.hostname==nowhere"))
 		w.wait(time.Hour)
 		if n := len(w.tasks(nil)); n != 1 {

@@ -7,15 +7,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func stay(value string) option {
 	return func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.StayLabel: value} }
 }
 
-// withEdge runs a service on three nodes, of which n1 has the label, and takes n1 down. task is the one there.
+// withEdge runs a service on three nodes, of which n1 has the shoal.stay label, and takes n1 down. It passes
+// the task on n1 to f.
 func withEdge(t *testing.T, replicas uint64, options []option, f func(w *world, task *api.Task)) {
 	t.Helper()
 	inWorld(t, 3, func(w *world) {
@@ -35,7 +36,7 @@ func withEdge(t *testing.T, replicas uint64, options []option, f func(w *world, 
 	})
 }
 
-// expectStaying checks that a task is as it was, and alone in its slot.
+// expectStaying checks that a task is unchanged and is the only task in its slot.
 func (w *world) expectStaying(was *api.Task) {
 	w.t.Helper()
 	slot := w.tasks(func(t *api.Task) bool { return keyOf(t) == keyOf(was) && (t.ID == was.ID || t.Expected()) })
@@ -54,8 +55,9 @@ func (w *world) expectReplaced(was *api.Task) {
 
 func everywhere(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }
 
-// TestTaskStays: it is neither replaced nor orphaned, an update ends without it, and it is updated
-// when its node is back.
+// TestTaskStays tests a task that is configured to stay on its node while the node is down. The task must be
+// neither replaced nor orphaned, an update must complete without waiting for it, and it must be updated when
+// its node comes back.
 func TestTaskStays(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas uint64
@@ -83,7 +85,7 @@ func TestTaskStays(t *testing.T) {
 				w.nodeDown("n1", false)
 				w.change("v2")
 				w.wait(time.Minute)
-				w.expectUpdate(swarm.UpdateStateCompleted, "update completed; 1 task follows when its node is back")
+				w.expectUpdate(swarm.UpdateStateCompleted, "update completed; 1 task is updated when its node is back")
 				w.expectStaying(task)
 				updated(c.replicas - 1)
 				w.expectQuiet()
@@ -100,7 +102,8 @@ func TestTaskStays(t *testing.T) {
 	}
 }
 
-// TestStayingTaskIsReleased: what ends the wait for its node.
+// TestStayingTaskIsReleased tests the events after which a task no longer stays on its down node, such as
+// draining or removing the node.
 func TestStayingTaskIsReleased(t *testing.T) {
 	for name, release := range map[string]func(w *world){
 		"drain": func(w *world) {
@@ -149,7 +152,8 @@ func TestExclusiveTaskDoesNotStay(t *testing.T) {
 	})
 }
 
-// TestScaleDownSparesStayingTask: it goes last, whatever its slot.
+// TestScaleDownSparesStayingTask checks that scaling down removes a task that stays on a down node last,
+// regardless of its slot number.
 func TestScaleDownSparesStayingTask(t *testing.T) {
 	withEdge(t, 3, []option{stay("true")}, func(w *world, _ *api.Task) {
 		w.nodeBack("n1")
@@ -169,7 +173,8 @@ func TestScaleDownSparesStayingTask(t *testing.T) {
 	})
 }
 
-// TestNodeGoesDownInUpdate: a replacement that does not run yet is dropped, and the update ends.
+// TestNodeGoesDownInUpdate takes down the node of a task that must stay on it, during an update. A
+// replacement task that is not running yet must be dropped, and the update must complete.
 func TestNodeGoesDownInUpdate(t *testing.T) {
 	startFirst := updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst})
 	withEdge(t, 1, []option{startFirst}, func(w *world, task *api.Task) {
@@ -182,7 +187,7 @@ func TestNodeGoesDownInUpdate(t *testing.T) {
 		w.nodeDown("n1", false)
 		w.wait(time.Minute)
 		w.expectStaying(task)
-		w.expectUpdate(swarm.UpdateStateCompleted, "1 task follows")
+		w.expectUpdate(swarm.UpdateStateCompleted, "1 task is updated")
 		w.expectQuiet()
 	})
 }

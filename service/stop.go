@@ -8,15 +8,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Stopping and starting a service follows its update settings: so many tasks at a time,
-// with the delay between. The order does not apply, and failures end neither: a task
-// that crashes is restarted like any other.
+// Stopping and starting a service follow its update settings for parallelism and delay. The update order does
+// not apply. Task failures do not abort a stop or a start: a task that crashes is restarted as usual.
 
-// Messages in the update status of a service that is stopped or started. Clients that
-// wait for updates see a completed one when nothing more will happen.
+// These messages appear in the update status of a service that is being stopped or started. When the stop or
+// start has finished, clients that wait for updates see a completed update.
 const (
 	stoppingMessage = "service stopping"
 	stoppedMessage  = "service stopped"
@@ -24,43 +23,45 @@ const (
 	startedMessage  = "service started"
 )
 
-// Starting returns the status of a service that is to run again. It is set together
-// with that change, so that a waiting client does not take the previous status for the
-// new one.
-func Starting(now time.Time) *swarm.UpdateStatus {
-	return &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &now, Message: startingMessage}
+// SetStarting sets the update status of a stopped service that is being started again. The status is stored
+// in the same change that starts the service, so that a waiting client does not mistake the previous status
+// for the new status.
+func SetStarting(s *api.Service, now time.Time) {
+	status := &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &now, Message: startingMessage}
+	s.SetUpdate(status, api.Reason{Code: api.ReasonServiceStarting})
 }
 
 // starting reports whether the service is being started.
 func (p *planner) starting() bool {
 	st := p.service.UpdateStatus
-	return st != nil && st.State == swarm.UpdateStateUpdating && st.StartedAt != nil && st.Message == startingMessage
+	return st != nil && st.State == swarm.UpdateStateUpdating && st.StartedAt != nil && p.updateIs(api.ReasonServiceStarting)
 }
 
-// slotsToOpen returns how many slots may be opened now.
+// slotsToOpen returns how many task slots may be created now. The number is limited only while a stopped
+// service is being started.
 func (p *planner) slotsToOpen() int {
 	if !p.starting() {
 		return math.MaxInt
 	}
-	return p.room(p.filled(), p.config())
+	return p.remainingParallelism(p.filled(), p.config())
 }
 
-// stopService stops the tasks of a stopped service. Its slots keep their history;
-// completed tasks of a job stay completed.
+// stopService stops the tasks of a service that is marked as stopped. The slots keep their task history, and
+// the completed tasks of a job stay completed.
 func (p *planner) stopService() {
-	if !p.stopped(stoppingMessage) && !p.stopped(stoppedMessage) {
-		p.status(swarm.UpdateStateUpdating, stoppingMessage)
+	if !p.updateIs(api.ReasonServiceStopping) && !p.updateIs(api.ReasonServiceStopped) {
+		p.status(swarm.UpdateStateUpdating, stoppingMessage, api.Reason{Code: api.ReasonServiceStopping})
 	}
 	c := p.config()
 	room := parallelism(c)
 	if api.Job(p.service.Spec.Mode) {
-		room = math.MaxInt // it has no update settings
+		room = math.MaxInt // Jobs have no update settings, so all tasks stop at once.
 	}
 	var rest []*slot
 	winding := false
 	for _, s := range p.slots {
 		if serving(s) == 0 {
-			p.close(s) // it does not serve
+			p.close(s) // The slot has no running task, so it can be stopped right away.
 		}
 		switch {
 		case slices.ContainsFunc(s.tasks, p.stopping):
@@ -78,19 +79,16 @@ func (p *planner) stopService() {
 	for _, s := range rest[:max(0, min(room, len(rest)))] {
 		p.close(s)
 	}
-	if winding || len(rest) > 0 || p.stopped(stoppedMessage) {
+	if winding || len(rest) > 0 || p.updateIs(api.ReasonServiceStopped) {
 		return
 	}
 	now, st := p.now, *p.service.UpdateStatus
 	st.State, st.Message, st.CompletedAt = swarm.UpdateStateCompleted, stoppedMessage, &now
-	p.edit().UpdateStatus = &st
+	p.edit().SetUpdate(&st, api.Reason{Code: api.ReasonServiceStopped})
 }
 
-// stopped reports whether the status says that the service was stopped.
-func (p *planner) stopped(message string) bool {
-	st := p.service.UpdateStatus
-	return st != nil && st.Message == message
-}
+// updateIs reports whether the status of the service's update has this reason.
+func (p *planner) updateIs(code api.ReasonCode) bool { return p.service.StatusReason().Code == code }
 
 // close stops the tasks of a slot.
 func (p *planner) close(s *slot) {
@@ -101,8 +99,8 @@ func (p *planner) close(s *slot) {
 	}
 }
 
-// justEnded reports whether a slot's task stopped so recently that the delay holds the
-// next one back.
+// justEnded reports whether a slot's task stopped less than the update delay ago, in which case stopping the
+// next task has to wait.
 func (p *planner) justEnded(s *slot, delay time.Duration) bool {
 	since := p.service.UpdateStatus.StartedAt
 	for _, t := range s.tasks {

@@ -7,18 +7,18 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestStopAndStartInTurn checks that stopping and starting follow the update settings:
-// parallelism and delay, whatever else happens meanwhile.
+// TestStopAndStartInTurn checks that stopping and starting a service follow the parallelism and delay of its
+// update config, regardless of other events in the meantime.
 func TestStopAndStartInTurn(t *testing.T) {
 	const delay = 10 * time.Second
 	for name, options := range map[string][]option{"replicated": nil, "global": {global}} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, 5, func(w *world) {
-				w.update(func(tx *store.Tx) error { // the delay does not depend on history
+				w.update(func(tx *store.Tx) error { // disable the task history, because the delay must not depend on it
 					c := api.Clone(tx.Cluster())
 					c.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64)
 					return tx.Put(c)
@@ -55,8 +55,8 @@ func TestStopAndStartInTurn(t *testing.T) {
 	}
 }
 
-// TestStartIsNoUpdate checks that tasks that crash or find no room neither end a start
-// nor delay it, and cause no rollback.
+// TestStartIsNoUpdate checks that starting a stopped service is not aborted, delayed or rolled back because
+// of tasks that crash or cannot be scheduled.
 func TestStartIsNoUpdate(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.create(0, "v1", global, updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionRollback}))
@@ -101,8 +101,8 @@ func TestStartIsNoUpdate(t *testing.T) {
 	})
 }
 
-// TestStoppedHalfway checks that a service that is started while it stops, or changed
-// while it stops or starts, ends as requested last.
+// TestStoppedHalfway checks that a service ends up in the last requested state if it is started while it is
+// stopping, or changed while it is stopping or starting.
 func TestStoppedHalfway(t *testing.T) {
 	c := updating(swarm.UpdateConfig{Parallelism: 1, Delay: 2 * time.Second, Monitor: time.Second})
 	inWorld(t, 2, func(w *world) {

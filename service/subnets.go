@@ -8,23 +8,24 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/network/ipam"
 )
 
-// TakenSubnet is an address range in use, with its owner for messages.
+// TakenSubnet is an IP address range that is in use, with a description of its owner for error messages.
 type TakenSubnet struct {
 	Prefix netip.Prefix
 	Owner  string
 }
 
-// TakenSubnets returns the subnets of all networks, and of removed ones for as long as
-// one of their tasks may still answer.
+// TakenSubnets returns the subnets of all networks. It includes the subnets of a removed network for as long
+// as a task on that network may still be running.
 func TakenSubnets(v *store.View) []TakenSubnet {
 	all := networkSubnets(v)
 	seen := map[netip.Prefix]bool{}
-	for id := range v.Tasks.Keys(store.ByNetwork) { // networks with container attachments cannot be removed
+	// Checking tasks is enough, because a network with standalone containers attached cannot be removed.
+	for id := range v.Tasks.Keys(store.ByNetwork) {
 		if _, there := v.Networks.Get(id); there {
 			continue
 		}
@@ -59,15 +60,14 @@ func networkSubnets(v *store.View) (all []TakenSubnet) {
 	return all
 }
 
-// AllocateSubnet returns a free subnet within a network's growth ranges. It avoids the
-// reserved ones, the addresses of nodes, and the ranges that nodes use for something
-// else.
+// AllocateSubnet returns a free subnet within the address ranges in which a network may grow. It avoids the
+// reserved subnets, the IP addresses of nodes, and the ranges that nodes use for other purposes.
 func AllocateSubnet(v *store.View, grounds []netip.Prefix, reserved ...netip.Prefix) (api.Subnet, error) {
 	return anotherSubnet(v, grounds, 0, reserved)
 }
 
-// anotherSubnet is AllocateSubnet for a network that has a number of addresses already: see
-// ipam.AnotherSubnet.
+// anotherSubnet returns a free subnet for a network, like AllocateSubnet, but takes into account how many IP
+// addresses the network already has. See ipam.AnotherSubnet.
 func anotherSubnet(v *store.View, grounds []netip.Prefix, have uint64, reserved []netip.Prefix) (api.Subnet, error) {
 	c := v.Cluster()
 	if c == nil {
@@ -94,14 +94,14 @@ func anotherSubnet(v *store.View, grounds []netip.Prefix, have uint64, reserved 
 	}
 	p, err := ipam.AnotherSubnet(grounds, int(c.SubnetSize), have, used, c.LastSubnet)
 	if err != nil {
-		return api.Subnet{}, blameRanges(err, inUse, grounds)
+		return api.Subnet{}, withHostRanges(err, inUse, grounds)
 	}
 	return api.Subnet{Prefix: p, Gateway: p.Addr().Next()}, nil
 }
 
-// RecordSubnet stores the last allocated subnet, if any, in the cluster object. Every
-// transaction that gives a network a subnet must call it, even without one: writing the
-// same object serializes them, so that two cannot allocate the same subnet.
+// RecordSubnet stores the most recently allocated subnet, if any, in the cluster object. Every transaction
+// that gives a network a subnet must call RecordSubnet, even if the subnet was not allocated automatically.
+// Writing the same object serializes these transactions, so that two of them cannot take the same subnet.
 func RecordSubnet(tx *store.Tx, cut netip.Prefix) error {
 	c := tx.Cluster()
 	if c == nil {
@@ -114,14 +114,14 @@ func RecordSubnet(tx *store.Tx, cut netip.Prefix) error {
 	return tx.Put(c)
 }
 
-// maxSubnets bounds the state of a network, of which every container has a route per
-// subnet. Subnets grow with their network, so only one that finds nothing but small gaps in
-// the pools reaches it.
+// maxSubnets limits the number of subnets per network, because every container needs one route per subnet.
+// New subnets get larger as the network grows, so a network reaches the limit only if the address pools have
+// nothing but small gaps left.
 const maxSubnets = 256
 
-// addSubnet adds a subnet to a network without free addresses. It exists only in memory
-// until an object with an address from it is written: see commitSubnets. full is the
-// error for a network that cannot grow.
+// addSubnet adds a subnet to a network that has no free IP addresses. The subnet exists only in memory until
+// an object with an address from that subnet is stored (see commitSubnets). The argument full is the error to
+// return if the network cannot grow.
 func (l *leases) addSubnet(id string, full error) error {
 	if err := l.spent[id]; err != nil {
 		return err
@@ -132,12 +132,13 @@ func (l *leases) addSubnet(id string, full error) error {
 	}
 	if len(grounds) == 0 {
 		if l.networks[id].HasUserSubnets() {
-			return fmt.Errorf("%w; its subnet was chosen, so it gets no other: make a network with a larger one (--subnet), and move services to that", full)
+			return fmt.Errorf("%w; its subnet was set explicitly, so no subnet is added automatically: "+
+				"create a network with a larger subnet (--subnet), and move the services to it", full)
 		}
 		return full
 	}
 	if len(l.pools[id].Subnets()) >= maxSubnets {
-		l.spent[id] = fmt.Errorf("%w, and it has as many subnets as a network may have, %d: let a network have larger ones (--subnet)", full, maxSubnets)
+		l.spent[id] = fmt.Errorf("%w, and it already has the maximum of %d subnets: create a network with larger subnets (--subnet)", full, maxSubnets)
 		return l.spent[id]
 	}
 	var reserved []netip.Prefix
@@ -150,7 +151,7 @@ func (l *leases) addSubnet(id string, full error) error {
 	for _, p := range l.pools[id].Subnets() {
 		have += 1 << (p.Addr().BitLen() - p.Bits())
 	}
-	s, err := anotherSubnet(l.view, grounds, have, slices.Concat(reserved, l.lastChoice(id)))
+	s, err := anotherSubnet(l.view, grounds, have, slices.Concat(reserved, l.lastResortRanges(id)))
 	if err != nil {
 		s, err = anotherSubnet(l.view, grounds, have, reserved)
 	}
@@ -160,7 +161,7 @@ func (l *leases) addSubnet(id string, full error) error {
 	if err != nil {
 		only := ""
 		if l.networks[id].Encrypted() {
-			only = "it grows near its first subnet alone, as it is encrypted: "
+			only = "an encrypted network can only add subnets near its first subnet: "
 		}
 		l.spent[id] = fmt.Errorf("%w, and %s%w", full, only, err)
 		return l.spent[id]
@@ -169,14 +170,14 @@ func (l *leases) addSubnet(id string, full error) error {
 	return nil
 }
 
-// nearNodes is the length of the range around a node's address in which more hosts are
-// expected.
+// nearNodes is the prefix length of the range around a node's IP address in which other hosts are likely to be.
 const nearNodes = 16
 
-// lastChoice returns the parts of the pools that a network which can grow anywhere leaves
-// to others as long as it can: those of encrypted networks, which can grow only there, and
-// those near the nodes. A host that joins with an address of a subnet gets no answers.
-func (l *leases) lastChoice(id string) (out []netip.Prefix) {
+// lastResortRanges returns the parts of the address pools that an unencrypted network uses only if nothing else is
+// free. These are the growth ranges of encrypted networks, which cannot grow anywhere else, and the ranges
+// around the IP addresses of nodes. A host that later joins with an IP address inside a cluster network's
+// subnet would receive no replies.
+func (l *leases) lastResortRanges(id string) (out []netip.Prefix) {
 	if l.networks[id].Encrypted() {
 		return nil
 	}
@@ -194,14 +195,14 @@ func (l *leases) lastChoice(id string) (out []netip.Prefix) {
 	return slices.AppendSeq(out, maps.Keys(near))
 }
 
-// commitSubnets adds to networks, in a transaction, the subnets that contain the
-// addresses which it writes. It reports whether all addresses are then within their
-// networks: another network may have got a subnet meanwhile.
+// commitSubnets stores the new subnets that contain the IP addresses which a transaction writes. It reports
+// whether all those addresses then lie within their networks. That can fail because another network may have
+// taken a subnet in the meantime.
 func (l *leases) commitSubnets(tx *store.Tx, given []lease) (bool, error) {
 	for _, a := range given {
 		n, ok := tx.Networks.Get(a.NetworkID)
 		if !ok || within(n.Subnets, a.Addr.Addr()) {
-			continue // the addresses of a removed network need no check
+			continue // An address in a stored subnet, or of a removed network, needs no check.
 		}
 		s, ok := subnetOf(l.uncommitted[n.ID], a.Addr.Addr())
 		if !ok {
@@ -224,8 +225,8 @@ func (l *leases) commitSubnets(tx *store.Tx, given []lease) (bool, error) {
 	return true, nil
 }
 
-// pruneSubnets forgets uncommitted subnets that have been added to their network, or to
-// another one.
+// pruneSubnets drops in-memory subnets that have since been stored, either in the network they were meant for
+// or in another network.
 func (l *leases) pruneSubnets() {
 	for id, cut := range l.uncommitted {
 		cut = slices.DeleteFunc(slices.Clone(cut), func(s api.Subnet) bool {

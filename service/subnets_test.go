@@ -13,12 +13,12 @@ import (
 	"go.uber.org/zap"
 	"pgregory.net/rapid"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// pools sets the cluster's address pools, with subnets of five addresses, of which the
-// ingress network has the first.
+// pools sets the cluster's address pools, divided into subnets of five usable IP addresses. The ingress
+// network gets the first subnet.
 func (w *world) pools(cidrs ...string) {
 	w.t.Helper()
 	w.update(func(tx *store.Tx) error {
@@ -50,12 +50,12 @@ func (w *world) expectSubnets(want ...string) {
 	}
 }
 
-// TestNetworkGrows checks that a network gets another subnet when tasks find no
-// address, until the pools are exhausted.
+// TestNetworkGrows checks that a network gets an additional subnet when it has no free IP address for a task,
+// until the address pools are exhausted.
 func TestNetworkGrows(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.pools("10.9.0.0/28", "10.7.0.0/28")
-		w.update(func(tx *store.Tx) error { // another network's
+		w.update(func(tx *store.Tx) error { // another network uses this subnet
 			return tx.Put(&api.Network{Meta: api.Meta{ID: "other"}, Subnets: []api.Subnet{{Prefix: netip.MustParsePrefix("10.7.0.0/29")}}})
 		})
 		w.setNode("n1", func(n *api.Node) { n.Addr, n.DataPath = "10.66.0.1:2377", "10.66.0.1" })
@@ -73,7 +73,7 @@ func TestNetworkGrows(t *testing.T) {
 		}
 		w.scale(20)
 		w.wait(time.Second)
-		says := "all 15 of 10.9.0.0/29, 10.9.0.8/29, 10.7.0.8/29 are in use"
+		says := "all 15 addresses of 10.9.0.0/29, 10.9.0.8/29, 10.7.0.8/29 are in use"
 		for _, task := range w.tasks(nil) {
 			why := task.Status.Err
 			if task.Slot > 14 && (!strings.Contains(why, says) || !strings.Contains(why, `network "ingress"`) ||
@@ -84,7 +84,7 @@ func TestNetworkGrows(t *testing.T) {
 		w.update(func(tx *store.Tx) error { return tx.Delete(api.KindNetwork, "other") })
 		w.wait(2 * time.Second)
 		w.expectSubnets("10.9.0.0/29", "10.9.0.8/29", "10.7.0.8/29", "10.7.0.0/29")
-		if n := len(w.tasks(isRunning)); n != 19 { // plus the virtual address
+		if n := len(w.tasks(isRunning)); n != 19 { // the service's virtual IP takes the remaining address
 			t.Errorf("%d tasks run%s", n, w.dump())
 		}
 		w.scale(1)
@@ -93,8 +93,8 @@ func TestNetworkGrows(t *testing.T) {
 	})
 }
 
-// TestChosenSubnetDoesNotGrow checks that a network with a subnet chosen by the user
-// gets no other.
+// TestChosenSubnetDoesNotGrow checks that a network whose subnet was specified by the user gets no additional
+// subnets.
 func TestChosenSubnetDoesNotGrow(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.pools("10.9.0.0/16")
@@ -108,16 +108,16 @@ func TestChosenSubnetDoesNotGrow(t *testing.T) {
 		w.wait(time.Second)
 		w.expectSubnets("10.9.0.0/29")
 		waiting := w.tasks(func(t *api.Task) bool { return !isRunning(t) })
-		if len(waiting) != 2 || !strings.HasPrefix(waiting[0].Status.Err, `allocate address: network "ingress" has no free address: all 5 of 10.9.0.0/29 are in use`) ||
-			!strings.Contains(waiting[0].Status.Err, "its subnet was chosen, so it gets no other: make a network with a larger one (--subnet), and move services to that") ||
+		if len(waiting) != 2 || !strings.HasPrefix(waiting[0].Status.Err, `allocate address: network "ingress" has no free address: all 5 addresses of 10.9.0.0/29 are in use`) ||
+			!strings.Contains(waiting[0].Status.Err, "its subnet was set explicitly, so no subnet is added automatically: create a network with a larger subnet (--subnet), and move the services to it") ||
 			strings.Contains(waiting[0].Status.Err, "pools") {
 			t.Errorf("%+v", waiting)
 		}
 	})
 }
 
-// TestVirtualAddressOfANewSubnet checks that a network also grows for virtual
-// addresses.
+// TestVirtualAddressOfANewSubnet checks that a network also gets an additional subnet when a service needs a
+// virtual IP.
 func TestVirtualAddressOfANewSubnet(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.pools("10.9.0.0/16")
@@ -155,8 +155,8 @@ func TestVirtualAddressOfANewSubnet(t *testing.T) {
 	})
 }
 
-// TestGrounds checks that an encrypted network grows only near its first subnet, and
-// that no subnet contains a node's address.
+// TestGrounds checks that an encrypted network gets additional subnets only near its first subnet, and that
+// no subnet contains a node's IP address.
 func TestGrounds(t *testing.T) {
 	w := stoppedWorld(t, 1)
 	w.update(func(tx *store.Tx) error {
@@ -179,8 +179,8 @@ func TestGrounds(t *testing.T) {
 	}
 }
 
-// growing returns the leases of networks with these first subnets. The name of an encrypted
-// one begins with "e".
+// growing returns an IP address allocator for networks with the given first subnets. Networks whose names
+// start with "e" are encrypted.
 func growing(t *testing.T, pool string, size uint32, first map[string]string) *leases {
 	t.Helper()
 	s := store.New()
@@ -207,7 +207,7 @@ func growing(t *testing.T, pool string, size uint32, first map[string]string) *l
 	return l
 }
 
-// drain leases up to limit addresses of a network.
+// drain allocates up to limit IP addresses of a network.
 func drain(l *leases, id string, limit int) (given int, err error) {
 	for ; given < limit; given++ {
 		if _, err = l.next(id); err != nil {
@@ -217,8 +217,8 @@ func drain(l *leases, id string, limit int) (given int, err error) {
 	return given, nil
 }
 
-// TestNetworkGrowsToAMillion checks that a network needs few subnets for a million
-// addresses, leaves encrypted ones theirs, and keeps away from nodes.
+// TestNetworkGrowsToAMillion checks that a network needs only a few subnets for a million IP addresses,
+// leaves room for the subnets of encrypted networks, and avoids the nodes' IP addresses.
 func TestNetworkGrowsToAMillion(t *testing.T) {
 	l := growing(t, "10.0.0.0/8", 24, map[string]string{"ingress": "10.0.0.0/24", "encrypted": "10.0.1.0/24"})
 	if given, err := drain(l, "ingress", 1_000_000); err != nil {
@@ -236,13 +236,13 @@ func TestNetworkGrowsToAMillion(t *testing.T) {
 		t.Errorf("%d addresses in %d subnets: %v", total, len(subnets), subnets)
 	}
 	given, err := drain(l, "encrypted", 100_000)
-	if given < 65_000 || !strings.Contains(err.Error(), "it grows near its first subnet alone, as it is encrypted") {
+	if given < 65_000 || !strings.Contains(err.Error(), "an encrypted network can only add subnets near its first subnet") {
 		t.Errorf("the encrypted network has %d addresses: %v", given, err)
 	}
 }
 
-// TestNetworksSharePools: one network can have all of the pools, but takes less at a time
-// the less they have left.
+// TestNetworksSharePools checks that one network can use up all address pools, but gets smaller subnets as
+// the free space in the pools shrinks.
 func TestNetworksSharePools(t *testing.T) {
 	l := growing(t, "10.9.0.0/20", 27, map[string]string{"a": "10.9.0.0/27", "b": "10.9.0.32/27"})
 	size := 4096
@@ -278,7 +278,7 @@ func TestNetworksSharePools(t *testing.T) {
 	}
 }
 
-// TestMostSubnets checks the error of a network that has as many subnets as it may have.
+// TestMostSubnets checks the error for a network that has reached the maximum number of subnets.
 func TestMostSubnets(t *testing.T) {
 	l := growing(t, "10.0.0.0/8", 30, map[string]string{"a": "10.0.0.0/30"})
 	n := api.Clone(l.networks["a"])
@@ -289,14 +289,14 @@ func TestMostSubnets(t *testing.T) {
 	}
 	l.setNetwork(n)
 	given, err := drain(l, "a", 2*maxSubnets)
-	if want := "as many subnets as a network may have, 256"; given != maxSubnets || !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), want) {
+	if want := "already has the maximum of 256 subnets"; given != maxSubnets || !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), want) {
 		t.Errorf("%d addresses, then %v; want %q", given, err, want)
 	}
 }
 
-// TestLeasesOfGrowingNetworks allocates and frees addresses on two growing networks,
-// while others are created and transactions fail. In the store, every address is in a
-// subnet of its network, and no two subnets overlap.
+// TestLeasesOfGrowingNetworks allocates and frees IP addresses on two growing networks, while other networks
+// are created and transactions fail. In the store, every address must be in a subnet of its network, and no
+// two subnets may overlap.
 func TestLeasesOfGrowingNetworks(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := store.New()
@@ -315,7 +315,7 @@ func TestLeasesOfGrowingNetworks(t *testing.T) {
 		update(func(tx *store.Tx) error {
 			return tx.Put(&api.Cluster{Meta: api.Meta{ID: "c"}, DefaultAddrPool: []string{"10.0.0.0/26"}, SubnetSize: 30})
 		})
-		put("a", "10.0.0.0/30") // one address each
+		put("a", "10.0.0.0/30") // each of these subnets has one usable IP address
 		put("b", "10.0.0.4/30")
 		hear := func() {
 			for n := range s.View().Networks.All() {

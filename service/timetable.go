@@ -7,23 +7,23 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/cron"
 )
 
-// defaultRunDeadline is how late a run may start. It covers a change of leaders and a
-// short outage; much later, a nightly job would run in the middle of the day.
+// defaultRunDeadline is how late a scheduled job run may still start. It is long enough for a leader change
+// or a short outage. With a much longer deadline, a nightly job could run in the middle of the day.
 const defaultRunDeadline = time.Hour
 
-// timetable is what a service's labels say about its schedule.
-type timetable struct {
+// jobSchedule holds the cron schedule of a job and the related settings, parsed from the service's labels.
+type jobSchedule struct {
 	*cron.Schedule
 	overlap  api.Overlap
 	deadline time.Duration
 }
 
-// readTimetable returns nil if the service has no schedule.
-func readTimetable(spec *swarm.ServiceSpec) (*timetable, error) {
+// readJobSchedule parses the cron schedule in a service's labels. It returns nil if the service has no schedule.
+func readJobSchedule(spec *swarm.ServiceSpec) (*jobSchedule, error) {
 	settings, err := api.ReadSettings(spec.Labels)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func readTimetable(spec *swarm.ServiceSpec) (*timetable, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &timetable{overlap: cmp.Or(settings.Overlap, api.OverlapSkip), deadline: cmp.Or(settings.RunDeadline, defaultRunDeadline)}
+	t := &jobSchedule{overlap: cmp.Or(settings.Overlap, api.OverlapSkip), deadline: cmp.Or(settings.RunDeadline, defaultRunDeadline)}
 	label, text, parse := api.ScheduleLabel, settings.Schedule, cron.Parse
 	_, has := spec.Labels[label]
 	switch {
@@ -45,11 +45,11 @@ func readTimetable(spec *swarm.ServiceSpec) (*timetable, error) {
 			t.overlap = api.OverlapSkip
 		}
 	case has && !api.Job(spec.Mode):
-		return nil, fmt.Errorf("label %s=%s: only a job runs by a schedule: use --mode replicated-job or global-job", label, text)
+		return nil, fmt.Errorf("label %s=%s: only jobs can have a schedule: use --mode replicated-job or global-job", label, text)
 	case !has:
 		for _, name := range []string{"timezone", "overlap", "deadline"} {
 			if _, ok := spec.Labels[label+"."+name]; ok {
-				return nil, fmt.Errorf("label %s.%s: does nothing without a schedule, such as %s=@daily", label, name, label)
+				return nil, fmt.Errorf("label %s.%s: has no effect without a schedule, such as %s=@daily", label, name, label)
 			}
 		}
 		return nil, nil
@@ -63,12 +63,12 @@ func readTimetable(spec *swarm.ServiceSpec) (*timetable, error) {
 	return t, nil
 }
 
-// CheckSchedule returns an error if a service's schedule is invalid or never comes, and
-// whether the service has one.
+// CheckSchedule reports whether a service has a cron schedule. It returns an error if the schedule is invalid
+// or never matches any date.
 func CheckSchedule(spec *swarm.ServiceSpec) (has bool, err error) {
-	t, err := readTimetable(spec)
+	t, err := readJobSchedule(spec)
 	if err == nil && t != nil && t.Next(time.Unix(0, 0)).IsZero() {
-		return true, fmt.Errorf("the schedule %q never comes: its months do not have that day; \"0 0 28 2 *\" is the 28th of February", scheduleText(spec))
+		return true, fmt.Errorf("the schedule %q never matches: its months do not have that day; \"0 0 28 2 *\" is the 28th of February", scheduleText(spec))
 	}
 	return t != nil, err
 }
@@ -85,10 +85,10 @@ func scheduleText(spec *swarm.ServiceSpec) string {
 	return text
 }
 
-// NextRun returns when the next run of a service is due, in the schedule's time zone;
-// zero if none is.
+// NextRun returns the time of the next scheduled run of a job, in the schedule's time zone. It returns the
+// zero time if no run is scheduled.
 func NextRun(s *api.Service) time.Time {
-	t, err := readTimetable(&s.Spec)
+	t, err := readJobSchedule(&s.Spec)
 	if err != nil || t == nil || s.Schedule == nil || s.Settings().Stopped {
 		return time.Time{}
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// TestSyntaxByLabel: the same text may mean something else on the add-on's label.
+// TestSyntaxByLabel checks that the same cron expression can have a different meaning in swarm-cronjob's
+// label than in shoal's own schedule label.
 func TestSyntaxByLabel(t *testing.T) {
 	after := time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC) // a Monday
 	job := swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
@@ -19,7 +20,7 @@ func TestSyntaxByLabel(t *testing.T) {
 			{"swarm.cronjob.enable": "true", "swarm.cronjob.schedule": tt.schedule}, {"shoal.schedule": tt.schedule},
 		} {
 			got := "refused"
-			if s, err := readTimetable(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: labels}, Mode: job}); err == nil {
+			if s, err := readJobSchedule(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: labels}, Mode: job}); err == nil {
 				got = s.Next(after).Format(time.DateOnly)
 			}
 			if want := []string{tt.addon, tt.own}[i]; got != want {

@@ -5,23 +5,23 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/health"
 	"shoal/service/scheduler"
 )
 
-// Defaults of an update, as in Swarm. A missing UpdateConfig means a parallelism of 1;
-// within one, 0 means no limit.
+// These are the defaults of a rolling update, as in Swarm. A missing UpdateConfig means a parallelism of 1.
+// In an existing UpdateConfig, a parallelism of 0 means no limit.
 const (
 	defaultParallelism = 1
 	defaultMonitor     = api.DefaultMonitor
 )
 
-// config returns the settings of the update, or of the rollback.
+// config returns the service's update settings, or its rollback settings during a rollback, with defaults filled in.
 func (p *planner) config() swarm.UpdateConfig {
 	spec := p.service.Spec.UpdateConfig
 	if p.rollingBack() {
@@ -36,21 +36,22 @@ func (p *planner) config() swarm.UpdateConfig {
 	}
 	c.FailureAction = cmp.Or(c.FailureAction, swarm.UpdateFailureActionPause)
 	c.Order = cmp.Or(c.Order, swarm.UpdateOrderStopFirst)
-	if p.exclusive { // also while the label is taken off: all new tasks wait for the one with the lease
+	// An update of an exclusive service stops all old tasks first. This also applies to the update that
+	// removes the exclusive label, because all new tasks wait for the task that holds the lease.
+	if p.exclusive {
 		c.Order, c.Parallelism = swarm.UpdateOrderStopFirst, 0
 	}
 	return c
 }
 
 func (p *planner) rollingBack() bool {
-	s := p.service.UpdateStatus
-	return s != nil && strings.HasPrefix(string(s.State), "rollback_")
+	return health.StoredUpdate(p.service).Rollback()
 }
 
-// adopt moves tasks to the service's revision if it differs from theirs only in
-// placement, and they are on a node that it allows. Preferences and the limit per node
-// apply to new tasks, and move none: as in Swarm. A job's tasks stay with their
-// iteration.
+// adopt assigns existing tasks to the service's current revision without restarting them, if only the
+// placement has changed and the new constraints allow their nodes. As in Swarm, placement preferences and the
+// limit of replicas per node apply only to new tasks. The tasks of a job are never reassigned, because they
+// belong to one run of the job.
 func (p *planner) adopt() {
 	target, ok := p.revisions[p.service.Revision]
 	if !ok || api.Job(modeOf(p.service)) || p.held() {
@@ -69,40 +70,48 @@ func (p *planner) adopt() {
 	}
 }
 
-// update brings outdated slots to the service's revision, as many at a time as the
-// settings allow, and maintains UpdateStatus. It derives everything from the tasks, so
-// that a new leader continues where the last one stopped.
+// update performs a rolling update: it replaces outdated tasks, as many at a time as the update settings
+// allow, and maintains UpdateStatus. All progress is derived from the tasks, so that a new leader continues
+// where the previous leader stopped.
 func (p *planner) update() {
-	filled := slices.DeleteFunc(p.filled(), p.staying)
+	defer p.cancelUnprepared()
+	filled := slices.DeleteFunc(p.filled(), p.hasTaskOnDownNode)
 	outdated := p.settled.hasOutdated() || slices.ContainsFunc(filled, func(s *slot) bool {
 		_, old := s.split(p.service.Revision)
 		return old != nil
 	})
-	// If only tasks that stay are outdated, an update that replaces none says so.
-	outdated = outdated || p.service.UpdateStatus == nil && p.postponed() > 0
+	// If the only outdated tasks are those that remain on DOWN nodes, run an update that replaces nothing, so
+	// that the update status reports these tasks.
+	outdated = outdated || p.service.UpdateStatus == nil && p.postponed() > 0 || p.routeChangeIsNew()
 	underWay := p.updating() && !p.starting()
 	if !p.begin(outdated) {
 		return
 	}
-	if !underWay && p.settled.count() > 0 { // they settled without being watched by an update
+	// An update has just begun, but this plan skipped some task slots. The update must monitor them too, so
+	// plan again with all slots.
+	if !underWay && p.settled.count() > 0 {
 		p.needsAll = true
 		return
 	}
 	c := p.config()
 	if culprit := p.tooManyFailures(filled, c); culprit != nil && !p.starting() {
-		p.fail(c, culprit)
+		p.fail(c.FailureAction, culprit, p.onlyPreparationFailed())
 		return
 	}
-	p.retryClosed(filled)
+	if p.heldByRouteErrors(c) {
+		return
+	}
+	p.retryNotListening(filled)
 	p.replaceNext(filled, c)
-	p.makeRoom(filled, c)
-	p.tellWaiting(filled)
+	p.limitPreparation(filled)
+	p.reportUnschedulable(filled)
 	p.finish(filled, c)
 }
 
-// retryClosed replaces new tasks that did not listen when an earlier update failed. Otherwise one that
-// goes on would take them for ready, and replace the tasks that serve.
-func (p *planner) retryClosed(filled []*slot) {
+// retryNotListening replaces new tasks that were not listening on their port when an earlier update failed.
+// Otherwise the resumed update would treat those tasks as ready and go on to replace the tasks that are still
+// serving.
+func (p *planner) retryNotListening(filled []*slot) {
 	if p.starting() {
 		return
 	}
@@ -115,46 +124,49 @@ func (p *planner) retryClosed(filled []*slot) {
 	}
 }
 
-// begin reports whether an update is under way, and starts one if tasks are outdated. A
-// change of the spec clears the status: it supersedes an update to an earlier spec,
-// even a paused or stuck one.
+// begin reports whether an update is in progress, and starts an update if tasks are outdated. A change of the
+// spec clears the update status, so the change supersedes any update to an earlier spec, even a paused or
+// stuck update.
 func (p *planner) begin(outdated bool) bool {
 	st := p.service.UpdateStatus
 	open := st != nil && st.State != swarm.UpdateStateCompleted && st.State != swarm.UpdateStateRollbackCompleted
 	switch {
 	case !open && !outdated:
 		return false
-	case !open, p.starting() && outdated: // the spec was changed while the service was stopped
-		p.status(swarm.UpdateStateUpdating, "update in progress")
+	// A node that was down during an automatic rollback has returned with a task of the failed spec. Replacing that task
+	// belongs to the rollback. An update would end as "completed", although the requested spec does not run.
+	case !open && p.rollingBack() && p.updateIs(api.ReasonTaskFailed):
+		p.status(swarm.UpdateStateRollbackStarted, withoutPostponedMessage(st.Message), p.service.StatusReason())
+	// If a service that is being started has outdated tasks, its spec was changed while the service was stopped.
+	case !open, p.starting() && outdated:
+		p.status(swarm.UpdateStateUpdating, "update in progress", api.Reason{Code: api.ReasonUpdating})
 	case p.paused():
 		return false
 	case st.StartedAt == nil:
-		p.status(st.State, st.Message)
+		p.status(st.State, st.Message, p.service.StatusReason())
 	}
 	return true
 }
 
 // paused reports whether an update or a rollback was paused.
 func (p *planner) paused() bool {
-	st := p.service.UpdateStatus
-	return st != nil && (st.State == swarm.UpdateStatePaused || st.State == swarm.UpdateStateRollbackPaused)
+	return health.StoredUpdate(p.service).Paused()
 }
 
-// updating reports whether tasks are being replaced now.
+// updating reports whether a rolling update or a rollback is in progress.
 func (p *planner) updating() bool {
-	st := p.service.UpdateStatus
-	return st != nil && (st.State == swarm.UpdateStateUpdating || st.State == swarm.UpdateStateRollbackStarted)
+	return health.StoredUpdate(p.service).InProgress()
 }
 
-// status sets a new state of the service's update.
-func (p *planner) status(state swarm.UpdateState, message string) {
+// status sets the state and message of the service's update status, and resets its start time.
+func (p *planner) status(state swarm.UpdateState, message string, why api.Reason) {
 	now := p.now
-	p.edit().UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: &now, Message: message}
+	p.edit().SetUpdate(&swarm.UpdateStatus{State: state, StartedAt: &now, Message: message}, why)
 }
 
-// failed reports whether a slot's new task crashed within the monitor time since the
-// update began, or does not listen where it has to. A replacement inherits Attempts and
-// Passed, so the length of the history does not matter.
+// failed reports whether the new task in a slot has crashed within the monitor period during this update, or
+// is not listening on its required port. A replacement task inherits the fields Attempts and Passed, so the
+// result does not depend on how much task history is kept.
 func (p *planner) failed(s *slot) bool {
 	t, _ := s.split(p.service.Revision)
 	if t == nil || t.before != nil && t.CreatedAt.Before(*p.service.UpdateStatus.StartedAt) {
@@ -163,15 +175,15 @@ func (p *planner) failed(s *slot) bool {
 	return !t.Passed && (t.Attempts > 0 || t.over() && p.crashed(t) || t.lacksPort())
 }
 
-func (p *planner) crashed(t *task) bool { return !p.meantToEnd(t) && !p.passed(t) }
+func (p *planner) crashed(t *task) bool { return !p.completedAsExpected(t) && !p.passed(t) }
 
-// meantToEnd reports whether a task completed as it should.
-func (p *planner) meantToEnd(t *task) bool {
+// completedAsExpected reports whether a task exited successfully and its restart policy does not expect it to keep running.
+func (p *planner) completedAsExpected(t *task) bool {
 	return t.Status.State == swarm.TaskStateComplete && policyOf(p.revision(t)).condition != swarm.RestartPolicyConditionAny
 }
 
-// failedAt returns when a slot's new task first failed, as far as its history shows:
-// the time of its replacement, if it has one.
+// failedAt returns when the new task in a slot first failed, according to the slot's task history. If the
+// failed task has been replaced, the result is the creation time of the replacement.
 func (p *planner) failedAt(s *slot) (first time.Time) {
 	for _, t := range s.tasks {
 		if t.Revision != p.service.Revision || t.before == nil || t.CreatedAt.Before(*p.service.UpdateStatus.StartedAt) {
@@ -188,7 +200,8 @@ func (p *planner) failedAt(s *slot) (first time.Time) {
 	return first
 }
 
-// tooManyFailures returns the task whose failure exceeded the tolerated ratio, if any.
+// tooManyFailures returns a failed task if the share of failed tasks exceeds the update's maximum failure
+// ratio, and nil otherwise.
 func (p *planner) tooManyFailures(filled []*slot, c swarm.UpdateConfig) *task {
 	if c.FailureAction == swarm.UpdateFailureActionContinue {
 		return nil
@@ -207,8 +220,9 @@ func (p *planner) tooManyFailures(filled []*slot, c swarm.UpdateConfig) *task {
 	return culprit
 }
 
-// lastFailure returns the task to name in a message: the newest of the revision that
-// ended or does not listen, or its replacement if the history is gone.
+// lastFailure returns the task to name in the failure message of an update. That is the newest task of the
+// revision that exited or is not listening on its port. If the task history no longer has that task, its
+// replacement is returned.
 func lastFailure(s *slot, revision string) *task {
 	failed := func(t *task) bool { return t.over() || t.lacksPort() }
 	var found *task
@@ -223,44 +237,70 @@ func lastFailure(s *slot, revision string) *task {
 	return found
 }
 
-// rolledBack begins the message of an update that was rolled back automatically.
+// rolledBack is the prefix of the status message of an update that was rolled back automatically.
 const rolledBack = "update rolled back "
 
-// fail applies the failure action of the settings.
-func (p *planner) fail(c swarm.UpdateConfig, culprit *task) {
-	because := "due to failure or early termination of task " + culprit.ID
-	if why := reason(culprit); why != "" {
-		because += ": " + why
+// oldTaskKept is the suffix of the status message of an update that was paused only because new tasks could
+// not be prepared. Clients of the older release fffd74c search for this text to learn that the update can
+// safely be retried.
+const oldTaskKept = "; the old task was not stopped"
+
+// fail applies the update's failure action by pausing or rolling back. keptOld is true if the old tasks are
+// still running after the failure.
+func (p *planner) fail(action string, culprit *task, keptOld bool) {
+	why := api.Reason{Code: api.ReasonTaskFailed, Task: culprit.ID, OldTaskKept: keptOld}
+	p.applyFailureAction(action, why, cmp.Or(routeRefusal(culprit), failureText(culprit)))
+}
+
+// applyFailureAction pauses or rolls back the update. text says what is wrong with the task that why names.
+func (p *planner) applyFailureAction(action string, why api.Reason, text string) {
+	because := "due to failure or early termination of task " + why.Task
+	if text != "" {
+		because += ": " + text
+	}
+	kept := ""
+	if why.OldTaskKept {
+		kept = oldTaskKept
 	}
 	if p.rollingBack() {
-		p.pause(swarm.UpdateStateRollbackPaused, "rollback paused "+because)
+		p.pause(swarm.UpdateStateRollbackPaused, "rollback paused "+because+kept, why)
 		return
 	}
-	if c.FailureAction == swarm.UpdateFailureActionRollback {
-		if err := p.rollBack(rolledBack + because); err != nil {
-			p.pause(swarm.UpdateStatePaused, fmt.Sprintf("update paused %s; rolling back is not possible: %v", because, err))
+	if action == swarm.UpdateFailureActionRollback {
+		if err := p.rollBack(rolledBack+because, api.Reason{Code: why.Code, Task: why.Task}); err != nil {
+			p.pause(swarm.UpdateStatePaused, fmt.Sprintf("update paused %s; rolling back is not possible: %v%s", because, err, kept), why)
 		}
 		return
 	}
-	p.pause(swarm.UpdateStatePaused, "update paused "+because)
+	p.pause(swarm.UpdateStatePaused, "update paused "+because+kept, why)
 }
 
-// reason returns why a task failed, or why the one failed that it will replace.
-func reason(t *task) string {
-	if inBackoff(t.Task) {
-		return strings.TrimPrefix(strings.TrimPrefix(t.Status.Err, backoffMessage(t.Task)), ": ")
+// failureText returns the reason why a task failed. For a replacement task that is waiting for its restart
+// backoff, it returns the reason why the previous task failed.
+func failureText(t *task) string {
+	if why := t.StatusReason(); why.Code == api.ReasonBackoff {
+		return why.Cause
 	}
-	return t.Status.Err
+	const timeout = "it was not running within the time that shoal.start-timeout gives"
+	timedOut := t.StartBy != nil && t.DesiredState == swarm.TaskStateShutdown && (!t.over() || t.Status.State == swarm.TaskStateShutdown)
+	switch {
+	case !timedOut:
+		return t.Status.Err
+	case t.Status.Err == "":
+		return timeout
+	}
+	return timeout + " (" + t.Status.Err + ")"
 }
 
-// pause stops replacing tasks. StartedAt is kept: it separates a newer spec from the
-// one that failed.
-func (p *planner) pause(state swarm.UpdateState, message string) {
+// pause pauses the rolling update. It keeps StartedAt, because that time distinguishes a newer spec from the
+// spec whose update failed.
+func (p *planner) pause(state swarm.UpdateState, message string, why api.Reason) {
 	started := p.service.UpdateStatus.StartedAt
-	p.edit().UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: started, Message: message}
+	p.edit().SetUpdate(&swarm.UpdateStatus{State: state, StartedAt: started, Message: message}, why)
 }
 
-// replaceNext replaces outdated tasks, first those that do not serve.
+// replaceNext creates replacements for the next outdated tasks, starting with tasks that are not running.
+// stopOldTask later stops each old task when its replacement is prepared.
 func (p *planner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 	var outdated []*slot
 	for _, s := range filled {
@@ -271,14 +311,15 @@ func (p *planner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 	slices.SortFunc(outdated, func(a, b *slot) int {
 		return cmp.Or(cmp.Compare(serving(a), serving(b)), cmp.Compare(a.number, b.number), cmp.Compare(a.home, b.home))
 	})
-	room := p.room(filled, c)
+	room := p.remainingParallelism(filled, c)
 	for i, s := range outdated {
 		_, old := s.split(p.service.Revision)
-		// A failed task is not restarted while it waits for its rollback.
+		// A failed task is not restarted during a rollback, so replace it right away, regardless of the
+		// parallelism limit.
 		if i >= room && !(p.rollingBack() && !old.running()) {
 			continue
 		}
-		if (c.Order != swarm.UpdateOrderStartFirst || !old.running()) && !p.keepOld(old) {
+		if !p.worthKeeping(old) {
 			old.stop()
 		}
 		p.create(s, p.service.Revision)
@@ -300,8 +341,8 @@ func parallelism(c swarm.UpdateConfig) int {
 	return int(min(c.Parallelism, math.MaxInt32))
 }
 
-// room returns how many more slots may be updated now.
-func (p *planner) room(filled []*slot, c swarm.UpdateConfig) int {
+// remainingParallelism returns how many more slots may start updating now without exceeding the update parallelism.
+func (p *planner) remainingParallelism(filled []*slot, c swarm.UpdateConfig) int {
 	room := parallelism(c)
 	for _, s := range filled {
 		if current, _ := s.split(p.service.Revision); current != nil && p.inFlight(s, current, c) {
@@ -311,15 +352,15 @@ func (p *planner) room(filled []*slot, c swarm.UpdateConfig) int {
 	return max(room, 0)
 }
 
-// inFlight reports whether a slot still counts as being updated: its new task does not
-// run yet, or has not run for the delay between updates. A tolerated failure does not
-// delay the others.
+// inFlight reports whether a slot still counts against the update parallelism: its new task is not running
+// yet, or has been running for less than the update delay. A slot with a tolerated failure does not delay the
+// other slots.
 func (p *planner) inFlight(s *slot, t *task, c swarm.UpdateConfig) bool {
 	switch {
 	case t.over() || t.Passed || p.failed(s):
 		return false
 	case p.starting() && p.unschedulable(t):
-		return false // others do not wait for a task without room
+		return false // Other tasks do not wait for a task that cannot be scheduled.
 	case !t.running():
 		return true
 	}
@@ -331,12 +372,14 @@ func (p *planner) inFlight(s *slot, t *task, c swarm.UpdateConfig) bool {
 	return false
 }
 
-// finish completes the update once every slot is at the new revision and was watched
-// for the monitor time. A tolerated failure completes its slot as well, and ends the
-// old task that still serves there, as in Swarm: otherwise a task that never runs would
-// keep the update open forever.
+// finish completes the update once every slot has the new revision and has been watched for the monitor
+// period. As in Swarm, a slot with a tolerated failure also counts as done, and the old task that still runs
+// in that slot is stopped. Otherwise a new task that never runs would keep the update open forever. The
+// exception is a new task that could not even be started: its old task keeps running, and the update is
+// paused when all other slots are done.
 func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 	done, failures := !p.closed && !p.settled.hasOutdated(), 0
+	var unprepared *task
 	watched := func(since time.Time) {
 		if good := since.Add(c.Monitor); good.After(p.now) {
 			p.replanAt(good)
@@ -351,12 +394,16 @@ func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 		case p.failed(s):
 			failures++
 			watched(p.failedAt(s))
+			if p.keepsOldTask(s) {
+				unprepared = lastFailure(s, p.service.Revision)
+				done = done && !p.triesAgain(t)
+			}
 		case old != nil:
 			done = false
-		case t.Passed: // what happens later is for the restart policy
+		case t.Passed: // The task has passed the monitor period, so the restart policy handles any later failure.
 		case t.over():
 			if policyOf(p.revision(t)).restarts(t, p.stable(t)) {
-				done = false // its replacement is still to come
+				done = false // The restart policy has yet to create the replacement task.
 			}
 		case !t.running():
 			done = false
@@ -368,30 +415,43 @@ func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 		return
 	}
 	for _, s := range filled {
-		if _, old := s.split(p.service.Revision); old != nil {
+		if _, old := s.split(p.service.Revision); old != nil && !p.keepsOldTask(s) {
 			old.stop()
 		}
 	}
+	if unprepared != nil {
+		p.fail(swarm.UpdateFailureActionPause, unprepared, true)
+		return
+	}
 	all := len(filled) + p.settled.count()
+	switch complete, tolerated := p.routesServe(c); {
+	case !complete:
+		return
+	case tolerated:
+		failures = all
+	}
+	p.edit().RouteChange = nil
 	now, st := p.now, *p.service.UpdateStatus
 	st.State, st.Message, st.CompletedAt = swarm.UpdateStateCompleted, completed("update", failures, all), &now
+	why := api.Reason{Code: api.ReasonUpdateCompleted, Failures: failures}
 	switch {
 	case p.starting():
-		st.Message = startedMessage
+		st.Message, why = startedMessage, api.Reason{Code: api.ReasonServiceStarted}
 	case p.rollingBack():
 		st.State = swarm.UpdateStateRollbackCompleted
-		// The reason for the rollback is worth more than repeating the state.
-		if st.Message = p.service.UpdateStatus.Message; !strings.HasPrefix(st.Message, rolledBack) {
-			st.Message = completed("rollback", failures, all)
+		st.Message, why.Code = completed("rollback", failures, all), api.ReasonRollbackCompleted
+		// Keep the message that explains an automatic rollback, because it is more useful than "rollback completed".
+		if cause := p.service.StatusReason(); cause.Code == api.ReasonTaskFailed || cause.Code == api.ReasonBeforeFailed {
+			st.Message, why = p.service.UpdateStatus.Message, cause
 		}
 	}
 	if !p.starting() {
 		st.Message += postponedMessage(p.postponed())
 	}
-	p.edit().UpdateStatus = &st
+	p.edit().SetUpdate(&st, why)
 }
 
-// completed returns the message of a finished update, with its number of failures.
+// completed returns the status message of a finished update or rollback, including the number of failed tasks.
 func completed(what string, failures, of int) string {
 	if failures == 0 {
 		return what + " completed"

@@ -8,30 +8,33 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 )
 
-// pin is what the volumes with a home demand of the tasks in a slot. Package volumes decides that; the
-// orchestrator only follows, and chooses the home of a volume that has no data yet.
+// pin holds the constraints that volumes with a home node put on the tasks in a slot. Package volumes decides
+// where the volumes are. The orchestrator only follows, except that it chooses the home node of a volume that
+// has no data yet.
 type pin struct {
 	volumes []*api.Volume
-	name    string // of the volume that decides the node
-	nodeID  string // where tasks have to be; "" for anywhere
-	// nodeIDs has the node of each volume whose data was found. They count for tasks that have a node, also
-	// while others wait: on any other one, these would use data that is not the volume's any more.
+	name    string // the name of the volume that determines the node
+	nodeID  string // the node on which tasks must run; empty for any node
+	// nodeIDs lists the node of each volume whose data has been located. These nodes apply to tasks that are
+	// already assigned, even while new tasks have to wait. On any other node, a task would use data that is
+	// no longer the volume's.
 	nodeIDs []string
-	// wait is set if no task may get a node, and why is the reason if that is more than a moment.
+	// wait is set if no task may be assigned to a node. why gives the reason if the wait may take more than a moment.
 	wait bool
 	why  string
-	// hold is set if tasks may get ready, but must not run. With prepare, those on the old home go on.
+	// hold is set if tasks may be prepared but must not start. If prepare is also set, the tasks on the old
+	// home node keep running.
 	hold, prepare bool
 	// oneWriter has the names of the volumes that only one task may write at a time; see onewriter.go.
 	oneWriter []string
 }
 
-// pinOf returns what the volumes of a revision demand of the tasks in a slot.
+// pinOf returns the constraints that the volumes of a service revision put on the tasks in a slot.
 func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
 	if s == nil || len(s.Homes) == 0 && v.Volumes.Len() == 0 {
 		return p
@@ -39,7 +42,7 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p 
 	for _, m := range api.VolumeMounts(s.ID, spec, slot) {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		switch {
-		case !m.Follows():
+		case !m.RunsOnHomeNode():
 		case !stored:
 			p.wait = p.wait || slices.Contains(s.Homes, m.Source)
 		case !slices.Contains(vol.Services, s.ID):
@@ -73,8 +76,8 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 		waitFor("needs a decision: %s", cmp.Or(vol.Problem, "its data has diverged"))
 		p.hold = true
 	case vol.Lost == api.VolumeHidden && (op == nil || op.Phase == api.PhaseCopying):
-		// The mount also reaches running containers, which would write to the old disk from then on.
-		waitFor("needs a decision: %s; \"shoal volume ls\" says what you can do", vol.Lost)
+		// The new disk mount also propagates into running containers, which would write to the old disk from then on.
+		waitFor("needs a decision: %s; \"shoal volume ls\" shows the options", vol.Lost)
 		p.hold = true
 	case vol.State == api.VolumeLocating && vol.Problem != "":
 		waitFor("has no home: %s", vol.Problem)
@@ -103,7 +106,8 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	}
 }
 
-// awaitsVerification reports whether the home of a volume is back, and has not reported its data yet.
+// awaitsVerification reports whether the home node of an unverified volume is up again but has not reported
+// its data yet.
 func awaitsVerification(v *store.View, vol *api.Volume) bool {
 	if op := vol.Operation; !vol.Unverified || op != nil && op.Phase != api.PhaseCopying {
 		return false
@@ -112,7 +116,7 @@ func awaitsVerification(v *store.View, vol *api.Volume) bool {
 	return ok && n.Status.State == swarm.NodeStateReady
 }
 
-// restrict adds a pin to what a task asks of a node.
+// restrict adds the volume constraints to the scheduling request of a task.
 func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 	if len(p.volumes) > 0 {
 		q.Volume = &scheduler.Volume{Name: p.name, NodeID: p.nodeID, Node: nodeName(v, p.nodeID)}
@@ -120,7 +124,7 @@ func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 	return q
 }
 
-// taskVolumes returns what the node of a task has to know of its volumes.
+// taskVolumes returns the information about a task's volumes that the task's node needs.
 func (p pin) taskVolumes() (out []api.TaskVolume) {
 	for _, vol := range p.volumes {
 		settings := vol.Settings()
@@ -139,7 +143,7 @@ func (p pin) taskVolumes() (out []api.TaskVolume) {
 	return out
 }
 
-// pin returns what its volumes demand of a task.
+// pin returns the constraints that a task's volumes put on the task.
 func (p *planner) pin(t *task) pin {
 	if p.pins == nil {
 		return pin{}
@@ -147,8 +151,8 @@ func (p *planner) pin(t *task) pin {
 	return p.pins(&p.revision(t).Spec, t.Slot)
 }
 
-// withData reports whether a task's volumes allow it to be on its node. A job goes on until a move stops tasks,
-// which waits for it.
+// withData reports whether a task's volumes allow the task to stay on its node. A running job may continue
+// while a move is being prepared. The move waits for the job before it stops tasks.
 func (p *planner) withData(t *task) bool {
 	pin := p.pin(t)
 	if pin.prepare && t.RunsOnce() && t.DesiredState == swarm.TaskStateRunning {
@@ -158,8 +162,9 @@ func (p *planner) withData(t *task) bool {
 	return !away && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
 }
 
-// preparedInVain reports whether a task got ready for data that does not arrive any more. Its node has not
-// checked that it has the volume, and it would tell of data that it does not have.
+// preparedInVain reports whether a task was prepared for a volume operation that has since failed. The task
+// must be replaced, because its node has not checked that the volume exists, and the task would report on
+// data that it does not have.
 func (p pin) preparedInVain(t *api.Task) bool {
 	return t.DesiredState == swarm.TaskStateReady && slices.ContainsFunc(p.volumes, func(vol *api.Volume) bool {
 		failed := vol.Outcome != nil && vol.Outcome.Failed && (vol.Operation == nil || vol.Operation.Phase == api.PhaseCopying)
@@ -167,11 +172,12 @@ func (p pin) preparedInVain(t *api.Task) bool {
 	})
 }
 
-// mayOutlast reports whether a task that has to leave its node may run until its replacement does. One
-// whose data leaves may only while the replacement gets ready.
+// mayOutlast reports whether a task that must leave its node may keep running until its replacement runs. If
+// the task's volume is moving away, the task may only keep running while the replacement is being prepared.
 func (p *planner) mayOutlast(t *task) bool { return p.withData(t) || p.pin(t).prepare }
 
-// heldByVolumes reports whether a task must not run yet, and takes it back if it was told to before it had a node.
+// heldByVolumes reports whether a task must not start yet because of its volumes. If such a task has no node
+// yet, its desired state is reset from running to ready.
 func (p *planner) heldByVolumes(t *task) bool {
 	pin := p.pin(t)
 	held := pin.hold || pin.wait && t.NodeID != ""
@@ -181,7 +187,8 @@ func (p *planner) heldByVolumes(t *task) bool {
 	return held
 }
 
-// volumeRepaired reports whether a volume of a task has got its data back since the task's predecessor failed.
+// volumeRepaired reports whether one of a task's volumes got its data back after the previous task in the
+// slot failed.
 func (p *planner) volumeRepaired(t *task) bool {
 	if t.CreatedAt.IsZero() { // this plan creates the task
 		return false
@@ -191,29 +198,31 @@ func (p *planner) volumeRepaired(t *task) bool {
 	})
 }
 
-// hasSlotVolumes reports whether each slot of the service has data of its own.
+// hasSlotVolumes reports whether each slot of the service has its own volume with a home node.
 func (p *planner) hasSlotVolumes() bool {
 	return len(p.service.Homes) > 0 && slices.ContainsFunc(api.VolumeMounts(p.serviceID, &p.service.Spec, 1), func(m api.VolumeMount) bool {
 		return m.PerSlot && slices.Contains(p.service.Homes, m.Source)
 	})
 }
 
-// errVolumeWait is for a task that gets no node for a moment, which is not worth a reason.
+// errVolumeWait is returned for a task that cannot be scheduled for a moment because of its volume. The wait
+// is too short to show as a reason.
 var errVolumeWait = errors.New("its volume is being located")
 
-// refusal returns why no task may get a node; nil if one may.
+// refusal returns the reason why no task may be assigned to a node, or nil if tasks may be assigned.
 func (p pin) refusal() error {
 	switch {
 	case p.why != "":
-		return errors.New(p.why)
+		return api.WithReason(errors.New(p.why), api.Reason{Code: api.ReasonUnschedulable, Volume: true})
 	case p.wait:
 		return errVolumeWait
 	}
 	return nil
 }
 
-// placeWithData finds the node of a task with volumes. Those without a home get this node, in the step of
-// the task; other tasks with one of them wait until that is stored.
+// placeWithData chooses the node for a task with volumes. Volumes without a home node get this node as their
+// home, in the same write as the task. Other tasks that mount one of these volumes wait until that write is
+// stored.
 func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swarm.GenericResource, err error) {
 	v, chosen := pl.term.leases.view, pl.term.homesChosen
 	if err := pin.refusal(); err != nil {
@@ -226,7 +235,7 @@ func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swar
 	return pl.term.nodes.PlaceWithVolume(pin.restrict(v, pl.pass.Request()), t.Task)
 }
 
-// claim notes the volumes of a task that has got its node.
+// claim records the volumes of a task that has just been assigned to a node.
 func (pl *placer) claim(t *task, pin pin) {
 	t.edit().Volumes = pin.taskVolumes()
 	t.markOneWriter(pin)
@@ -239,8 +248,8 @@ func (pl *placer) claim(t *task, pin pin) {
 	}
 }
 
-// volumesOf returns the volumes that the changes of a slot are based on. If one has changed since, a task
-// might start while its data is copied for the last time.
+// volumesOf returns the volumes that the planned changes to a slot depend on. The changes must not be stored
+// if one of these volumes has changed, or a task might start during the final transfer of its data.
 func (p *planner) volumesOf(s *slot) (out []*api.Volume) {
 	for _, t := range s.tasks {
 		if !t.gone && t.Task != t.before && scheduler.Wanted(t.Task) {
@@ -250,18 +259,19 @@ func (p *planner) volumesOf(s *slot) (out []*api.Volume) {
 	return out
 }
 
-// applyVolume has the services of a volume planned again, with all their slots.
+// applyVolume marks the services of a changed volume, with all their slots, to be planned again.
 func (t *leaderState) applyVolume(v *store.View, d store.Dirty) {
 	old, _ := d.Old.(*api.Volume)
 	now, _ := v.Volumes.Get(d.ID)
-	t.free(now == nil) // a service may wait for it without being listed
+	t.free(now == nil) // a service may be waiting for the volume without being listed in the volume's record
 	for _, id := range slices.Concat(cmp.Or(old, &api.Volume{}).Services, cmp.Or(now, &api.Volume{}).Services) {
 		t.dirty[id] = true
 		delete(t.slots, id)
 	}
 }
 
-// RefusalAt returns why a node would not take one more task of a service, whatever volumes it has; "" if it would.
+// RefusalAt returns a function that says why a node would not accept one more task of a service, ignoring the
+// service's volumes. The function returns "" if the node would accept the task.
 func RefusalAt(v *store.View, s *api.Service) func(nodeID string) string {
 	nodes := nodesOf(v)
 	r, _ := v.Revisions.Get(s.Revision)

@@ -18,16 +18,16 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// world is a store with an orchestrator, and nodes that run tasks and report as real
-// ones do. It runs in a synctest bubble with virtual time: wait runs everything that is
-// due.
+// world is a test cluster that consists of a store, an orchestrator, and simulated nodes that run tasks and
+// report their status like real nodes. It runs in a synctest bubble with virtual time, and its method wait
+// runs everything that is due.
 type world struct {
 	t     *testing.T
 	store *store.Store
@@ -40,9 +40,9 @@ type world struct {
 	recovered bool // see Config
 
 	mu sync.Mutex
-	// fate returns what happens to a started task: "" keeps running, "never" stays in
-	// preparation, "reject" is rejected by the node, "crash 3s" fails and "complete 3s"
-	// exits with 0 after that time, "listens 3s" accepts connections from then on.
+	// fate returns how a started task behaves. With "", the task keeps running. With "never", it stays in
+	// preparation. With "reject", the node rejects it. With "crash 3s", it fails after 3 s. With "complete
+	// 3s", it exits with code 0 after 3 s. With "listens 3s", it starts to accept connections after 3 s.
 	fate       func(task *api.Task, image string) string
 	onRollback func(tx *store.Tx, was, is *api.Service) error // see Config
 	mayReturn  func(*store.View, *api.Service) error
@@ -54,7 +54,8 @@ const (
 	stops  = 500 * time.Millisecond
 )
 
-// fewAtOnce makes most services open their slots in several plans.
+// fewAtOnce limits the slots that one planning pass creates, so that most services in these tests need
+// several passes.
 const fewAtOnce = 3
 
 func inWorld(t *testing.T, nodes int, f func(w *world)) {
@@ -136,6 +137,7 @@ func (w *world) runNodes(ctx context.Context, wg *sync.WaitGroup) {
 		feed.Take()
 		v := w.store.View()
 		for t := range v.Tasks.All() {
+			t = t.ForNode()
 			n, ok := v.Nodes.Get(t.NodeID)
 			if !ok || n.Status.State != swarm.NodeStateReady || api.Terminal(t.Status.State) {
 				continue
@@ -157,7 +159,7 @@ func (w *world) runNodes(ctx context.Context, wg *sync.WaitGroup) {
 					heard := w.runTask(ctx, t.ID, t.DesiredState)
 					w.mu.Lock()
 					defer w.mu.Unlock()
-					busy[key] = heard // otherwise the node reports it again when it is back
+					busy[key] = heard // if the manager missed the status, the node reports it again when it comes back
 				})
 			}
 			w.mu.Unlock()
@@ -223,8 +225,8 @@ func (d *duration) Scan(st fmt.ScanState, _ rune) error {
 	return err
 }
 
-// report stores a status as the session does: it never goes backwards, and nodes that
-// are down are ignored. It reports whether the status was accepted.
+// report stores a task status as a node's session with a manager does. A task never returns to an earlier
+// state, and reports from nodes that are down are ignored. report returns whether the status was accepted.
 func (w *world) report(id string, state swarm.TaskState, message string) (heard bool) {
 	w.update(func(tx *store.Tx) error {
 		heard = true
@@ -237,7 +239,7 @@ func (w *world) report(id string, state swarm.TaskState, message string) (heard 
 			return nil
 		}
 		t = api.Clone(t)
-		t.Status = swarm.TaskStatus{Timestamp: time.Now(), State: state, Err: message}
+		t.SetStatus(swarm.TaskStatus{Timestamp: time.Now(), State: state, Err: message}, nil)
 		return tx.Put(t)
 	})
 	return heard
@@ -259,7 +261,7 @@ func updating(c swarm.UpdateConfig) option {
 	return func(s *swarm.ServiceSpec) { s.UpdateConfig = &c }
 }
 
-// create creates a service as control does.
+// create creates a service in the same way as the cluster API does.
 func (w *world) create(replicas uint64, image string, options ...option) {
 	w.t.Helper()
 	s := &api.Service{Meta: api.Meta{ID: "web"}}
@@ -285,7 +287,7 @@ func (w *world) create(replicas uint64, image string, options ...option) {
 	})
 }
 
-// change updates the task template as control does.
+// change updates the service's task template in the same way as the cluster API does.
 func (w *world) change(image string, options ...option) {
 	w.t.Helper()
 	w.update(func(tx *store.Tx) error {
@@ -350,7 +352,7 @@ func (w *world) service() *api.Service {
 	return s
 }
 
-// tasks returns the tasks in the order of their slots, the oldest first.
+// tasks returns the tasks sorted by slot, and within each slot from oldest to newest.
 func (w *world) tasks(keep func(*api.Task) bool) (out []*api.Task) {
 	for t := range w.store.View().Tasks.All() {
 		if keep == nil || keep(t) {
@@ -373,7 +375,7 @@ func isRunning(t *api.Task) bool {
 	return t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
 }
 
-// running describes the running tasks: slot and revision.
+// running lists the running tasks in the form slot:revision.
 func (w *world) running() string {
 	var out []string
 	for _, t := range w.tasks(isRunning) {
@@ -395,9 +397,26 @@ func (w *world) expectRunning(want string) {
 
 func (w *world) expectUpdate(state swarm.UpdateState, message string) {
 	w.t.Helper()
+	w.checkReasons()
 	st := w.service().UpdateStatus
 	if st == nil || st.State != state || !strings.Contains(st.Message, message) {
 		w.t.Fatalf("update status %+v, want %s with %q%s", st, state, message, w.dump())
+	}
+}
+
+// checkReasons checks that the reasons which the leader stores are those that follow from its texts. After a downgrade,
+// and for clients of release fffd74c, only the texts are left.
+func (w *world) checkReasons() {
+	w.t.Helper()
+	s := w.service()
+	if stored, derived := s.StatusReason(), api.UpdateStatusReason(s.UpdateStatus, nil); !reflect.DeepEqual(stored, derived) {
+		w.t.Errorf("update status %+v has the reason %+v, but its text means %+v", s.UpdateStatus, stored, derived)
+	}
+	for _, t := range w.tasks(nil) {
+		stored, derived := t.StatusReason(), api.TaskStatusReason(t.Status, nil)
+		if stored.Code != api.ReasonUnschedulable && !reflect.DeepEqual(stored, derived) {
+			w.t.Errorf("the error %q has the reason %+v, but its text means %+v", t.Status.Err, stored, derived)
+		}
 	}
 }
 
@@ -409,7 +428,7 @@ func (w *world) dump() string {
 	return b.String()
 }
 
-// expectQuiet changes leaders and checks that nothing is written.
+// expectQuiet replaces the leader and checks that the new leader writes nothing to the store.
 func (w *world) expectQuiet() {
 	w.t.Helper()
 	before := w.store.View().Index

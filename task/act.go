@@ -1,15 +1,20 @@
 package task
 
 import (
+	"bufio"
 	"context"
 	"errors"
+	"io"
+	"os"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
 // result is the outcome of an action on a task.
@@ -17,7 +22,7 @@ type result struct {
 	id        string
 	do        action
 	err       error
-	cut       bool // the action was canceled: err means nothing
+	cut       bool // the action was canceled, so err is meaningless
 	container *Container
 	seen      bool // container was inspected after the action
 }
@@ -71,7 +76,9 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 		var id, warning string
 		if id, warning, r.err = x.Create(ctx, s, a); r.err == nil {
 			r.container = &Container{ID: id, TaskID: r.id, Phase: Created, Warning: warning}
-			// The assignment may be gone before the first inspection, and the one-writer rule still needs these.
+			// Record which volumes the container writes. The rule that only one task may write a volume at a
+			// time needs this list, and the task's assignment to this node may be removed before the
+			// container is first inspected.
 			r.container.Writes = api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot)
 		}
 		return
@@ -91,7 +98,9 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 			w.guard(ctx, r)
 		}
 	case errdefs.IsNotFound(err):
-		r.container, r.seen, r.err = nil, true, nil // next decides what that means
+		// A missing container is not an error here. The function named next, which chooses a task's next
+		// action, decides how to handle it.
+		r.container, r.seen, r.err = nil, true, nil
 	default:
 		r.seen = false
 		if r.err == nil {
@@ -100,11 +109,11 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 	}
 }
 
-// minStopDelay is the delay between the removal of a task from the mesh and its stop
-// signal. A connection that was made just before waits in the task's socket to be
-// accepted, and a server that closes its socket at the signal would reset it. The delay
-// covers connections still on their way; after it, the kernel shows whether any wait. A
-// server that accepts none for maxBacklogWait is stuck.
+// minStopDelay is the delay between removing a task from the routing mesh and sending its stop signal. A
+// connection made just before the removal waits in the accept queue of the task's socket, and a server that
+// closes its socket on the signal would reset it. The delay covers connections that are still in transit.
+// After the delay, the kernel shows whether any connections are waiting. A server that has not accepted them
+// after maxBacklogWait is considered stuck.
 const (
 	minStopDelay   = 100 * time.Millisecond
 	maxBacklogWait = 3 * time.Second
@@ -134,7 +143,7 @@ func (l *loop) finished(r result) {
 		return
 	}
 	if r.do == start && !transient(r.err) && l.offlineSince.IsZero() {
-		e.resumes = false // if it does not run now, the managers replace it
+		e.resumes = false // if the task is not running after this start, the managers replace it
 	}
 	if r.err == nil {
 		e.tries, e.retryAt = 0, time.Time{}
@@ -143,8 +152,7 @@ func (l *loop) finished(r result) {
 	switch {
 	case transient(r.err):
 		e.seen = false
-		// The ID of the container, if one was created, is unknown: only a list can find
-		// it.
+		// The container may have been created, but its ID is unknown. Only listing the containers can find it.
 		if r.do == create {
 			l.listed = false
 			l.list()
@@ -164,7 +172,8 @@ func (l *loop) finished(r result) {
 	}
 }
 
-// transient reports whether an error says nothing about the task.
+// transient reports whether an error is temporary and not caused by the task: the engine is unavailable, or
+// the call was canceled or timed out.
 func transient(err error) bool {
 	return errdefs.IsUnavailable(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
@@ -188,8 +197,8 @@ func (l *loop) connected(up bool) {
 	l.list()
 }
 
-// list requests a list of all containers. If one is under way, another follows: the
-// current one may miss the change that caused this call.
+// list requests a list of all containers. If a request is already in progress, a second one follows it,
+// because the current request may miss the change that caused this call.
 func (l *loop) list() {
 	if l.listing {
 		l.relist = true
@@ -208,7 +217,7 @@ func (l *loop) list() {
 	})
 }
 
-// listedAll compares the engine's containers with the known ones.
+// listedAll compares the containers that the engine has listed with the containers that the worker knows.
 func (l *loop) listedAll(ls listing) {
 	l.listing = false
 	switch {
@@ -228,22 +237,64 @@ func (l *loop) listedAll(ls listing) {
 	}
 	for id, e := range l.tasks {
 		if !found[id] && (e.container != nil || !l.listed) {
-			l.reinspect(e) // only an inspection distinguishes a removed container from one created meanwhile
+			// Inspect the container that is missing from the list. Only an inspection can tell whether the
+			// container was removed or was created while the list was being made.
+			l.reinspect(e)
 		}
 	}
 	l.listed, l.fresh = true, false
 	l.markAllDirty()
 }
 
-// match compares a listed container with what is known of its task.
+// match compares a listed container with the known state of its task.
 func (l *loop) match(e *entry, c *Container) {
 	switch {
 	case e.busy != nothing:
 		e.again = true
 	case api.Terminal(e.status.State) && c.Phase != Running:
-		// The task has ended; a node may keep hundreds of these for their logs.
+		// The task has exited, so its container is not inspected. A node may keep hundreds of such containers
+		// for their logs.
 		e.saw(c, true)
 	case l.fresh || e.container == nil || e.container.ID != c.ID || e.container.Phase != c.Phase || e.container.Health != c.Health:
 		e.saw(c, false)
 	}
+}
+
+// hasBacklog reports whether connections in the network namespace of a process wait to
+// be accepted. It returns false if that cannot be determined.
+func hasBacklog(pid int) bool {
+	if pid <= 0 {
+		return false
+	}
+	for _, table := range []string{"tcp", "tcp6"} {
+		f, err := os.Open("/proc/" + strconv.Itoa(pid) + "/net/" + table)
+		if err != nil {
+			continue // this system does not have the table, or the process has just exited
+		}
+		yes := backlogIn(f)
+		_ = f.Close()
+		if yes {
+			return true
+		}
+	}
+	return false
+}
+
+// backlogIn reports whether one of the kernel's socket tables shows connections that wait to be accepted.
+// Listening sockets come first in the table, and their receive queue is the number of waiting connections.
+func backlogIn(table io.Reader) bool {
+	const listening = "0A"
+	lines := bufio.NewScanner(table)
+	lines.Scan() // Skip the header line of the socket table.
+	for lines.Scan() {
+		f := strings.Fields(lines.Text())
+		if len(f) < 5 || f[3] != listening {
+			return false
+		}
+		_, queue, _ := strings.Cut(f[4], ":")
+		if n, err := strconv.ParseUint(queue, 16, 32); err == nil && n > 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -18,9 +18,9 @@ func alone(w *task.Worker) { w.Online(false) }
 
 func starts(e *fake.Engine) int { return len(e.Calls("Start")) }
 
-// TestAloneContainersAreStartedAgain checks that without managers, a container that
-// ends is restarted with a growing delay, and that with managers the decision is
-// theirs.
+// TestAloneContainersAreStartedAgain checks that a node without a connection to the managers restarts an
+// exited container with a growing delay, and that a connected node leaves the restart decision to the
+// managers.
 func TestAloneContainersAreStartedAgain(t *testing.T) {
 	scenario(t, fake.Config{}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(m.want(swarm.TaskStateRunning, "a", "b"))
@@ -39,7 +39,7 @@ func TestAloneContainersAreStartedAgain(t *testing.T) {
 			t.Fatalf("alone: %+v", c)
 		}
 		m.expect(t, "a", swarm.TaskStateRunning, "")
-		if st := m.status["a"]; st.ContainerStatus.PID == pid || !strings.Contains(st.Message, "started again once") {
+		if st := m.status["a"]; st.ContainerStatus.PID == pid || !strings.Contains(st.Message, "restarted once") {
 			t.Errorf("told %+v %+v", st, st.ContainerStatus)
 		}
 
@@ -73,8 +73,8 @@ func TestAloneContainersAreStartedAgain(t *testing.T) {
 	})
 }
 
-// TestAMomentWithoutManagers checks that a leader elected in time receives the end of a
-// task as usual.
+// TestAMomentWithoutManagers checks that a task's exit is reported to the leader as usual if a new leader is
+// elected quickly enough.
 func TestAMomentWithoutManagers(t *testing.T) {
 	scenario(t, fake.Config{}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(m.want(swarm.TaskStateRunning, "a"))
@@ -92,7 +92,8 @@ func TestAMomentWithoutManagers(t *testing.T) {
 	})
 }
 
-// TestAloneAStartFails checks that a failed start is retried and does not end the task.
+// TestAloneAStartFails checks that, while no manager is reachable, a failed container restart is retried and
+// does not fail the task.
 func TestAloneAStartFails(t *testing.T) {
 	var broken atomic.Bool
 	fail := func(op, _ string) error {
@@ -120,8 +121,8 @@ func TestAloneAStartFails(t *testing.T) {
 	})
 }
 
-// TestAloneAfterARestart checks that a daemon that restarts without managers knows from
-// its disk which containers ran, and restarts those only.
+// TestAloneAfterARestart checks that a daemon that restarts while no manager is reachable reads from disk
+// which containers were running, and restarts only those containers.
 func TestAloneAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, m, dir := fake.New(fake.Config{}), newManagers(), t.TempDir()
@@ -132,8 +133,8 @@ func TestAloneAfterARestart(t *testing.T) {
 		settle()
 		known := m.state
 		end()
-		e.Exit("a", 9)       // while no daemon runs
-		e.Exit("checked", 9) // it never became healthy
+		e.Exit("a", 9)       // the container exits while no daemon is running
+		e.Exit("checked", 9) // this container never became healthy
 		e.Add(cluster, "stranger", task.Exited)
 
 		before := starts(e)
@@ -149,8 +150,8 @@ func TestAloneAfterARestart(t *testing.T) {
 		}
 		end()
 
-		// Restart once more, so that only the disk has the status; then with managers
-		// that do not have it.
+		// Restart the daemon once more, so that the task's status exists only on disk. Then connect to
+		// managers that do not know that status.
 		m.status["a"] = swarm.TaskStatus{}
 		w, end = run(t, cfg, alone)
 		settle()

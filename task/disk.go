@@ -13,23 +13,23 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// stateFile holds the last desired state.
+// stateFile is the name of the file in which a node saves the last desired state of its tasks.
 const stateFile = "tasks.json"
 
-// record is the content of stateFile, which lets a daemon that starts without managers
-// recognize its containers. It has no endpoints and peers, which tasks do not need, and
-// no credentials, which are never written to a worker's disk.
+// record is the content of stateFile. It lets a daemon recognize its containers when the daemon starts while
+// no manager is reachable. It omits endpoints and peers, which tasks do not need, and credentials, which are
+// never written to a worker's disk.
 type record struct {
 	Index     uint64
 	ClusterID string
 	AddrPools []netip.Prefix
 	Node      *api.Node
 	Tasks     []*api.Task
-	Revisions map[string]*api.Revision // stored once, however many tasks use it
+	Revisions map[string]*api.Revision // each revision is stored once, even if many tasks use it
 	Networks  map[string]*api.Network
 	Status    map[string]status // by task ID, as last seen by this node
 }
@@ -59,8 +59,8 @@ func (r *record) state() *api.NodeState {
 	return s
 }
 
-// load reads the last record, or returns nil if there is none. An unreadable file is no
-// reason to refuse to start: the managers have all of it.
+// load reads the saved task state from disk, or returns nil if there is none. An unreadable file does not
+// prevent the daemon from starting, because the managers have the same data.
 func (w *Worker) load() *record {
 	if w.cfg.StateDir == "" {
 		return nil
@@ -82,14 +82,14 @@ func (w *Worker) load() *record {
 	return &r
 }
 
-// save keeps the file up to date until ctx ends. If a write fails, tasks continue: the
-// last good file remains, and the next change triggers another attempt.
+// save keeps the task state file up to date until ctx is canceled. If a write fails, tasks keep running, the
+// last valid file remains, and the next change triggers another attempt.
 func (w *Worker) save(ctx context.Context) {
 	failing := false
 	write := func() {
 		err := w.write()
 		if err != nil && !failing {
-			w.log.Error("cannot save the assigned tasks; a restart without managers would use older ones", zap.Error(err))
+			w.log.Error("cannot save the assigned tasks; a restart without managers would use an outdated list", zap.Error(err))
 		}
 		failing = err != nil
 	}

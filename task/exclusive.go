@@ -7,14 +7,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task/lease"
 )
 
-// The container of an exclusive task runs only while this node has its lease. Package lease
-// renews that, and ends the container if it runs out; the worker starts nothing without it, and
-// says why the task has ended.
+// The container of an exclusive task runs only while this node holds the task's lease. Package lease renews
+// the lease and stops the container if the lease expires. The worker does not start the container without the
+// lease, and reports this error as the reason why the task was stopped.
 
 const errLapsed = "exclusive: stopped because its node could not renew the lease with the managers"
 
@@ -22,28 +22,33 @@ func exclusive(a *api.Assignment) bool {
 	return a != nil && a.Revision != nil && api.Exclusive(&a.Revision.Spec)
 }
 
-// mayStart reports whether a lease is no reason not to start the container.
+// mayStart reports whether the task's lease allows its container to start. It is always true for tasks that
+// are not exclusive.
 func (s situation) mayStart() bool {
 	return !s.exclusive || s.lease == lease.Granted || s.lease == lease.Guarded
 }
 
-// withoutLease returns the step for an exclusive task that has lost its lease, or runs without one.
+// withoutLease returns the next step for an exclusive task whose lease has expired or that is running without
+// a lease.
 func (s situation) withoutLease(now time.Time) (_ step, ok bool) {
 	switch {
 	case !s.exclusive || s.lease == lease.Guarded:
 		return step{}, false
 	case s.lease == lease.Lapsed && s.running():
-		return step{}, true // the watchdog has sent the stop signal; a second one may mean "at once"
+		// Do nothing, because the lease watchdog has already sent the stop signal to the container. Some
+		// programs treat a second signal as "exit immediately".
+		return step{}, true
 	case s.lease == lease.Lapsed:
-		// SHUTDOWN tells the managers that the task has not failed.
-		return s.become(swarm.TaskStateShutdown, "shutdown", errLapsed, now), true
+		// The SHUTDOWN state tells the managers that the task has not failed.
+		return s.become(swarm.TaskStateShutdown, "shutdown", errLapsed, now).because(&api.Reason{Code: api.ReasonLeaseLost}), true
 	case s.running():
-		return step{do: stop}, true // the watchdog does not know it
+		return step{do: stop}, true // the watchdog does not know this container, so the worker must stop it
 	}
 	return step{}, false
 }
 
-// followLease keeps the lease of a task for as long as the managers give it, and the task lasts.
+// followLease keeps renewing the lease of a task for as long as the managers grant the lease and the task has
+// not exited.
 func (l *loop) followLease(e *entry) {
 	switch a := e.assignment; {
 	case l.cfg.Leases == nil:
@@ -57,7 +62,8 @@ func (l *loop) followLease(e *entry) {
 	}
 }
 
-// startContainer starts a task's container, that of an exclusive one only under the watchdog.
+// startContainer starts a task's container. The container of an exclusive task is started only after it has
+// been registered with the lease watchdog.
 func (w *Worker) startContainer(ctx context.Context, a *api.Assignment, containerID string) error {
 	if exclusive(a) {
 		if err := w.cfg.Leases.Admit(a.Task.ID, containerID); err != nil {
@@ -67,13 +73,15 @@ func (w *Worker) startContainer(ctx context.Context, a *api.Assignment, containe
 	return w.cfg.Executor.Start(ctx, containerID)
 }
 
-// engineLag is how long an engine may take to notice that a container has ended.
+// engineLag is how long an engine may take to notice that a container has exited.
 const engineLag = time.Second
 
-var errUnguarded = errors.New("exclusive: shoal cannot see the container's processes, and could not end them without the engine: run the daemon on the engine's host, in its PID namespace")
+var errUnguarded = errors.New(
+	"exclusive: shoal cannot see the container's processes, and could not end them without the engine: run the daemon on the engine's host, in its PID namespace",
+)
 
-// guard tells the watchdog of the process of an exclusive task. If the watchdog could not end it,
-// guard stops the container.
+// guard registers the main process of an exclusive task with the lease watchdog. If the watchdog would be
+// unable to kill that process, guard stops the container.
 func (w *Worker) guard(ctx context.Context, r *result) {
 	c, x := r.container, w.cfg.Executor
 	if c.Phase != Running || w.cfg.Leases.Started(r.id, c.PID, c.StopSignal) || !notify.Sleep(ctx, engineLag) {
@@ -83,7 +91,7 @@ func (w *Worker) guard(ctx context.Context, r *result) {
 	if now, err := x.Inspect(ctx, c.ID); err != nil || now.Phase != Running {
 		return
 	}
-	if x.Stop(ctx, c.ID) == nil { // otherwise the next inspection leads here again
+	if x.Stop(ctx, c.ID) == nil { // if stopping fails, the next inspection of the container tries again
 		r.err = errUnguarded
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/fake"
 	"shoal/task/lease"
@@ -21,16 +21,16 @@ const lapsed = "exclusive: stopped because its node could not renew the lease wi
 
 var terms = api.LeaseTermsOf(&swarm.ServiceSpec{})
 
-// leased is a node with the exclusive task "db".
+// leased is a test node that runs the exclusive task "db".
 type leased struct {
 	*managers
 	t      *testing.T
 	engine *fake.Engine
 	dir    string
-	away   atomic.Bool  // the leader renews nothing
-	delay  atomic.Int64 // of its answers
+	away   atomic.Bool  // the leader does not renew leases
+	delay  atomic.Int64 // the delay of the leader's responses
 	worker *task.Worker
-	end    func() // ends the daemon
+	end    func() // stops the daemon
 }
 
 func withLease(t *testing.T, cfg fake.Config, story func(n *leased)) {
@@ -63,7 +63,7 @@ func (n *leased) assign() {
 	settle()
 }
 
-// after waits, and checks the container's phase and how many stop signals it got.
+// after waits, and then checks the container's phase and how many stop signals it has received.
 func (n *leased) after(d time.Duration, phase task.Phase, signals int) {
 	n.t.Helper()
 	time.Sleep(d)
@@ -99,7 +99,7 @@ func TestExclusiveLapses(t *testing.T) {
 				fault(n)
 				n.after(terms.Stop-time.Millisecond, task.Running, 0)
 				n.after(time.Millisecond, task.Running, 1)
-				n.away.Store(false) // too late
+				n.away.Store(false) // the leader comes back too late
 				n.after(terms.Kill-terms.Stop, task.Exited, 1)
 
 				n.end()
@@ -116,7 +116,8 @@ func TestExclusiveLapses(t *testing.T) {
 	}
 }
 
-// TestExclusiveLateAnswer: the leader's wait begins when it answers, however late that arrives.
+// TestExclusiveLateAnswer checks that a delayed lease renewal does not extend the lease, because the leader's
+// wait starts when it responds, however late the response arrives.
 func TestExclusiveLateAnswer(t *testing.T) {
 	withLease(t, fake.Config{}, func(n *leased) {
 		const late = 5 * time.Second
@@ -131,7 +132,7 @@ func TestExclusiveLateAnswer(t *testing.T) {
 func TestExclusiveOutlastsRestart(t *testing.T) {
 	withLease(t, fake.Config{}, func(n *leased) {
 		n.assign()
-		n.after(terms.Renew-time.Millisecond, task.Running, 0) // the worst moment
+		n.after(terms.Renew-time.Millisecond, task.Running, 0) // just before the renewal, the worst moment for the daemon to stop
 		n.end()
 		n.after(api.DefaultLease, task.Running, 0)
 		n.start()

@@ -7,10 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A container of an earlier release is reported once, without a restart. The warning outlasts the task.
+// TestImageVolumesAreReported checks that the image volumes of a container from an earlier release are
+// reported once, without a restart. The warning remains after the task has exited.
 func TestImageVolumesAreReported(t *testing.T) {
 	found := []api.ImageVolume{{Path: "/db/data", Mount: "data"}, {Path: "/db/log", Mount: "data"}}
 	s := situation{desired: swarm.TaskStateRunning, container: &Container{ID: "c", Phase: Running, ImageVolumes: found}}

@@ -3,13 +3,13 @@ package task
 import (
 	"sync"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// inbox collects the messages for the loop. Senders never block, and the loop takes
-// everything that arrived since its last round: rounds grow under load, and nothing is
-// delayed without it.
+// inbox collects messages for the worker's event loop. Senders never block, and the loop takes all messages
+// that arrived since its last iteration. Under load, messages are therefore handled in batches, and without
+// load they are handled immediately.
 type inbox struct {
 	kick notify.Chan
 
@@ -22,8 +22,8 @@ type messages struct {
 	state   *api.NodeState      // newest desired state; nil if unchanged
 	online  *bool               // whether a manager is connected to this node; nil if unchanged
 	link    *bool               // whether the engine is connected; nil if unchanged
-	hints   map[string]struct{} // tasks whose container may have changed
-	notes   map[string]string   // progress of pulls, by task
+	hints   map[string]struct{} // IDs of tasks whose container may have changed
+	notes   map[string]string   // progress messages of image pulls, keyed by task ID
 	results []result
 	lists   []listing
 	synced  []syncing

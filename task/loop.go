@@ -11,83 +11,87 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
 )
 
-// resyncEvery bounds how long a lost event can go unnoticed. None is lost while the
-// engine is connected: this is a safety net, and should cost next to nothing.
+// resyncEvery is the interval between full resyncs with the engine, which limits how long a missed event can
+// go unnoticed. No events are missed while the engine is connected, so the resync is only a safeguard and
+// should cost almost nothing.
 const resyncEvery = time.Minute
 
-// retryMin and retryMax bound the backoff after the engine failed to do something.
+// retryMin and retryMax are the shortest and longest backoff after a failed engine operation.
 const (
 	retryMin = time.Second
 	retryMax = 30 * time.Second
 )
 
-// drainTimeout is how long a task that is to stop waits until other nodes send it no
-// new connections, counted from when this node first receives the request. The leader
-// confirms that normally within milliseconds; a daemon that restarts needs seconds.
-// After that, a node that does not answer must not block everything else: the
-// connections that it still sends are refused, and its clients can retry.
+// drainTimeout is the longest time that a stopping task waits for other nodes to stop sending it new
+// connections. It is counted from when this node first receives the stop request. The leader normally
+// confirms the draining within milliseconds, but a restarting daemon needs seconds. After the timeout the
+// task stops anyway, so that an unresponsive node cannot block everything else. Connections that this
+// unresponsive node still sends are refused, and its clients can retry.
 const drainTimeout = 10 * time.Second
 
-// entry is one task, or one container whose task is unknown.
+// entry is the worker's state for one task, or for one container whose task is unknown.
 type entry struct {
-	id         string
-	assignment *api.Assignment // nil if the managers do not list it
-	status     status
-	told       bool // status was reported since the daemon started
+	id              string
+	assignment      *api.Assignment // nil if the managers do not assign the task to this node
+	status          status
+	reported        bool // the status has been reported since the daemon started
+	mustReportAgain bool // the managers are waiting for a status report, even if the status has not changed
 
-	drainDeadline time.Time // until when its stop waits for other nodes; zero if it never had to
-	stopAt        time.Time // when this run of the daemon was told to stop it; zero if an earlier one was, or none
+	drainDeadline time.Time // until when stopping the task waits for connection draining; zero if the task never had to wait
+	// when this daemon process was told to stop the task; zero if the request came before the daemon started,
+	// or never
+	stopAt time.Time
 
 	container *Container
-	seen      bool // container is up to date since the engine was last connected
+	seen      bool // the container field has been refreshed since the engine was last connected
 	ran       bool // the container was seen running since the daemon started
 	pulled    bool
-	resumes   bool // it stays, and has not run since the host booted
+	resumes   bool // the task stays on this node across a reboot and has not run since the host booted
 
 	busy   action
-	cancel context.CancelFunc // cancels busy
-	again  bool               // the container may have changed while busy
+	cancel context.CancelFunc // cancels the action in progress (busy)
+	again  bool               // the container may have changed during the action in progress
 	queued action
 
 	tries   int
 	retryAt time.Time
 }
 
-// saw records what is known of the container; sure means that it is complete and up to
-// date.
+// saw records the observed state of the task's container. sure means that the observation is complete and up to date.
 func (e *entry) saw(c *Container, sure bool) {
 	e.container, e.seen = c, sure
 	e.ran = e.ran || c != nil && c.Phase == Running
 	e.resumes = e.resumes && !e.ran
 }
 
-// loop is the only goroutine that accesses the tasks. It only decides: anything that
-// takes time runs in other goroutines, which put the result in the inbox.
+// loop is the worker's event loop, the only goroutine that accesses the task entries. The loop only makes
+// decisions. Slow operations run in other goroutines, which put their results in the inbox.
 type loop struct {
 	*Worker
 	ctx          context.Context
 	tasks        map[string]*entry
-	dirty        map[*entry]struct{} // to be reconciled in this round
+	dirty        map[*entry]struct{} // tasks to reconcile in this iteration
 	retries      map[*entry]struct{}
 	waits        map[*entry]time.Time // when to reconcile tasks that wait for a point in time
-	blocked      map[*entry]struct{}  // tasks that wait for another writer of their volume
-	offlineSince time.Time            // since when no manager is connected to this node; zero while one is
+	blocked      map[*entry]struct{}  // tasks that wait for another task to stop writing to their volume
+	offlineSince time.Time            // when this node lost its connection to the managers; zero while it is connected
 	workQueues   map[action]*workQueue
 	actions      sync.WaitGroup
 
 	state     *api.NodeState
-	confirmed bool           // state came from the managers, not from the disk
-	kept      *api.NodeState // see Worker.Resume; nil once confirmed
+	confirmed bool           // the state field came from the managers, not from disk
+	kept      *api.NodeState // the saved state passed to Worker.Resume; nil once the managers have sent a state
 
 	up       bool // the engine is connected
 	outage   outage
-	listed   bool // tasks includes every container that the engine had when it was connected
+	listed   bool // the tasks map includes every container that the engine had when it was connected
 	listing  bool
 	relist   bool
-	fresh    bool // the next list is the first since the engine was connected
+	fresh    bool // the next container list is the first since the engine was connected
 	resyncAt time.Time
 
 	networks networks
@@ -104,7 +108,7 @@ func newLoop(ctx context.Context, w *Worker) *loop {
 	}
 }
 
-// run handles messages and reconciles until ctx ends, then waits for actions under way.
+// run handles messages and reconciles tasks until ctx is canceled, and then waits for actions in progress to finish.
 func (l *loop) run(ctx context.Context) {
 	defer l.actions.Wait()
 	timer := time.NewTimer(resyncEvery)
@@ -128,7 +132,7 @@ func (l *loop) receive(m messages) {
 		l.online(*m.online)
 	}
 	if m.state != nil {
-		l.want(m.state)
+		l.applyDesiredState(m.state)
 	}
 	if m.link != nil {
 		l.connected(*m.link)
@@ -170,7 +174,7 @@ func (l *loop) online(yes bool) {
 	l.markAllDirty()
 }
 
-// restore loads the state that the last run left on disk.
+// restore loads the task state that the previous run of the daemon saved on disk.
 func (l *loop) restore(r *record) {
 	if r == nil {
 		return
@@ -183,25 +187,32 @@ func (l *loop) restore(r *record) {
 		if st, ok := r.Status[id]; ok {
 			e.status = later(e.status, st)
 		}
-		l.statusStore.know(id, e.status)
+		l.statusStore.recordReported(id, e.status)
 	}
 }
 
-// want applies a new state from the managers.
-func (l *loop) want(s *api.NodeState) {
+// applyDesiredState applies a new desired state received from the managers.
+func (l *loop) applyDesiredState(s *api.NodeState) {
 	old := l.state
 	l.state, l.kept = s, nil
 	if !l.confirmed || old == nil || old.ClusterID != s.ClusterID {
 		l.confirmed = true
 		l.markAllDirty()
 		if old == nil || old.ClusterID != s.ClusterID {
-			l.listed, l.fresh = false, true // another cluster's containers are ours
+			l.listed, l.fresh = false, true // the cluster ID has changed, so list the containers that belong to the new cluster
 			l.list()
 		}
 	}
 	changed := old == nil || len(old.Tasks) != len(s.Tasks)
 	for id, a := range s.Tasks {
 		e := l.entry(id)
+		if a.Task.Resumable && !stopWanted(a.Task.DesiredState) {
+			e.mustReportAgain = true
+			l.markDirty(e)
+		}
+		if routesChanged(old, s, a.Task.ServiceID) && !api.Terminal(e.status.State) {
+			l.reinspect(e)
+		}
 		if e.assignment == a {
 			continue
 		}
@@ -216,10 +227,10 @@ func (l *loop) want(s *api.NodeState) {
 			e.drainDeadline = time.Now().Add(drainTimeout)
 		}
 		e.status = later(e.status, statusOf(a.Task))
-		if !e.told && isNews(e.status, a.Task.Status) {
+		if !e.reported && shouldReportStatus(e.status, a.Task.Status) || lacksRouteProbe(a.Task, e.status) {
 			l.report(e)
 		} else {
-			l.statusStore.know(id, e.status)
+			l.statusStore.recordReported(id, e.status)
 		}
 		l.markDirty(e)
 	}
@@ -237,15 +248,16 @@ func (l *loop) want(s *api.NodeState) {
 	l.statusStore.setState(s, changed)
 }
 
-// isNews reports whether a status should be reported to managers that know another one.
-func isNews(st status, known swarm.TaskStatus) bool {
+// shouldReportStatus reports whether a task's local status has new information compared with the status that the managers
+// know, and should therefore be reported.
+func shouldReportStatus(st status, known swarm.TaskStatus) bool {
 	a, b := st.ContainerStatus, known.ContainerStatus
 	return api.Before(known.State, st.State) ||
 		known.State == st.State && !api.Terminal(st.State) && a != nil && b != nil && *a != *b
 }
 
-// later returns the status that is further in a task's life. The end of a task is
-// final, whatever is learned about it afterwards.
+// later returns whichever of two statuses is further along in the task lifecycle. A terminal status is final
+// and is never replaced by later information.
 func later(a, b status) status {
 	if !api.Terminal(a.State) && api.Before(a.State, b.State) || a.State == "" {
 		return b
@@ -270,10 +282,10 @@ func (l *loop) markAllDirty() {
 	}
 }
 
-// reconcile does what can be done for every task that something changed for.
+// reconcile takes the next possible steps for every task that is marked as changed.
 func (l *loop) reconcile() {
 	now := time.Now()
-	maps.Copy(l.dirty, l.blocked) // any change may have ended their wait
+	maps.Copy(l.dirty, l.blocked) // recheck tasks that wait for a volume, because any change may have unblocked them
 	clear(l.blocked)
 	es := make([]*entry, 0, len(l.dirty))
 	for e := range l.dirty {
@@ -282,7 +294,7 @@ func (l *loop) reconcile() {
 	clear(l.dirty)
 	slices.SortFunc(es, bySlot)
 	for _, e := range es {
-		l.reconcileTask(e, now, false) // those already queued go first
+		l.reconcileTask(e, now, false) // only queue the action here, so that tasks that were queued earlier go first
 	}
 	for _, ln := range l.workQueues {
 		for e := ln.pop(); e != nil; e = ln.pop() {
@@ -292,7 +304,7 @@ func (l *loop) reconcile() {
 	l.syncNetworks()
 }
 
-// bySlot orders tasks by service and slot, as users count them.
+// bySlot sorts tasks by service and slot number, which is the order that users expect.
 func bySlot(a, b *entry) int {
 	if a.assignment != nil && b.assignment != nil {
 		x, y := a.assignment.Task, b.assignment.Task
@@ -303,8 +315,8 @@ func bySlot(a, b *entry) int {
 	return cmp.Compare(a.id, b.id)
 }
 
-// reconcileTask applies all steps of a task that take no time, and begins the next
-// action if it is the task's turn.
+// reconcileTask applies all immediate status changes of a task. If turn is true, the task is at the front of
+// its work queue, and its next engine action may begin.
 func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 	l.followLease(e)
 	if e.busy != nothing {
@@ -316,19 +328,22 @@ func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 	do := inspect
 	delete(l.waits, e)
 	if !e.seen && e.container == nil && l.listed {
-		e.seen = true // the list would contain it
+		e.seen = true // the task has no container, or the container list would have included it
 	}
 	if e.seen {
 		do = l.decide(e, now)
+	}
+	if e.mustReportAgain && e.seen && l.up && l.listed {
+		l.report(e)
 	}
 	switch {
 	case do == nothing, !l.up, !l.listed:
 		e.queued = nothing
 	case do == forget:
 		l.forget(e)
-	case do != inspect && !l.confirmed && !e.revives(do):
-		// Without managers, containers that ran are restarted, and nothing else is
-		// begun: the state on disk may be long out of date.
+	case do != inspect && !l.confirmed && !e.restartsInPlace(do):
+		// Until the managers have sent a state, only containers that were already running are restarted. No
+		// other action begins, because the state on disk may be long out of date.
 		e.queued = nothing
 	case do == start && l.waitsForWriter(e):
 		e.queued = nothing
@@ -341,7 +356,7 @@ func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 	}
 }
 
-// decide applies status changes until an action is needed.
+// decide applies status changes to a task until an engine action is needed, and returns that action.
 func (l *loop) decide(e *entry, now time.Time) action {
 	for {
 		st := next(l.situation(e), now)
@@ -357,7 +372,9 @@ func (l *loop) decide(e *entry, now time.Time) action {
 
 func (l *loop) become(e *entry, st status) {
 	e.status = st
-	l.followLease(e) // before the report: at an end, the managers give the lease to another task
+	// Update the task's lease before reporting its status, because the managers give the lease of an exited
+	// task to another task.
+	l.followLease(e)
 	l.report(e)
 	log := l.log.Debug
 	if st.Err != "" {
@@ -367,8 +384,8 @@ func (l *loop) become(e *entry, st status) {
 }
 
 func (l *loop) report(e *entry) {
-	e.told = true
-	l.statusStore.tell(e.id, e.status)
+	e.reported, e.mustReportAgain = true, false
+	l.statusStore.recordAndReport(e.id, e.status)
 }
 
 func (l *loop) forget(e *entry) {
@@ -383,7 +400,7 @@ func (l *loop) forget(e *entry) {
 	l.networks.due = true // the container may have been the last on a network
 }
 
-// reinspect requests a new inspection of a task's container.
+// reinspect schedules a new inspection of a task's container.
 func (l *loop) reinspect(e *entry) {
 	if e.busy != nothing {
 		e.again = true
@@ -400,23 +417,23 @@ func (e *entry) desired() swarm.TaskState {
 	return e.assignment.Task.DesiredState
 }
 
-// revives reports whether an action restarts a container that ran before.
-func (e *entry) revives(do action) bool {
+// restartsInPlace reports whether an action restarts a container that was running before.
+func (e *entry) restartsInPlace(do action) bool {
 	return do == start && e.status.State == swarm.TaskStateRunning
 }
 
 func (l *loop) situation(e *entry) situation {
 	s := situation{desired: e.desired(), status: e.status, container: e.container, pulled: e.pulled, offlineSince: l.offlineSince}
 	if c := e.container; c != nil && c.Phase == Exited {
-		// If this run has seen the container running, the host did not end it.
+		// If this daemon process has seen the container running, the container was not stopped by a host reboot.
 		host := !e.ran && !c.FinishedAt.IsZero() && c.FinishedAt.Before(l.cfg.Booted)
-		s.cut = host || l.outage.covers(c.FinishedAt)
+		s.stoppedWithEngine = host || l.outage.covers(c.FinishedAt)
 	}
 	s.replaced, s.resumes, s.confirmed = l.kept != nil && l.kept.Tasks[e.id] == nil, e.resumes, l.confirmed
 	if e.assignment != nil {
 		s.job = e.assignment.Task.RunsOnce()
 		s.first = e.container != nil && e.container.FinishedAt.Before(e.stopAt)
-		s.attempts, s.restarts = e.assignment.Task.Attempts, e.assignment.Task.Restarts
+		s.attempts, s.restarts = int(e.assignment.Task.Attempts), e.assignment.Task.Restarts
 		if e.assignment.Draining {
 			s.hold = e.drainDeadline
 		}
@@ -424,7 +441,8 @@ func (l *loop) situation(e *entry) situation {
 			s.policy = r.Spec.TaskTemplate.RestartPolicy
 		}
 	}
-	if s.exclusive = exclusive(e.assignment); s.exclusive && l.cfg.Leases != nil {
+	s.exclusive = exclusive(e.assignment)
+	if s.exclusive && l.cfg.Leases != nil {
 		s.lease = l.cfg.Leases.State(e.id)
 	}
 	return s
@@ -432,12 +450,12 @@ func (l *loop) situation(e *entry) situation {
 
 // retryLater schedules another attempt, after a delay that grows with each failure.
 func (l *loop) retryLater(e *entry) {
-	e.retryAt = time.Now().Add(min(retryMin<<min(e.tries, 10), retryMax))
+	e.retryAt = time.Now().Add(reconcile.Delay(retryMin, retryMax, e.tries))
 	e.tries++
 	l.retries[e] = struct{}{}
 }
 
-// wake marks the tasks whose delay is over.
+// wake marks the tasks whose retry delay or wait time has passed, so that they are reconciled.
 func (l *loop) wake(now time.Time) {
 	for e := range l.retries {
 		if !now.Before(e.retryAt) {
@@ -452,7 +470,7 @@ func (l *loop) wake(now time.Time) {
 		}
 	}
 	if !now.Before(l.resyncAt) {
-		l.resyncAt = now.Add(resyncEvery) // also while the engine is unavailable and nothing is listed
+		l.resyncAt = now.Add(resyncEvery) // advance the time even while the engine is unavailable and no containers can be listed
 		l.list()
 		l.networks.due = true
 	}

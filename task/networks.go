@@ -1,38 +1,41 @@
 package task
 
-import "time"
+import (
+	"time"
 
-// networks tracks when the engine's networks must be compared with those of the state.
-// Any one comparison may come too early: a container is still on a network that is to
-// be removed, or a container that is being created from an older state creates its
-// network again. So every change that may alter the outcome makes another comparison
-// due, even while one is under way.
+	"shoal/cluster/lib/reconcile"
+)
+
+// networks tracks when the engine's networks must be synced with the networks in the desired state. A single
+// sync may run too early. For example, a container may still be attached to a network that should be removed,
+// or a container that is being created from an older state may recreate its network. Every change that may
+// affect the result therefore schedules another sync, even while a sync is in progress.
 type networks struct {
 	due     bool
 	busy    bool
-	tries   int       // consecutive comparisons that left something to do
-	retryAt time.Time // when it is due again without a change; zero if nothing is left to do
+	tries   int       // number of consecutive network syncs that did not finish all work
+	retryAt time.Time // when to sync the networks again even without a change; zero if no work is left
 }
 
-// wake makes a comparison due when its delay is over.
+// wake schedules a network sync once the retry delay has passed.
 func (n *networks) wake(now time.Time) {
 	if !n.retryAt.IsZero() && !now.Before(n.retryAt) {
 		n.due, n.retryAt = true, time.Time{}
 	}
 }
 
-// synced records the outcome of a comparison.
+// synced records the result of a network sync, and schedules a retry if work is left.
 func (n *networks) synced(r syncing, now time.Time) {
 	n.busy = false
 	if !r.inUse && r.err == nil {
 		n.tries, n.retryAt = 0, time.Time{}
 		return
 	}
-	n.retryAt = now.Add(min(retryMin<<min(n.tries, 10), retryMax))
+	n.retryAt = now.Add(reconcile.Delay(retryMin, retryMax, n.tries))
 	n.tries++
 }
 
-// syncNetworks updates the engine's networks if a comparison is due.
+// syncNetworks updates the engine's networks to match the desired state, if a sync is due.
 func (l *loop) syncNetworks() {
 	if !l.networks.due || l.networks.busy || !l.up || !l.listed || !l.confirmed {
 		return

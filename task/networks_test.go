@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/fake"
 )
@@ -22,7 +22,7 @@ func networked(m *managers) *api.NodeState {
 	return s
 }
 
-// without returns the state that follows, with neither task nor network.
+// without returns the next state after networked, which has neither the task nor the network.
 func without(m *managers) *api.NodeState {
 	s := m.want("gone", "a")
 	s.Networks = nil
@@ -63,8 +63,8 @@ func TestNetworksGoThoughTheyWereInUse(t *testing.T) {
 	}
 }
 
-// TestNetworksGoWhenStrangersLeaveThem checks a standalone container, which keeps a
-// network for as long as it likes, and whose end causes no event.
+// TestNetworksGoWhenStrangersLeaveThem checks that a network is removed once a standalone container has left
+// it. Such a container can use the network indefinitely, and its exit causes no event.
 func TestNetworksGoWhenStrangersLeaveThem(t *testing.T) {
 	scenario(t, fake.Config{}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(networked(m))
@@ -100,8 +100,8 @@ func TestNetworksAreTriedAgain(t *testing.T) {
 	})
 }
 
-// TestNetworksGoThatWereMadeMeanwhile removes a network while a container is being
-// created for a task on it: the engine has the network again after it was checked.
+// TestNetworksGoThatWereMadeMeanwhile removes a network while a container is being created for a task on it.
+// The engine then has the network again after it was checked, and the network must still be removed.
 func TestNetworksGoThatWereMadeMeanwhile(t *testing.T) {
 	scenario(t, fake.Config{Create: 500 * time.Millisecond}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(networked(m))

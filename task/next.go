@@ -8,24 +8,24 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task/lease"
 )
 
-// Texts that users of Docker Swarm know, and that tools look for.
+// These are task error messages. Docker Swarm users know some of them, and tools match on them.
 const (
-	errUnhealthy  = "dockerexec: unhealthy container"
-	errRemoved    = "container was removed outside of shoal"
-	errNotRunning = "container is not running"
-	errCut        = "stopped with its engine"
-	errStopped    = "container was stopped outside of shoal"
-	oomKilled     = "OOM killed"
+	errUnhealthy         = "dockerexec: unhealthy container"
+	errRemoved           = "container was removed outside of shoal"
+	errNotRunning        = "container is not running"
+	errStoppedWithEngine = "stopped with its engine"
+	errStopped           = "container was stopped outside of shoal"
+	oomKilled            = "OOM killed"
 )
 
-// unlisted is the desired state of a task that the managers no longer list.
+// unlisted is the desired state of a task that the managers no longer assign to this node.
 const unlisted swarm.TaskState = ""
 
-// action is one thing that can be done with a task's container.
+// action is an operation that the worker can perform on a task's container.
 type action int
 
 const (
@@ -36,56 +36,60 @@ const (
 	start
 	stop
 	remove
-	forget // nothing is left of the task
+	forget // the task has no container left, so drop its entry
 )
 
 func (a action) String() string {
 	return [...]string{"nothing", "inspect", "pull", "create", "start", "stop", "remove", "forget"}[a]
 }
 
-// status is what is known of a task. Its Err is only for people: the managers write to
-// it, too, and no decision depends on it.
+// status is the worker's view of a task's status. Its Err field is for display only. The managers also write
+// to that field, and no decision depends on it.
 type status struct {
 	swarm.TaskStatus
-	// Unhealthy is set once a running container was found unhealthy: it must stop.
+	// Reason is the reason for Err, if the managers need to know it.
+	Reason *api.Reason `json:",omitempty"`
+	// Unhealthy is set once the running container has been found unhealthy. The container must then be stopped.
 	Unhealthy bool `json:",omitempty"`
-	// Exposed is the container's; see there.
+	// Exposed is the single TCP port that the container's image exposes, or 0. It is copied from Container.Exposed.
 	Exposed uint16 `json:",omitempty"`
-	// Listening is the container's; see there.
+	// Listening is the result of checking which of the task's ports accept connections. It is copied from
+	// Container.Listening.
 	Listening *api.Listening `json:",omitempty"`
-	// Restarts is the number of consecutive restarts in place.
+	// Restarts is the number of consecutive times that this node restarted the task's container in place.
 	Restarts int `json:",omitempty"`
-	// RestartedAt lists their times, within the restart policy's window.
+	// RestartedAt lists the times of the container's in-place restarts that are within the restart policy's window.
 	RestartedAt []time.Time `json:",omitempty"`
-	// Warning is the engine's warning when it created the container. The task's
-	// messages repeat it until the task ends.
+	// Warning is the warning that the engine returned when it created the container. It is included in the
+	// task's status message until the task exits.
 	Warning string `json:",omitempty"`
 }
 
 func statusOf(t *api.Task) status {
-	return status{TaskStatus: t.Status, Unhealthy: t.Unhealthy, Exposed: t.Exposed, Listening: t.Listening}
+	return status{TaskStatus: t.Status, Reason: t.Reason, Unhealthy: t.Unhealthy, Exposed: t.Exposed, Listening: t.Listening}
 }
 
-// situation is everything that the next step of a task depends on.
+// situation holds all inputs that determine the next step of a task.
 type situation struct {
-	desired   swarm.TaskState
-	status    status     // last known and reported
-	container *Container // nil if there is none
-	cut       bool       // the container ended because its engine stopped
-	pulled    bool       // the image was pulled, or found locally
-	hold      time.Time  // until when a stop waits for other nodes; zero if it need not wait
-	job       bool       // the task is to complete, once
-	first     bool       // the container ended before this node was told to stop it
-	exclusive bool       // it runs only with a lease
-	lease     lease.State
+	desired           swarm.TaskState
+	status            status     // the task's last known and reported status
+	container         *Container // nil if the task has no container
+	stoppedWithEngine bool       // the container exited because its engine was stopped
+	pulled            bool       // the image was pulled, or found locally
+	hold              time.Time  // until when stopping the task waits for connection draining; zero if it need not wait
+	job               bool       // the task runs once, to completion
+	first             bool       // the container exited before this node was told to stop it
+	exclusive         bool       // the task may run only while it has a lease
+	lease             lease.State
 
-	offlineSince time.Time // since when no manager is connected to this node; zero while one is
-	replaced     bool      // the host has booted without managers, who do not wait for this task
-	resumes      bool      // see entry
-	confirmed    bool      // the managers have sent a state
-	policy       *swarm.RestartPolicy
-	attempts     int         // consecutive attempts in the slot, as counted by the managers
-	restarts     []time.Time // of the slot, within the policy's window
+	offlineSince time.Time // when this node lost its connection to the managers; zero while it is connected
+	// the host rebooted while no manager was reachable, and the managers do not wait for this task to come back
+	replaced  bool
+	resumes   bool // the task stays on this node across a reboot and has not run since the host booted
+	confirmed bool // the managers have sent a desired state
+	policy    *swarm.RestartPolicy
+	attempts  int         // consecutive attempts in the slot, as counted by the managers
+	restarts  []time.Time // times of the slot's restarts within the restart policy's window
 }
 
 // step is one step in the life of a task: a status change, or an action on its
@@ -93,16 +97,16 @@ type situation struct {
 type step struct {
 	status *status
 	do     action
-	at     time.Time // when to look again if there is nothing to do; zero if only a change matters
+	at     time.Time // when to check the task again if there is nothing to do now; zero means only after a change
 }
 
-// next decides one step. It never leads from a state to an earlier one.
+// next decides the next step of a task. It never moves a task back to an earlier state.
 func next(s situation, now time.Time) step {
 	switch {
 	case s.desired == unlisted:
 		return cleanUp(s)
 	case api.Terminal(s.status.State):
-		// However the task ended, its container must not keep running.
+		// Once a task is in a terminal state, for whatever reason, its container must not keep running.
 		if s.running() {
 			return step{do: stop}
 		}
@@ -114,7 +118,7 @@ func next(s situation, now time.Time) step {
 		case s.running():
 			return step{do: stop}
 		case s.job && s.first && s.status.State == swarm.TaskStateRunning:
-			return s.observe(now) // whether it completed decides whether it runs again
+			return s.observe(now) // report the real result, because whether the job task completed decides whether it runs again
 		}
 		return s.become(swarm.TaskStateShutdown, "shutdown", "", now)
 	}
@@ -127,7 +131,7 @@ func next(s situation, now time.Time) step {
 	return s.advance(now)
 }
 
-// cleanUp removes what is left of a task that the managers do not list.
+// cleanUp returns the next step to remove the container of a task that is no longer assigned to this node.
 func cleanUp(s situation) step {
 	switch {
 	case s.container == nil:
@@ -138,12 +142,12 @@ func cleanUp(s situation) step {
 	return step{do: remove}
 }
 
-// observe makes the status follow the container.
+// observe returns the step that updates a task's status to match the state of its container.
 func (s situation) observe(now time.Time) step {
 	c, state := s.container, s.status.State
 	if c == nil {
 		if api.Before(state, swarm.TaskStateReady) {
-			return step{} // not created yet
+			return step{} // the container has not been created yet
 		}
 		return s.become(swarm.TaskStateFailed, s.status.Message, errRemoved, now)
 	}
@@ -153,16 +157,16 @@ func (s situation) observe(now time.Time) step {
 		case state == swarm.TaskStateRunning:
 			return s.become(swarm.TaskStateFailed, s.status.Message, errNotRunning, now)
 		case state == swarm.TaskStateStarting && c.Error != "":
-			return s.become(swarm.TaskStateFailed, s.status.Message, startFailed(c.Error), now)
+			return s.startFailed(s.status.Message, c.Error, now)
 		}
 	case Running:
 		switch {
 		case s.status.Unhealthy:
 			return step{do: stop}
 		case c.Health == Unhealthy:
-			// The state stays until the container has stopped: an earlier replacement
-			// would find its ports and volumes in use. The managers only stop sending
-			// it traffic.
+			// Keep the task's state until the container has stopped, because a replacement that started
+			// earlier would find the ports and volumes still in use. Until then, the managers only stop
+			// routing traffic to the task.
 			st := s.become(state, "stopping", unhealthy(c), now)
 			st.status.Unhealthy = true
 			return st
@@ -176,7 +180,7 @@ func (s situation) observe(now time.Time) step {
 		case state == swarm.TaskStateRunning && s.otherProcess():
 			return s.become(state, s.status.Message, s.status.Err, now)
 		case api.WithImageVolumes(s.status.Message, c.ImageVolumes) != s.status.Message:
-			// An earlier release started the container, and did not report these.
+			// An earlier shoal release started the container and did not report the volumes that its image declares.
 			return s.become(state, s.status.Message, s.status.Err, s.status.Timestamp)
 		default:
 			return s.observePorts()
@@ -191,11 +195,11 @@ func (s situation) observe(now time.Time) step {
 		}
 		switch {
 		case state == swarm.TaskStateStarting && c.Error != "":
-			return s.become(swarm.TaskStateFailed, s.status.Message, startFailed(c.Error), at)
+			return s.startFailed(s.status.Message, c.Error, at)
 		case s.status.Unhealthy:
 			return s.become(swarm.TaskStateFailed, "started", exitError(c, unhealthy(c)), at)
-		case c.ExitCode == 0 && s.cut:
-			return s.become(swarm.TaskStateFailed, "started", errCut, at)
+		case c.ExitCode == 0 && s.stoppedWithEngine:
+			return s.become(swarm.TaskStateFailed, "started", errStoppedWithEngine, at)
 		case c.ExitCode == 0 && c.Signalled:
 			return s.become(swarm.TaskStateFailed, "started", errStopped, at)
 		case c.ExitCode == 0:
@@ -206,11 +210,11 @@ func (s situation) observe(now time.Time) step {
 	return step{}
 }
 
-// observePorts makes the status follow the ports of a container. The task stays in its state, and
-// so keeps the time of that.
+// observePorts returns the step that updates a task's status with the ports on which its container listens.
+// The task keeps its state and the timestamp of that state.
 func (s situation) observePorts() step {
 	c := s.container
-	if c.Listening == nil || c.Listening.Equal(s.status.Listening) {
+	if s.listening().Equal(s.status.Listening) {
 		return step{}
 	}
 	return s.become(s.status.State, s.status.Message, c.PortError, s.status.Timestamp)
@@ -225,8 +229,8 @@ func (s situation) advance(now time.Time) step {
 		if s.container == nil && !s.pulled {
 			return step{do: pull}
 		}
-		// An existing container may lack networks, if the daemon ended while creating
-		// it.
+		// Run create even if the container exists. The container may be missing networks if the daemon exited
+		// while creating it.
 		return step{do: create}
 	case state == swarm.TaskStateReady, state == swarm.TaskStateStarting:
 		if s.container.Phase == Created && !api.Before(s.desired, swarm.TaskStateRunning) && s.mayStart() {
@@ -249,45 +253,49 @@ func (s situation) begun(do action, now time.Time) step {
 	return step{}
 }
 
-// noted returns the status of a task whose pull has something to tell. Docker's clients show
-// no message, but the error. The time stays that of the state.
+// noted returns the task's status with a progress message from its image pull. The text is also put in the
+// error field, because Docker clients show a task's error but not its message. The status keeps its
+// timestamp.
 func (s status) noted(text string) status {
 	s.Message, s.Err = "preparing: "+brief(text), "image: "+brief(text)
+	s.Reason = &api.Reason{Code: api.ReasonPulling}
 	return s
 }
 
 // done returns the status that follows from the outcome of an action. Callers must not
 // pass transient errors, which say nothing about the task.
 func (s situation) done(do action, err error, now time.Time) step {
-	if api.Terminal(s.status.State) || s.lease == lease.Lapsed { // next gives that as the reason
+	// Leave the status unchanged if the task has finished or its lease has expired. The function "next"
+	// reports an expired lease as the reason for the failure.
+	if api.Terminal(s.status.State) || s.lease == lease.Lapsed {
 		return step{}
 	}
 	switch {
 	case err == nil && do == pull && s.status.Err != "":
 		st := s.status
-		st.Message, st.Err = "preparing", ""
+		st.Message, st.Err, st.Reason = "preparing", "", nil
 		return step{status: &st}
 	case err == nil && do == create:
 		return s.become(swarm.TaskStateReady, "prepared", "", now)
 	case err != nil && (do == pull || do == create):
-		return s.become(swarm.TaskStateRejected, "preparing", err.Error(), now)
+		return s.become(swarm.TaskStateRejected, "preparing", err.Error(), now).because(api.ErrorReason(err))
 	case do == start && s.status.State == swarm.TaskStateRunning:
-		return step{} // the container is as before, and the start is retried later
+		return step{} // the restart left the container's status unchanged; a failed start is retried later
 	case err != nil && do == start:
-		return s.become(swarm.TaskStateFailed, "starting", startFailed(err.Error()), now)
+		return s.startFailed("starting", err.Error(), now)
 	}
 	return step{}
 }
 
-// interrupts reports whether an action under way has become pointless. Only a pull is
-// worth canceling: the engine finishes anything else, and a caller that stops waiting
-// does not learn the outcome.
+// interrupts reports whether an action in progress is no longer needed and should be canceled. Only an image
+// pull is worth canceling. The engine finishes all other operations anyway, and a caller that stops waiting
+// would not learn the result.
 func interrupts(desired swarm.TaskState, doing action) bool {
 	return doing == pull && (desired == unlisted || stopWanted(desired))
 }
 
-// stopWanted reports whether a desired state means that the task must not run.
-// COMPLETE, the desired state of jobs, means the opposite.
+// stopWanted reports whether a desired state means that the task must not run. COMPLETE, the desired state of
+// job tasks, means that the task should run.
 func stopWanted(desired swarm.TaskState) bool {
 	return !api.Before(desired, swarm.TaskStateShutdown)
 }
@@ -303,28 +311,35 @@ func (s situation) running() bool { return s.container != nil && s.container.Pha
 
 // become returns the step to a new status, with details from the container.
 func (s situation) become(state swarm.TaskState, message, err string, at time.Time) step {
-	st := status{TaskStatus: swarm.TaskStatus{Timestamp: at.UTC(), State: state, Message: message, Err: brief(err)}, Restarts: s.status.Restarts, RestartedAt: s.status.RestartedAt, Warning: s.status.Warning, Listening: s.status.Listening}
+	st := status{
+		TaskStatus:  swarm.TaskStatus{Timestamp: at.UTC(), State: state, Message: message, Err: brief(err)},
+		Restarts:    s.status.Restarts,
+		RestartedAt: s.status.RestartedAt,
+		Warning:     s.status.Warning,
+		Listening:   s.status.Listening,
+	}
 	if c := s.container; c != nil {
 		st.Warning = cmp.Or(c.Warning, st.Warning)
 		st.ContainerStatus = &swarm.ContainerStatus{ContainerID: c.ID, PID: c.PID, ExitCode: c.ExitCode}
-		st.PortStatus.Ports, st.Exposed = c.Ports, c.Exposed
-		if c.Listening != nil {
-			st.Listening = c.Listening
-		}
+		st.PortStatus.Ports = c.Ports
+		st.Exposed = cmp.Or(c.Exposed, s.status.Exposed) // Right after the daemon has started, the executor may not know the routes yet.
+		st.Listening = s.listening()
 	} else {
 		st.ContainerStatus = s.status.ContainerStatus
 	}
 	if !api.Terminal(state) {
 		st.Message = api.WithWarning(message, brief(st.Warning))
 	}
-	if c := s.container; c != nil { // also after the end: a job has no running task between two runs
+	// Add the warning about image-declared volumes for exited tasks too, because a job has no running task
+	// between two runs.
+	if c := s.container; c != nil {
 		st.Message = api.WithImageVolumes(st.Message, c.ImageVolumes)
 	}
 	return step{status: &st}
 }
 
-// maxError limits an error's length, in bytes. Engines and runtimes quote their input;
-// for a log or a table row the beginning is enough.
+// maxError limits the length of a task's error, in bytes. Engines and container runtimes quote their input in
+// errors, and the beginning is enough for a log line or a table row.
 const maxError = 1 << 10
 
 func brief(err string) string {
@@ -334,7 +349,7 @@ func brief(err string) string {
 	return strings.ToValidUTF8(err[:maxError], "") + "..."
 }
 
-// unhealthy returns the error of an unhealthy container, with the output of its check.
+// unhealthy returns the error message for an unhealthy container, including the output of its health check.
 func unhealthy(c *Container) string {
 	if c.HealthOutput == "" {
 		return errUnhealthy
@@ -342,10 +357,19 @@ func unhealthy(c *Container) string {
 	return errUnhealthy + ": " + c.HealthOutput
 }
 
-func startFailed(why string) string { return "starting container failed: " + why }
+// startFailed returns the step to the status of a task whose container the engine could not start.
+func (s situation) startFailed(message, why string, at time.Time) step {
+	return s.become(swarm.TaskStateFailed, message, "starting container failed: "+why, at).because(&api.Reason{Code: api.ReasonStartFailed})
+}
 
-// exitError returns why the end of a container is a failure. Cause is the problem that
-// was found while it still ran.
+// because attaches a machine-readable reason to the new task status that a step sets.
+func (st step) because(reason *api.Reason) step {
+	st.status.Reason = reason
+	return st
+}
+
+// exitError returns the error message for a container whose exit counts as a failure. cause is a problem that
+// was detected while the container was still running.
 func exitError(c *Container, cause string) string {
 	switch {
 	case c.ExitCode == 0:

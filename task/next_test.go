@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestNext(t *testing.T) {
@@ -33,14 +33,14 @@ func TestNext(t *testing.T) {
 		name      string
 		desired   swarm.TaskState
 		state     swarm.TaskState
-		err       string // reported before
-		unhealthy bool   // known before
-		open      bool   // port 80 was found to be
+		err       string // the error that was reported earlier
+		unhealthy bool   // the task was already known to be unhealthy
+		open      bool   // port 80 was found to be open
 		container *Container
 		pulled    bool
 		hold      time.Duration // time left to wait for other nodes
 		job       bool
-		first     bool // it ended before it was to stop
+		first     bool // the container exited before it was told to stop
 
 		do     action
 		become swarm.TaskState
@@ -210,8 +210,8 @@ func TestErrorsAreBrief(t *testing.T) {
 	}
 }
 
-// TestNextOnlyForwards checks that whatever happens, in whatever order, a task never
-// goes backwards, never starts twice, and reaches a final state.
+// TestNextOnlyForwards checks that for any sequence of events, a task's state never goes backwards, the task
+// never starts twice, and it reaches a final state.
 func TestNextOnlyForwards(t *testing.T) {
 	desires := []swarm.TaskState{unlisted, swarm.TaskStateReady, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateRemove}
 	phases := []Phase{Created, Running, Exited}
@@ -283,7 +283,7 @@ func TestWarning(t *testing.T) {
 	see(next(s, time.Now()), "finished")
 }
 
-// TestProgress: what a pull tells is shown until the image is there.
+// TestProgress checks that the progress of a pull is shown in the task's status until the image has arrived.
 func TestProgress(t *testing.T) {
 	s := situation{status: status{TaskStatus: swarm.TaskStatus{State: swarm.TaskStatePreparing, Message: "preparing", Timestamp: time.Unix(1, 0)}}}
 	s.status = s.status.noted("42% of 203MB from h1")

@@ -8,36 +8,38 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/lib/reconcile"
 )
 
-// A node without a connection to a manager keeps its tasks running by itself: a
-// container that ends is restarted in place if the restart policy of its revision
-// allows it. It stays the same task, RUNNING, because a task never goes backwards and
-// only managers create new ones. Once the managers are back, they decide again.
+// A node that has no connection to a manager keeps its tasks running on its own. A container that exits is
+// restarted in place if the restart policy of its revision allows it. The task stays the same task, in the
+// RUNNING state, because a task never returns to an earlier state and only managers create new tasks. Once
+// the managers are reachable again, they take over the restart decisions.
 
 const (
-	// offlineGrace is how long a node is without managers before it restarts
-	// containers: several times what they need to elect a leader, which may decide
-	// otherwise.
+	// offlineGrace is how long a node must be disconnected from the managers before it restarts containers on
+	// its own. It is several times as long as a leader election, because a new leader may decide differently.
 	offlineGrace = 5 * time.Second
-	// restartMin and restartMax bound the backoff between two starts.
+	// restartMin and restartMax are the shortest and longest backoff between two in-place starts of a container.
 	restartMin = time.Second
 	restartMax = 5 * time.Minute
-	// stableRun is how long a container must have run for its failures to be counted
-	// from the start again, if its policy has no window.
+	// stableRun is how long a container must run before its count of consecutive failures is reset. It
+	// applies if the restart policy has no window.
 	stableRun = time.Minute
-	// maxRestarts is how many restarts within a window are remembered. Policies that
-	// allow more restart without limit while there are no managers.
+	// maxRestarts is the maximum number of restart times that are recorded within a restart policy's window.
+	// A policy that allows more restarts than this has no limit while no manager is reachable.
 	maxRestarts = 100
 )
 
-// restartable reports whether a task's container that ended is to be restarted here if
-// no manager returns. That requires that it was seen running: containers that fail to
-// start are left to the managers. So are jobs: they may run again elsewhere by now. An
-// exclusive task is restarted only while its lease lasts. A task that stays goes on
-// after a reboot even if there are managers.
+// restartable reports whether this node should restart a task's exited container in place if no manager
+// becomes reachable. The container must have been seen running, so containers that fail to start are left to
+// the managers. Jobs are also left to the managers, because they may already be running again on another
+// node. An exclusive task is restarted only while its lease is valid. A task that stays on its node across a
+// reboot is restarted after the reboot even if managers are reachable.
 func (s situation) restartable() bool {
-	if s.job || s.replaced || !s.mayStart() || s.offlineSince.IsZero() && !s.resumes || s.status.State != swarm.TaskStateRunning || s.desired != swarm.TaskStateRunning {
+	if s.job || s.replaced || !s.mayStart() || s.offlineSince.IsZero() && !s.resumes || s.status.State != swarm.TaskStateRunning ||
+		s.desired != swarm.TaskStateRunning {
 		return false
 	}
 	p := s.policy
@@ -48,7 +50,7 @@ func (s situation) restartable() bool {
 	case swarm.RestartPolicyConditionNone:
 		return false
 	case swarm.RestartPolicyConditionOnFailure:
-		if s.container.ExitCode == 0 && !s.status.Unhealthy && !s.cut && !s.container.Signalled {
+		if s.container.ExitCode == 0 && !s.status.Unhealthy && !s.stoppedWithEngine && !s.container.Signalled {
 			return false
 		}
 	}
@@ -61,8 +63,8 @@ func (s situation) restartable() bool {
 	return s.stable() || uint64(s.attempts+s.status.Restarts) < *p.MaxAttempts
 }
 
-// window returns the time in which the policy counts restarts, or 0 if it counts
-// consecutive ones.
+// window returns the period in which the restart policy counts restarts, or 0 if the policy counts
+// consecutive restarts.
 func (s situation) window() time.Duration {
 	if p := s.policy; p != nil && p.Window != nil {
 		return *p.Window
@@ -70,19 +72,20 @@ func (s situation) window() time.Duration {
 	return 0
 }
 
-// within returns the restarts in the window that ends with the container's end.
+// within returns the restart times that fall within the restart policy's window, counted back from the
+// container's exit.
 func (s situation) within(restarts []time.Time) []time.Time {
 	begin := s.ended().Add(-s.window())
 	return slices.DeleteFunc(slices.Clone(restarts), func(at time.Time) bool { return !at.After(begin) })
 }
 
-// restart restarts a container when its delay is over.
+// restart returns the step that restarts an exited container in place once its restart delay has passed.
 func (s situation) restart(now time.Time) step {
 	switch {
 	case s.offlineSince.IsZero() && s.confirmed:
 		return step{do: start}
 	case s.offlineSince.IsZero():
-		return step{} // the state is on its way, and may stop the task
+		return step{} // wait for the desired state from the managers, which may stop the task
 	}
 	at := s.offlineSince.Add(offlineGrace)
 	if due := s.ended().Add(s.backOff()); due.After(at) {
@@ -94,8 +97,7 @@ func (s situation) restart(now time.Time) step {
 	return step{do: start}
 }
 
-// ended returns when the container ended, or when the last attempt to start it was
-// made.
+// ended returns the time at which the container exited, or the time of the last attempt to start it if that is later.
 func (s situation) ended() time.Time {
 	if at := s.container.FinishedAt; at.After(s.status.Timestamp) {
 		return at
@@ -103,8 +105,7 @@ func (s situation) ended() time.Time {
 	return s.status.Timestamp
 }
 
-// stable reports whether the container ran so long that its end says nothing about its
-// start.
+// stable reports whether the container ran long enough that its exit does not count as a failed start.
 func (s situation) stable() bool {
 	return s.ended().Sub(s.status.Timestamp) >= cmp.Or(s.window(), stableRun)
 }
@@ -124,15 +125,11 @@ func (s situation) backOff() time.Duration {
 	}
 	failures := s.inARow()
 	if p := s.policy; s.window() > 0 && p.MaxAttempts != nil {
-		failures -= int(min(*p.MaxAttempts, math.MaxInt32)) // longer delays would keep the window from filling up
+		// Do not grow the backoff during the first MaxAttempts restarts. With a longer backoff, the restart
+		// limit could never be reached within the restart policy's window.
+		failures -= int(min(*p.MaxAttempts, math.MaxInt32))
 	}
-	for range failures {
-		if wait >= restartMax {
-			break
-		}
-		wait = min(2*wait, restartMax)
-	}
-	return wait
+	return reconcile.Delay(wait, max(wait, restartMax), failures)
 }
 
 // restarted returns the status of a task whose container is being restarted.
@@ -142,7 +139,7 @@ func (s situation) restarted(now time.Time) step {
 	if n > 1 {
 		times = fmt.Sprintf("%d times", n)
 	}
-	message := "started again " + times + " while no manager was there"
+	message := "restarted " + times + " while no manager was reachable"
 	if s.offlineSince.IsZero() {
 		message = "started again after a reboot"
 	}

@@ -110,7 +110,7 @@ func TestStartedAgainIsTold(t *testing.T) {
 	}
 	now := time.Unix(20, 0)
 	st := s.begun(start, now).status
-	if st.Restarts != 2 || st.Unhealthy || st.State != swarm.TaskStateRunning || st.Message != "started again 2 times while no manager was there" {
+	if st.Restarts != 2 || st.Unhealthy || st.State != swarm.TaskStateRunning || st.Message != "restarted 2 times while no manager was reachable" {
 		t.Fatalf("%+v", st)
 	}
 	s.status, s.container = *st, &Container{ID: "c", Phase: Running, PID: 8}

@@ -2,16 +2,17 @@ package task
 
 import (
 	"slices"
-	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // A task that must be the only writer of a volume (api.TaskVolume.OneWriter) is not started while the
-// container of a task that it replaces may still run. Every start passes this check, and it relies on the
-// engine's containers, so it also holds for tasks that the managers have given up or do not know.
+// container of a task that it replaces may still be running. Every container start goes through this check.
+// The check is based on the engine's containers, so it also covers tasks that the managers have marked as
+// orphaned or do not know about.
 
-// waitsForWriter reports whether a task must not start yet, and says so in its status.
+// waitsForWriter reports whether a task must wait for another writer of its volume before it starts. It also
+// shows the reason for the wait in the task's status.
 func (l *loop) waitsForWriter(e *entry) bool {
 	other, volume := l.otherWriter(e)
 	why := ""
@@ -19,15 +20,20 @@ func (l *loop) waitsForWriter(e *entry) bool {
 		why = api.WaitsForWriter(volume, other.id)
 		l.blocked[e] = struct{}{}
 	}
-	if e.status.Err != why && (why != "" || strings.HasPrefix(e.status.Err, api.OneWriterPrefix)) {
+	waited := api.TaskStatusReason(e.status.TaskStatus, e.status.Reason).Code == api.ReasonWaitsForWriter
+	if e.status.Err != why && (why != "" || waited) {
 		st := e.status
-		st.Err = why
+		st.Err, st.Reason = why, nil
+		if why != "" {
+			st.Reason = &api.Reason{Code: api.ReasonWaitsForWriter}
+		}
 		l.become(e, st)
 	}
 	return other != nil
 }
 
-// otherWriter returns a task that e has to wait for, and the name of the volume; nil if there is none.
+// otherWriter returns a task that e must wait for because it writes to the same volume, and the name of that
+// volume. It returns nil if there is no such task.
 func (l *loop) otherWriter(e *entry) (other *entry, volume string) {
 	for _, v := range e.assignment.Task.Volumes {
 		if !v.OneWriter {
@@ -37,7 +43,7 @@ func (l *loop) otherWriter(e *entry) (other *entry, volume string) {
 			if o == e || !o.mayRun() || !o.writes(v.Name) || !l.mustEndFirst(o, e, v.Name) {
 				continue
 			}
-			if other == nil || o.id < other.id { // the status names the same task each time
+			if other == nil || o.id < other.id { // choose the lowest ID, so that the status always names the same task
 				other, volume = o, v.Name
 			}
 		}
@@ -45,7 +51,8 @@ func (l *loop) otherWriter(e *entry) (other *entry, volume string) {
 	return other, volume
 }
 
-// mayRun reports whether the task's container runs, or may run without the worker knowing it yet.
+// mayRun reports whether the task's container is running, or could be running without the worker having
+// observed that yet.
 func (e *entry) mayRun() bool {
 	if e.container == nil {
 		return false
@@ -54,9 +61,10 @@ func (e *entry) mayRun() bool {
 	return e.container.Phase == Running || e.busy == start || unknown
 }
 
-// mustEndFirst reports whether a task has to end before the next one may write a volume: it is in the same slot,
-// or it is being stopped and its service gives up the volume. Other replicas, other services and one-off tasks
-// share the volume because a user asked for that.
+// mustEndFirst reports whether the task old must exit before the task next may write to a volume. That is the
+// case if both tasks are in the same slot, or if old is being stopped and its service is giving up the
+// volume. Other replicas, other services and one-off tasks may share the volume, because the user configured
+// them that way.
 func (l *loop) mustEndFirst(old, next *entry, volume string) bool {
 	if old.assignment == nil {
 		return true
@@ -76,7 +84,8 @@ func (e *entry) leaving() bool {
 	return e.assignment == nil || stopWanted(e.desired()) || api.Terminal(e.status.State)
 }
 
-// keepsWriting reports whether a service has a task on this node that is meant to write a volume.
+// keepsWriting reports whether a service has a task on this node that should keep running and that writes to
+// the volume.
 func (l *loop) keepsWriting(serviceID, volume string) bool {
 	for _, e := range l.tasks {
 		if !e.leaving() && e.assignment.Task.ServiceID == serviceID && e.assignment.Task.OneOff == nil && e.writes(volume) {
@@ -91,6 +100,6 @@ func (e *entry) writes(volume string) bool {
 	if e.container != nil && slices.Contains(e.container.Writes, volume) {
 		return true
 	}
-	a := e.assignment // a container that is being started has not been inspected yet
+	a := e.assignment // fall back to the spec, because a container that is being started has not been inspected yet
 	return a != nil && a.Revision != nil && slices.Contains(api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot), volume)
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/fake"
 )
 
-// writer describes a task that mounts the volume "data".
+// writer describes a test task that mounts the volume "data".
 type writer struct {
 	id, service string
 	slot        int
@@ -74,7 +74,8 @@ func TestOneWriter(t *testing.T) {
 				w.Set(stateWith(old))
 				settle()
 				all := append(c.others, next)
-				if old.desired = c.old.desired; old.desired != unlisted {
+				old.desired = c.old.desired
+				if old.desired != unlisted {
 					all = append(all, old)
 				}
 				w.Set(stateWith(all...))
@@ -112,7 +113,7 @@ func TestOneWriterAfterDaemonRestart(t *testing.T) {
 		settle()
 		end()
 
-		w, end = run(t, cfg) // it has no saved state: only the engine knows the old task
+		w, end = run(t, cfg) // the new worker has no saved state, so only the engine knows about the old task
 		defer end()
 		w.Set(stateWith(writer{id: "new", service: "db", slot: 1, desired: swarm.TaskStateRunning, alone: true}))
 		pass(5 * time.Second)
@@ -122,7 +123,8 @@ func TestOneWriterAfterDaemonRestart(t *testing.T) {
 	})
 }
 
-// A leftover container that the engine cannot inspect is never removed. It must hold up only the volumes that it mounts.
+// A leftover container that the engine cannot inspect is never removed. It must only block tasks that use the
+// volumes that it mounts.
 func TestOneWriterWithContainerThatCannotBeInspected(t *testing.T) {
 	for name, c := range map[string]struct {
 		readOnly bool
@@ -159,7 +161,7 @@ func TestOneWriterWithContainerThatCannotBeInspected(t *testing.T) {
 	}
 }
 
-// The managers may give up a task before its new container has been inspected for the first time.
+// The managers may withdraw a task before its new container has been inspected for the first time.
 func TestOneWriterWithContainerThatWasNeverInspected(t *testing.T) {
 	for name, c := range map[string]struct {
 		start        time.Duration

@@ -36,19 +36,19 @@ func TestStoppedWithItsHost(t *testing.T) {
 	now := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 	onFailure := &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
 	s := situation{
-		desired: swarm.TaskStateRunning, cut: true, policy: onFailure,
+		desired: swarm.TaskStateRunning, stoppedWithEngine: true, policy: onFailure,
 		status:    status{TaskStatus: swarm.TaskStatus{State: swarm.TaskStateRunning, Timestamp: now.Add(-time.Hour)}},
 		container: &Container{ID: "c", Phase: Exited, FinishedAt: now.Add(-time.Minute)},
 	}
-	if st := next(s, now); st.status == nil || st.status.State != swarm.TaskStateFailed || st.status.Err != errCut {
+	if st := next(s, now); st.status == nil || st.status.State != swarm.TaskStateFailed || st.status.Err != errStoppedWithEngine {
 		t.Errorf("%+v", st)
 	}
-	s.offlineSince = now.Add(-time.Hour) // restarted in place, as after a failure
+	s.offlineSince = now.Add(-time.Hour) // without managers, the container is restarted in place, as after a failure
 	if st := next(s, now); st.do != start {
 		t.Errorf("alone: %+v", st)
 	}
-	s.cut, s.offlineSince = false, time.Time{}
-	s.container.Signalled = true // by its engine, or by hand
+	s.stoppedWithEngine, s.offlineSince = false, time.Time{}
+	s.container.Signalled = true // stopped by the engine, or manually
 	if st := next(s, now); st.status == nil || st.status.State != swarm.TaskStateFailed || st.status.Err != errStopped {
 		t.Errorf("stopped from outside: %+v", st)
 	}

@@ -5,15 +5,18 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// After a reboot, the containers of tasks that stay (api.Stays) are started again, with or without
-// managers: these have kept the tasks' slots for them.
+// After a reboot, the node restarts the containers of tasks that stay assigned to a node while it is down
+// (api.Stays). It does so even if no manager is reachable, because the managers have kept the slots of these
+// tasks reserved.
 
-// resume marks the tasks of the state that Worker.Resume got.
+// resume marks the tasks in the saved state that was passed to Worker.Resume, so that their containers are
+// restarted after the reboot.
 func (l *loop) resume() {
-	if l.kept, l.resumed = l.resumed, nil; l.kept == nil {
+	l.kept, l.resumed = l.resumed, nil
+	if l.kept == nil {
 		return
 	}
 	for id := range l.kept.Tasks {
@@ -23,11 +26,11 @@ func (l *loop) resume() {
 	}
 }
 
-// lostFiles returns the state with the secrets and configs that a container needs before an action,
-// because the reboot has lost them; nil if it needs none.
+// lostFiles returns the node state from which a container's secrets and configs must be restored before the
+// given action, because the reboot has erased them. It returns nil if nothing needs to be restored.
 func (l *loop) lostFiles(e *entry, do action) *api.NodeState {
 	switch {
-	case !e.resumes || !e.revives(do):
+	case !e.resumes || !e.restartsInPlace(do):
 		return nil
 	case l.confirmed:
 		return l.state

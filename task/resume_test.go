@@ -11,13 +11,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/fake"
 )
 
-// rebooted runs tasks a and b, and starts another worker after their containers have ended with the host.
-// Only a stays. restored returns the indexes of the states from which files were restored.
+// rebooted runs tasks a and b, simulates a reboot that stops their containers, and starts a new worker. Only
+// task a is marked to stay on its node. restored returns the indexes of the states from which files were
+// restored.
 func rebooted(t *testing.T, restoreErr error, story func(e *fake.Engine, m *managers, w *task.Worker, restored func() []uint64)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -91,7 +92,7 @@ func TestResumeWithManagers(t *testing.T) {
 		if got := restored(); !slices.Equal(got, []uint64{s.Index}) || e.Container("a").Phase != task.Running {
 			t.Errorf("files were restored from states %v, and the container is %s", got, e.Container("a").Phase)
 		}
-		e.Exit("a", 1) // from now on the managers decide
+		e.Exit("a", 1) // from now on, the managers decide about restarts
 		settle()
 		m.expect(t, "a", swarm.TaskStateFailed, "task: non-zero exit (1)")
 	})
@@ -110,7 +111,8 @@ func TestResumeOfReleasedTask(t *testing.T) {
 	})
 }
 
-// TestResumeFails: without managers the node tries again; with them, the task fails and can be replaced.
+// TestResumeFails covers a task that fails to resume after a reboot. Without managers, the node retries. With
+// managers, the task fails and can be replaced.
 func TestResumeFails(t *testing.T) {
 	rebooted(t, errors.New("no space left on device"), func(_ *fake.Engine, m *managers, w *task.Worker, restored func() []uint64) {
 		pass(time.Minute)

@@ -8,15 +8,15 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// statusStore holds what is known of every task, for the goroutines that report it to
-// the managers and save it to disk. They read at their own pace, and always the newest.
+// statusStore holds the status of every task for the goroutines that report statuses to the managers and save
+// them to disk. These goroutines read at their own pace and always get the newest status.
 type statusStore struct {
-	report notify.Chan // wakes the reporter
-	save   notify.Chan // wakes the saver
+	report notify.Chan // wakes the goroutine that reports statuses to the managers
+	save   notify.Chan // wakes the goroutine that saves statuses to disk
 
 	mu     sync.Mutex
 	state  *api.NodeState
@@ -33,7 +33,7 @@ func newStatusStore() *statusStore {
 	}
 }
 
-// setState records the desired state. worthSaving reports whether more changed than the
+// setState records the desired state. worthSaving is true if the state has changes other than the task
 // statuses that this node reported itself.
 func (l *statusStore) setState(s *api.NodeState, worthSaving bool) {
 	l.mu.Lock()
@@ -51,22 +51,23 @@ func (l *statusStore) wanted() *api.NodeState {
 	return l.state
 }
 
-// know records a status that the managers already have.
-func (l *statusStore) know(id string, st status) {
+// recordReported records a task status that the managers already have, without reporting it again.
+func (l *statusStore) recordReported(id string, st status) {
 	l.mu.Lock()
 	l.status[id] = st
 	l.mu.Unlock()
 }
 
-// tell records a status and schedules its report.
-func (l *statusStore) tell(id string, st status) {
+// recordAndReport records a task status and queues it to be reported to the managers.
+func (l *statusStore) recordAndReport(id string, st status) {
 	l.mu.Lock()
 	l.status[id] = st
 	l.unsent[id] = struct{}{}
 	l.mu.Unlock()
 	l.report.Notify()
-	// The end of a task may outlive its container, and an ended container does not show
-	// whether it had been serving. Everything else can be found again.
+	// Save only terminal states and the running state. A task's terminal state may be needed after its
+	// container is removed, and an exited container does not show whether it had been serving. All other
+	// states can be recovered from the engine.
 	if api.Terminal(st.State) || st.State == swarm.TaskStateRunning {
 		l.save.Notify()
 	}
@@ -86,15 +87,17 @@ func (l *statusStore) takeUnsent() []api.TaskReport {
 	rs := make([]api.TaskReport, 0, len(l.unsent))
 	for id := range l.unsent {
 		st := l.status[id]
-		rs = append(rs, api.TaskReport{TaskID: id, Status: st.TaskStatus, Unhealthy: st.Unhealthy, Exposed: st.Exposed, Listening: st.Listening})
+		rs = append(rs, api.TaskReport{
+			TaskID: id, Status: st.TaskStatus, Reason: st.Reason, Unhealthy: st.Unhealthy, Exposed: st.Exposed, Listening: st.Listening,
+		})
 	}
 	clear(l.unsent)
 	slices.SortFunc(rs, func(a, b api.TaskReport) int { return cmp.Compare(a.TaskID, b.TaskID) })
 	return rs
 }
 
-// reportTo reports new statuses until ctx ends. Those that arrive during one call to
-// report are coalesced for the next.
+// reportTo reports new task statuses until ctx is canceled. Statuses that arrive during one call to report
+// are batched for the next call.
 func (l *statusStore) reportTo(ctx context.Context, report func([]api.TaskReport)) {
 	for {
 		select {

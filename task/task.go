@@ -1,8 +1,8 @@
-// Package task runs on every node: it makes the containers of one engine match the
-// managers' desired state for this node, and reports the status of each task.
+// Package task runs on every node. It reconciles the containers of the node's engine with the desired state
+// from the managers, and reports the status of each task.
 //
-// A task's state never goes backwards, and only managers replace tasks. The pure
-// function next decides each step; the Worker carries it out.
+// A task's state never goes backwards, and only managers replace tasks. The pure function next decides each
+// step, and the Worker executes it.
 package task
 
 import (
@@ -11,53 +11,52 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Executor drives one engine. Its methods may be called concurrently, but not for the
-// same task.
+// Executor controls one container engine. Its methods may be called concurrently, but not for the same task.
 //
-// An error of kind errdefs.ErrUnavailable means that the engine could not be asked,
-// which says nothing about the task; errdefs.ErrNotFound means that there is no such
-// container. Any other error is about the task, in one line for the user.
+// An error of kind errdefs.ErrUnavailable means that the engine could not be reached, and says nothing about
+// the task. errdefs.ErrNotFound means that the container does not exist. Any other error concerns the task
+// and is a one-line message for the user.
 type Executor interface {
-	// Watch connects to the engine. It calls up once no later event can be missed, and
-	// hint whenever a task's container may have changed. It returns when the connection
-	// is lost. A hint carries no facts: Inspect does.
+	// Watch connects to the engine and watches its events. It calls up as soon as no later event can be
+	// missed, and calls hint whenever a task's container may have changed. A hint does not say what changed;
+	// use Inspect to find out. Watch returns when the connection is lost.
 	Watch(ctx context.Context, up func(), hint func(taskID string)) error
 
-	// List returns every container with the cluster's label. Only the fields that
-	// Container marks as listed are set.
+	// List returns every container with the cluster's label. It fills in only the fields ID, TaskID, Phase,
+	// Health and Writes of each Container.
 	List(ctx context.Context, clusterID string) ([]Container, error)
 
-	// Inspect returns everything about one container.
+	// Inspect returns all information about one container.
 	Inspect(ctx context.Context, containerID string) (*Container, error)
 
-	// Pull makes sure that the task's image is present. It calls note with its progress, if
-	// that takes long.
+	// Pull makes sure that the task's image is present. If pulling takes a long time, Pull reports its
+	// progress by calling note.
 	Pull(ctx context.Context, a *api.Assignment, note func(string)) error
 
-	// Create creates the task's container and attaches it to its networks. It is
-	// idempotent, and completes what an earlier call left unfinished. The warning names
-	// features that the container has to do without; "" for none.
+	// Create creates the task's container and attaches it to its networks. It is idempotent, and completes
+	// what an earlier call left unfinished. The warning names requested features that are not available to
+	// the container, and is "" if there are none.
 	Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (containerID, warning string, err error)
 
 	// Start starts a container that was created.
 	Start(ctx context.Context, containerID string) error
 
-	// Stop sends the container its stop signal, waits for its grace period and kills
-	// it. Both were set when it was created, so that a container ends as its owner
-	// wished even if its task is unknown.
+	// Stop sends the container its stop signal, waits for its grace period and then kills it. The signal and
+	// the grace period were set when the container was created, so that it stops as configured even if its
+	// task is unknown.
 	Stop(ctx context.Context, containerID string) error
 
 	// Remove removes a container and its anonymous volumes.
 	Remove(ctx context.Context, containerID string) error
 
-	// SyncNetworks removes the cluster's networks that are not in the state, and
-	// creates the attachable ones that are, which standalone containers need. Networks
-	// that a container still uses stay, and inUse reports that. It is idempotent. It
-	// calls state only once nothing else creates networks: an older state could remove
-	// a network that a task has just been given.
+	// SyncNetworks removes the cluster's networks that are not in the desired state, and creates the
+	// attachable networks that are in it, which standalone containers need. Networks that a container still
+	// uses are kept, and inUse reports whether there are any. SyncNetworks is idempotent. It calls state only
+	// when no other operation is creating networks, because an older state could make it remove a network
+	// that was just created for a task.
 	SyncNetworks(ctx context.Context, state func() *api.NodeState) (inUse bool, err error)
 }
 
@@ -75,7 +74,7 @@ const (
 // Health is the result of a container's health check.
 type Health string
 
-// The results of a health check. A container without one has NoHealth.
+// The possible results of a health check. A container without a health check has NoHealth.
 const (
 	NoHealth  Health = ""
 	Starting  Health = "starting"
@@ -85,34 +84,34 @@ const (
 
 // Container is the engine's view of a task's container.
 type Container struct {
-	ID     string // listed
-	TaskID string // listed
-	Phase  Phase  // listed
-	Health Health // listed
-	// Writes has the names of the volumes that it mounts with write access.
-	Writes []string // listed
+	ID     string // the container's ID, which Executor.List fills in
+	TaskID string // the ID of the container's task, which Executor.List fills in
+	Phase  Phase  // the container's state, which Executor.List fills in
+	Health Health // the result of the container's health check, which Executor.List fills in
+	// Writes lists the names of the volumes that the container mounts with write access.
+	Writes []string // Executor.List fills in this field.
 
 	PID        int
-	StopSignal string // as the engine names it; "" for SIGTERM
+	StopSignal string // the signal's name as the engine reports it; "" means SIGTERM
 	ExitCode   int
 	OOMKilled  bool
-	Signalled  bool // it was sent a signal that ends it
-	// Error is why the engine could not start it, in one line.
+	Signalled  bool // the container was sent a signal that terminates it
+	// Error is a one-line reason why the engine could not start the container.
 	Error string
 	// HealthOutput is the last output of a failing health check, in one line.
 	HealthOutput string
 	FinishedAt   time.Time
-	// Ports are those published on the host for this container alone.
+	// Ports are the host ports that are published directly for this container.
 	Ports []swarm.PortConfig
-	// Exposed is the only TCP port that the image exposes, if the service has HTTP routes or may
-	// sleep; 0 if there is none, or several.
+	// Exposed is the single TCP port that the image exposes. It is set only if the service has HTTP routes or
+	// may scale to zero when idle. It is 0 if the image exposes no TCP port or several.
 	Exposed uint16
-	// Listening is what was found on the task's ports; nil if nothing is known yet, or there is
-	// nothing to look for. PortError names those that must accept connections and do not.
+	// Listening is the result of checking which of the task's ports accept connections. It is nil if there is
+	// no result yet or no port to check. PortError names the ports that must accept connections but do not.
 	Listening *api.Listening
 	PortError string
-	// ImageVolumes are the image's volumes below its mount points.
+	// ImageVolumes are the volumes declared by the image that lie below the container's mount points.
 	ImageVolumes []api.ImageVolume
-	// Warning is what Create returned; "" if the container was found otherwise.
+	// Warning is the warning that Create returned. It is "" if the container was discovered in another way.
 	Warning string
 }

@@ -1,23 +1,25 @@
 package task
 
-// Volume is a named volume of an engine.
+// Volume is a named volume in a container engine.
 type Volume struct {
 	Name string
-	// Dir has its data, if Driver is "".
+	// Dir is the directory that holds the volume's data, if Driver is "".
 	Dir string
-	// Driver is set if that keeps the data elsewhere; see api.DriverKeepsData.
+	// Driver is the name of the volume driver. It is only set if the driver stores the data outside Dir; see
+	// api.DriverKeepsData.
 	Driver string
-	// HostPath is set with Driver if the data is on this node; see api.VolumeHostPath.
+	// HostPath is the path of the volume's data if Driver is set and the data is on this node; see
+	// api.VolumeHostPath.
 	HostPath string
 	Labels   map[string]string
-	// Prunable is set if "docker volume prune" removes the volume once no container has it.
+	// Prunable is true if "docker volume prune" would remove the volume once no container uses it.
 	Prunable bool
 }
 
 // VolumeUser is a running container that mounts a volume.
 type VolumeUser struct {
 	ID, Name string
-	TaskID   string // "" if it is no task
+	TaskID   string // "" if the container does not belong to a task
 	PID      int
-	Writes   bool // it is not paused, and its mount is not read-only
+	Writes   bool // the container is not paused and mounts the volume read-write
 }

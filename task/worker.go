@@ -8,65 +8,65 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
 	"shoal/task/lease"
 )
 
-// redialMin and redialMax bound the delay before the next attempt to connect to the
-// engine. An engine that restarts is back within seconds, and the statuses of its tasks
-// are unknown until then.
+// redialMin and redialMax bound the delay between attempts to reconnect to the container engine. The delays
+// are short because a restarting engine is back within seconds, and task statuses are unknown until the
+// worker reconnects.
 const (
 	redialMin = 100 * time.Millisecond
 	redialMax = 2 * time.Second
 )
 
-// startsPerCore keeps the cores busy while starts spend part of their time waiting for
-// the disk and for the kernel to move interfaces. Measured with six tasks on two cores,
-// compared with starting all six at once: two starts at a time took 1.13 times as long,
-// four 1.00 times, and more than four gained nothing.
+// startsPerCore is the number of concurrent container starts per CPU core. It keeps the cores busy while
+// starts wait for the disk and for the kernel to move network interfaces. In a measurement with six tasks on
+// two cores, two concurrent starts took 1.13 times as long as starting all six at once, four took 1.00 times
+// as long, and more than four gained nothing.
 const startsPerCore = 2
 
 // Config configures a Worker.
 type Config struct {
 	Executor Executor
 
-	// Report receives task statuses, and is never called concurrently: what changes
-	// during one call goes into the next, with only the newest status of each task. Run
-	// waits for it to return.
+	// Report is called with task status updates, and is never called concurrently. Statuses that change
+	// during one call are passed to the next call, with only the newest status of each task. Run waits for
+	// Report to return.
 	Report func([]api.TaskReport)
 
-	// Leases has those of exclusive tasks, and is run by the Worker. Without it, they never start.
+	// Leases holds the leases of exclusive tasks. The Worker runs it. If Leases is nil, exclusive tasks never start.
 	Leases *lease.Keeper
 
-	// RestoreFiles writes the secrets and configs of a task's container again, which a start of the
-	// host has lost. Only Resume needs it.
+	// RestoreFiles rewrites the secret and config files of a task's container, which are lost when the host
+	// reboots. It is only needed if Resume is used.
 	RestoreFiles func(ctx context.Context, s *api.NodeState, a *api.Assignment, containerID string) error
 
-	// Booted is when the host booted: containers that ended before were stopped with
-	// it. Zero if unknown.
+	// Booted is the time when the host booted, or zero if unknown. Containers that exited before this time
+	// were stopped by the host's shutdown.
 	Booted time.Time
 
-	// StateDir is where the last desired state is saved; "" disables that.
+	// StateDir is the directory in which the last desired state is saved. "" disables saving.
 	StateDir string
 
-	// Starts is how many containers are created and started at once; 0 means
-	// startsPerCore for each core.
+	// Starts is the maximum number of containers that are created and started concurrently. 0 means
+	// startsPerCore for each CPU core.
 	Starts int
 
 	Log *zap.Logger
 }
 
-// Worker makes one engine run the tasks that the managers assigned to this node.
+// Worker runs the tasks that the managers assigned to this node as containers in one container engine.
 type Worker struct {
 	cfg         Config
 	log         *zap.Logger
 	inbox       *inbox
 	statusStore *statusStore
-	resumed     *api.NodeState // see Resume; Run takes it
+	resumed     *api.NodeState // state passed to Resume, which Run consumes
 }
 
-// New returns a Worker; Run starts it.
+// New returns a Worker. Call Run to start the Worker.
 func New(cfg Config) *Worker {
 	if cfg.Starts <= 0 {
 		cfg.Starts = startsPerCore * runtime.NumCPU()
@@ -77,25 +77,26 @@ func New(cfg Config) *Worker {
 	return &Worker{cfg: cfg, log: cfg.Log.Named("task"), inbox: newInbox(), statusStore: newStatusStore()}
 }
 
-// Set passes the complete desired state from the managers. It may be called at any
-// time, also before Run. The newest call wins.
+// Set gives the worker the node's complete desired state, as received from the managers. It may be called at
+// any time, even before Run. Each call replaces the state of earlier calls.
 func (w *Worker) Set(s *api.NodeState) {
 	w.inbox.put(func(m *messages) { m.state = s })
 }
 
-// Online sets whether a manager is connected to this node. It may be called at any
-// time, also before Run. While none is, the worker restarts containers itself, see
-// offline.go. Until the first call it leaves them to the managers.
+// Online tells the worker whether a manager is connected to this node. It may be called at any time, even
+// before Run. While no manager is connected, the worker restarts containers itself; see offline.go. Until the
+// first call of Online, the worker leaves restarts to the managers.
 func (w *Worker) Online(yes bool) {
 	w.inbox.put(func(m *messages) { m.online = &yes })
 }
 
-// Resume passes what the node kept of its tasks that stay, after a reboot. It must be called before
-// Run. Their containers are started again. The others have probably been replaced, and are not.
+// Resume gives the worker, after a host reboot, the saved state of the tasks that stay assigned to this node.
+// It must be called before Run. The worker restarts the containers of these tasks. It does not restart other
+// tasks, because they have probably been replaced.
 func (w *Worker) Resume(s *api.NodeState) { w.resumed = s }
 
-// Run works until ctx ends. It leaves every container as it is: the next Run adopts
-// them.
+// Run runs the worker until ctx is canceled. It does not stop or remove containers when it returns, and the
+// next call of Run adopts the existing containers.
 func (w *Worker) Run(ctx context.Context) error {
 	l := newLoop(ctx, w)
 	l.restore(w.load())
@@ -114,16 +115,18 @@ func (w *Worker) Run(ctx context.Context) error {
 	return nil
 }
 
-// watch keeps a connection to the engine's events.
+// watch subscribes to the container engine's event stream, and reconnects when the connection is lost.
 func (w *Worker) watch(ctx context.Context) {
-	wait, away := redialMin, false
-	for {
+	backoff := reconcile.Backoff{Min: redialMin, Max: redialMax}
+	away := false
+	for range backoff.Attempts(ctx) {
 		err := w.cfg.Executor.Watch(ctx,
 			func() {
 				if away {
 					w.log.Info("the engine is back")
 				}
-				wait, away = redialMin, false
+				backoff.Reset()
+				away = false
 				w.inbox.link(true)
 			},
 			w.inbox.hint)
@@ -132,9 +135,5 @@ func (w *Worker) watch(ctx context.Context) {
 			away = true
 			w.log.Warn("the engine does not answer; tasks keep their last known status", zap.Error(err))
 		}
-		if !notify.Sleep(ctx, wait) {
-			return
-		}
-		wait = min(2*wait, redialMax)
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/goleak"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/task"
 	"shoal/task/fake"
 )
@@ -27,15 +27,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const cluster = "c1"
 
-// managers simulates the rest of the cluster: it sets the desired state and records
-// what is reported.
+// managers is a fake for the cluster's managers: it sets the desired state of tasks and records the statuses
+// that the worker reports.
 type managers struct {
 	mu      sync.Mutex
 	state   *api.NodeState
 	history map[string][]swarm.TaskState
 	status  map[string]swarm.TaskStatus
 	batches int
-	block   chan struct{} // if set, Report waits for it
+	block   chan struct{} // If block is set, each status report blocks until the channel is closed.
 }
 
 func newManagers() *managers {
@@ -59,8 +59,8 @@ func (m *managers) report(rs []api.TaskReport) {
 	}
 }
 
-// want returns a new state with another desired state for some tasks; "gone" removes
-// one.
+// want returns a new node state in which the given tasks have the given desired state. The special value
+// "gone" removes the tasks.
 func (m *managers) want(desired swarm.TaskState, ids ...string) *api.NodeState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,7 +103,7 @@ func (m *managers) expect(t *testing.T, id string, state swarm.TaskState, says s
 	}
 }
 
-// run starts a worker in the test's bubble, and returns a function that stops it.
+// run starts a worker inside the test's synctest bubble, and returns a function that stops the worker.
 func run(t *testing.T, cfg task.Config, first ...func(*task.Worker)) (*task.Worker, func()) {
 	t.Helper()
 	w := task.New(cfg)
@@ -132,12 +132,12 @@ func scenario(t *testing.T, cfg fake.Config, story func(t *testing.T, e *fake.En
 	})
 }
 
-// settle runs everything that can happen without time passing.
+// settle waits until all goroutines are blocked, without advancing the simulated clock.
 func settle() { synctest.Wait() }
 
-// pass lets time pass as well.
+// pass advances the simulated clock by d, and then waits until all goroutines are blocked.
 func pass(d time.Duration) {
-	time.Sleep(d) // the bubble's clock
+	time.Sleep(d) // The sleep uses the simulated clock of synctest.
 	synctest.Wait()
 }
 
@@ -206,7 +206,7 @@ func TestStopWaitsForOtherNodes(t *testing.T) {
 			pass(9 * time.Second)
 			runs(t, e, true)
 			w.Online(true)
-			w.Set(draining(m.want(swarm.TaskStateShutdown, "a"), true)) // a new leader starts over
+			w.Set(draining(m.want(swarm.TaskStateShutdown, "a"), true)) // A new leader starts the connection draining again.
 			pass(time.Second)
 			runs(t, e, false)
 			m.expect(t, "a", swarm.TaskStateShutdown, "")
@@ -255,8 +255,9 @@ func TestEndsAreToldAsTheyWere(t *testing.T) {
 	}
 }
 
-// TestUnhealthyTaskIsMarkedWhileItStops: an unhealthy container keeps its ports until
-// it has stopped, so its replacement must not come sooner; but it gets no more traffic.
+// TestUnhealthyTaskIsMarkedWhileItStops checks that an unhealthy task gets no more traffic while its
+// container is stopping. The task must not be replaced until the container has stopped, because the container
+// still holds its ports.
 func TestUnhealthyTaskIsMarkedWhileItStops(t *testing.T) {
 	scenario(t, fake.Config{Stop: 10 * time.Second}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(m.want(swarm.TaskStateRunning, "checked"))
@@ -303,8 +304,7 @@ func TestFailuresOfTheEngine(t *testing.T) {
 	}
 }
 
-// TestStopIsTriedAgain checks that stopping a container that does not stop is retried
-// with a growing delay.
+// TestStopIsTriedAgain checks that the worker retries with increasing backoff if stopping a container fails.
 func TestStopIsTriedAgain(t *testing.T) {
 	var stuck atomic.Bool
 	stuck.Store(true)
@@ -337,11 +337,12 @@ func TestRestartAdopts(t *testing.T) {
 		w.Set(m.want(swarm.TaskStateRunning, "a", "b", "c"))
 		settle()
 		end()
-		e.Exit("b", 9) // while no daemon runs
+		e.Exit("b", 9) // The container exits while the shoal daemon is not running.
 		e.Add(cluster, "stranger", task.Running)
 		e.Add("another cluster", "foreign", task.Running)
 
-		// No manager yet: everything is left as it is, and reported.
+		// Until the restarted worker hears from a manager, it leaves all containers as they are and reports
+		// their status.
 		w, end = run(t, cfg)
 		pass(time.Hour)
 		m.expect(t, "a", swarm.TaskStateRunning, "")
@@ -355,7 +356,8 @@ func TestRestartAdopts(t *testing.T) {
 			t.Errorf("%d creates", n)
 		}
 
-		// With the managers' state, containers that it does not know are removed.
+		// Once the worker has the desired state from the managers, it removes the cluster's containers that
+		// are not in that state.
 		w.Set(m.want("gone", "c"))
 		settle()
 		for id, there := range map[string]bool{"a": true, "b": true, "c": false, "stranger": false, "foreign": true} {
@@ -370,8 +372,8 @@ func TestRestartAdopts(t *testing.T) {
 	})
 }
 
-// TestRestartRemembersEnds checks that the end of a task is remembered even if its
-// container is gone.
+// TestRestartRemembersEnds checks that after a restart, the worker still knows the final state of a task,
+// even if the task's container is gone.
 func TestRestartRemembersEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, m := fake.New(fake.Config{}), newManagers()
@@ -386,7 +388,7 @@ func TestRestartRemembersEnds(t *testing.T) {
 		end()
 		e.Delete("a")
 		w, end = run(t, cfg)
-		w.Set(s) // managers that did not receive it
+		w.Set(s) // Simulate managers that never received the task's final status.
 		settle()
 		m.expect(t, "a", swarm.TaskStateComplete, "")
 		end()
@@ -412,7 +414,7 @@ func TestStateFile(t *testing.T) {
 		if info, _ := os.Stat(path); info.Mode().Perm() != 0o600 {
 			t.Errorf("mode %o", info.Mode().Perm())
 		}
-		// A truncated file is treated like a missing one.
+		// A truncated state file is treated like a missing state file.
 		if err := os.WriteFile(path, b[:len(b)/2], 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -438,7 +440,7 @@ func TestEngineOutage(t *testing.T) {
 		w.Set(m.want(swarm.TaskStateRunning, "d"))
 		pass(10 * time.Minute)
 		for _, id := range []string{"a", "b", "c"} {
-			m.expect(t, id, swarm.TaskStateRunning, "") // its last known status
+			m.expect(t, id, swarm.TaskStateRunning, "") // While the engine is unavailable, each task keeps its last known status.
 		}
 		m.expect(t, "d", "", "")
 		e.Back()
@@ -450,9 +452,9 @@ func TestEngineOutage(t *testing.T) {
 	})
 }
 
-// TestStoppedWithItsEngine: a container that its engine stops while shutting down may
-// exit with code 0. Its task has not completed, and is to be replaced if it should run;
-// a container that ended by itself before or after is done.
+// TestStoppedWithItsEngine covers containers that exit with code 0 because the Docker Engine stopped them
+// during its shutdown. Such a task has not completed, and must be replaced if it should still run. A
+// container that exited on its own before or after the engine's outage counts as completed.
 func TestStoppedWithItsEngine(t *testing.T) {
 	scenario(t, fake.Config{}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(m.want(swarm.TaskStateRunning, "done", "with", "before", "after"))
@@ -460,7 +462,7 @@ func TestStoppedWithItsEngine(t *testing.T) {
 		e.Exit("done", 0)
 		settle()
 		e.Mute(true)
-		e.Exit("before", 0) // before the engine stops, but not noticed yet
+		e.Exit("before", 0) // This container exits before the engine stops, but the worker has not noticed yet.
 		pass(10 * time.Second)
 		e.Away()
 		settle()
@@ -505,7 +507,7 @@ func TestNewestStateWins(t *testing.T) {
 		w.Set(m.want(swarm.TaskStateRunning, "a", "b"))
 		w.Set(m.want(swarm.TaskStateShutdown, "a"))
 		w.Set(m.want("gone", "b"))
-		settle() // a pull of a minute is not waited for
+		settle() // The worker must not wait for the image pull, which takes a minute.
 		m.expect(t, "a", swarm.TaskStateShutdown, "")
 		pass(5 * time.Minute)
 		if n := len(e.Calls("Create")); n != 0 {
@@ -536,7 +538,7 @@ func TestStartsAreBounded(t *testing.T) {
 		if n := e.Most("Create"); n > 2 {
 			t.Errorf("%d creates at once", n)
 		}
-		// Stops have a limit of their own, and do not delay starts.
+		// Container stops have a separate concurrency limit, so they do not delay starts.
 		w.Set(m.want(swarm.TaskStateShutdown, ids...))
 		w.Set(m.want(swarm.TaskStateRunning, "late"))
 		pass(time.Second)
@@ -555,7 +557,7 @@ func TestReportsAreCoalesced(t *testing.T) {
 	scenario(t, fake.Config{}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		m.block = make(chan struct{})
 		w.Set(m.want(swarm.TaskStateRunning, "a"))
-		settle() // the first report blocks
+		settle() // The worker's first status report now blocks.
 		w.Set(m.want(swarm.TaskStateRunning, "b", "c", "d"))
 		settle()
 		e.Exit("b", 1)
@@ -573,7 +575,8 @@ func TestReportsAreCoalesced(t *testing.T) {
 	})
 }
 
-// TestResyncFindsWhatNoEventTold checks that a change without an event is found later.
+// TestResyncFindsWhatNoEventTold checks that the periodic resync detects container changes for which the
+// engine sent no event.
 func TestResyncFindsWhatNoEventTold(t *testing.T) {
 	scenario(t, fake.Config{}, func(t *testing.T, e *fake.Engine, m *managers, w *task.Worker) {
 		w.Set(m.want(swarm.TaskStateRunning, "a", "b"))
@@ -593,8 +596,8 @@ func TestResyncFindsWhatNoEventTold(t *testing.T) {
 	})
 }
 
-// TestJobThatEndedFirst: a job that ended while the daemon was away is told as it ended,
-// although the managers have given it up meanwhile.
+// TestJobThatEndedFirst checks that a job task that finished while the daemon was down is reported with its
+// real result, even though the managers have asked to shut the task down in the meantime.
 func TestJobThatEndedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, m := fake.New(fake.Config{}), newManagers()

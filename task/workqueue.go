@@ -1,21 +1,22 @@
 package task
 
-// stopsPerStart is how many containers may be stopping for each that may be starting. A
-// stop mostly waits out a grace period: few at a time would make a node slow to drain,
-// and all at once would flood the engine.
+// stopsPerStart is the ratio of concurrent container stops to concurrent container starts. A stop spends most
+// of its time waiting for the grace period. Too few concurrent stops would make draining a node slow, and
+// unlimited stops would overload the engine.
 const stopsPerStart = 8
 
-// pullsAtOnce is how many images are pulled at once, the engine's own default for the
-// layers of one.
+// pullsAtOnce is the maximum number of concurrent image pulls. The value equals the engine's default for
+// concurrent layer downloads of one image.
 const pullsAtOnce = 3
 
-// inspectsAtOnce keeps a resync of many containers from overloading the engine.
+// inspectsAtOnce is the maximum number of concurrent container inspections. The limit keeps a resync of many
+// containers from overloading the engine.
 const inspectsAtOnce = 4
 
-// workQueue limits how many actions of some kinds are under way at once.
+// workQueue limits how many container engine operations of certain kinds, such as pulls or starts, run concurrently.
 type workQueue struct {
 	free   int
-	queues []queue // earlier ones have priority
+	queues []queue // one queue per action, ordered from highest to lowest priority
 }
 
 // queue holds the tasks that wait for one kind of action, oldest first.
@@ -32,8 +33,8 @@ func newWorkQueue(size int, does ...action) *workQueue {
 	return l
 }
 
-// newWorkQueues assigns each action its queue. Starts have priority over creations, so
-// that the first of many tasks serves while the last are being created.
+// newWorkQueues returns the work queue for each action. Starting containers has priority over creating them,
+// so that the first of many tasks can serve requests while the last ones are still being created.
 func newWorkQueues(starts int) map[action]*workQueue {
 	all := []*workQueue{
 		newWorkQueue(pullsAtOnce, pull),
@@ -51,7 +52,8 @@ func newWorkQueues(starts int) map[action]*workQueue {
 	return byAction
 }
 
-// wait queues an entry for an action, unless it is queued for it already.
+// wait adds a task to the queue for a container engine action, such as a pull or a start, unless the task is
+// already queued for that action.
 func (l *workQueue) wait(e *entry, do action) {
 	if e.queued == do {
 		return
@@ -64,7 +66,7 @@ func (l *workQueue) wait(e *entry, do action) {
 	}
 }
 
-// pop returns the next entry, or nil if the limit is reached or none waits.
+// pop returns the next queued task entry. It returns nil if the concurrency limit is reached or no entry is waiting.
 func (l *workQueue) pop() *entry {
 	if l.free == 0 {
 		return nil
@@ -75,7 +77,7 @@ func (l *workQueue) pop() *entry {
 			e := q.waiting[0]
 			q.waiting[0] = nil
 			q.waiting = q.waiting[1:]
-			if e.queued == q.do { // otherwise it needs another action meanwhile
+			if e.queued == q.do { // Skip entries whose required action has changed since they were queued.
 				e.queued = nothing
 				return e
 			}

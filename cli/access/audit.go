@@ -7,35 +7,33 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
-	timetypes "github.com/docker/docker/api/types/time"
-
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/notify"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/parse"
+	"shoal/cluster/lib/visible"
 )
 
-// AuditCommand is "shoal audit".
+// AuditCommand returns the "shoal audit" command.
 func AuditCommand() command.Spec {
 	return command.Spec{
-		Name: "audit", Usage: "Show who changed what in the swarm, and what was refused", Arity: command.None, Run: runAudit,
+		Name: "audit", Usage: "Show the audit log: who changed what in the swarm, and which requests were refused", Arity: command.None, Run: runAudit,
 		Flags: flags.Set{
 			flags.Bool("follow", "f", "Follow the log"),
 			flags.Text("format", "", format.Usage),
-			flags.Bool("refused", "", "Show only what was refused"),
+			flags.Bool("refused", "", "Show only refused requests"),
 			flags.Text("since", "", `Show entries since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes, "7d")`),
 			flags.Text("stack", "", "Show only entries about this stack"),
 			flags.Text("tail", "n", `Number of entries to show from the end of the log (default 100, with --since or --until "all")`),
 			flags.Text("until", "", `Show entries before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes, "7d")`),
 			flags.Text("user", "", "Show only entries of this user, token or certificate"),
-			flags.Bool("verify", "", "Check that no entry of the whole log was changed or removed"),
+			flags.Bool("verify", "", "Verify that no entry in the audit log has been changed or removed"),
 		},
 	}
 }
@@ -44,25 +42,23 @@ func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Bool("verify") {
 		return auditVerify(ctx, cli, in)
 	}
-	q := url.Values{"tail": {in.Text("tail")}, "user": {in.Text("user")}, "stack": {in.Text("stack")}}
-	if q.Get("tail") == "" && !in.AnyChanged("since", "until") {
-		q.Set("tail", "100")
+	q := endpoint.AuditParams{
+		Tail: in.Text("tail"), User: in.Text("user"), Stack: in.Text("stack"),
+		Follow: in.Bool("follow"), Refused: in.Bool("refused"),
 	}
-	for _, name := range []string{"since", "until"} {
+	if q.Tail == "" && !in.AnyChanged("since", "until") {
+		q.Tail = "100"
+	}
+	for name, into := range map[string]*string{"since": &q.Since, "until": &q.Until} {
 		if text := in.Text(name); text != "" {
 			if span, err := flags.ParseSpan(text); err == nil {
-				text = span.String() // Docker's parser knows no days
+				text = span.String() // Docker's timestamp parser does not support days as a unit.
 			}
-			at, err := timetypes.GetTimestamp(text, time.Now()) // by this machine's clock and time zone
+			at, err := parse.Timestamp(text, time.Now()) // The time is interpreted with this machine's clock and time zone.
 			if err != nil {
 				return fmt.Errorf("invalid value for --%s: %w", name, err)
 			}
-			q.Set(name, at)
-		}
-	}
-	for _, name := range []string{"follow", "refused"} {
-		if in.Bool(name) {
-			q.Set(name, "1")
+			*into = at
 		}
 	}
 	how := in.Text("format")
@@ -76,15 +72,15 @@ func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return err
 		}
 		if len(entries) == 0 && !in.AnyChanged("refused", "since", "stack", "tail", "until", "user") {
-			cli.Warn([]string{"the audit log is empty; if it is off, \"shoal swarm update --audit-keep 90d\" switches it on"})
+			cli.Warn([]string{"the audit log is empty; if audit logging is disabled, enable it with \"shoal swarm update --audit-keep 90d\""})
 		}
 		return auditTable(entries).Write(cli.Out, how)
 	}
 	for {
 		err := auditEntries(ctx, cli, q, func(e api.AuditEntry, line []byte) error {
-			q.Set("after", fmt.Sprint(e.Number))
-			q.Set("tail", "all")
-			if how == "json" { // as it is hashed and sent on
+			q.After = fmt.Sprint(e.Number)
+			q.Tail = "all"
+			if how == "json" { // Print the entry unchanged, in the form in which it is hashed and forwarded.
 				_, err := visible.Raw(cli.Out).Write(line)
 				return err
 			}
@@ -95,19 +91,20 @@ func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if err != nil && ctx.Err() == nil || !in.Bool("follow") {
 			return err
 		}
-		// The answer ends when the leader changes. The next one continues after the last entry.
-		if !notify.Sleep(ctx, auditAgain) {
-			return command.ExitError{Code: 130, Msg: ""} // an interrupt is how --follow ends
+		// The response stream ends when the leader changes. The next request continues after the last entry received.
+		if !notify.Sleep(ctx, auditReconnectDelay) {
+			return command.ExitError{Code: 130, Msg: ""} // Pressing Ctrl-C is the normal way to stop --follow.
 		}
 	}
 }
 
-// auditAgain is the pause between two answers of --follow.
-const auditAgain = 200 * time.Millisecond
+// auditReconnectDelay is how long "shoal audit --follow" waits before it reconnects after a response has ended.
+const auditReconnectDelay = 200 * time.Millisecond
 
-// auditEntries calls each for every entry of an answer.
-func auditEntries(ctx context.Context, cli *command.CLI, q url.Values, each func(e api.AuditEntry, line []byte) error) error {
-	response, err := cli.Send(ctx, http.MethodGet, "/shoal/audit/entries?"+q.Encode(), "", nil)
+// auditEntries requests audit log entries from the daemon and calls the function each for every entry in the
+// response.
+func auditEntries(ctx context.Context, cli *command.CLI, q endpoint.AuditParams, each func(e api.AuditEntry, line []byte) error) error {
+	response, err := cli.Cluster().AuditEntries(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -116,7 +113,7 @@ func auditEntries(ctx context.Context, cli *command.CLI, q url.Values, each func
 	for {
 		line, err := lines.ReadBytes('\n')
 		if len(bytes.TrimSpace(line)) == 0 || err != nil {
-			return nil // a part of a line comes again with the next answer
+			return nil // An incomplete line is dropped. The next response contains that entry again.
 		}
 		var e api.AuditEntry
 		if err := json.Unmarshal(line, &e); err != nil {
@@ -157,7 +154,7 @@ func auditTable(entries []api.AuditEntry) format.Table {
 	return t
 }
 
-// auditWho names a caller, and where they were.
+// auditWho formats the caller of an audit log entry, with the address or node that the request came from.
 func auditWho(e *api.AuditEntry) string {
 	if e.Means == "" && e.From != "" {
 		return "unknown (" + e.From + ")"
@@ -167,7 +164,7 @@ func auditWho(e *api.AuditEntry) string {
 	}
 	who := cmp.Or(e.User, e.Means)
 	if e.OnBehalf {
-		return "the swarm for " + who
+		return "the swarm on behalf of " + who
 	}
 	if at := cmp.Or(e.From, e.Node); at != "" {
 		who += " (" + at + ")"
@@ -178,20 +175,20 @@ func auditWho(e *api.AuditEntry) string {
 func auditVerify(ctx context.Context, cli *command.CLI, in command.Input) error {
 	for _, name := range []string{"follow", "format", "refused", "since", "stack", "tail", "until", "user"} {
 		if in.Changed(name) {
-			return fmt.Errorf("--verify checks the whole log: leave out --%s", name)
+			return fmt.Errorf("--verify checks the whole log and cannot be combined with --%s", name)
 		}
 	}
-	var c api.AuditCheck
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/audit/check", nil, &c); err != nil {
+	c, err := cli.Cluster().CheckAuditLog(ctx)
+	if err != nil {
 		return err
 	}
 	switch {
 	case c.Broken != 0:
-		return fmt.Errorf("entry %d of the audit log is not as it was written: %s; %d entries before it are intact", c.Broken, c.Why, c.Entries)
+		return fmt.Errorf("entry %d of the audit log failed verification: %s; %d entries before it are intact", c.Broken, c.Why, c.Entries)
 	case c.Entries == 0:
 		fmt.Fprintln(cli.Out, "The audit log has no entries.")
 	default:
-		fmt.Fprintf(cli.Out, "Entries %d to %d are intact. Hash of the last one: %s\n", c.First, c.Last, c.Hash)
+		fmt.Fprintf(cli.Out, "Entries %d to %d are intact. Hash of the last entry: %s\n", c.First, c.Last, c.Hash)
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -18,18 +17,18 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/login"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
-// ClientCertCommand is "shoal client-cert".
+// ClientCertCommand returns the "shoal client-cert" command.
 func ClientCertCommand() command.Spec {
 	return command.Spec{
-		Name: "client-cert", Usage: "Make a certificate to use the API over the network with", Arity: command.None, Run: runClientCert,
-		Flags: append(rightsFlags(),
-			flags.Duration("expiry", "How long it is good for (s|m|h)").WithDefault("2160h0m0s"),
-			flags.Text("name", "", "What to call its holder in the daemons' logs").WithDefault("USER@HOST"),
+		Name: "client-cert", Usage: "Create a client certificate for remote access to the API", Arity: command.None, Run: runClientCert,
+		Flags: append(permissionFlags(),
+			flags.Duration("expiry", "Validity period of the certificate (s|m|h)").WithDefault("2160h0m0s"),
+			flags.Text("name", "", "Name that identifies the certificate's holder in daemon logs").WithDefault("USER@HOST"),
 			flags.Text("out", "o", "Directory to write "+login.CAFile+", "+login.CertFile+" and "+login.KeyFile+" to").WithDefault(`"shoal-client"`),
 		),
 	}
@@ -40,13 +39,13 @@ func runClientCert(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if dir == "" {
 		dir = "shoal-client"
 	}
-	dir, err := filepath.Abs(dir) // absolute, for the commands printed below
+	dir, err := filepath.Abs(dir) // The example commands printed below need an absolute path.
 	if err != nil {
 		return err
 	}
 	for _, name := range []string{login.CAFile, login.CertFile, login.KeyFile} {
 		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s exists already: remove it, or write elsewhere with --out", filepath.Join(dir, name))
+			return fmt.Errorf("%s already exists: remove it, or choose another directory with --out", filepath.Join(dir, name))
 		}
 	}
 	request, key, err := certRequest()
@@ -58,8 +57,8 @@ func runClientCert(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if req.Name == "" {
 		req.Name = whoami()
 	}
-	var cert api.ClientCert
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/client-cert", req, &cert); err != nil {
+	cert, err := cli.Cluster().CreateClientCert(ctx, req)
+	if err != nil {
 		return err
 	}
 	addr, err := cli.APIAddr(ctx)
@@ -83,23 +82,30 @@ func runClientCert(ctx context.Context, cli *command.CLI, in command.Input) erro
 
 func showClientCert(cli *command.CLI, dir string, req api.ClientCertRequest, cert api.ClientCert, addr string) error {
 	var p format.Page
-	p.Line("Wrote %s, %s and %s to %s, good until %s.", login.CAFile, login.CertFile, login.KeyFile, dir, cert.Expires.Format(time.RFC3339))
+	p.Line("Wrote %s, %s and %s to %s, valid until %s.", login.CAFile, login.CertFile, login.KeyFile, dir, cert.Expires.Format(time.RFC3339))
 	switch {
 	case req.Role == "":
-		p.Line("Whoever has these files may do with the cluster what root may.")
-	case cert.Name == "": // an older leader does not say which name it has given the certificate
-		p.Line("Whoever has these files has the role %s. To revoke the certificate, find it with \"shoal token ls\" and use \"shoal token rm\".", req.Role)
+		p.Line("Anyone who has these files has full (root) access to the cluster.")
+	case cert.Name == "": // A leader that runs an older version does not return the name that it gave the certificate.
+		p.Line("Anyone who has these files has the role %s. To revoke the certificate, find it with \"shoal token ls\" and use "+
+			"\"shoal token rm\".", req.Role)
 	default:
-		p.Line("Whoever has these files has the role %s. \"shoal token rm %s\" takes it away.", req.Role, cert.Name)
+		p.Line("Anyone who has these files has the role %s. To revoke the certificate, run \"shoal token rm %s\".", req.Role, cert.Name)
 	}
 	p.Line("")
 	addr = command.ManagerAddr(&p, addr)
 	p.Line("To use the cluster with docker:")
 	p.Line("")
-	p.Line(`    docker context create shoal --docker "host=%s,ca=%s,cert=%s,key=%s"`, addr, filepath.Join(dir, login.CAFile), filepath.Join(dir, login.CertFile), filepath.Join(dir, login.KeyFile))
+	p.Line(
+		`    docker context create shoal --docker "host=%s,ca=%s,cert=%s,key=%s"`,
+		addr,
+		filepath.Join(dir, login.CAFile),
+		filepath.Join(dir, login.CertFile),
+		filepath.Join(dir, login.KeyFile),
+	)
 	p.Line("    docker --context shoal node ls")
 	p.Line("")
-	p.Line("and with shoal:")
+	p.Line("To use the cluster with shoal:")
 	p.Line("")
 	p.Line("    SHOAL_CERT_PATH=%s shoal --host %s node ls", dir, addr)
 	return p.Flush(cli.Out)

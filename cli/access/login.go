@@ -1,16 +1,14 @@
-// Package access has the commands about who may use the cluster, what may run in it, and who did what: logins, tokens, roles,
-// policies and the audit log.
+// Package access implements the commands for access control, admission policies and auditing: logins, tokens,
+// roles, policies and the audit log.
 package access
 
 import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -21,32 +19,41 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/login"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/bounded"
-	"shoal/internal/secret"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/secret"
+	"shoal/internal/idprovider"
 )
 
-// LoginCommand is "shoal login".
+// LoginCommand returns the "shoal login" command.
 func LoginCommand() command.Spec {
 	return command.Spec{
-		Name: "login", Args: "[ADDRESS]", Usage: "Log in to a cluster, such as tcp://manager:2376, for shoal and docker", Arity: command.Arity{Min: 0, Max: 1}, Run: runLogin,
+		Name: "login", Args: "[ADDRESS]", Usage: "Log in to a cluster, such as tcp://manager:2376, for use with both shoal and docker", Arity: command.Arity{Min: 0, Max: 1}, Run: runLogin,
 		Flags: flags.Set{
-			flags.Text("name", "", "What to call the login").WithDefault("the address's host"),
+			flags.Text("name", "", "Name to save the login under").WithDefault("the host name in ADDRESS"),
 			flags.Bool("oidc", "", "Log in with a browser at the cluster's OpenID Connect provider"),
-			flags.Var("oidc-ca", "", "pem-file", "Path to the root certificate of a provider of your own", command.ReadPEM),
-			flags.Text("pin", "", "What the cluster's root certificate must be (default from SHOAL_PIN, then from the token)"),
-			flags.Text("token", "", "Log in with this token; --token-stdin keeps it out of the shell's history"),
+			flags.Var("oidc-ca", "", "pem-file", "Path to the root CA certificate of a self-hosted OpenID Connect provider", command.ReadPEM),
+			flags.Text("pin", "", "Expected fingerprint of the cluster's root certificate (default from SHOAL_PIN, then from the token)"),
+			flags.Text("token", "", "Log in with this token; use --token-stdin to keep the token out of the shell history"),
 			flags.Bool("token-stdin", "", "Take the token from stdin"),
 		},
 	}
 }
 
-// LogoutCommand is "shoal logout".
+// LogoutCommand returns the "shoal logout" command.
 func LogoutCommand() command.Spec {
-	return command.Spec{Name: "logout", Args: "NAME [NAME...]", Usage: "Forget logins", Arity: command.AtLeastOne, Flags: flags.Set{}, Run: runLogout}
+	return command.Spec{
+		Name:  "logout",
+		Args:  "NAME [NAME...]",
+		Usage: "Remove one or more saved logins",
+		Arity: command.AtLeastOne,
+		Flags: flags.Set{},
+		Run:   runLogout,
+	}
 }
 
 func runLogout(_ context.Context, cli *command.CLI, in command.Input) error {
@@ -60,7 +67,7 @@ func runLogout(_ context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func runLogin(ctx context.Context, cli *command.CLI, in command.Input) error {
-	l, err := describedLogin(in)
+	l, err := loginFromArgs(in)
 	if err != nil {
 		return err
 	}
@@ -73,19 +80,18 @@ func runLogin(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		l.Token = secret.New(token)
 	}
-	root, err := recognize(ctx, cli, in, l)
+	root, err := verifyClusterRoot(ctx, cli, in, l)
 	if err != nil {
 		return err
 	}
 	if person {
-		if err := logInPerson(ctx, cli, in, l); err != nil {
+		if err := logInWithOIDC(ctx, cli, in, l); err != nil {
 			return err
 		}
 	}
-	// From here on, requests go to the new cluster.
+	// All following requests go to the cluster that the user is logging in to.
 	cli.UseLogin(l)
-	var anything api.Permission
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/can-i?verb=read&kind=service", nil, &anything); err != nil {
+	if _, err := cli.Cluster().CanI(ctx, endpoint.CanIParams{Verb: "read", Kind: "service"}); err != nil {
 		return err
 	}
 	if root != nil {
@@ -99,40 +105,42 @@ func runLogin(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return showLogin(cli, l)
 }
 
-// describedLogin returns the login that the arguments describe, which may exist already.
-func describedLogin(in command.Input) (*login.Login, error) {
+// loginFromArgs returns the login that the command's arguments describe. The login may be new or already saved.
+func loginFromArgs(in command.Input) (*login.Login, error) {
 	name := in.Text("name")
 	if len(in.Args) == 0 {
 		if name == "" {
-			return nil, errors.New("the address of a manager is missing, such as tcp://manager:2376; --name alone renews a login")
+			return nil, errors.New("the address of a manager is missing, such as tcp://manager:2376; " +
+				"to renew a saved login, use --name without an address")
 		}
 		return login.Read(name)
 	}
 	u, err := url.Parse(in.Args[0])
 	if err != nil || u.Hostname() == "" || u.Scheme != "tcp" && u.Scheme != "ssh" {
-		return nil, fmt.Errorf("address %q: must be that of a manager, such as tcp://manager:2376 or ssh://root@manager", in.Args[0])
+		return nil, fmt.Errorf("address %q: must be the address of a manager, such as tcp://manager:2376 or ssh://root@manager", in.Args[0])
 	}
 	switch {
 	case u.Scheme == "tcp" && u.Port() == "":
 		u.Host += ":" + command.DefaultAPIPort
 	case u.Scheme == "ssh" && strings.Trim(u.Path, "/") == "":
-		u.Path = command.DefaultSocket // docker would use its engine's
+		// Without an explicit path, docker would connect to the Docker engine's socket instead of shoal's.
+		u.Path = command.DefaultSocket
 	}
 	return login.New(cmp.Or(name, strings.ReplaceAll(u.Hostname(), ":", "-")), u.String())
 }
 
-// askToken returns the token to log in with. Through ssh none is needed.
+// askToken returns the token to log in with. A connection through ssh does not need a token.
 func askToken(cli *command.CLI, in command.Input, host string) (string, error) {
 	token := cmp.Or(in.Text("token"), cli.Global.Text("token"))
 	switch {
 	case in.Bool("token-stdin") && token != "":
 		return "", errors.New("--token and --token-stdin are mutually exclusive")
 	case in.Bool("token-stdin"):
-		raw, err := bounded.Read("stdin", cli.In, bounded.MaxLine)
+		text, err := cli.ReadSecret()
 		if err != nil {
 			return "", fmt.Errorf("--token-stdin: %w", err)
 		}
-		if token = strings.TrimSpace(string(raw)); token == "" {
+		if token = strings.TrimSpace(text); token == "" {
 			return "", errors.New("the token on stdin is empty")
 		}
 		return token, nil
@@ -142,7 +150,8 @@ func askToken(cli *command.CLI, in command.Input, host string) (string, error) {
 	}
 	terminal, ok := cli.In.(*os.File)
 	if !ok || !term.IsTerminal(int(terminal.Fd())) {
-		return "", errors.New("no token: give --token-stdin, or --oidc to log in with a browser; \"shoal token create\" on a manager makes one")
+		return "", errors.New("no token given: use --token-stdin, or --oidc to log in with a browser; " +
+			"to create a token, run \"shoal token create\" on a manager")
 	}
 	fmt.Fprint(cli.Err, "Token: ")
 	raw, err := term.ReadPassword(int(terminal.Fd()))
@@ -153,14 +162,15 @@ func askToken(cli *command.CLI, in command.Input, host string) (string, error) {
 	return strings.TrimSpace(string(raw)), nil
 }
 
-// recognize makes sure that the address leads to the right cluster, and returns its root. If nothing
-// says what that should be, the user must.
-func recognize(ctx context.Context, cli *command.CLI, in command.Input, l *login.Login) (*x509.Certificate, error) {
+// verifyClusterRoot verifies that the server at the login's address is the expected cluster, and returns the
+// cluster's root certificate. If no expected fingerprint (pin) is known, the user must confirm the
+// fingerprint.
+func verifyClusterRoot(ctx context.Context, cli *command.CLI, in command.Input, l *login.Login) (*x509.Certificate, error) {
 	if !strings.HasPrefix(l.Host, "tcp://") {
-		return nil, nil // ssh does
+		return nil, nil // For ssh connections, ssh itself verifies the server's identity.
 	}
 	pin := cmp.Or(in.Text("pin"), command.Env("SHOAL_PIN", ""))
-	if pin == "" && !l.Token.IsZero() && login.TokenExpiry(l.Token.Reveal()).IsZero() {
+	if pin == "" && !l.Token.IsZero() && idprovider.TokenExpiry(l.Token.Reveal()).IsZero() {
 		secret, err := access.ParseSecret(l.Token.Reveal())
 		if err != nil {
 			return nil, err
@@ -178,18 +188,20 @@ func recognize(ctx context.Context, cli *command.CLI, in command.Input, l *login
 	}
 	terminal, ok := cli.In.(*os.File)
 	if !ok || !term.IsTerminal(int(terminal.Fd())) {
-		return nil, fmt.Errorf("nothing says whether %s is the right cluster: add --pin; \"shoal swarm update --oidc-issuer URL\" prints it for administrators", l.Host)
+		return nil, fmt.Errorf("cannot verify that %s is the right cluster: pass the root certificate's fingerprint with --pin; "+
+			"an administrator can print it with \"shoal swarm update --oidc-issuer URL\"", l.Host)
 	}
-	yes, err := cli.Confirm(fmt.Sprintf("The root certificate of the cluster at %s is %s. Is that what an administrator told you?", l.Host, l.Pin))
+	yes, err := cli.Confirm(fmt.Sprintf("The root certificate of the cluster at %s is %s. "+
+		"Does this match the fingerprint that an administrator gave you?", l.Host, l.Pin))
 	if err == nil && !yes {
 		err = errors.New("not logged in")
 	}
 	return root, err
 }
 
-func logInPerson(ctx context.Context, cli *command.CLI, in command.Input, l *login.Login) error {
+func logInWithOIDC(ctx context.Context, cli *command.CLI, in command.Input, l *login.Login) error {
 	if !strings.HasPrefix(l.Host, "tcp://") {
-		return errors.New("--oidc needs an address like tcp://manager:2376: who comes through ssh has logged in already")
+		return errors.New("--oidc needs an address like tcp://manager:2376: connections through ssh are already authenticated")
 	}
 	accepted, err := loginIssuers(ctx, l)
 	if err != nil {
@@ -200,28 +212,27 @@ func logInPerson(ctx context.Context, cli *command.CLI, in command.Input, l *log
 		ca = l.Provider.CA
 	}
 	l.Provider, l.Token, err = login.AtProvider(ctx, accepted, ca, func(d *oauth2.DeviceAuthResponse) {
-		fmt.Fprintf(cli.Err, "To log in, open %s in a browser on any device, and check the code %s\n", cmp.Or(d.VerificationURIComplete, d.VerificationURI), d.UserCode)
+		fmt.Fprintf(
+			cli.Err,
+			"To log in, open %s in a browser on any device, and check the code %s\n",
+			cmp.Or(d.VerificationURIComplete, d.VerificationURI),
+			d.UserCode,
+		)
 	})
 	return err
 }
 
-// loginIssuers asks a cluster where people can log in. This is the one request that needs no login.
+// loginIssuers asks a cluster for the OpenID Connect providers that users can log in with. This is the only
+// API request that needs no authentication.
 func loginIssuers(ctx context.Context, l *login.Login) ([]api.LoginIssuer, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+strings.TrimPrefix(l.Host, "tcp://")+"/shoal/login", nil)
+	pinned := login.PinnedClient(l.Pin, login.HostOf(l.Host))
+	offer, err := client.New("https://"+strings.TrimPrefix(l.Host, "tcp://"), pinned.Transport).LoginOffer(ctx)
+	if errors.As(err, new(*client.Error)) {
+		return nil, fmt.Errorf("the cluster at %s has no OpenID Connect provider: "+
+			"an administrator can set one with \"shoal swarm update --oidc-issuer URL\", or create a token", l.Host)
+	}
 	if err != nil {
-		return nil, err
-	}
-	response, err := login.PinnedClient(l.Pin, login.HostOf(l.Host)).Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the cluster at %s has no OpenID Connect provider: an administrator can set one with \"shoal swarm update --oidc-issuer URL\", or make a token", l.Host)
-	}
-	var offer api.LoginOffer
-	if err := json.NewDecoder(response.Body).Decode(&offer); err != nil {
-		return nil, fmt.Errorf("ask %s where to log in: %w", l.Host, err)
+		return nil, fmt.Errorf("get the login providers of %s: %w", l.Host, err)
 	}
 	return offer.Issuers, nil
 }
@@ -233,24 +244,24 @@ func showLogin(cli *command.CLI, l *login.Login) error {
 	p.Line("    docker --config %s service ls", l.Dir)
 	p.Line("    shoal --context %s service ls", l.Name)
 	p.Line("")
-	p.Line("or, for all commands in this shell:")
+	p.Line("or, to use the cluster for all commands in this shell:")
 	p.Line("")
 	p.Line("    export DOCKER_CONFIG=%s SHOAL_CONTEXT=%s", l.Dir, l.Name)
 	for _, name := range []string{"DOCKER_HOST", "DOCKER_CONTEXT", "SHOAL_HOST"} {
 		if os.Getenv(name) != "" {
-			p.Line("    unset %s    # it has precedence", name)
+			p.Line("    unset %s    # this variable overrides the login", name)
 		}
 	}
-	if until := login.TokenExpiry(l.Token.Reveal()); !until.IsZero() {
+	if until := idprovider.TokenExpiry(l.Token.Reveal()); !until.IsZero() {
 		p.Line("")
 		switch {
 		case l.Provider != nil && !l.Provider.RefreshToken.IsZero():
-			p.Line("docker can use it until %s. Every command of shoal after that renews it for both.", until.Format(time.RFC3339))
+			p.Line("docker can use this login until %s. After that, any shoal command renews the login for both docker and shoal.", until.Format(time.RFC3339))
 		default:
-			p.Line("The login ends at %s.", until.Format(time.RFC3339))
+			p.Line("The login expires at %s.", until.Format(time.RFC3339))
 		}
 	}
 	p.Line("")
-	p.Line("\"shoal logout %s\" forgets the login.", l.Name)
+	p.Line("To remove the login, run \"shoal logout %s\".", l.Name)
 	return p.Flush(cli.Out)
 }

@@ -6,23 +6,30 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/policy/report"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/service/compose"
+	"shoal/service/policy/report"
 )
 
-// PolicyCommands are those of "shoal policy".
+// PolicyCommands returns the subcommands of "shoal policy".
 func PolicyCommands() []command.Spec {
 	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
-		{Name: "set", Args: "NAME", Usage: "Create a policy, or replace it. Its rules apply to what its scope covers", Flags: policyFlags(), Arity: command.One, Flagged: true, Run: runPolicySet},
+		{
+			Name:    "set",
+			Args:    "NAME",
+			Usage:   "Create or replace a policy. Its rules apply to the services in its scope",
+			Flags:   policyFlags(),
+			Arity:   command.One,
+			Flagged: true,
+			Run:     runPolicySet,
+		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List policies", Flags: list, Arity: command.None, Run: runPolicyList},
 		{
 			Name: "inspect", Args: "POLICY [POLICY...]", Usage: "Display detailed information on one or more policies",
@@ -30,11 +37,11 @@ func PolicyCommands() []command.Spec {
 		},
 		{Name: "rm", Aliases: []string{"remove"}, Args: "POLICY [POLICY...]", Usage: "Remove one or more policies", Arity: command.AtLeastOne, Run: runPolicyRemove},
 		{
-			Name: "test", Args: "[POLICY]", Usage: "Show what the policies have against the services that exist, and change nothing",
+			Name: "test", Args: "[POLICY]", Usage: "Check the existing services against the policies and list violations, without changing anything",
 			Flags: flags.Set{flags.Text("format", "", format.Usage)}, Arity: command.Arity{Min: 0, Max: 1}, Run: runPolicyTest,
 		},
 		{
-			Name: "report", Args: "IMAGE FILE|-", Usage: "Tell the cluster what Trivy or Clair found in an image, from their JSON reports",
+			Name: "report", Args: "IMAGE FILE|-", Usage: "Upload a Trivy or Clair vulnerability report (JSON) for an image",
 			Arity: command.Two, Run: runPolicyReport,
 		},
 	}
@@ -42,20 +49,23 @@ func PolicyCommands() []command.Spec {
 
 func policyFlags() flags.Set {
 	return flags.Set{
-		flags.Text("mode", "", `"enforce" refuses what breaks a rule, "warn" only says so`).WithDefault(`"enforce"`),
-		flags.List("stack", "", "Scope: cover only services of this stack"),
-		flags.List("image", "", "Scope: cover only services with these images, such as ghcr.io/acme/*"),
-		flags.List("registry", "", "Rule: only images from here may run, such as ghcr.io/acme/*"),
-		flags.List("signed-by", "", "Rule: images must be signed with the private key of this public key file, such as cosign.pub; one of several is enough"),
-		flags.Text("certificate-identity", "", "Rule: images must be signed by whom Sigstore gave a certificate for this identity"),
-		flags.Text("certificate-identity-regexp", "", "Rule: as --certificate-identity, for all identities that this expression matches as a whole"),
-		flags.Text("certificate-oidc-issuer", "", "OpenID Connect issuer that vouched for the identity"),
-		flags.Text("trusted-root", "", "File trusted_root.json of the Sigstore instance; no public service is asked"),
-		flags.Text("max-severity", "", "Rule: a scanner found nothing worse in an image: none, unknown, negligible, low, medium, high or critical"),
-		flags.List("ignore", "", "Finding that does not count for --max-severity, such as CVE-2024-3094"),
-		flags.Text("scanner", "", "URL that is asked for reports; without it, send them with \"shoal policy report\""),
+		flags.Text("mode", "", `"enforce" rejects services that break a rule, "warn" only shows a warning`).WithDefault(`"enforce"`),
+		flags.List("stack", "", "Scope: apply the policy only to services of this stack"),
+		flags.List("image", "", "Scope: apply the policy only to services with these images, such as ghcr.io/acme/*"),
+		flags.List("registry", "", "Rule: allow only images from this registry or repository, such as ghcr.io/acme/*"),
+		flags.List("signed-by", "", "Rule: images must have a signature that matches this public key file, such as cosign.pub; "+
+			"with several keys, any one is enough"),
+		flags.Text("certificate-identity", "", "Rule: images must be signed with a Sigstore certificate issued to this identity"),
+		flags.Text("certificate-identity-regexp", "", "Rule: like --certificate-identity, but accept any identity that fully "+
+			"matches this regular expression"),
+		flags.Text("certificate-oidc-issuer", "", "OpenID Connect issuer that must have authenticated the signer's identity"),
+		flags.Text("trusted-root", "", "Path to the trusted_root.json file of the Sigstore instance; no public service is contacted"),
+		flags.Text("max-severity", "", "Rule: highest vulnerability severity allowed in an image's scan report: "+
+			"none, unknown, negligible, low, medium, high or critical"),
+		flags.List("ignore", "", "Vulnerability to ignore for --max-severity, such as CVE-2024-3094"),
+		flags.Text("scanner", "", "URL to fetch vulnerability reports from; without it, upload reports with \"shoal policy report\""),
 		flags.List("require", "", "Rule: an expression about the service must be true, such as 'spec.TaskTemplate.Resources.Limits != nil'"),
-		flags.List("message", "", "What to tell users who break --require; the first message is for the first expression"),
+		flags.List("message", "", "Message to show when a --require expression is false; messages are matched to expressions in order"),
 	}
 }
 
@@ -83,7 +93,7 @@ func runPolicySet(ctx context.Context, cli *command.CLI, in command.Input) error
 	}
 	messages := in.List("message")
 	if len(messages) > len(in.List("require")) {
-		return errors.New("--message: there are more messages than --require")
+		return errors.New("--message: there are more messages than --require expressions")
 	}
 	for i, text := range in.List("require") {
 		r := api.Requirement{Expr: text}
@@ -93,10 +103,7 @@ func runPolicySet(ctx context.Context, cli *command.CLI, in command.Input) error
 		p.Require = append(p.Require, r)
 	}
 	name := in.Args[0]
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/policies", struct {
-		Name string
-		Spec api.PolicySpec
-	}{name, p}, nil); err != nil {
+	if err := cli.Cluster().SetPolicy(ctx, endpoint.NamedPolicy{Name: name, Spec: p}); err != nil {
 		return err
 	}
 	fmt.Fprintln(cli.Out, name)
@@ -104,8 +111,8 @@ func runPolicySet(ctx context.Context, cli *command.CLI, in command.Input) error
 }
 
 func runPolicyList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var found []api.PolicySummary
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/policies", nil, &found); err != nil {
+	found, err := cli.Cluster().Policies(ctx)
+	if err != nil {
 		return err
 	}
 	t := policyTable(found)
@@ -155,21 +162,21 @@ func policyRules(p api.PolicySpec) string {
 }
 
 func runPolicyInspect(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Inspect(in, command.Lookup[api.PolicySummary](ctx, cli, "/shoal/policies/"), nil)
+	return cli.Inspect(in, command.Finder(ctx, cli, endpoint.Policy, endpoint.None{}), nil)
 }
 
 func runPolicyRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Remove(ctx, "/shoal/policies/", in.Args)
+	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemovePolicy)
 }
 
-// runPolicyTest fails if a service would be refused today.
+// runPolicyTest lists policy violations. It fails if the current policies would reject an existing service.
 func runPolicyTest(ctx context.Context, cli *command.CLI, in command.Input) error {
-	path := "/shoal/policies/test"
+	var which endpoint.TestPoliciesParams
 	if len(in.Args) > 0 {
-		path += "?policy=" + url.QueryEscape(in.Args[0])
+		which.Policy = in.Args[0]
 	}
-	var found []api.PolicyProblem
-	if err := cli.Ask(ctx, http.MethodPost, path, nil, &found); err != nil {
+	found, err := cli.Cluster().TestPolicies(ctx, which)
+	if err != nil {
 		return err
 	}
 	if len(found) == 0 && !in.Changed("format") {
@@ -202,10 +209,11 @@ func problemTable(found []api.PolicyProblem) format.Table {
 	return t
 }
 
-// maxReport is more than any scanner writes.
+// maxReport is the size limit for a vulnerability report. It is larger than any report that a scanner writes.
 const maxReport = 256 << 20
 
-// runPolicyReport sends only the findings, since whole reports can exceed what the API accepts.
+// runPolicyReport uploads only the findings of a vulnerability report, because a whole report can exceed the
+// API's size limit.
 func runPolicyReport(ctx context.Context, cli *command.CLI, in command.Input) error {
 	image := in.Args[0]
 	text, err := cli.ReadUpTo(in.Args[1], maxReport)
@@ -220,7 +228,7 @@ func runPolicyReport(ctx context.Context, cli *command.CLI, in command.Input) er
 		return fmt.Errorf("%s: %w", in.Args[1], err)
 	}
 	if r.Findings == nil {
-		r.Findings = []api.Finding{} // the format has this field in any case
+		r.Findings = []api.Finding{} // The report format requires the Findings field, even if the list is empty.
 	}
 	raw, err := json.Marshal(struct {
 		api.ScanReport
@@ -229,8 +237,8 @@ func runPolicyReport(ctx context.Context, cli *command.CLI, in command.Input) er
 	if err != nil {
 		return err
 	}
-	var answer struct{ Digest string }
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/policies/reports?image="+url.QueryEscape(image), json.RawMessage(raw), &answer); err != nil {
+	answer, err := cli.Cluster().AddScanReport(ctx, endpoint.ScanReportParams{Image: image}, raw)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(cli.Out, "%s: %d %s\n", answer.Digest, len(r.Findings)+r.More, format.Plural(len(r.Findings)+r.More, "finding"))

@@ -6,38 +6,44 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/service/compose"
 )
 
-// RoleCommands are those of "shoal role".
+// RoleCommands returns the subcommands of "shoal role".
 func RoleCommands() []command.Spec {
 	return []command.Spec{
-		{Name: "set", Args: "NAME FILE|-", Usage: "Make a role from a file of rules, or replace it", Arity: command.Two, Run: runRoleSet},
+		{Name: "set", Args: "NAME FILE|-", Usage: "Create or replace a role from a file of rules", Arity: command.Two, Run: runRoleSet},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List roles", Arity: command.None, Run: runRoleList,
 			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
 		},
-		{Name: "inspect", Args: "NAME", Usage: "Print the rules of a role, as role set takes them", Arity: command.One, Run: runRoleInspect},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "NAME [NAME...]", Usage: "Remove roles that no token has", Arity: command.AtLeastOne, Run: runRoleRemove},
+		{Name: "inspect", Args: "NAME", Usage: "Print the rules of a role in the format that \"role set\" accepts", Arity: command.One, Run: runRoleInspect},
+		{
+			Name:    "rm",
+			Aliases: []string{"remove"},
+			Args:    "NAME [NAME...]",
+			Usage:   "Remove roles that are not assigned to any token",
+			Arity:   command.AtLeastOne,
+			Run:     runRoleRemove,
+		},
 	}
 }
 
-// roleFile is a role as people write it.
+// roleFile is the YAML format in which users write a role.
 type roleFile struct {
 	Rules []ruleFile `yaml:"rules"`
-	// Allow are privileges of the services that holders of the role create.
+	// Allow lists the privileges that users with this role may give to their services.
 	Allow []string `yaml:"allow,omitempty"`
-	// LogOnly only logs what the role would refuse.
+	// LogOnly means that requests which the role does not allow are logged instead of refused.
 	LogOnly bool `yaml:"log-only,omitempty"`
 }
 
@@ -62,7 +68,7 @@ func runRoleSet(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", in.Args[1], err)
 	}
-	return cli.Ask(ctx, http.MethodPost, "/shoal/roles", role, nil)
+	return cli.Cluster().SetRole(ctx, role)
 }
 
 func readRole(name string, data []byte) (api.Role, error) {
@@ -70,12 +76,12 @@ func readRole(name string, data []byte) (api.Role, error) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	dec.KnownFields(true)
 	if err := dec.Decode(&f); errors.Is(err, io.EOF) {
-		return api.Role{}, errors.New("the file is empty: it must have rules")
+		return api.Role{}, errors.New("the file is empty: a role file must contain rules")
 	} else if err != nil {
 		return api.Role{}, roleFileError(err)
 	}
 	if err := dec.Decode(new(any)); !errors.Is(err, io.EOF) {
-		return api.Role{}, errors.New("the file has more than one document: write one for each role")
+		return api.Role{}, errors.New("the file has more than one YAML document: use a separate file for each role")
 	}
 	role := api.Role{Name: name, Allow: f.Allow, LogOnly: f.LogOnly}
 	for _, r := range f.Rules {
@@ -84,7 +90,7 @@ func readRole(name string, data []byte) (api.Role, error) {
 	return role, nil
 }
 
-// roleFileError says in words of the file what the parser says in those of Go.
+// roleFileError rewrites a YAML parser error, which mentions Go types, in terms of the role file's fields.
 func roleFileError(err error) error {
 	var all *yaml.LoadErrors
 	if !errors.As(err, &all) || len(all.Errors) == 0 {
@@ -98,13 +104,8 @@ func roleFileError(err error) error {
 	return fmt.Errorf("line %d: wrong kind of value: verbs, kinds, stacks and allow are lists such as [read], and log-only is true or false", first.Line)
 }
 
-func roles(ctx context.Context, cli *command.CLI) (found []api.Role, err error) {
-	err = cli.Ask(ctx, http.MethodGet, "/shoal/roles", nil, &found)
-	return found, err
-}
-
 func runRoleList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	found, err := roles(ctx, cli)
+	found, err := cli.Cluster().Roles(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func runRoleList(ctx context.Context, cli *command.CLI, in command.Input) error 
 }
 
 func runRoleInspect(ctx context.Context, cli *command.CLI, in command.Input) error {
-	found, err := roles(ctx, cli)
+	found, err := cli.Cluster().Roles(ctx)
 	if err != nil {
 		return err
 	}
@@ -149,22 +150,22 @@ func runRoleInspect(ctx context.Context, cli *command.CLI, in command.Input) err
 }
 
 func runRoleRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Remove(ctx, "/shoal/roles/", in.Args)
+	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemoveRole)
 }
 
-// CanICommand is "shoal can-i".
+// CanICommand returns the "shoal can-i" command.
 func CanICommand() command.Spec {
 	return command.Spec{
-		Name: "can-i", Args: "VERB KIND", Usage: "Say whether the caller, or a token, may do something", Arity: command.Two, Run: runCanI,
-		Flags: flags.Set{flags.Text("stack", "", "With an object of this stack")},
+		Name: "can-i", Args: "VERB KIND", Usage: "Check whether the current user or a token is allowed to perform an action", Arity: command.Two, Run: runCanI,
+		Flags: flags.Set{flags.Text("stack", "", "Check the permission for objects in this stack")},
 	}
 }
 
-// runCanI ends with exit code 1 if the answer is no.
+// runCanI checks a permission. The command exits with code 1 if the action is not allowed.
 func runCanI(ctx context.Context, cli *command.CLI, in command.Input) error {
-	q := url.Values{"verb": {in.Args[0]}, "kind": {strings.TrimSuffix(in.Args[1], "s")}, "stack": {in.Text("stack")}}
-	var p api.Permission
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/can-i?"+q.Encode(), nil, &p); err != nil {
+	q := endpoint.CanIParams{Verb: in.Args[0], Kind: strings.TrimSuffix(in.Args[1], "s"), Stack: in.Text("stack")}
+	p, err := cli.Cluster().CanI(ctx, q)
+	if err != nil {
 		return err
 	}
 	if p.Allowed {

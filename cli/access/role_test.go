@@ -12,7 +12,7 @@ func TestReadRole(t *testing.T) {
 		{"rules:\n  - verb: [read]\n", "line 2: no such field: verb;"},
 		{"rules:\n  - verbs: read\n", "line 2: wrong kind of value"},
 		{"log-only: maybe\n", "line 1: wrong kind of value"},
-		{"allow: []\n---\nallow: []\n", "more than one document"},
+		{"allow: []\n---\nallow: []\n", "more than one YAML document"},
 	} {
 		r, err := readRole("ops", []byte(test.file))
 		switch {

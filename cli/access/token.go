@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -13,72 +11,87 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
 )
 
-// TokenCommands are those of "shoal token".
+// TokenCommands returns the subcommands of "shoal token".
 func TokenCommands() []command.Spec {
-	create := append(rightsFlags(), flags.Span("ttl", "How long it is good for, such as 90d or 12h; forever by default"))
+	create := append(permissionFlags(), flags.Span("ttl", "Lifetime of the token, such as 90d or 12h; by default the token never expires"))
 	return []command.Spec{
-		{Name: "create", Args: "NAME", Usage: "Make a token, and print its secret once", Flags: create, Arity: command.One, Run: runTokenCreate},
+		{
+			Name:  "create",
+			Args:  "NAME",
+			Usage: "Create a token and print its secret, which is shown only once",
+			Flags: create,
+			Arity: command.One,
+			Run:   runTokenCreate,
+		},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List tokens and client certificates", Arity: command.None, Run: runTokenList,
 			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
 		},
 		{
-			Name: "update", Args: "NAME", Usage: "Change which privileges the services of a token or client certificate may have", Arity: command.One, Run: runTokenUpdate,
+			Name: "update", Args: "NAME", Usage: "Change which privileges a token or client certificate may give to services", Arity: command.One, Run: runTokenUpdate,
 			Flags: flags.Set{
 				flags.List("allow-add", "", "Add a privilege, such as bind:/srv/data or capability:NET_ADMIN"),
 				flags.List("allow-rm", "", "Remove a privilege"),
 			},
 		},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "NAME [NAME...]", Usage: "Take away the access of tokens or client certificates", Arity: command.AtLeastOne, Run: runTokenRemove},
 		{
-			Name: "rotate", Args: "NAME", Usage: "Give a token another secret, and its time to live again", Arity: command.One, Run: runTokenRotate,
-			Flags: flags.Set{flags.Span("keep-old", "How long the old secret goes on working, such as 24h").WithDefault("0s")},
+			Name:    "rm",
+			Aliases: []string{"remove"},
+			Args:    "NAME [NAME...]",
+			Usage:   "Revoke one or more tokens or client certificates",
+			Arity:   command.AtLeastOne,
+			Run:     runTokenRemove,
+		},
+		{
+			Name: "rotate", Args: "NAME", Usage: "Rotate a token's secret and reset its expiry", Arity: command.One, Run: runTokenRotate,
+			Flags: flags.Set{flags.Span("keep-old", "How long the old secret remains valid, such as 24h").WithDefault("0s")},
 		},
 	}
 }
 
-// rightsFlags say what the holder of a token or certificate may do.
-func rightsFlags() flags.Set {
+// permissionFlags returns the flags that set the permissions of a token or client certificate.
+func permissionFlags() flags.Set {
 	return flags.Set{
-		flags.Text("role", "", "What it allows: view, deploy, admin, or a role of your own (shoal role)"),
-		flags.List("stack", "", "Limit it to this stack; * stands for any text"),
-		flags.List("allow", "", "Privilege that its services may have, such as bind:/srv/data or capability:NET_ADMIN"),
+		flags.Text("role", "", "Role to grant: view, deploy, admin, or a custom role (see shoal role)"),
+		flags.List("stack", "", "Limit access to this stack; * is a wildcard"),
+		flags.List("allow", "", "Privilege that the holder may give to services, such as bind:/srv/data or capability:NET_ADMIN"),
 	}
 }
 
 func runTokenCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Text("role") == "" {
-		return fmt.Errorf("--role is missing: view reads everything, deploy changes services, and admin does anything")
+		return fmt.Errorf("--role is missing: choose view (read everything), deploy (change services) or admin (full access)")
 	}
 	req := api.TokenRequest{
 		Name: in.Args[0], Role: in.Text("role"), Stacks: in.List("stack"), Allow: in.List("allow"), Expiry: flags.Get[time.Duration](in.Set, "ttl"),
 	}
-	var made api.TokenSecret
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/tokens", req, &made); err != nil {
+	made, err := cli.Cluster().CreateToken(ctx, req)
+	if err != nil {
 		return err
 	}
 	return showSecret(cli, made)
 }
 
-// showSecret prints the secret alone on stdout, so that scripts can take it from there.
+// showSecret prints a token's secret. Nothing else goes to stdout, so that scripts can capture the secret.
 func showSecret(cli *command.CLI, made api.TokenSecret) error {
 	fmt.Fprintln(cli.Out, made.Secret)
 	until := ""
 	if !made.Expires.IsZero() {
-		until = " It is good until " + made.Expires.Format(time.RFC3339) + "."
+		until = " The token is valid until " + made.Expires.Format(time.RFC3339) + "."
 	}
-	fmt.Fprintf(cli.Err, "\nNobody can read this secret again.%s Use it with SHOAL_TOKEN, or \"shoal login\".\n", until)
+	fmt.Fprintf(cli.Err, "\nThis secret cannot be shown again.%s Use it with SHOAL_TOKEN, or \"shoal login\".\n", until)
 	return nil
 }
 
 func runTokenRotate(ctx context.Context, cli *command.CLI, in command.Input) error {
-	q := url.Values{"keepOld": {flags.Get[time.Duration](in.Set, "keep-old").String()}}
-	var made api.TokenSecret
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/tokens/"+url.PathEscape(in.Args[0])+"/rotate?"+q.Encode(), nil, &made); err != nil {
+	q := endpoint.RotateTokenParams{KeepOld: flags.Get[time.Duration](in.Set, "keep-old").String()}
+	made, err := cli.Cluster().RotateToken(ctx, in.Args[0], q)
+	if err != nil {
 		return err
 	}
 	return showSecret(cli, made)
@@ -89,16 +102,16 @@ func runTokenUpdate(ctx context.Context, cli *command.CLI, in command.Input) err
 	if len(change.AddAllow)+len(change.RemoveAllow) == 0 {
 		return errors.New("nothing to change: give --allow-add or --allow-rm")
 	}
-	return cli.Ask(ctx, http.MethodPost, "/shoal/tokens/"+url.PathEscape(in.Args[0])+"/update", change, nil)
+	return cli.Cluster().UpdateToken(ctx, in.Args[0], change)
 }
 
 func runTokenRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Remove(ctx, "/shoal/tokens/", in.Args)
+	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemoveToken)
 }
 
 func runTokenList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var found []api.TokenSummary
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/tokens", nil, &found); err != nil {
+	found, err := cli.Cluster().Tokens(ctx)
+	if err != nil {
 		return err
 	}
 	t := tokenTable(found, time.Now())

@@ -1,48 +1,53 @@
-// Package alert has the commands for those who are told when something is wrong.
+// Package alert implements the commands that manage alert receivers.
 package alert
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/bounded"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/lib/userfile"
 )
 
-const base = "/shoal/receivers"
-
-// Commands are those of "shoal notify".
+// Commands returns the subcommands of "shoal notify".
 func Commands() []command.Spec {
 	add := flags.Set{
-		flags.Text("name", "", "Name of the receiver (default its type)"),
-		flags.Text("title", "", `What messages call this cluster (default "shoal")`),
+		flags.Text("name", "", "Name of the receiver (default: the receiver's type)"),
+		flags.Text("title", "", `Name of this cluster in alert messages (default "shoal")`),
 		flags.Text("secret-file", "", `File with the token, the password, or the key that signs a webhook; "-" for stdin`),
 		flags.List("to", "", "Email address, or ID of the Matrix room"),
-		flags.Text("from", "", "Email address of the sender (default the user in the URL)"),
-		flags.Span("every", "Time between two pings of a heartbeat (default 1m)"),
-		flags.Bool("no-test", "", "Add it even if it accepts no test message now"),
+		flags.Text("from", "", "Email address of the sender (default: the user name in the URL)"),
+		flags.Span("every", "Interval between heartbeat pings (default 1m)"),
+		flags.Bool("no-test", "", "Add the receiver even if it cannot accept a test message now"),
 	}
 	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{
 			Name:  "add",
 			Args:  "slack|discord|teams|matrix|ntfy|email|webhook|heartbeat URL",
-			Usage: "Add a receiver of alerts, or an outside monitor that gets a heartbeat",
+			Usage: "Add an alert receiver, or an external monitor that receives heartbeat pings",
 			Flags: add,
 			Arity: command.Two,
 			Run:   runAdd,
 		},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List receivers", Flags: list, Arity: command.None, Run: runList},
-		{Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to some receivers, or to all", Arity: command.AnyNumber, Run: runTest},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "RECEIVER [RECEIVER...]", Usage: "Remove one or more receivers", Arity: command.AtLeastOne, Run: runRemove},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List alert receivers", Flags: list, Arity: command.None, Run: runList},
+		{Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to the given alert receivers, or to all receivers", Arity: command.AnyNumber, Run: runTest},
+		{
+			Name:    "rm",
+			Aliases: []string{"remove"},
+			Args:    "RECEIVER [RECEIVER...]",
+			Usage:   "Remove one or more alert receivers",
+			Arity:   command.AtLeastOne,
+			Run:     runRemove,
+		},
 	}
 }
 
@@ -54,17 +59,17 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 	r.Every = flags.Get[time.Duration](in.Set, "every")
 	switch {
 	case !in.Changed("every"):
-	case r.Type != api.ReceiverHeartbeat: // an older manager would ignore the flag
+	// The client checks this because a manager that runs an older version would ignore the flag.
+	case r.Type != api.ReceiverHeartbeat:
 		return fmt.Errorf("--every %s: only a receiver of type heartbeat has an interval", r.Every)
 	case r.Every == 0:
-		return errors.New(`--every 0: must be an interval such as 1m; "shoal notify rm" stops a heartbeat`)
+		return errors.New(`--every 0: must be an interval such as 1m; to stop the heartbeat, remove the receiver with "shoal notify rm"`)
 	}
 	if path := in.Text("secret-file"); in.Changed("secret-file") {
-		read := command.ReadText
-		if path == "-" {
-			read = cli.ReadFrom
+		text, err := cli.ReadUpTo(path, bounded.MaxFile)
+		if err == nil {
+			text, err = userfile.Text(path, text)
 		}
-		text, err := read(path)
 		if err != nil {
 			return fmt.Errorf("--secret-file: %w", err)
 		}
@@ -73,8 +78,8 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return fmt.Errorf("--secret-file %s is empty", path)
 		}
 	}
-	var added api.ReceiverSummary
-	if err := cli.Ask(ctx, http.MethodPost, base, r, &added); err != nil {
+	added, err := cli.Cluster().AddAlertReceiver(ctx, r)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintln(cli.Out, added.Name)
@@ -82,8 +87,8 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var all []api.ReceiverSummary
-	if err := cli.Ask(ctx, http.MethodGet, base, nil, &all); err != nil {
+	all, err := cli.Cluster().AlertReceivers(ctx)
+	if err != nil {
 		return err
 	}
 	t := format.Table{
@@ -124,8 +129,8 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 func runTest(ctx context.Context, cli *command.CLI, in command.Input) error {
 	names := in.Args
 	if len(names) == 0 {
-		var all []api.ReceiverSummary
-		if err := cli.Ask(ctx, http.MethodGet, base, nil, &all); err != nil {
+		all, err := cli.Cluster().AlertReceivers(ctx)
+		if err != nil {
 			return err
 		}
 		for _, r := range all {
@@ -133,13 +138,13 @@ func runTest(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 	}
 	if len(names) == 0 {
-		return errors.New(`there is no receiver: "shoal notify add" adds one`)
+		return errors.New(`there are no alert receivers: add one with "shoal notify add"`)
 	}
 	return cli.Each(names, func(name string) error {
-		return cli.Ask(ctx, http.MethodPost, base+"/"+url.PathEscape(name)+"/test", nil, nil)
+		return cli.Cluster().TestAlertReceiver(ctx, name)
 	})
 }
 
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Remove(ctx, base+"/", in.Args)
+	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemoveAlertReceiver)
 }

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 
-	"shoal/cli/format"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/format"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 	DefaultSocket = "/run/shoal.sock"
 	// DefaultHost is the daemon that the client connects to by default.
 	DefaultHost = "unix://" + DefaultSocket
-	// DockerSocket is where tools look for Docker. /var/run is a link to /run.
+	// DockerSocket is the default path of Docker's socket. /var/run is a symlink to /run.
 	DockerSocket = "/run/docker.sock"
 	// DefaultAPIPort is Docker's port for TLS.
 	DefaultAPIPort = "2376"
@@ -31,15 +31,20 @@ const (
 // IsDockerSocket reports whether a path is Docker's own socket.
 func IsDockerSocket(path string) bool { return path == DockerSocket || path == "/var"+DockerSocket }
 
-// daemonAddress completes the address of a daemon. Over the network there is only one way, whatever
-// scheme the address begins with: a token must never go out without TLS.
+// daemonAddress normalizes the address of a daemon. The schemes tcp, http and https all select the same TLS
+// connection, because a token must never be sent without TLS.
 func daemonAddress(host string) (string, error) {
 	if strings.HasPrefix(host, "/") {
 		return "unix://" + host, nil
 	}
 	u, err := url.Parse(host)
 	if err != nil || u.Scheme == "" || !strings.Contains(host, "://") {
-		return "", fmt.Errorf("address of the daemon %q: must be that of a manager, such as tcp://manager:%s, or a socket, such as %s", host, DefaultAPIPort, DefaultHost)
+		return "", fmt.Errorf(
+			"address of the daemon %q: must be the address of a manager, such as tcp://manager:%s, or a socket, such as %s",
+			host,
+			DefaultAPIPort,
+			DefaultHost,
+		)
 	}
 	switch u.Scheme {
 	case "tcp", "http", "https":
@@ -52,31 +57,32 @@ func daemonAddress(host string) (string, error) {
 	return host, nil
 }
 
-// APIAddr returns the address of the daemon's API on the network; "" if it has none.
+// APIAddr returns the network address of the daemon's API, or "" if the API does not listen on the network.
 func (c *CLI) APIAddr(ctx context.Context) (string, error) {
-	var about struct{ Shoal struct{ APIAddr string } }
-	err := c.Ask(ctx, http.MethodGet, "/info", nil, &about)
+	type info struct{ Shoal struct{ APIAddr string } }
+	about, err := client.GetDocker[info](ctx, c.Cluster(), "/info")
 	return about.Shoal.APIAddr, err
 }
 
-// ManagerAddr returns the address to print in commands, and says what is missing if there is none.
+// ManagerAddr returns the manager address to show in example commands. If addr is empty, it prints how to
+// enable remote access and returns a placeholder.
 func ManagerAddr(p *format.Page, addr string) string {
 	if addr != "" {
 		return addr
 	}
-	p.Line("The daemon asked has no address on the network: start those of managers with --api-addr tcp://0.0.0.0")
-	p.Line("(or SHOAL_API_ADDR), and put one's address in the place of MANAGER below.")
+	p.Line("This daemon's API does not listen on the network. Start the manager daemons with --api-addr tcp://0.0.0.0")
+	p.Line("(or SHOAL_API_ADDR), and replace MANAGER below with the address of a manager.")
 	p.Line("")
 	return "tcp://MANAGER:2376"
 }
 
-// NodeAddress adds the default host or port if missing.
+// NodeAddress adds the default host or port to a node's address if either is missing.
 func NodeAddress(s string) (string, error) {
 	defaultHost, defaultPort, _ := net.SplitHostPort(DefaultListenAddr)
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
 		host, port = s, ""
-		if ip := net.ParseIP(s); ip == nil && len(s) > 0 && s[0] == '[' {
+		if ip := net.ParseIP(s); ip == nil && len(s) > 1 && s[0] == '[' {
 			host = s[1 : len(s)-1]
 		}
 	}

@@ -13,16 +13,17 @@ import (
 	"time"
 )
 
-// startTimeout bounds how long a daemon started here may take to answer.
+// startTimeout is how long to wait for an automatically started daemon to respond.
 const startTimeout = 30 * time.Second
 
-// EnsureDaemon starts a daemon in the background if none answers on the socket, so that the first command on a new host
-// works. It does so only for a local socket, and only if this program can run the daemon.
+// EnsureDaemon starts a daemon in the background if no daemon responds on the socket, so that the first
+// command on a new host works. It does so only for a local socket, and only if this binary can run the
+// daemon.
 func (c *CLI) EnsureDaemon(ctx context.Context) error {
 	c.local = true
 	socket, ok := c.SocketPath()
 	if !ok || !c.CanRunDaemon {
-		return nil // the request itself reports any problem
+		return nil // Any problem is reported later, when the command sends its request.
 	}
 	if !NoDaemon(Dial(ctx, socket)) {
 		return nil
@@ -51,9 +52,9 @@ func (c *CLI) startDaemon(ctx context.Context, socket, dataDir, log string) erro
 	}
 	path := socket
 	if chosen := Env("SHOAL_SOCKET", ""); IsDockerSocket(chosen) && socket == DefaultSocket {
-		path = chosen // the daemon answers on both
+		path = chosen // The daemon listens on both Docker's socket and shoal's default socket.
 	}
-	// Not bound to ctx: the daemon outlives this command.
+	// The process is not tied to ctx, because the daemon keeps running after this command exits.
 	cmd := exec.Command(self, "daemon", "--data-dir", dataDir, "--socket", path)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = out, out, "/"
 	cmd.SysProcAttr = ownSession()
@@ -70,9 +71,9 @@ func (c *CLI) startDaemon(ctx context.Context, socket, dataDir, log string) erro
 	for {
 		select {
 		case err := <-ended:
-			return fmt.Errorf("it ended at once (%w); see %s", orEnded(err), log)
+			return fmt.Errorf("the daemon exited immediately (%w); see %s", errOrExitZero(err), log)
 		case <-ctx.Done():
-			return fmt.Errorf("it does not answer on %s after %s; see %s", socket, startTimeout, log)
+			return fmt.Errorf("the daemon did not respond on %s within %s; see %s", socket, startTimeout, log)
 		case <-poll.C:
 			if Dial(ctx, socket) == nil {
 				return nil
@@ -81,7 +82,8 @@ func (c *CLI) startDaemon(ctx context.Context, socket, dataDir, log string) erro
 	}
 }
 
-// newLog starts a daemon's log and keeps the previous one, which may show why that daemon ended.
+// newLog creates a new log file for the daemon. It keeps the previous log, which may show why the previous
+// daemon exited.
 func newLog(path string) (*os.File, error) {
 	if err := os.Rename(path, path+".1"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -89,15 +91,15 @@ func newLog(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 }
 
-func orEnded(err error) error {
+func errOrExitZero(err error) error {
 	if err == nil {
 		return errors.New("exit status 0")
 	}
 	return err
 }
 
-// NoDaemon reports whether an error of a connection means that no daemon runs. After the last one has ended, its socket
-// stays, and refuses clients like one whose queue is full (EAGAIN).
+// NoDaemon reports whether a connection error means that no daemon is running. After a daemon has exited, its
+// socket remains and refuses clients with EAGAIN, like a socket whose backlog is full.
 func NoDaemon(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EAGAIN)
 }

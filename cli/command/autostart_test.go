@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestNewLog starts three daemons and expects the logs of the last two.
+// TestNewLog simulates three daemon starts and checks that the log files of the last two are kept.
 func TestNewLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "daemon.log")
 	for _, line := range []string{"first", "second", "third"} {

@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"github.com/docker/docker/client"
-
-	"shoal/internal/bounded"
 )
 
 // certClient returns an HTTP client that uses the files of --tlscacert, --tlscert and --tlskey. Docker's client
@@ -17,7 +15,7 @@ import (
 func certClient(files [3]string) (*http.Client, error) {
 	var content [3][]byte
 	for i, flag := range []string{"--tlscacert", "--tlscert", "--tlskey"} {
-		data, err := bounded.ReadFile(files[i], bounded.MaxFile)
+		data, err := ReadText(files[i])
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", flag, err)
 		}
@@ -35,16 +33,14 @@ func certClient(files [3]string) (*http.Client, error) {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect}, nil
 }
 
-// tlsRefusal explains why a manager has ended the TLS handshake; "" if the error is another one. A TLS alert cannot
-// carry a reason, and Docker's client keeps only its text.
+// tlsRefusal explains why a manager aborted the TLS handshake. It returns "" for any other error. A TLS alert
+// cannot carry a reason, and Docker's client keeps only the text of the error.
 func tlsRefusal(err error) string {
 	switch text := err.Error(); {
 	case strings.Contains(text, "remote error: tls: certificate required"):
-		return `it requires a client certificate, because the cluster has no tokens. If you used a token, it was removed. ` +
-			`Ask an administrator for "shoal token create" or "shoal client-cert"`
+		return `it requires a client certificate, because the cluster has no tokens. If you used a token, the token was removed. ` + `Ask an administrator to run "shoal token create" or "shoal client-cert"`
 	case strings.Contains(text, "remote error: tls: bad certificate"):
-		return `your client certificate has expired or is not from the cluster's current CA, or your token was removed. ` +
-			`Ask an administrator for "shoal client-cert" or "shoal token create"`
+		return `your client certificate has expired or is not from the cluster's current CA, or your token was removed. ` + `Ask an administrator to run "shoal client-cert" or "shoal token create"`
 	}
 	return ""
 }

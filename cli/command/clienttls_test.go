@@ -15,7 +15,8 @@ import (
 func TestRefusedHandshakeIsExplained(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
-	// TLS 1.2 reports the refusal during the handshake, so the client's request cannot race with it.
+	// With TLS 1.2, the server rejects the client certificate during the handshake, so the client's request
+	// cannot race with the rejection.
 	s.TLS = &tls.Config{MaxVersion: tls.VersionTLS12, VerifyPeerCertificate: func([][]byte, [][]*x509.Certificate) error { return errors.New("no") }}
 	s.TLS.ClientAuth = tls.RequestClientCert
 	s.StartTLS()

@@ -4,19 +4,22 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/docker/docker/client"
+
 	"shoal/cli/flags"
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
 )
 
-// Spec describes a command that runs something, unlike one that groups others.
+// Spec describes a runnable command, as opposed to a command that only groups subcommands.
 type Spec struct {
 	Name, Args, Usage string
 	Aliases           []string
 	Flags             flags.Set
 	Arity             Arity
-	// Verbatim ends flag parsing at the first argument: the rest belongs to the command in it.
+	// Verbatim stops flag parsing at the first positional argument. The remaining arguments belong to the
+	// program that the user wants to run, not to shoal.
 	Verbatim bool
-	// Flagged prints the help if no flag is given, as the command would have nothing to do.
+	// Flagged makes the command print its help if no flag is given, because it would have nothing to do.
 	Flagged bool
 	Run     func(ctx context.Context, cli *CLI, in Input) error
 }
@@ -30,7 +33,7 @@ type Input struct {
 // Arity is the number of arguments that a command accepts; a negative Max means no limit.
 type Arity struct{ Min, Max int }
 
-// How many arguments a command accepts.
+// These are the common numbers of arguments that commands accept.
 var (
 	None       = Arity{0, 0}
 	One        = Arity{1, 1}
@@ -39,7 +42,7 @@ var (
 	AtLeastOne = Arity{1, -1}
 )
 
-// Check returns what is wrong with n arguments, in Docker's words, or "".
+// Check returns Docker's error text if n is not an accepted number of arguments, and "" otherwise.
 func (a Arity) Check(n int) string {
 	switch {
 	case n >= a.Min && (a.Max < 0 || n <= a.Max):
@@ -53,3 +56,34 @@ func (a Arity) Check(n int) string {
 	}
 	return fmt.Sprintf("requires %d %s", a.Min, format.Plural(a.Min, "argument"))
 }
+
+// API is the client for the daemon's API.
+type API = *client.Client
+
+// Connected wraps run as a command's Run function that first creates the API client.
+func Connected(run func(ctx context.Context, cli *CLI, api API, in Input) error) func(context.Context, *CLI, Input) error {
+	return func(ctx context.Context, cli *CLI, in Input) error {
+		api, err := cli.API()
+		if err != nil {
+			return err
+		}
+		return run(ctx, cli, api, in)
+	}
+}
+
+// ExitError is an error with its own exit code.
+type ExitError struct {
+	Code int
+	Msg  string
+}
+
+// Error returns the text to print; it may be empty.
+func (e ExitError) Error() string { return e.Msg }
+
+// These are the exit codes of commands that wait for services to be running.
+const (
+	ExitFailed      = 1
+	ExitRolledBack  = 2
+	ExitUnplaceable = 3
+	ExitTimedOut    = 4
+)

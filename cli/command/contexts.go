@@ -10,8 +10,8 @@ import (
 	"shoal/cli/login"
 )
 
-// SeveralContexts returns the logins that --context or SHOAL_CONTEXT names as a list, or all for "*"; nil if it
-// names one or none.
+// SeveralContexts returns the saved logins that --context or SHOAL_CONTEXT lists, or all saved logins for
+// "*". It returns nil if at most one login is named.
 func SeveralContexts(global []string) ([]string, error) {
 	given := map[string]string{}
 	for _, f := range global {
@@ -34,25 +34,26 @@ func SeveralContexts(global []string) ([]string, error) {
 		if all := login.Names(); len(all) > 0 {
 			return all, nil
 		}
-		return nil, errors.New(`--context '*': there is no login; "shoal login" makes one`)
+		return nil, errors.New(`--context '*': there are no saved logins; create one with "shoal login"`)
 	}
 	var names []string
 	for name := range strings.SplitSeq(list, ",") {
 		if name = strings.TrimSpace(name); name == "" || slices.Contains(names, name) {
 			continue
 		}
-		if _, err := login.Read(name); err != nil { // before anything is changed
+		if _, err := login.Read(name); err != nil { // Check that every login exists before any cluster is changed.
 			return nil, err
 		}
 		names = append(names, name)
 	}
 	if len(names) == 0 {
-		return nil, errors.New("--context " + list + " names no login")
+		return nil, errors.New("--context " + list + " does not contain the name of a login")
 	}
 	return names, nil
 }
 
-// Of returns a CLI with the same streams for the cluster of a login. The caller must close it.
+// Of returns a new CLI that uses the same I/O streams but connects to the cluster of the named login. The
+// caller must close the new CLI.
 func (c *CLI) Of(ctx context.Context, name string) *CLI {
 	other := New(ctx, c.Build, c.In, c.Out, c.Err)
 	other.login = sync.OnceValues(func() (*login.Login, error) {

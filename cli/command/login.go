@@ -10,13 +10,12 @@ import (
 	"shoal/cli/login"
 )
 
-// chosenLogin returns the login to use: the one that --context or SHOAL_CONTEXT names, or the last
-// one on a machine without a daemon; nil for none. An address always has precedence.
+// chosenLogin returns the saved login that --context or SHOAL_CONTEXT names. If none is named and this
+// machine has no daemon, it returns the most recent login. It returns nil if no login applies. An explicit
+// daemon address always takes precedence.
 func (c *CLI) chosenLogin() (*login.Login, error) {
 	named := c.Global.Text("context")
 	switch {
-	case c.Visitor != nil:
-		return nil, nil
 	case named != "" && c.Global.Text("host") != "":
 		return nil, errors.New("--host and --context are mutually exclusive")
 	case named != "":
@@ -28,15 +27,16 @@ func (c *CLI) chosenLogin() (*login.Login, error) {
 	case c.local:
 		return nil, nil
 	}
-	if _, err := os.Lstat(DefaultSocket); !errors.Is(err, fs.ErrNotExist) && !unused(DefaultSocket) {
+	if _, err := os.Lstat(DefaultSocket); !errors.Is(err, fs.ErrNotExist) && !isStaleSocket(DefaultSocket) {
 		return nil, nil
 	}
 	return login.Last()
 }
 
-// unused reports whether a socket is left of a daemon that is in no cluster. If it is in one and restarts, a command
-// must not go to the cluster of a login instead.
-func unused(socket string) bool {
+// isStaleSocket reports whether a socket was left behind by a stopped daemon that is not part of a cluster. If the
+// daemon is part of a cluster and is only restarting, commands must not fall back to the cluster of a saved
+// login.
+func isStaleSocket(socket string) bool {
 	if !NoDaemon(Dial(context.Background(), socket)) {
 		return false
 	}
@@ -44,10 +44,11 @@ func unused(socket string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// nodeFile exists in the data directory of a node that is in a cluster.
+// nodeFile is a file that exists in the data directory if the node is part of a cluster.
 const nodeFile = "node.json"
 
-// currentLogin returns the login to use with a token that works; nil for none.
+// currentLogin returns the saved login to use, after renewing its token if necessary. It returns nil if no
+// login applies.
 func (c *CLI) currentLogin(ctx context.Context) (*login.Login, error) {
 	l, err := c.chosenLogin()
 	if err != nil || l == nil {

@@ -7,11 +7,16 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 
-	"shoal/cli/format"
+	"shoal/cli/flags"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/bounded"
+	"shoal/cluster/lib/format"
 )
 
-// Each does something for each name, and prints those that it worked for.
+// Each calls do for each name, and prints the names for which the call succeeded.
 func (c *CLI) Each(names []string, do func(name string) error) error {
 	var failed []error
 	for _, name := range names {
@@ -24,32 +29,46 @@ func (c *CLI) Each(names []string, do func(name string) error) error {
 	return errors.Join(failed...)
 }
 
-// Remove removes the objects of these names below a path of the API.
-func (c *CLI) Remove(ctx context.Context, path string, names []string) error {
-	return c.Each(names, func(name string) error {
-		return c.Ask(ctx, http.MethodDelete, path+url.PathEscape(name), nil, nil)
-	})
+// RemoveEach calls the remove function for each name, and prints the names of the objects that were removed.
+func (c *CLI) RemoveEach(ctx context.Context, names []string, remove func(ctx context.Context, name string) error) error {
+	return c.Each(names, func(name string) error { return remove(ctx, name) })
 }
 
-// Lookup returns a function that finds objects of type T below a path of the API.
-func Lookup[T any](ctx context.Context, c *CLI, path string) func(name string) (format.Object, error) {
-	return LookupWith[T](ctx, c, path, "")
-}
-
-// LookupWith is like Lookup, with a query after the name.
-func LookupWith[T any](ctx context.Context, c *CLI, path, query string) func(name string) (format.Object, error) {
+// Finder returns a lookup function that fetches an object by name from an endpoint of shoal's API. Inspect
+// commands pass this function to CLI.Inspect.
+func Finder[Params, T any](
+	ctx context.Context, c *CLI, e endpoint.Endpoint[Params, endpoint.None, T], params Params,
+) func(name string) (format.Object, error) {
 	return func(name string) (format.Object, error) {
-		var raw json.RawMessage
-		if err := c.Ask(ctx, http.MethodGet, path+url.PathEscape(name)+query, nil, &raw); err != nil {
-			return format.Object{}, err
-		}
-		var object T
-		err := json.Unmarshal(raw, &object)
-		return format.Object{Value: object, Raw: raw}, err
+		return readObject[T](client.Open(ctx, c.Cluster(), e, name, params, nil))
 	}
 }
 
-// Inspect prints objects as the flags of InspectFlags say; pretty is for --pretty.
+// DockerFinder returns a lookup function that fetches an object of type T by name from the given path of the
+// Docker Engine API.
+func DockerFinder[T any](ctx context.Context, c *CLI, path string) func(name string) (format.Object, error) {
+	return func(name string) (format.Object, error) {
+		return readObject[T](c.Cluster().Do(ctx, http.MethodGet, path+url.PathEscape(name), nil, nil))
+	}
+}
+
+// readObject decodes a response. It also keeps the JSON, which may have fields that this version does not know.
+func readObject[T any](response *http.Response, err error) (format.Object, error) {
+	if err != nil {
+		return format.Object{}, err
+	}
+	defer response.Body.Close()
+	var raw json.RawMessage
+	if err := json.NewDecoder(response.Body).Decode(&raw); err != nil {
+		return format.Object{}, err
+	}
+	var object T
+	err = json.Unmarshal(raw, &object)
+	return format.Object{Value: object, Raw: raw}, err
+}
+
+// Inspect prints objects in the format that the flags from InspectFlags select. The pretty function prints an
+// object for --pretty.
 func (c *CLI) Inspect(in Input, lookup func(name string) (format.Object, error), pretty func(object any) error) error {
 	if !in.Bool("pretty") {
 		return format.Inspect(c.Out, in.Args, in.Text("format"), lookup)
@@ -71,9 +90,47 @@ func (c *CLI) Inspect(in Input, lookup func(name string) (format.Object, error),
 	return errors.Join(failed...)
 }
 
-// Warn prints the warnings of a request.
+// Warn prints the warnings that the daemon returned for a request.
 func (c *CLI) Warn(warnings []string) {
 	for _, warning := range warnings {
 		fmt.Fprintln(c.Err, warning)
 	}
+}
+
+// Confirm asks the question and reports whether the answer was yes. An empty answer means no.
+func (c *CLI) Confirm(question string) (bool, error) {
+	fmt.Fprint(c.Out, question+" [y/N] ")
+	line, err := bounded.ReadLine("stdin", c.In)
+	if err != nil {
+		return false, fmt.Errorf("read the answer: %w", err)
+	}
+	if !strings.HasSuffix(line, "\n") {
+		fmt.Fprintln(c.Out)
+	}
+	return strings.EqualFold(strings.TrimSpace(line), "y"), nil
+}
+
+// ListFlags are the flags of commands that list objects.
+func ListFlags() flags.Set {
+	return flags.Set{
+		flags.Filters("Filter output based on conditions provided"),
+		flags.Text("format", "", format.Usage),
+		flags.Bool("quiet", "q", "Only display IDs"),
+	}
+}
+
+// InspectFlags are the flags of commands that show single objects.
+func InspectFlags() flags.Set {
+	return flags.Set{
+		flags.Text("format", "f", format.InspectUsage),
+		flags.Bool("pretty", "", "Print the information in a human friendly format"),
+	}
+}
+
+// ListFormat returns the --format flag, or else the format for --quiet.
+func ListFormat(in Input, quiet string) string {
+	if !in.Changed("format") && in.Bool("quiet") {
+		return quiet
+	}
+	return in.Text("format")
 }

@@ -10,44 +10,46 @@ import (
 
 	"golang.org/x/term"
 
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/internal/bounded"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/bounded"
+	"shoal/cluster/lib/secret"
+	"shoal/service/compose"
 )
 
-// passphraseVariable has the passphrase of backups, for scripts.
+// passphraseVariable is the environment variable in which scripts can pass the backup passphrase.
 const passphraseVariable = "SHOAL_BACKUP_PASSPHRASE"
 
-// byteOrderMark is what editors on Windows put at the start of a text.
+// byteOrderMark is the Unicode byte order mark, which editors on Windows write at the start of a text file.
 const byteOrderMark = "\uFEFF"
 
-// PassphraseFlag is the flag that Passphrase reads.
+// PassphraseFlag returns the --passphrase-file flag, which CLI.Passphrase reads.
 func PassphraseFlag() *flags.Flag {
-	return flags.Text("passphrase-file", "", "File with the passphrase; otherwise "+passphraseVariable+" has it, or the terminal asks for it")
+	return flags.Text("passphrase-file", "", "File with the passphrase; by default the passphrase is read from "+passphraseVariable+
+		" or prompted for")
 }
 
-// AtTerminal reports whether a user can be asked.
+// AtTerminal reports whether stdin is a terminal, so that the user can be prompted.
 func (c *CLI) AtTerminal() bool {
 	f, ok := c.In.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Passphrase is the passphrase of backups. White space and a byte order mark around it are not part of it,
-// wherever it comes from.
+// Passphrase is a backup passphrase. Surrounding white space and a byte order mark are not part of the
+// passphrase, regardless of its source.
 type Passphrase struct {
-	// Spellings has the passphrase first. Any others are what earlier releases made of the same input, and
-	// open the backups of those releases.
+	// Spellings lists the passphrases to try when a backup is decrypted. The first entry is the passphrase
+	// itself. Any further entries are the variants that earlier releases derived from the same input, which
+	// are needed to decrypt backups from those releases.
 	Spellings []secret.Value
-	// Earlier is the spelling that earlier releases took from the same source.
+	// Earlier is the variant of the passphrase that earlier releases would have read from the same source.
 	Earlier secret.Value
 }
 
 // Text returns the passphrase for a new backup.
 func (p Passphrase) Text() string { return p.Spellings[0].Reveal() }
 
-// newPassphrase returns the passphrase in a text. Earlier releases removed only line ends from a file, and all
-// surrounding white space from the variable.
+// newPassphrase extracts the passphrase from the input text. Earlier releases removed only line endings from
+// a passphrase file, but all surrounding white space from the environment variable.
 func newPassphrase(text string, isVariable bool) Passphrase {
 	unmarked := strings.TrimPrefix(text, byteOrderMark)
 	asFile := strings.TrimRight(unmarked, "\r\n")
@@ -64,8 +66,8 @@ func newPassphrase(text string, isVariable bool) Passphrase {
 	return p
 }
 
-// Passphrase returns the passphrase of a backup. For a new backup the terminal asks for it twice, and not at
-// all if the input is busy with the backup itself.
+// Passphrase returns the passphrase for a backup. For a new backup, the user is prompted twice. The user is
+// not prompted if stdin is used to read the backup itself.
 func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 	if path := in.Text("passphrase-file"); path != "" {
 		return passphraseFrom(path)
@@ -74,13 +76,13 @@ func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 		return newPassphrase(os.Getenv(passphraseVariable), true), nil
 	}
 	if inputBusy || !c.AtTerminal() {
-		return Passphrase{}, errors.New("no passphrase: use --passphrase-file, or " + passphraseVariable)
+		return Passphrase{}, errors.New("no passphrase given: use --passphrase-file, or set " + passphraseVariable)
 	}
 	text, err := c.readHidden("Passphrase: ")
 	if err != nil || !isNew {
 		return newPassphrase(text, false), err
 	}
-	again, err := c.readHidden("Repeat it: ")
+	again, err := c.readHidden("Repeat the passphrase: ")
 	if err == nil && again != text {
 		err = errors.New("the two passphrases differ")
 	}
@@ -96,7 +98,8 @@ func passphraseFrom(path string) (Passphrase, error) {
 	if err != nil {
 		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
 	}
-	// Text removes the mark, but a variable that was filled from this file has it.
+	// compose.Text removes the byte order mark. Keep the mark here, because an environment variable that was
+	// set from this file would contain it.
 	if bytes.HasPrefix(raw, []byte(byteOrderMark)) {
 		text = raw
 	}
@@ -107,13 +110,14 @@ func passphraseFrom(path string) (Passphrase, error) {
 	return p, nil
 }
 
-// readHidden reads one line from the terminal without echo. The prompt is not on stdout, where the backup may go.
+// readHidden reads one line from the terminal without echo. The prompt goes to stderr, because the backup may
+// be written to stdout.
 func (c *CLI) readHidden(prompt string) (string, error) {
 	fmt.Fprint(c.Err, prompt)
 	text, err := term.ReadPassword(int(c.In.(*os.File).Fd()))
 	fmt.Fprintln(c.Err)
 	if err == nil && len(text) == 0 {
-		err = errors.New("it is empty")
+		err = errors.New("the passphrase is empty")
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the passphrase: %w", err)

@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"shoal/cli/flags"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// TestPassphraseFile: the file is as an editor, or PowerShell's redirection, saves it.
+// TestPassphraseFile checks that a passphrase file is read correctly in the encodings and line endings that
+// editors and PowerShell redirection produce.
 func TestPassphraseFile(t *testing.T) {
 	for name, text := range map[string]string{
 		"plain": "sesam öffne dich\n", "without a line end": "sesam öffne dich", "CRLF": "sesam öffne dich\r\n",
@@ -26,8 +27,8 @@ func TestPassphraseFile(t *testing.T) {
 	}
 }
 
-// TestPassphraseSources checks that a file and the variable mean the same, and that both still open the backups
-// that earlier releases made with either.
+// TestPassphraseSources checks that a passphrase file and the environment variable yield the same passphrase.
+// It also checks that both still decrypt backups that earlier releases created with either source.
 func TestPassphraseSources(t *testing.T) {
 	for _, c := range []struct{ text, earlierFile, earlierVariable string }{
 		{"correct horse \n", "correct horse ", "correct horse"},

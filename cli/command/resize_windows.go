@@ -6,7 +6,7 @@ import (
 	"github.com/moby/term"
 )
 
-// resizeLook is how often the terminal's size is polled: Windows sends no signal.
+// resizeLook is the interval for polling the terminal's size. Windows sends no signal when the size changes.
 const resizeLook = 250 * time.Millisecond
 
 // OnResize calls f whenever the terminal's size changes, until stop is called.

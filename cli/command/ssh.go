@@ -10,13 +10,13 @@ import (
 	"os/exec"
 	"time"
 
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
 )
 
 // sshConn is a connection to the socket of a daemon on another machine, through the ssh command.
 type sshConn struct {
-	io.ReadCloser                // its output
-	in            io.WriteCloser // its input
+	io.ReadCloser                // This is the stdout of the ssh process.
+	in            io.WriteCloser // This is the stdin of the ssh process.
 	cmd           *exec.Cmd
 	to            string
 }
@@ -28,7 +28,7 @@ func sshArgs(address string) ([]string, error) {
 		return nil, err
 	}
 	if u.Hostname() == "" {
-		return nil, fmt.Errorf("address of the daemon %q: the name of the machine is missing", address)
+		return nil, fmt.Errorf("address of the daemon %q: the host name is missing", address)
 	}
 	var args []string
 	if user := u.User.Username(); user != "" {
@@ -44,16 +44,18 @@ func sshArgs(address string) ([]string, error) {
 	return append(args, "-o", "ConnectTimeout=30", "-T", "--", u.Hostname(), "shoal", "--host", "unix://"+socket, "system", "dial-stdio"), nil
 }
 
-// dialSSH connects through ssh, which prints its own errors and questions.
+// dialSSH returns a dial function that connects through the ssh command. ssh prints its own errors and prompts.
 func (c *CLI) dialSSH(address string) func(context.Context, string, string) (net.Conn, error) {
 	return func(context.Context, string, string) (net.Conn, error) {
 		args, err := sshArgs(address)
 		if err != nil {
 			return nil, err
 		}
-		cmd := exec.Command("ssh", args...) // not bound to the context, which is only for connecting
+		cmd := exec.Command("ssh", args...) // The process is not tied to the context, because the context only covers connecting.
 		cmd.Stderr = visible.Raw(c.Err)
-		cmd.WaitDelay = time.Second // if Stderr is not a file, Wait also waits for children of ssh, such as a proxy command
+		// Without this limit, if Stderr is not a file, Wait would also wait for child processes of ssh, such
+		// as a proxy command.
+		cmd.WaitDelay = time.Second
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			return nil, err
@@ -71,13 +73,13 @@ func (c *CLI) dialSSH(address string) func(context.Context, string, string) (net
 
 func (c *sshConn) Write(p []byte) (int, error) { return c.in.Write(p) }
 
-// CloseWrite tells the daemon that nothing more comes.
+// CloseWrite tells the daemon that the client will send no more data.
 func (c *sshConn) CloseWrite() error { return c.in.Close() }
 
-// Close ends ssh.
+// Close kills the ssh process.
 func (c *sshConn) Close() error {
 	err := errors.Join(c.in.Close(), c.cmd.Process.Kill())
-	_ = c.cmd.Wait() // the error is that it was killed
+	_ = c.cmd.Wait() // The error only reports that the process was killed.
 	return err
 }
 
@@ -92,7 +94,7 @@ func (c *sshConn) LocalAddr() net.Addr { return sshAddr("") }
 // RemoteAddr implements net.Conn.
 func (c *sshConn) RemoteAddr() net.Addr { return sshAddr(c.to) }
 
-// SetDeadline implements net.Conn. The client ends requests by closing the connection.
+// SetDeadline implements net.Conn. It does nothing, because the client cancels requests by closing the connection.
 func (c *sshConn) SetDeadline(time.Time) error { return nil }
 
 // SetReadDeadline implements net.Conn.

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A child of ssh, such as a proxy command, can outlive it and keep its stderr open. That is a pipe if the command's
-// output is redacted.
+// A child process of ssh, such as a proxy command, can outlive ssh and keep its stderr open. Closing the
+// connection must not wait for that child. stderr is a pipe when the command's output is redacted.
 func TestCloseDoesNotWaitForChildrenOfSSH(t *testing.T) {
 	dir := t.TempDir()
 	const script = "#!/bin/sh\nwhile [ -e \"$0\" ]; do sleep 0.1; done &\necho ready\nwait\n"

@@ -18,15 +18,17 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/spec"
-	"shoal/internal/visible"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// Secrets and configs have the same requests. These functions read configs as swarm.Secret, which has all their fields;
-// kind is "secret" or "config".
+// Secrets and configs use the same API requests. The functions below decode configs as swarm.Secret, which
+// has all the fields of a config. The kind parameter is "secret" or "config".
 
-// path returns where the objects are in the API.
+// path returns the API path prefix for secrets or configs.
 func path(kind string) string { return "/" + kind + "s/" }
 
 func create(ctx context.Context, cli *command.CLI, kind string, in command.Input, data []byte) error {
@@ -36,8 +38,8 @@ func create(ctx context.Context, cli *command.CLI, kind string, in command.Input
 	if driver := in.Text("driver"); driver != "" {
 		spec.Driver = &swarm.Driver{Name: driver}
 	}
-	var made struct{ ID string }
-	if err := cli.Ask(ctx, http.MethodPost, path(kind)+"create", spec, &made); err != nil {
+	made, err := client.PostDocker[swarm.SecretCreateResponse](ctx, cli.Cluster(), path(kind)+"create", spec)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintln(cli.Out, made.ID)
@@ -61,7 +63,7 @@ func templating(in command.Input) *swarm.Driver {
 	return nil
 }
 
-// SecretCommands are those of "shoal secret".
+// SecretCommands returns the subcommands of "shoal secret".
 func SecretCommands() []command.Spec {
 	return commands("secret", command.Spec{
 		Name: "create", Args: "SECRET [file|-]", Usage: "Create a secret from a file or STDIN as content",
@@ -76,14 +78,14 @@ func runCreateSecret(ctx context.Context, cli *command.CLI, in command.Input) er
 	case driver && len(in.Args) == 2:
 		return errors.New("when using secret driver secret data must be empty")
 	case driver:
-		return create(ctx, cli, "secret", in, nil) // the daemon rejects it: it has no secret drivers
+		return create(ctx, cli, "secret", in, nil) // the daemon rejects the request, as it does not support secret drivers
 	case len(in.Args) == 1:
 		return errors.New("secret file is required")
 	}
 	return runCreate(ctx, cli, "secret", in, in.Args[1])
 }
 
-// ConfigCommands are those of "shoal config".
+// ConfigCommands returns the subcommands of "shoal config".
 func ConfigCommands() []command.Spec {
 	return commands("config", command.Spec{
 		Name: "create", Args: "CONFIG file|-", Usage: "Create a config from a file or STDIN",
@@ -117,7 +119,8 @@ func commands(kind string, create command.Spec) []command.Spec {
 			},
 		},
 		{
-			Name: "update", Args: upper + " file|-", Usage: "Make a new version of a " + kind + " and roll the services that use it",
+			Name: "update", Args: upper + " file|-", Usage: "Create a new version of a " + kind + " and start a rolling update of " +
+				"the services that use it",
 			Flags: updateFlags(kind), Arity: command.Arity{Min: 2, Max: 2},
 			Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 				return runUpdate(ctx, cli, kind, in)
@@ -126,7 +129,7 @@ func commands(kind string, create command.Spec) []command.Spec {
 	}
 }
 
-// runCreate reads the data from a file, or from stdin if its name is "-".
+// runCreate creates a secret or config with the data from a file, or from stdin if the file name is "-".
 func runCreate(ctx context.Context, cli *command.CLI, kind string, in command.Input, from string) error {
 	data, err := cli.ReadFrom(from)
 	if err != nil {
@@ -135,7 +138,8 @@ func runCreate(ctx context.Context, cli *command.CLI, kind string, in command.In
 	return create(ctx, cli, kind, in, data)
 }
 
-// runUpdate replaces the data of a secret or config. Docker's own update call, which changes labels only, is not used.
+// runUpdate replaces the data of a secret or config. It does not use Docker's update endpoint, which can only
+// change labels.
 func runUpdate(ctx context.Context, cli *command.CLI, kind string, in command.Input) error {
 	data, err := cli.ReadFrom(in.Args[1])
 	if err != nil {
@@ -146,14 +150,14 @@ func runUpdate(ctx context.Context, cli *command.CLI, kind string, in command.In
 		spec.Labels = labels(in)
 	}
 	if in.Changed("template-driver") && spec.Templating == nil {
-		spec.Templating = &swarm.Driver{} // removes the driver
+		spec.Templating = &swarm.Driver{} // an empty value removes the template driver
 	}
-	var made struct {
-		ID       string
-		Version  uint64
-		Services []string
+	replace := cli.Cluster().ReplaceSecret
+	if kind == "config" {
+		replace = cli.Cluster().ReplaceConfig
 	}
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal"+path(kind)+url.PathEscape(in.Args[0])+"/replace", spec, &made); err != nil {
+	made, err := replace(ctx, in.Args[0], endpoint.ReplaceParams{}, spec)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintln(cli.Out, made.ID)
@@ -170,9 +174,9 @@ func runList(ctx context.Context, cli *command.CLI, kind string, in command.Inpu
 	if err != nil {
 		return err
 	}
-	query := url.Values{"versions": {"1"}, "filters": {which}} // old versions, too
-	var files []swarm.Secret
-	if err := cli.Ask(ctx, http.MethodGet, "/"+kind+"s?"+query.Encode(), nil, &files); err != nil {
+	query := url.Values{"versions": {"1"}, "filters": {which}} // also list old versions
+	files, err := client.GetDocker[[]swarm.Secret](ctx, cli.Cluster(), "/"+kind+"s?"+query.Encode())
+	if err != nil {
 		return err
 	}
 	slices.SortStableFunc(files, func(a, b swarm.Secret) int { return format.Naturally(a.Spec.Name, b.Spec.Name) })
@@ -203,9 +207,9 @@ func table(kind string, files []swarm.Secret) format.Table {
 }
 
 func runInspect(ctx context.Context, cli *command.CLI, kind string, in command.Input) error {
-	lookup := command.Lookup[swarm.Secret](ctx, cli, path(kind))
+	lookup := command.DockerFinder[swarm.Secret](ctx, cli, path(kind))
 	if kind == "config" && !in.Bool("pretty") {
-		lookup = command.Lookup[swarm.Config](ctx, cli, path(kind)) // templates see this type
+		lookup = command.DockerFinder[swarm.Config](ctx, cli, path(kind)) // --format templates expect a swarm.Config
 	}
 	return cli.Inspect(in, lookup, func(object any) error { return writePretty(cli.Out, kind, object.(swarm.Secret)) })
 }
@@ -243,7 +247,13 @@ func driver(f swarm.Secret) string {
 }
 
 func runRemove(ctx context.Context, cli *command.CLI, kind string, in command.Input) error {
-	return cli.Remove(ctx, path(kind), in.Args)
+	return cli.Each(in.Args, func(name string) error {
+		response, err := cli.Cluster().Do(ctx, http.MethodDelete, path(kind)+url.PathEscape(name), nil, nil)
+		if err != nil {
+			return err
+		}
+		return response.Body.Close()
+	})
 }
 
 func updateFlags(kind string) flags.Set {

@@ -1,11 +1,14 @@
-// Package flags implements Docker's flag grammar: long and short names, combined short flags, values after a blank or
-// "=", flags after arguments, and lists that do not split on commas. Its flags are urfave/cli flags, and it rewrites
-// the arguments into the strict form that Go's flag package, which urfave/cli uses, can parse.
+// Package flags implements Docker's command-line flag syntax: long and short names, combined short flags,
+// values after a space or "=", flags after arguments, and lists that are not split on commas. The flags
+// implement urfave/cli's flag interface. Because urfave/cli parses with Go's stricter flag package, this
+// package rewrites the arguments into a form that the flag package accepts.
 package flags
 
 import (
 	"flag"
 	"fmt"
+
+	"shoal/cluster/lib/parse"
 )
 
 // Flag is one flag of one command. It implements cli.Flag.
@@ -14,9 +17,9 @@ type Flag struct {
 	Short string
 	Type  string // shown in help: "list", "duration"; empty for booleans
 	Usage string
-	// Default is the effect of omitting the flag, as shown in help. The server may provide it.
+	// Default is the default value shown in help. The default may be applied by the server rather than the client.
 	Default string
-	// Hidden flags are accepted, but neither help nor completion offers them.
+	// Hidden flags are accepted, but do not appear in help or shell completion.
 	Hidden bool
 
 	set     func(string) error
@@ -34,7 +37,7 @@ func (f *Flag) String() string {
 	return "--" + f.Long
 }
 
-// Names returns only the long name: Parse has already replaced short names.
+// Names returns only the flag's long name, because Parse has already replaced short names with long ones.
 func (f *Flag) Names() []string { return []string{f.Long} }
 
 // IsSet reports whether the user gave the flag.
@@ -76,7 +79,7 @@ func (t *target) Set(s string) error {
 	return nil
 }
 
-// Var returns a flag with one value; if repeated, the last value counts.
+// Var returns a flag with a single value. If the flag is repeated, the last value wins.
 func Var[T any](long, short, kind, usage string, parse func(string) (T, error)) *Flag {
 	var v T
 	return &Flag{
@@ -110,7 +113,7 @@ func Many[T any](long, short, kind, usage string, parse func(string) (T, error))
 
 // Bool returns a boolean flag.
 func Bool(long, short, usage string) *Flag {
-	f := Var(long, short, "", usage, parseBool)
+	f := Var(long, short, "", usage, parse.Bool)
 	f.boolean = true
 	return f
 }

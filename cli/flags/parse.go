@@ -9,12 +9,12 @@ import (
 type Line struct {
 	Flags []string // every flag as --name=value
 	Args  []string
-	Help  bool // --help or -h was given; ignore the rest
+	Help  bool // Help is true if --help or -h was given. The other flags and arguments are then to be ignored.
 }
 
-// Parse separates a command's flags from its positional arguments. With interspersed, flags may follow arguments.
-// Without, everything after the first argument belongs to it: the command in an image, or the flags of a subcommand.
-// Values are not checked.
+// Parse separates a command's flags from its positional arguments. If interspersed is true, flags may follow
+// arguments. Otherwise, everything from the first argument on is positional, such as the command to run in an
+// image or the flags of a subcommand. Parse does not validate flag values.
 func (s Set) Parse(args []string, interspersed bool) (Line, error) {
 	var line Line
 	for len(args) > 0 {

@@ -10,26 +10,24 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
 )
 
-// Errors in plain words: those of Go's parsers name Go functions.
+// These errors replace the errors of Go's parsers, which mention Go function names that mean nothing to users.
 var (
 	errUint     = errors.New("must be a whole number, 0 or more")
 	errInt      = errors.New("must be a whole number")
 	errFloat    = errors.New("must be a number, such as 0.25")
-	errBool     = errors.New("must be true or false")
-	errTooLarge = errors.New("is too large a number")
-	errUnit     = errors.New("has no unit: write 5s for five seconds, or ms, m or h")
-	errDuration = errors.New("must be a time with a unit, such as 500ms, 30s or 1h30m")
+	errTooLarge = errors.New("number is too large")
+	errUnit     = errors.New("duration has no unit: write 5s for five seconds, or use ms, m, h, d or w")
+	errDuration = errors.New("must be a duration with a unit, such as 500ms, 30s or 1h30m")
 	errNegative = errors.New("cannot be negative")
-	errBytes    = errors.New("must be a size, such as 512m or 2g (units b, k, m, g, t)")
 	errCPUs     = errors.New("must be a number of CPUs, such as 0.5")
 )
 
-// number replaces the error of a number's parser, if any.
+// number replaces an error from a number parser with a user-friendly error.
 func number[T any](v T, err, otherwise error) (T, error) {
 	if errors.Is(err, strconv.ErrRange) {
 		return v, errTooLarge
@@ -64,19 +62,14 @@ func Float(long, usage string) *Flag {
 	})
 }
 
-// parseBool parses the value of a Bool flag.
-func parseBool(s string) (bool, error) {
-	v, err := strconv.ParseBool(s)
-	return number(v, err, errBool)
-}
-
 // Duration returns a flag for a non-negative duration.
 func Duration(long, usage string) *Flag {
-	return Var(long, "", "duration", usage, parseDuration)
+	return Var(long, "", "duration", usage, ParseDuration)
 }
 
-func parseDuration(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
+// ParseDuration parses the value of a Duration flag.
+func ParseDuration(s string) (time.Duration, error) {
+	d, err := parse.Duration(s)
 	_, bare := strconv.ParseFloat(s, 64)
 	switch {
 	case err == nil && d < 0:
@@ -92,18 +85,15 @@ func parseDuration(s string) (time.Duration, error) {
 // Bytes returns a flag for a size such as 64m.
 func Bytes(long, usage string) *Flag {
 	return Var(long, "", "bytes", usage, func(s string) (int64, error) {
-		v, err := units.RAMInBytes(s)
-		switch {
-		case err != nil && strings.HasPrefix(strings.TrimSpace(s), "-"):
+		v, err := parse.Size(s)
+		if err != nil && strings.HasPrefix(strings.TrimSpace(s), "-") {
 			return 0, fmt.Errorf("size %w", errNegative)
-		case err != nil:
-			return 0, errBytes
 		}
-		return v, nil
+		return v, err
 	})
 }
 
-// CPUs returns a flag for a number of CPUs, in billionths.
+// CPUs returns a flag for a number of CPUs. The value is stored in billionths of a CPU.
 func CPUs(long, usage string) *Flag {
 	return Var(long, "", "decimal", usage, func(s string) (int64, error) {
 		cpus, ok := new(big.Rat).SetString(s)
@@ -147,7 +137,7 @@ func (s Set) Filters() filters.Args {
 	return args
 }
 
-// OneOf returns a parser that accepts only some words.
+// OneOf returns a parser that accepts only the given words.
 func OneOf(words []string) func(string) (string, error) {
 	return func(s string) (string, error) {
 		if !slices.Contains(words, s) {
@@ -155,4 +145,19 @@ func OneOf(words []string) func(string) (string, error) {
 		}
 		return s, nil
 	}
+}
+
+var errSpan = errors.New("must be a duration with a unit, such as 90d, 12h or 30m")
+
+// Span returns a flag for a duration that is usually long, such as days. The error message for an invalid
+// value shows examples such as 90d.
+func Span(long, usage string) *Flag { return Var(long, "", "duration", usage, ParseSpan) }
+
+// ParseSpan parses the value of a flag for a long duration, such as 90d.
+func ParseSpan(s string) (time.Duration, error) {
+	d, err := ParseDuration(s)
+	if errors.Is(err, errDuration) || errors.Is(err, errUnit) {
+		err = errSpan
+	}
+	return d, err
 }

@@ -1,39 +1,37 @@
-// Package hook has the commands for addresses that update a service or a stack.
+// Package hook has the commands for webhooks, which update a service or a stack when they are called.
 package hook
 
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"strings"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
-const base = "/shoal/hooks"
-
-// Commands are those of "shoal hook".
+// Commands returns the subcommands of "shoal hook".
 func Commands() []command.Spec {
 	create := flags.Set{
-		flags.Text("service", "", "Service that gets the newest image of its tag"),
-		flags.Text("stack", "", "Stack that gets the newest commit of its repository, or else the newest images"),
-		flags.Text("name", "", "Name of the hook (default that of the service or stack)"),
+		flags.Text("service", "", "Service to update to the newest image of its tag"),
+		flags.Text("stack", "", "Stack to update to the newest commit of its git repository or, if it has no repository, to the newest images"),
+		flags.Text("name", "", "Name of the webhook (defaults to the name of the service or stack)"),
 		flags.Text("format", "", format.Usage),
 	}
 	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
-		{Name: "create", Usage: "Create an address with a secret, for a repository, a registry or curl to call", Flags: create, Arity: command.None, Run: runCreate},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List hooks", Flags: list, Arity: command.None, Run: runList},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "HOOK [HOOK...]", Usage: "Remove one or more hooks", Arity: command.AtLeastOne, Run: runRemove},
+		{Name: "create", Usage: "Create a webhook URL and secret for a git host, a registry or curl to call", Flags: create, Arity: command.None, Run: runCreate},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List webhooks", Flags: list, Arity: command.None, Run: runList},
+		{Name: "rm", Aliases: []string{"remove"}, Args: "HOOK [HOOK...]", Usage: "Remove one or more webhooks", Arity: command.AtLeastOne, Run: runRemove},
 	}
 }
 
 func runCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var h api.HookSummary
-	if err := cli.Ask(ctx, http.MethodPost, base, api.HookSpec{Name: in.Text("name"), Service: in.Text("service"), Stack: in.Text("stack")}, &h); err != nil {
+	spec := api.HookSpec{Name: in.Text("name"), Service: in.Text("service"), Stack: in.Text("stack")}
+	h, err := cli.Cluster().CreateWebhook(ctx, spec)
+	if err != nil {
 		return err
 	}
 	if in.Changed("format") {
@@ -47,19 +45,19 @@ func runCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	p.Line("Secret:  %s", h.Secret)
 	p.Line("Name:    %s", h.Name)
 	p.Line("")
-	p.Line("The secret is not shown again. GitHub, GitLab and Gitea take it as the webhook's secret, Harbor as")
-	p.Line("its auth header, and Docker Hub as ?token=SECRET after the address. To wait for the result:")
+	p.Line("The secret is not shown again. Use it as the webhook secret in GitHub, GitLab and Gitea, as the auth")
+	p.Line("header in Harbor, or append ?token=SECRET to the URL in Docker Hub. To call the webhook and wait:")
 	p.Line("")
 	p.Line("    curl --fail-with-body -X POST -H 'Authorization: Bearer %s' '%s?wait'", h.Secret, url)
 	if h.Host == "" {
 		p.Line("")
-		p.Line("Only managers with --api-addr answer there, with a certificate that senders do not know. For an")
-		p.Line(`address on all nodes, with a public certificate, use "shoal swarm update --ui HOST".`)
+		p.Line("Only managers started with --api-addr serve this URL, with a certificate that callers do not trust.")
+		p.Line(`To serve the webhook on all nodes with a public certificate, use "shoal swarm update --ui HOST".`)
 	}
 	return p.Flush(cli.Out)
 }
 
-// address returns where a hook is called.
+// address returns the URL of a webhook.
 func address(cli *command.CLI, h api.HookSummary) string {
 	manager, remote := strings.CutPrefix(cli.Host(), "tcp://")
 	if !remote {
@@ -69,8 +67,8 @@ func address(cli *command.CLI, h api.HookSummary) string {
 }
 
 func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var all []api.HookSummary
-	if err := cli.Ask(ctx, http.MethodGet, base, nil, &all); err != nil {
+	all, err := cli.Cluster().Webhooks(ctx)
+	if err != nil {
 		return err
 	}
 	return table(cli, all...).Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
@@ -95,5 +93,5 @@ func table(cli *command.CLI, hooks ...api.HookSummary) format.Table {
 }
 
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Remove(ctx, base+"/", in.Args)
+	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemoveWebhook)
 }

@@ -12,31 +12,31 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/compose"
+	"shoal/service/compose"
 )
 
-// A login's directory is a configuration for docker, with one context:
+// The directory of each login is also a Docker CLI configuration directory with one context:
 //
-//	config.json                             the token as a header, and the user's own settings
-//	contexts/meta/SHA256(name)/meta.json    the address
-//	contexts/tls/SHA256(name)/docker/ca.pem the cluster's root certificate
+//   - config.json has the token as an HTTP header, and the user's own settings.
+//   - contexts/meta/SHA256(name)/meta.json has the daemon's address.
+//   - contexts/tls/SHA256(name)/docker/ca.pem is the cluster's root certificate.
 
 const configFile = "config.json"
 
-// The files of an API client, with the names that Docker's client expects.
+// These are the names of an API client's TLS files, as Docker's client expects them.
 const (
 	CAFile   = "ca.pem"
 	CertFile = "cert.pem"
 	KeyFile  = "key.pem"
 )
 
-// DockerConfig returns the path of the user's configuration for docker.
+// DockerConfig returns the path of the user's Docker CLI configuration file.
 func DockerConfig() (string, error) {
 	dir, err := dockerDir()
 	return filepath.Join(dir, configFile), err
 }
 
-// dockerDir returns the directory of the user's configuration for docker.
+// dockerDir returns the user's Docker CLI configuration directory.
 func dockerDir() (string, error) {
 	if dir := os.Getenv("DOCKER_CONFIG"); dir != "" {
 		return dir, nil
@@ -48,20 +48,20 @@ func dockerDir() (string, error) {
 	return filepath.Join(home, ".docker"), nil
 }
 
-// contextFile returns the path of a file of the login's context in docker's configuration.
+// contextFile returns the path of a file that belongs to the login's Docker context.
 func (l *Login) contextFile(kind string, path ...string) string {
 	sum := sha256.Sum256([]byte(l.Name))
 	return filepath.Join(slices.Concat([]string{l.Dir, "contexts", kind, hex.EncodeToString(sum[:])}, path)...)
 }
 
-// Trust stores the root certificate that docker recognizes the cluster by.
+// Trust stores the root certificate that the Docker CLI uses to verify the cluster.
 func (l *Login) Trust(root []byte) error {
 	return replaceFile(l.contextFile("tls", "docker", CAFile), root)
 }
 
-// writeDocker writes the context and config.json. Settings that are already there stay; the first
-// time, they are those of the user's own configuration, so that docker pulls with the same
-// credentials.
+// writeDocker writes the login's Docker context and config.json, keeping any existing settings. The first
+// time, it copies the settings from the user's own Docker configuration, so that the Docker CLI pulls images
+// with the same credentials.
 func (l *Login) writeDocker() error {
 	meta, err := json.Marshal(map[string]any{
 		"Name":      l.Name,
@@ -91,7 +91,7 @@ func (l *Login) writeDocker() error {
 			return err
 		}
 	}
-	if err := l.into(config); err != nil {
+	if err := l.applyToDockerConfig(config); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	data, err := json.MarshalIndent(config, "", "\t")
@@ -103,7 +103,7 @@ func (l *Login) writeDocker() error {
 
 type dockerConfig map[string]json.RawMessage
 
-// readDockerConfig returns nil if there is no file.
+// readDockerConfig reads a Docker CLI config.json. It returns nil if the file does not exist.
 func readDockerConfig(path string) (dockerConfig, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,8 +125,8 @@ func readDockerConfig(path string) (dockerConfig, error) {
 	return config, nil
 }
 
-// withPlugins has docker look for its plugins where they were: it searches the directory of the
-// configuration.
+// withPlugins adds the user's original CLI plugin directory to a Docker configuration. Otherwise the Docker
+// CLI would look for plugins in the new configuration directory and miss them.
 func withPlugins(config dockerConfig, dir string) (dockerConfig, error) {
 	if config == nil {
 		config = dockerConfig{}
@@ -148,8 +148,8 @@ func withPlugins(config dockerConfig, dir string) (dockerConfig, error) {
 	return config, err
 }
 
-// into sets the context and the token.
-func (l *Login) into(config dockerConfig) error {
+// applyToDockerConfig writes the login's context name and token into a Docker CLI configuration.
+func (l *Login) applyToDockerConfig(config dockerConfig) error {
 	headers := map[string]string{}
 	if raw := config["HttpHeaders"]; raw != nil {
 		if err := json.Unmarshal(raw, &headers); err != nil {

@@ -11,11 +11,12 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"shoal/internal/access"
+	"shoal/cluster/access"
 )
 
-// PinnedClient returns an HTTP client that recognizes the cluster by the pin of its root, which every token
-// has, so that the token is all that its holder needs. host is the name that the client connects to.
+// PinnedClient returns an HTTP client that verifies the cluster by the pin (hash) of its root certificate.
+// Every access token contains the pin, so a user needs nothing but the token. host is the name that the
+// client connects to.
 func PinnedClient(pin, host string) *http.Client {
 	return &http.Client{CheckRedirect: client.CheckRedirect, Transport: &http.Transport{TLSClientConfig: pinnedTLS(pin, host)}}
 }
@@ -24,18 +25,18 @@ func pinnedTLS(pin, host string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		ServerName:         host,
-		InsecureSkipVerify: true, // VerifyConnection does it, with the root that the pin names
+		InsecureSkipVerify: true, // VerifyConnection verifies the server against the pinned root certificate instead
 		VerifyConnection:   func(cs tls.ConnectionState) error { return verifyPin(pin, host, cs.PeerCertificates) },
 	}
 }
 
-// rootTime limits how long a server may take to show its certificate.
-const rootTime = 20 * time.Second
+// fetchRootTimeout is the timeout for fetching a server's certificate.
+const fetchRootTimeout = 20 * time.Second
 
-// FetchRoot returns the root certificate of the cluster at an address. Without a pin it is the one
-// that the server names, and worth nothing until somebody has compared it.
+// FetchRoot returns the root certificate of the cluster at address. If pin is empty, the result is whichever
+// root the server presents, and must not be trusted until a user has verified it.
 func FetchRoot(ctx context.Context, address, pin string) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, rootTime)
+	ctx, cancel := context.WithTimeout(ctx, fetchRootTimeout)
 	defer cancel()
 	var root *x509.Certificate
 	host := HostOf(address)
@@ -43,7 +44,7 @@ func FetchRoot(ctx context.Context, address, pin string) (*x509.Certificate, err
 	config.VerifyConnection = func(cs tls.ConnectionState) error {
 		for _, c := range cs.PeerCertificates {
 			if access.Pin(c.Raw) == pin || pin == "" {
-				root = c // the last one, as servers begin with their own
+				root = c // Keep the last matching certificate in the chain as the root, because a server sends its own certificate first.
 			}
 		}
 		if root == nil {
@@ -70,7 +71,8 @@ func verifyPin(pin, host string, chain []*x509.Certificate) error {
 		}
 	}
 	if !found || len(chain) == 0 {
-		return errors.New("the server is not of the cluster that made the token, or its root certificate was replaced since: ask an administrator for another token or pin")
+		return errors.New("the server does not belong to the cluster that issued the token, or the cluster's root certificate " +
+			"has been replaced: ask an administrator for a new token or certificate pin")
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: between})
 	return err

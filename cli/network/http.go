@@ -4,34 +4,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// HTTPCommands are those of "shoal http".
+// HTTPCommands returns the subcommands of "shoal http".
 func HTTPCommands() []command.Spec {
 	return []command.Spec{
 		{
-			Name: "ls", Aliases: []string{"list"}, Usage: "List the addresses at which services answer HTTP requests", Arity: command.None,
+			Name: "ls", Aliases: []string{"list"}, Usage: "List the routes of the built-in reverse proxy", Arity: command.None,
 			Flags: flags.Set{flags.Text("format", "", format.Usage)}, Run: runRoutes,
 		},
 		{
-			Name: "ca", Usage: "Print the root of the certificates that the cluster issues itself, for clients that should trust it", Arity: command.None,
+			Name: "ca", Usage: "Print the root certificate of the cluster's own HTTPS certificate authority (CA), so that " +
+				"clients can trust it", Arity: command.None,
 			Flags: flags.Set{}, Run: runCA,
 		},
 	}
 }
 
 func runRoutes(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var found []api.HTTPRoute
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/http/routes", nil, &found); err != nil {
+	found, err := cli.Cluster().HTTPRoutes(ctx)
+	if err != nil {
 		return err
 	}
 	return routeTable(found).Write(cli.Out, in.Text("format"))
@@ -72,7 +72,7 @@ func routeTable(found []api.HTTPRoute) format.Table {
 			port = strconv.Itoa(int(r.Port))
 		}
 		if r.Service == api.ConsoleRoute {
-			tasks = "" // the nodes themselves answer
+			tasks = "" // the web console is served by the nodes, not by tasks
 		}
 		if rule == "" {
 			tasks, rule = "", "label "+r.Name
@@ -86,13 +86,13 @@ func routeTable(found []api.HTTPRoute) format.Table {
 }
 
 func runCA(ctx context.Context, cli *command.CLI, _ command.Input) error {
-	var root struct{ PEM string }
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/http/ca", nil, &root); err != nil {
+	root, err := cli.Cluster().HTTPRootCertificate(ctx)
+	if err != nil {
 		return err
 	}
 	if root.PEM == "" {
-		// Only managers of earlier releases answer so.
-		return errors.New("the cluster has issued no certificate yet: it does when a client asks for a route that needs one")
+		// Only managers that run an earlier release return an empty certificate.
+		return errors.New("the cluster has not issued a certificate yet: it issues one when a client first requests a route that needs a certificate")
 	}
 	fmt.Fprint(visible.Raw(cli.Out), root.PEM)
 	return nil

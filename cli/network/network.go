@@ -1,12 +1,10 @@
-// Package network has the commands for networks, and for the HTTP routes to services.
+// Package network has the commands for networks and for the routes of the built-in reverse proxy.
 package network
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,12 +15,12 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/spec"
-	"shoal/internal/visible"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// Commands are those of "shoal network".
+// Commands returns the subcommands of "shoal network".
 func Commands() []command.Spec {
 	inspect := flags.Set{
 		flags.Text("format", "f", format.InspectUsage),
@@ -46,7 +44,14 @@ func Commands() []command.Spec {
 	}
 	prune.Lookup("filter").Short = ""
 	return []command.Spec{
-		{Name: "connect", Args: "NETWORK CONTAINER", Usage: "Connect a container to a network", Flags: connect, Arity: command.Two, Run: command.Connected(runConnect)},
+		{
+			Name:  "connect",
+			Args:  "NETWORK CONTAINER",
+			Usage: "Connect a container to a network",
+			Flags: connect,
+			Arity: command.Two,
+			Run:   command.Connected(runConnect),
+		},
 		{Name: "create", Args: "NETWORK", Usage: "Create a network", Flags: spec.NetworkFlags(), Arity: command.One, Run: command.Connected(runCreate)},
 		{
 			Name: "disconnect", Args: "NETWORK CONTAINER", Usage: "Disconnect a container from a network",
@@ -63,22 +68,41 @@ func Commands() []command.Spec {
 			Flags: flags.Set{flags.Bool("force", "f", "Do not error if the network does not exist")}, Arity: command.AtLeastOne, Run: command.Connected(runRemove),
 		},
 		{
-			Name: "rotate-keys", Usage: "Have every node change its key for encrypted networks, one after the other", Flags: flags.Set{}, Arity: command.None,
+			Name: "rotate-keys", Usage: "Rotate the key for encrypted networks on every node, one node at a time", Flags: flags.Set{}, Arity: command.None,
 			Run: func(ctx context.Context, cli *command.CLI, _ command.Input) error {
-				return cli.Ask(ctx, http.MethodPost, "/shoal/networks/rotate-keys", nil, nil)
+				return cli.Cluster().RotateNetworkKeys(ctx)
 			},
 		},
 		{
 			Name: "update", Args: "NETWORK", Usage: "Update a network", Arity: command.One,
-			Flags: flags.Set{flags.Bool("ipv6", "", "Give it IPv6, for tasks and containers that start from now on")},
-			Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
-				if !in.Bool("ipv6") {
-					return errors.New("nothing to change: name --ipv6; IPv6 cannot be taken from a network: create another one")
-				}
-				return cli.Ask(ctx, http.MethodPost, "/shoal/networks/"+url.PathEscape(in.Args[0])+"/enable-ipv6", nil, nil)
-			},
+			Flags: flags.Set{flags.Bool("ipv6", "", "Enable or disable IPv6 (true|false) for tasks and containers that start from now on")},
+			Run:   command.Connected(runUpdate),
 		},
 	}
+}
+
+func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
+	if !in.Changed("ipv6") {
+		return errors.New("nothing to change: use --ipv6 or --ipv6=false")
+	}
+	if in.Bool("ipv6") {
+		return cli.Cluster().EnableIPv6(ctx, in.Args[0])
+	}
+	n, err := api.NetworkInspect(ctx, in.Args[0], network.InspectOptions{})
+	if err != nil {
+		return err
+	}
+	err = cli.Cluster().DisableIPv6(ctx, in.Args[0])
+	if errdefs.IsNotFound(err) && n.Scope == "swarm" {
+		return errors.New("the managers cannot turn IPv6 off: upgrade them first")
+	}
+	if err != nil {
+		return err
+	}
+	if n.Ingress && n.EnableIPv6 {
+		fmt.Fprintln(cli.Err, `WARNING: published ports are now closed on IPv6. "shoal network update --ipv6 `+n.Name+`" opens them again.`)
+	}
+	return nil
 }
 
 func runCreate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
@@ -140,7 +164,7 @@ func runInspect(ctx context.Context, cli *command.CLI, api command.API, in comma
 	})
 }
 
-// ingressWarning is Docker's text, with shoal's name.
+// ingressWarning is Docker's warning about removing the ingress network, with the product name changed to shoal.
 const ingressWarning = `WARNING! Before removing the routing-mesh network, make sure all the nodes in your swarm run the same version of shoal. Otherwise, removal may not be effective and functionality of newly created ingress networks will be impaired.
 Are you sure you want to continue?`
 
@@ -166,7 +190,8 @@ func runRemove(ctx context.Context, cli *command.CLI, api command.API, in comman
 
 func runPrune(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
 	if !in.Bool("force") {
-		if yes, err := cli.Confirm("WARNING! This will remove all custom networks not used by at least one container or service.\nAre you sure you want to continue?"); err != nil || !yes {
+		if yes, err := cli.Confirm("WARNING! This will remove all custom networks not used by at least one container or service.\nAre you sure you want to continue?"); err != nil ||
+			!yes {
 			return err
 		}
 	}

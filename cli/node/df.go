@@ -4,30 +4,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// DFCommand is "shoal df".
+// DFCommand returns the "shoal df" command.
 func DFCommand() command.Spec {
 	return command.Spec{
-		Name: "df", Usage: "Show what the nodes' engines, or services, need on the disks", Arity: command.None, Run: runDF,
+		Name: "df", Usage: "Show disk usage by node or by service", Arity: command.None, Run: runDF,
 		Flags: flags.Set{
 			flags.Filters(`Provide filter values (e.g. "node=<name>")`),
 			flags.Text("format", "", format.Usage),
-			flags.Bool("services", "s", "Show the services instead of the nodes"),
+			flags.Bool("services", "s", "Show disk usage by service instead of by node"),
 		},
 	}
 }
@@ -36,15 +35,14 @@ func runDF(ctx context.Context, cli *command.CLI, in command.Input) error {
 	which := in.Filters()
 	for _, key := range which.Keys() {
 		if key != "node" {
-			return fmt.Errorf("invalid filter '%s': there is node=NAME", key)
+			return fmt.Errorf("invalid filter '%s': the only supported filter is node=NAME", key)
 		}
 	}
-	query := url.Values{"node": which.Get("node")}
-	slices.Sort(query["node"])
-	var found api.ClusterDisk
-	err := cli.Ask(ctx, http.MethodGet, "/shoal/disk?"+query.Encode(), nil, &found)
-	if errdefs.IsNotFound(err) && strings.Contains(err.Error(), "page not found") {
-		return errors.New("the leader's version of shoal does not measure disks; upgrade it")
+	query := endpoint.DiskParams{Nodes: which.Get("node")}
+	slices.Sort(query.Nodes)
+	found, err := cli.Cluster().DiskUsage(ctx, query)
+	if client.IsUnknownEndpoint(err) {
+		return errors.New("the leader's version of shoal does not report disk usage; upgrade it")
 	}
 	if err != nil {
 		return err
@@ -54,7 +52,8 @@ func runDF(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	for _, n := range found.Nodes {
 		if note := diskNote(n); note != "" {
-			fmt.Fprintln(cli.Err, visible.Text(n.Name+": "+note)) // the sums lack it
+			// Print the note, because the disk usage totals do not fully include this node.
+			fmt.Fprintln(cli.Err, visible.Text(n.Name+": "+note))
 		}
 	}
 	return serviceDiskTable(found.Services).Write(cli.Out, in.Text("format"))
@@ -103,7 +102,7 @@ func serviceDiskTable(services []api.ServiceDisk) format.Table {
 	return t
 }
 
-// unknownSize stands for a figure that there is none of.
+// unknownSize is shown in place of a size that is not available.
 const unknownSize = "--"
 
 func size(n uint64) string { return units.HumanSize(float64(n)) }
@@ -115,7 +114,7 @@ func partSize(p *api.DiskPart) string {
 	return size(p.Size)
 }
 
-// reclaimable is as docker system df shows it.
+// reclaimable formats the reclaimable disk space like "docker system df".
 func reclaimable(p *api.DiskPart) string {
 	if p.Size == 0 {
 		return size(p.Reclaimable)
@@ -123,14 +122,14 @@ func reclaimable(p *api.DiskPart) string {
 	return fmt.Sprintf("%s (%d%%)", size(p.Reclaimable), 100*p.Reclaimable/p.Size)
 }
 
-// diskNote says why a node has no figures, or not all.
+// diskNote explains why a node's disk usage is missing, incomplete or out of date.
 func diskNote(n api.NodeDiskUsage) string {
 	d := n.Disk
 	switch {
 	case n.Error != "" || d == nil:
 		return n.Error
 	case d.Images == nil || d.Containers == nil || d.Volumes == nil || d.BuildCache == nil:
-		return "its engine is still measuring: try again in a moment"
+		return "the node's Docker engine is still measuring disk usage: try again in a moment"
 	case d.Age > time.Minute:
 		return fmt.Sprintf("measured %s ago", strings.ToLower(units.HumanDuration(d.Age)))
 	}

@@ -3,33 +3,32 @@ package node
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
 	"shoal/internal/doctor"
 )
 
-// DoctorCommand is "shoal doctor".
+// DoctorCommand returns the "shoal doctor" command.
 func DoctorCommand(examine Examine) command.Spec {
 	return command.Spec{
-		Name: "doctor", Usage: "Look for what is wrong with this node and the ways to the others", Arity: command.None, Run: examine.run,
+		Name: "doctor", Usage: "Check this node and its connections to other nodes", Arity: command.None, Run: examine.run,
 		Flags: flags.Set{
-			flags.Bool("all", "a", "List what is in order as well"),
+			flags.Bool("all", "a", "Also list the checks that passed"),
 			flags.Text("format", "", format.Usage),
-			flags.Bool("quiet", "q", "Print nothing: the exit code says whether anything failed"),
+			flags.Bool("quiet", "q", "Print nothing; the exit code shows whether any check failed"),
 		},
 	}
 }
 
-// Examine checks this host while its daemon does not run.
+// Examine runs the "shoal doctor" checks on this host when the shoal daemon is not running.
 type Examine func(ctx context.Context, dataDir, dockerHost string) ([]doctor.Finding, error)
 
 func (examine Examine) run(ctx context.Context, cli *command.CLI, in command.Input) error {
 	findings, err := diagnose(ctx, cli)
-	if socket, local := cli.SocketPath(); err != nil && local && cli.CanRunDaemon && cli.Visitor == nil && command.NoDaemon(command.Dial(ctx, socket)) {
+	if socket, local := cli.SocketPath(); err != nil && local && cli.CanRunDaemon && command.NoDaemon(command.Dial(ctx, socket)) {
 		findings, err = examine(ctx, command.Env("SHOAL_DATA_DIR", command.DefaultDataDir), command.Env("SHOAL_DOCKER_HOST", "unix:///var/run/docker.sock"))
 	}
 	if err != nil {
@@ -48,11 +47,10 @@ func (examine Examine) run(ctx context.Context, cli *command.CLI, in command.Inp
 	return err
 }
 
-// diagnose uses plain HTTP, as Docker's client has no such method.
 func diagnose(ctx context.Context, cli *command.CLI) ([]doctor.Finding, error) {
-	var findings []doctor.Finding
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/doctor", nil, &findings); err != nil {
-		return nil, fmt.Errorf("the daemon cannot be examined: %w", err)
+	findings, err := cli.Cluster().Diagnose(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot get diagnostics from the daemon: %w", err)
 	}
 	return findings, nil
 }
@@ -85,7 +83,7 @@ func printFindings(findings []doctor.Finding, all bool) *format.Page {
 	}
 	sum := fmt.Sprintf("%d ok, %d %s, %d failed", count[doctor.OK], count[doctor.Warn], format.Plural(count[doctor.Warn], "warning"), count[doctor.Fail])
 	if !all && count[doctor.OK] > 0 {
-		sum += " (--all lists what is in order)"
+		sum += " (--all also lists the checks that passed)"
 	}
 	p.Line("%s", sum)
 	return &p

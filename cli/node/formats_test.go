@@ -7,6 +7,7 @@ import (
 
 	"shoal/cli/top"
 	"shoal/internal/test/golden"
+	"shoal/internal/usageview"
 )
 
 // TestFormats pins the fields that --format templates can use.
@@ -14,6 +15,6 @@ func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"doctor": findingTable(nil).Headers, "nodes": table(nil, system.Info{}, nil, nil).Headers, "moves": moveTable(nil).Headers,
 		"paths": paths{}.table(nil).Headers,
-		"top":   top.Table(nil, top.Tasks, false).Headers,
+		"top":   top.Table(nil, usageview.Tasks, false).Headers,
 	})
 }

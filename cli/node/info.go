@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -15,19 +14,21 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// engineInfo is the response to GET /info: the engine's, with shoal's swarm and its own fields.
+// engineInfo is the response to GET /info: the Docker engine's information, plus shoal's swarm state and
+// shoal-specific fields.
 type engineInfo struct {
 	system.Info
-	// Shoal holds facts such as the data plane that carries published ports.
+	// Shoal holds shoal-specific information, such as which data plane forwards traffic for published ports.
 	Shoal map[string]any `json:",omitempty"`
 }
 
-// InfoCommand is "shoal info".
+// InfoCommand returns the "shoal info" command.
 func InfoCommand() command.Spec {
 	return command.Spec{
 		Name: "info", Usage: "Display information on this node, its swarm and its engine", Arity: command.None, Run: runInfo,
@@ -49,7 +50,8 @@ func runInfo(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return printInfo(cli.Out, cli.Build.Version, cli.Host(), info)
 }
 
-// readInfo also requests /info itself, because Docker's client drops unknown fields.
+// readInfo requests /info twice: with Docker's client, and then directly, because Docker's client drops
+// shoal's additional fields.
 func readInfo(ctx context.Context, cli *command.CLI) (engineInfo, error) {
 	var info engineInfo
 	api, err := cli.API()
@@ -59,8 +61,9 @@ func readInfo(ctx context.Context, cli *command.CLI) (engineInfo, error) {
 	if info.Info, err = api.Info(ctx); err != nil {
 		return info, err
 	}
-	var more struct{ Shoal map[string]any }
-	if err := cli.Ask(ctx, http.MethodGet, "/v"+api.ClientVersion()+"/info", nil, &more); err != nil {
+	type extension struct{ Shoal map[string]any }
+	more, err := client.GetDocker[extension](ctx, cli.Cluster(), "/v"+api.ClientVersion()+"/info")
+	if err != nil {
 		return info, err
 	}
 	info.Shoal = more.Shoal
@@ -111,7 +114,7 @@ func printInfo(w io.Writer, version, host string, info engineInfo) error {
 	return p.Flush(w)
 }
 
-// writeSwarm prints the lines that Docker prints, as users grep for them.
+// writeSwarm prints the same swarm lines as "docker info", because users grep for them.
 func writeSwarm(p *format.Page, s swarm.Info) {
 	p.Line(" Swarm: %s", s.LocalNodeState)
 	if s.LocalNodeState == swarm.LocalNodeStateInactive || s.LocalNodeState == swarm.LocalNodeStateLocked || s.LocalNodeState == "" {
@@ -165,6 +168,9 @@ func writeCluster(p *format.Page, s swarm.Info, c *swarm.ClusterInfo) {
 	p.Line("   Election Tick: %d", c.Spec.Raft.ElectionTick)
 	p.Line("  Dispatcher:")
 	p.Line("   Heartbeat Period: %s", units.HumanDuration(c.Spec.Dispatcher.HeartbeatPeriod))
+	if after := c.Spec.Labels[api.DownAfterLabel]; after != "" {
+		p.Line("   Node Down After: %s", after)
+	}
 	p.Line("  CA Configuration:")
 	p.Line("   Expiry Duration: %s", units.HumanDuration(c.Spec.CAConfig.NodeCertExpiry))
 	p.Line("   Force Rotate: %d", c.Spec.CAConfig.ForceRotate)

@@ -1,11 +1,10 @@
-// Package node has the commands for nodes: their state, what runs there, and what that uses.
+// Package node has the commands for nodes: their state, their tasks, and their resource usage.
 package node
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -14,15 +13,15 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/service"
 	"shoal/cli/spec"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
-// Commands are those of "shoal node".
+// Commands returns the subcommands of "shoal node".
 func Commands() []command.Spec {
-	list := append(command.ListFlags(), flags.Bool("paths", "", "List how the nodes of a WireGuard network reach each other"))
+	list := append(command.ListFlags(), flags.Bool("paths", "", "List the network paths between the nodes of a WireGuard network"))
 	update := flags.Set{
 		flags.Text("availability", "", `Availability of the node ("active", "pause", "drain")`),
 		flags.Many("label-add", "", "list", `Add or update a node label ("key=value")`, spec.ParseLabel),
@@ -32,11 +31,37 @@ func Commands() []command.Spec {
 		flags.Bool("wait", "", "With --availability drain, wait until the node is empty and its services run on other nodes"),
 	}
 	return []command.Spec{
-		{Name: "demote", Args: "NODE [NODE...]", Usage: "Demote one or more nodes from manager in the swarm", Arity: command.AtLeastOne, Run: runSetRole(swarm.NodeRoleWorker)},
-		{Name: "inspect", Args: "self|NODE [NODE...]", Usage: "Display detailed information on one or more nodes", Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: command.Connected(runInspect)},
+		{
+			Name:  "demote",
+			Args:  "NODE [NODE...]",
+			Usage: "Demote one or more nodes from manager in the swarm",
+			Arity: command.AtLeastOne,
+			Run:   runSetRole(swarm.NodeRoleWorker),
+		},
+		{
+			Name:  "inspect",
+			Args:  "self|NODE [NODE...]",
+			Usage: "Display detailed information on one or more nodes",
+			Flags: command.InspectFlags(),
+			Arity: command.AtLeastOne,
+			Run:   command.Connected(runInspect),
+		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List nodes in the swarm", Flags: list, Arity: command.None, Run: command.Connected(runList)},
-		{Name: "promote", Args: "NODE [NODE...]", Usage: "Promote one or more nodes to manager in the swarm", Arity: command.AtLeastOne, Run: runSetRole(swarm.NodeRoleManager)},
-		{Name: "ps", Args: "[NODE...]", Usage: "List tasks running on one or more nodes, defaults to current node", Flags: service.TaskFlags(), Arity: command.AnyNumber, Run: command.Connected(runTasks)},
+		{
+			Name:  "promote",
+			Args:  "NODE [NODE...]",
+			Usage: "Promote one or more nodes to manager in the swarm",
+			Arity: command.AtLeastOne,
+			Run:   runSetRole(swarm.NodeRoleManager),
+		},
+		{
+			Name:  "ps",
+			Args:  "[NODE...]",
+			Usage: "List tasks running on one or more nodes, defaults to current node",
+			Flags: service.TaskFlags(),
+			Arity: command.AnyNumber,
+			Run:   command.Connected(runTasks),
+		},
 		{
 			Name: "rm", Aliases: []string{"remove"}, Args: "NODE [NODE...]", Usage: "Remove one or more nodes from the swarm",
 			Flags: flags.Set{flags.Bool("force", "f", "Force remove a node from the swarm")}, Arity: command.AtLeastOne, Run: command.Connected(runRemove),
@@ -70,13 +95,13 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 	return table(nodes, info, held, leaderPaths(ctx, cli, in)).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
 }
 
-// addresses returns the floating addresses that each node holds, by node ID.
+// addresses returns the floating IPs that each node holds, by node ID.
 func addresses(ctx context.Context, cli *command.CLI, info system.Info) (map[string][]string, error) {
 	if c := info.Swarm.Cluster; c == nil || c.Spec.Labels[api.AddressesLabel] == "" {
 		return nil, nil
 	}
-	var all []api.AddressStatus
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/addresses", nil, &all); err != nil {
+	all, err := cli.Cluster().FloatingIPs(ctx)
+	if err != nil {
 		return nil, err
 	}
 	held := map[string][]string{}
@@ -89,12 +114,14 @@ func addresses(ctx context.Context, cli *command.CLI, info system.Info) (map[str
 	return held, nil
 }
 
-// table shows the addresses and paths only if there are some, as Docker has no such columns.
+// table builds the node list. The columns for floating IPs, network paths and warnings appear only if they
+// have values, because Docker has no such columns.
 func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths map[string]string) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
 			"ID": "ID", "Hostname": "HOSTNAME", "Status": "STATUS", "Availability": "AVAILABILITY",
 			"ManagerStatus": "MANAGER STATUS", "TLSStatus": "TLS STATUS", "EngineVersion": "ENGINE VERSION", "Self": "", "Addresses": "ADDRESSES", "Path": "PATH",
+			"Warnings": "WARNINGS",
 		},
 		Default: "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
 	}
@@ -103,6 +130,9 @@ func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths
 	}
 	if len(paths) > 0 {
 		t.Default += "\t{{.Path}}"
+	}
+	if slices.ContainsFunc(nodes, func(n swarm.Node) bool { return warnings(n) != "" }) {
+		t.Default += "\t{{.Warnings}}"
 	}
 	for _, n := range nodes {
 		manager := ""
@@ -116,10 +146,15 @@ func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths
 			"ID": n.ID, "Hostname": n.Description.Hostname, "Status": format.Title(n.Status.State),
 			"Availability": format.Title(n.Spec.Availability), "ManagerStatus": manager,
 			"TLSStatus": tlsStatus(n, info), "EngineVersion": n.Description.Engine.EngineVersion, "Self": n.ID == info.Swarm.NodeID && n.ID != "",
-			"Addresses": strings.Join(held[n.ID], ","), "Path": paths[n.ID],
+			"Addresses": strings.Join(held[n.ID], ","), "Path": paths[n.ID], "Warnings": warnings(n),
 		})
 	}
 	return t
+}
+
+// warnings returns the problems of a node whose status is Ready, such as "flapping".
+func warnings(n swarm.Node) string {
+	return strings.Join(api.NodeStatusReason(n.Status, nil).Warnings, ",")
 }
 
 // tlsStatus shows which nodes still need a new certificate while the root CA is rotated.
@@ -146,7 +181,7 @@ func runInspect(ctx context.Context, cli *command.CLI, api command.API, in comma
 		return format.Object{Value: node, Raw: raw}, err
 	}, func(object any) error {
 		node := object.(swarm.Node)
-		return printNode(cli.Out, node, outerAddresses(ctx, cli, node.ID))
+		return printNode(cli.Out, node, wireGuardInspectLines(ctx, cli, node.ID))
 	})
 }
 
@@ -191,47 +226,36 @@ func runRemove(ctx context.Context, cli *command.CLI, api command.API, in comman
 
 func runSetRole(role swarm.NodeRole) func(context.Context, *command.CLI, command.Input) error {
 	return func(ctx context.Context, cli *command.CLI, in command.Input) error {
-		if _, err := cli.API(); err != nil {
+		m, err := cli.Manage()
+		if err != nil {
 			return err
 		}
 		for _, name := range in.Args {
-			already := false
-			node, err := change(ctx, cli, name, func(n *swarm.NodeSpec) (bool, error) {
-				already = n.Role == role
-				n.Role = role
-				return !already, nil
-			})
+			message, err := m.SetRole(ctx, name, role)
 			if err != nil {
 				return err
 			}
-			if already {
-				fmt.Fprintf(cli.Out, "Node %s is already a %s.\n", node.ID, role)
-				continue
-			}
-			if role == swarm.NodeRoleManager {
-				fmt.Fprintf(cli.Out, "Node %s promoted to a manager in the swarm.\n", name)
-			} else {
-				fmt.Fprintf(cli.Out, "Manager %s demoted in the swarm.\n", name)
-			}
+			fmt.Fprintln(cli.Out, message)
 		}
 		return nil
 	}
 }
 
 func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if _, err := cli.API(); err != nil {
-		return err
-	}
-	displaced, err := beforeDrain(ctx, cli, in)
+	m, err := cli.Manage()
 	if err != nil {
 		return err
 	}
-	node, err := change(ctx, cli, in.Args[0], func(n *swarm.NodeSpec) (bool, error) {
+	displaced, err := beforeDrain(ctx, cli, m, in)
+	if err != nil {
+		return err
+	}
+	node, err := m.ChangeNode(ctx, in.Args[0], func(n *swarm.NodeSpec) (bool, error) {
 		if err := applyFlags(in.Set, n); err != nil {
 			return false, err
 		}
 		if in.Bool("wait") && n.Availability != swarm.NodeAvailabilityDrain {
-			return false, errors.New("--wait is for a node that is drained: add --availability drain")
+			return false, errors.New("--wait applies only when draining a node: add --availability drain")
 		}
 		return true, nil
 	})
@@ -243,28 +267,15 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if err := api.UnknownNodeSetting(map[string]string{key: value}); err != nil {
 			cli.Warn([]string{"Warning: " + err.Error()})
 		}
+		if err := api.CheckNodeSettings(map[string]string{key: value}); err != nil {
+			cli.Warn([]string{"Warning: " + err.Error() + "; the label is stored, but has no effect"})
+		}
 	}
 	fmt.Fprintln(cli.Out, in.Args[0])
 	if in.Bool("wait") {
 		return awaitDrain(ctx, cli, node, displaced)
 	}
 	return nil
-}
-
-// change applies change to a node's current spec, and updates the node if change returns true. It retries on
-// conflicts: the managers may update the node at the same time, as they do while its role changes.
-func change(ctx context.Context, cli *command.CLI, name string, change func(*swarm.NodeSpec) (do bool, err error)) (node swarm.Node, err error) {
-	err = command.Retry(func() error {
-		if node, _, err = cli.Client.NodeInspectWithRaw(ctx, name); err != nil {
-			return err
-		}
-		do, err := change(&node.Spec)
-		if err != nil || !do {
-			return err
-		}
-		return cli.Client.NodeUpdate(ctx, node.ID, node.Version, node.Spec)
-	})
-	return node, err
 }
 
 // applyFlags applies the flags of node update to a node's spec.

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -15,27 +13,24 @@ import (
 	"github.com/docker/docker/api/types/filters"
 
 	"shoal/cli/command"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 	"shoal/internal/doctor"
-	"shoal/internal/visible"
 )
 
-// paths is an answer of the managers, with the nodes by name.
+// paths is the managers' report on the network paths between nodes, with the nodes sorted by name and indexed
+// by IP address.
 type paths struct {
 	api.ClusterPaths
 	at map[netip.Addr]api.NodePaths
 }
 
-func askPaths(ctx context.Context, cli *command.CLI, which filters.Args, query url.Values) (p paths, err error) {
-	text, err := filters.ToJSON(which)
-	if err != nil {
-		return p, err
-	}
-	query.Set("filters", text)
-	err = cli.Ask(ctx, http.MethodGet, "/shoal/paths?"+query.Encode(), nil, &p.ClusterPaths)
+func askPaths(ctx context.Context, cli *command.CLI, params endpoint.PathsParams) (p paths, err error) {
+	p.ClusterPaths, err = cli.Cluster().Paths(ctx, params)
 	if errdefs.IsNotFound(err) {
-		return p, nil // a leader of an earlier release, which has no such network
+		return p, nil // the leader runs an earlier release without WireGuard networks
 	}
 	slices.SortStableFunc(p.Nodes, func(a, b api.NodePaths) int { return format.Naturally(a.Name, b.Name) })
 	p.at = map[netip.Addr]api.NodePaths{}
@@ -49,16 +44,16 @@ func (p paths) describe(path api.Path) string {
 	return path.Describe(cmp.Or(p.at[path.Via].Name, path.Via.String()))
 }
 
-// leaderPaths returns how the leader reaches each node, by node ID; none if the swarm has no WireGuard network, or
-// the output has no place for them.
+// leaderPaths returns the network path from the leader to each node, by node ID. The result is empty if the
+// swarm has no WireGuard network, or if the output format does not show paths.
 func leaderPaths(ctx context.Context, cli *command.CLI, in command.Input) map[string]string {
 	how := in.Text("format")
 	if in.Bool("quiet") || how != "" && how != "table" && !strings.Contains(how, "Path") && !strings.Contains(how, "json") {
 		return nil
 	}
-	p, err := askPaths(ctx, cli, filters.Args{}, url.Values{"leader": {"1"}})
+	p, err := askPaths(ctx, cli, endpoint.PathsParams{Leader: true})
 	if err != nil {
-		return nil // the list is useful without them, and --paths shows the error
+		return nil // the node list is useful without paths, and --paths shows the error
 	}
 	out := map[string]string{}
 	for _, leader := range p.Nodes {
@@ -82,10 +77,10 @@ func leaderPaths(ctx context.Context, cli *command.CLI, in command.Input) map[st
 
 var pathKinds = []string{string(api.PathDirect), string(api.PathTCP), string(api.PathRelay), string(api.PathNone)}
 
-// runPaths is "node ls --paths".
+// runPaths runs "node ls --paths".
 func runPaths(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Bool("quiet") {
-		return errors.New("--quiet lists nodes, and does not go with --paths: use --format")
+		return errors.New("--quiet cannot be combined with --paths: use --format instead")
 	}
 	which := in.Filters()
 	kinds := which.Get("path")
@@ -95,7 +90,7 @@ func runPaths(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		which.Del("path", kind)
 	}
-	p, err := askPaths(ctx, cli, which, url.Values{"measure": {"1"}})
+	p, err := askPaths(ctx, cli, endpoint.PathsParams{Filters: which, Measure: true})
 	if err != nil {
 		return err
 	}
@@ -108,12 +103,12 @@ func runPaths(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 	}
 	if !p.Measured {
-		fmt.Fprintln(cli.Err, "Only paths in use are listed, as there are too many to measure all: choose nodes with --filter.")
+		fmt.Fprintln(cli.Err, "There are too many network paths to measure them all, so only paths in use are listed: select nodes with --filter.")
 	}
 	return p.table(kinds).Write(cli.Out, in.Text("format"))
 }
 
-// table has a row for each pair of nodes, and two if they reach each other in different ways.
+// table returns one row for each pair of nodes, or two rows if the two directions use different network paths.
 func (p paths) table(kinds []string) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
@@ -157,12 +152,13 @@ func (p paths) table(kinds []string) format.Table {
 	return t
 }
 
-// outerAddresses returns the lines of node inspect --pretty on the WireGuard network; none if the swarm has none.
-func outerAddresses(ctx context.Context, cli *command.CLI, nodeID string) (lines []string) {
-	p, err := askPaths(ctx, cli, filters.NewArgs(filters.Arg("id", nodeID)), url.Values{})
+// wireGuardInspectLines returns the WireGuard section of "node inspect --pretty", or nil if the swarm has no
+// WireGuard network.
+func wireGuardInspectLines(ctx context.Context, cli *command.CLI, nodeID string) (lines []string) {
+	p, err := askPaths(ctx, cli, endpoint.PathsParams{Filters: filters.NewArgs(filters.Arg("id", nodeID))})
 	i := slices.IndexFunc(p.Nodes, func(n api.NodePaths) bool { return n.ID == nodeID })
 	if err != nil || i < 0 {
-		return nil // the rest of the page is useful without them
+		return nil // the rest of the output is useful without the WireGuard section
 	}
 	n := p.Nodes[i]
 	add := func(heading string, addrs []netip.AddrPort) {

@@ -3,46 +3,42 @@ package node
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// RebalanceCommand is "shoal rebalance".
+// RebalanceCommand returns the "shoal rebalance" command.
 func RebalanceCommand() command.Spec {
 	return command.Spec{
-		Name: "rebalance", Args: "[SERVICE...]", Usage: "Move tasks to nodes that have room for them, one starting before the other stops",
+		Name: "rebalance", Args: "[SERVICE...]", Usage: "Rebalance tasks onto nodes with spare capacity, starting each new task " +
+			"before the old task stops",
 		Arity: command.AnyNumber, Run: runRebalance,
 		Flags: flags.Set{
-			flags.Bool("detach", "d", "Exit immediately instead of waiting for the tasks to have moved"),
-			flags.Bool("dry-run", "", "Only say which tasks would move"),
+			flags.Bool("detach", "d", "Exit immediately instead of waiting for the tasks to move"),
+			flags.Bool("dry-run", "", "Only show which tasks would move"),
 			flags.Text("format", "", format.Usage),
 		},
 	}
 }
 
 func runRebalance(ctx context.Context, cli *command.CLI, in command.Input) error {
-	query := url.Values{"service": in.Args}
-	if in.Bool("dry-run") {
-		query.Set("dryRun", "true")
-	}
-	var plan api.Rebalance
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/rebalance?"+query.Encode(), nil, &plan); err != nil {
+	plan, err := cli.Cluster().Rebalance(ctx, endpoint.RebalanceParams{Services: in.Args, DryRun: in.Bool("dry-run")})
+	if err != nil {
 		return err
 	}
 	for _, note := range plan.Notes {
 		fmt.Fprintln(cli.Err, visible.Text(note))
 	}
 	if len(plan.Moves) == 0 && !in.Changed("format") {
-		fmt.Fprintln(cli.Out, "Nothing to move: the tasks are spread as they would be placed now.")
+		fmt.Fprintln(cli.Out, "Nothing to move: the tasks are already spread as the scheduler would place them now.")
 		return nil
 	}
 	if err := moveTable(plan.Moves).Write(cli.Out, in.Text("format")); err != nil || in.Bool("dry-run") || in.Bool("detach") {
@@ -72,11 +68,10 @@ func waitMoved(ctx context.Context, cli *command.CLI, moves []api.Move) error {
 	poll := time.NewTicker(command.PollEvery)
 	defer poll.Stop()
 	for {
-		var now api.Rebalance
-		err := cli.Ask(ctx, http.MethodGet, "/shoal/rebalance", nil, &now)
+		now, err := cli.Cluster().RebalanceStatus(ctx)
 		switch {
 		case ctx.Err() != nil:
-			fmt.Fprintln(cli.Out, "Tasks go on moving in the background.")
+			fmt.Fprintln(cli.Out, "The tasks continue to move in the background.")
 			return nil
 		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
 		case err != nil:

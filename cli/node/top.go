@@ -5,87 +5,87 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-	"github.com/docker/docker/client"
+	dockerclient "github.com/docker/docker/client"
 	"github.com/moby/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/top"
-	"shoal/internal/api"
-	"shoal/internal/notify"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/visible"
+	"shoal/internal/usageview"
 )
 
 const (
-	// topEvery is how often the figures are updated, and topFirst the time between the first two observations, without
-	// which there are no rates.
+	// topEvery is how often "shoal top" refreshes its metrics. topFirst is the time between the first two
+	// samples, which are both needed to compute rates.
 	topEvery = 2 * time.Second
 	topFirst = time.Second
-	// topTimeout is how long one of several clusters may hold up the others.
+	// topTimeout limits how long one slow cluster can delay the display when several clusters are shown.
 	topTimeout = 5 * time.Second
 )
 
-// TopCommand is "shoal top".
+// TopCommand returns the "shoal top" command.
 func TopCommand() command.Spec {
 	return command.Spec{
-		Name: "top", Args: "[SERVICE]", Usage: "Display what services, the tasks of a service, or nodes use, live",
+		Name: "top", Args: "[SERVICE]", Usage: "Show live resource usage of services, a service's tasks, or nodes",
 		Arity: command.Arity{Min: 0, Max: 1}, Run: runTop,
 		Flags: flags.Set{
 			flags.Text("format", "", format.Usage),
 			flags.Bool("no-stream", "", "Disable streaming and only pull the first result"),
 			flags.Bool("no-trunc", "", "Do not truncate output"),
-			flags.Bool("nodes", "", "Show the nodes; as for tasks, 100% CPU is one core"),
+			flags.Bool("nodes", "", "Show resource usage by node; 100% CPU means one core, as it does for tasks"),
 			flags.Bool("tasks", "", "Show the tasks of all services"),
-			flags.Var("sort", "", "string", "Sort by "+api.OrList(top.Orders()...), flags.OneOf(top.Orders())).WithDefault(`"cpu"`),
+			flags.Var("sort", "", "string", "Sort by "+api.OrList(usageview.Orders()...), flags.OneOf(usageview.Orders())).WithDefault(`"cpu"`),
 		},
 	}
 }
 
-// topView is one run of the command.
+// topView holds the state of one run of "shoal top".
 type topView struct {
 	*command.CLI
-	view          top.View
-	path          string
+	view          usageview.View
+	filter        endpoint.ServiceFilter
 	clusters      []*topCluster
 	order, format string
 	full          bool
 
-	rows  []top.Row
+	rows  []usageview.Row
 	notes []string
 }
 
 func runTop(ctx context.Context, cli *command.CLI, in command.Input) error {
-	t := &topView{CLI: cli, path: "/shoal/usage", order: "cpu", format: in.Text("format"), full: in.Bool("no-trunc")}
+	t := &topView{CLI: cli, order: "cpu", format: in.Text("format"), full: in.Bool("no-trunc")}
 	if in.Changed("sort") {
 		t.order = in.Text("sort")
 	}
 	switch {
 	case in.Bool("nodes") && (in.Bool("tasks") || len(in.Args) > 0):
-		return errors.New("--nodes shows all nodes: leave out --tasks and the service")
+		return errors.New("--nodes cannot be combined with --tasks or a service name")
 	case in.Bool("nodes"):
-		t.view = top.Nodes
+		t.view = usageview.Nodes
 	case in.Bool("tasks") || len(in.Args) > 0:
-		t.view = top.Tasks
+		t.view = usageview.Tasks
 	}
 	if len(in.Args) > 0 {
-		t.path += "?" + url.Values{"service": in.Args}.Encode()
+		t.filter.Service = in.Args[0]
 	}
 	for _, name := range cli.Contexts {
-		c := &topCluster{CLI: cli.Of(ctx, name), name: name, watch: top.NewWatch(t.view)}
+		c := &topCluster{CLI: cli.Of(ctx, name), name: name, watch: usageview.NewWatch(t.view)}
 		defer c.Close()
 		t.clusters = append(t.clusters, c)
 	}
 	if t.clusters == nil {
-		t.clusters = []*topCluster{{CLI: cli, watch: top.NewWatch(t.view)}}
+		t.clusters = []*topCluster{{CLI: cli, watch: usageview.NewWatch(t.view)}}
 	}
 	if err := t.observe(ctx); err != nil {
 		return err
@@ -107,21 +107,22 @@ func runTop(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 }
 
-// topCluster is one of the clusters that are shown.
+// topCluster is one of the clusters that "shoal top" shows.
 type topCluster struct {
 	*command.CLI
-	name  string // of its login; "" if there is only one
-	watch *top.Watch
+	name  string // name of the cluster's login; "" if only one cluster is shown
+	watch *usageview.Watch
 
-	rows  []top.Row
+	rows  []usageview.Row
 	notes []string
 	err   error
 }
 
-// observe asks for the figures. Of several clusters, one that does not answer is only a note, unless none does.
+// observe fetches the usage metrics. When several clusters are shown, a cluster that does not respond only
+// adds a note to the output. It is an error only if no cluster responds.
 func (t *topView) observe(ctx context.Context) error {
 	if c := t.clusters[0]; c.name == "" {
-		c.observe(ctx, t.path)
+		c.observe(ctx, t.filter)
 		t.rows, t.notes = c.rows, c.notes
 		return c.err
 	}
@@ -129,7 +130,7 @@ func (t *topView) observe(ctx context.Context) error {
 	defer cancel()
 	var asking sync.WaitGroup
 	for _, c := range t.clusters {
-		asking.Go(func() { c.observe(ctx, t.path) })
+		asking.Go(func() { c.observe(ctx, t.filter) })
 	}
 	asking.Wait()
 	t.rows, t.notes = nil, nil
@@ -151,26 +152,28 @@ func (t *topView) observe(ctx context.Context) error {
 	return nil
 }
 
-func (c *topCluster) observe(ctx context.Context, path string) {
-	var u api.ClusterUsage
-	switch c.err = c.Ask(ctx, http.MethodGet, path, nil, &u); {
-	case errdefs.IsNotFound(c.err) && strings.Contains(c.err.Error(), "page not found"):
-		c.err = errors.New("the leader's version of shoal has no figures; upgrade it")
+func (c *topCluster) observe(ctx context.Context, filter endpoint.ServiceFilter) {
+	u, err := c.Cluster().Usage(ctx, filter)
+	c.err = err
+	switch {
+	case client.IsUnknownEndpoint(err):
+		c.err = errors.New("the leader's version of shoal does not report usage metrics; upgrade it")
 	case c.err == nil:
 		c.rows, c.notes = c.watch.Observe(u)
 	}
 }
 
-// print writes the rows as text. Nodes without figures are named on stderr, so that scripts can read the rest.
+// print writes the rows as text. Notes about nodes without metrics go to stderr, so that scripts can parse stdout.
 func (t *topView) print() error {
 	for _, note := range t.notes {
 		fmt.Fprintln(t.Err, visible.Text(note))
 	}
-	top.Sort(t.rows, t.order)
+	usageview.Sort(t.rows, t.order)
 	return top.Table(t.rows, t.view, t.full).Write(t.Out, t.format)
 }
 
-// These switch to the terminal's second screen and back, so that the first one stays as it was.
+// These escape sequences switch to the terminal's alternate screen and back, which preserves the content of
+// the main screen.
 const (
 	enterScreen = "\x1b[?1049h\x1b[?25l"
 	leaveScreen = "\x1b[?25h\x1b[?1049l"
@@ -188,7 +191,7 @@ func (t *topView) live(ctx context.Context, fd uintptr) (err error) {
 			return fmt.Errorf("switch the terminal to raw mode: %w", err)
 		}
 		defer func() { _ = term.RestoreTerminal(in, state) }()
-		// A read from a terminal cannot be interrupted; it ends with this process.
+		// A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
 		go readKeys(ctx, t.In, keys)
 	}
 	if _, err := io.WriteString(visible.Raw(t.Out), enterScreen); err != nil {
@@ -226,14 +229,14 @@ func (t *topView) live(ctx context.Context, fd uintptr) (err error) {
 			switch {
 			case ctx.Err() != nil:
 				return nil
-			case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
-				t.notes = []string{"the daemon does not answer; trying again"}
+			case dockerclient.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
+				t.notes = []string{"the daemon is not responding; trying again"}
 			case err != nil:
 				return err
 			default:
 				answered = time.Now()
 			}
-			next.Reset(max(topEvery, 10*time.Since(start))) // a large cluster takes longer
+			next.Reset(max(topEvery, 10*time.Since(start))) // poll less often if the cluster is large and slow to respond
 		}
 	}
 }
@@ -252,14 +255,15 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- byte) {
 	}
 }
 
-// paint shows the rows. In raw mode, the terminal does not return to the first column by itself.
+// paint draws the rows on the screen. Lines end with "\r\n", because a terminal in raw mode does not return
+// to the first column automatically.
 func (t *topView) paint(fd uintptr, keys bool) error {
 	width, height := 80, 24
 	if size, err := term.GetWinsize(fd); err == nil && size.Width > 0 && size.Height > 0 {
 		width, height = int(size.Width), int(size.Height)
 	}
 	rows := slices.Clone(t.rows)
-	top.Sort(rows, t.order)
+	usageview.Sort(rows, t.order)
 	lines := top.Screen(rows, t.notes, t.view, t.order, keys, width, height)
 	_, err := io.WriteString(visible.Raw(t.Out), "\x1b[H"+strings.Join(lines, "\x1b[K\r\n")+"\x1b[K\x1b[J")
 	return err

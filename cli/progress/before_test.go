@@ -7,16 +7,18 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/health"
 )
 
-// TestWatchWaitsForBefore uses a service without replicas, which otherwise converges at once.
+// TestWatchWaitsForBefore checks that the progress watch keeps waiting while an update waits for its
+// pre-update step. The test uses a service with zero replicas, which would otherwise converge immediately.
 func TestWatchWaitsForBefore(t *testing.T) {
 	for state, rolledBack := range map[swarm.UpdateState]bool{swarm.UpdateStateRollbackCompleted: true, swarm.UpdateStatePaused: false} {
-		var o Observation
+		var o health.Observation
 		o.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64)}
 		o.Service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: api.BeforeWaits}
-		w, now := NewWatch("web"), time.Now()
+		w, now := health.NewWatch("web"), time.Now()
 		for _, at := range []time.Time{now, now.Add(time.Hour)} {
 			if _, done, err := w.Observe(o, at); done || err != nil || w.Converged() {
 				t.Fatalf("while the command runs: done %v, %v", done, err)
@@ -32,8 +34,8 @@ func TestWatchWaitsForBefore(t *testing.T) {
 func TestDrainWaitsForCommand(t *testing.T) {
 	task := swarm.Task{ServiceID: "s1", NodeID: "n1", DesiredState: swarm.TaskStateComplete, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 	task.Labels = map[string]string{api.OneOffLabel: string(api.OneOffBefore)}
-	left := LeftOn("n1", []swarm.Task{task}, map[string]string{"s1": "web"})
-	if len(left) != 1 || left[0] != (Left{"web.before", "its command goes on to its end"}) {
+	left := health.LeftOn("n1", []swarm.Task{task}, map[string]string{"s1": "web"})
+	if len(left) != 1 || left[0] != (health.Left{Name: "web.before", Why: "waiting for its one-off command to finish"}) {
 		t.Errorf("left: %+v", left)
 	}
 }

@@ -1,3 +1,6 @@
+// Package progress shows the progress of a service while it converges. Package health turns the observed
+// state of the service into progress snapshots (frames), and this package formats the frames as lines for a
+// terminal or a log. Only the types Display, Drain and Rotation write output.
 package progress
 
 import (
@@ -8,28 +11,31 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
+	"shoal/service/health"
 )
 
-// Display shows frames: on a terminal it repaints them in place, elsewhere it prints lines for what changed.
+// Display shows the progress of a service, one progress snapshot (frame) at a time. On a terminal, Display
+// repaints the frame in place. On other outputs, Display prints a line for each change.
 type Display struct {
 	out   io.Writer
 	fd    uintptr
 	tty   bool
-	last  Frame
-	lines []string // currently on the screen
-	width int      // width of the screen when they were drawn
+	last  health.Frame
+	lines []string // the lines that are currently on the screen
+	width int      // the width of the screen when the lines were drawn
 }
 
-// NewDisplay returns a display that writes to out. Only its own control characters get there.
+// NewDisplay returns a Display that writes to out. The only control characters that reach out are the ones
+// that the Display itself generates.
 func NewDisplay(out io.Writer) *Display {
-	out = visible.Raw(out) // repaint needs escape codes
+	out = visible.Raw(out) // Repainting the screen needs unfiltered escape codes.
 	fd, tty := term.GetFdInfo(out)
 	return &Display{out: out, fd: fd, tty: tty}
 }
 
 // Show updates the display.
-func (d *Display) Show(f Frame) error {
+func (d *Display) Show(f health.Frame) error {
 	var text string
 	if d.tty {
 		width, height := 80, 24
@@ -43,7 +49,7 @@ func (d *Display) Show(f Frame) error {
 		}
 		text = repaint(d.lines, lines, width)
 		d.lines, d.width = lines, width
-	} else if changed := Changes(d.last, f); len(changed) > 0 {
+	} else if changed := health.Changes(d.last, f); len(changed) > 0 {
 		text = strings.Join(changed, "\n") + "\n"
 	}
 	d.last = f
@@ -54,8 +60,9 @@ func (d *Display) Show(f Frame) error {
 	return err
 }
 
-// repaint overwrites the previous lines, and clears the rest of each line and of the screen. If the window is narrower
-// now, the previous lines have wrapped and take more rows.
+// repaint returns the text and escape codes that overwrite the previously drawn lines and clear the rest of
+// each line and of the screen. If the window has become narrower, the previous lines have wrapped and take up
+// more rows.
 func repaint(before, now []string, width int) string {
 	var out strings.Builder
 	up := 0

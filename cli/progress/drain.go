@@ -1,32 +1,31 @@
 package progress
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
+	"shoal/service/health"
 )
 
-// Drain shows the progress of draining a node, as a block of lines for each change.
+// Drain shows the progress of draining a node. It prints a block of lines whenever the progress changes.
 type Drain struct {
 	out     io.Writer
 	last    string
-	awaited []string // IDs of the services that ShowStarting has named
+	awaited []string // the IDs of the services for which ShowStarting has already printed a message
 }
 
 // NewDrain returns a Drain that writes to out.
 func NewDrain(out io.Writer) *Drain { return &Drain{out: out} }
 
-// Show prints the progress if it changed, and reports whether no task runs on the node. It needs the tasks of all
-// nodes, as a task may wait for its replacement elsewhere. services maps IDs to names.
+// Show prints the progress of the drain if it has changed, and reports whether the node has no running tasks
+// left. tasks must include the tasks of all nodes, because a task may be waiting for its replacement on
+// another node. services maps service IDs to names.
 func (d *Drain) Show(nodeID string, tasks []swarm.Task, services map[string]string) (done bool, err error) {
-	left := LeftOn(nodeID, tasks, services)
+	left := health.LeftOn(nodeID, tasks, services)
 	text := fmt.Sprintf("drain: %d tasks are left on the node", len(left))
 	switch len(left) {
 	case 0:
@@ -50,57 +49,20 @@ func (d *Drain) Show(nodeID string, tasks []swarm.Task, services map[string]stri
 	return len(left) == 0, nil
 }
 
-// maxLeft is how many of the remaining tasks are listed.
+// maxLeft is the maximum number of remaining tasks that the drain progress lists by name.
 const maxLeft = 8
 
-// Left is a task that is still on a node that is drained, and why.
-type Left struct{ Name, Why string }
-
-// LeftOn returns the tasks that are still on a node; see Drain.Show.
-func LeftOn(nodeID string, tasks []swarm.Task, services map[string]string) (out []Left) {
-	var left []swarm.Task
-	for _, t := range tasks {
-		if t.NodeID == nodeID && !ended(t.Status.State) {
-			left = append(left, t)
-		}
-	}
-	slices.SortFunc(left, func(a, b swarm.Task) int {
-		return cmp.Or(cmp.Compare(services[a.ServiceID], services[b.ServiceID]), cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID))
-	})
-	for _, t := range left {
-		out = append(out, Left{taskName(t, services), waitsFor(t, tasks)})
-	}
-	return out
-}
-
-func taskName(t swarm.Task, services map[string]string) string {
-	name := cmp.Or(services[t.ServiceID], t.ServiceID)
-	if kind := t.Labels[api.OneOffLabel]; kind != "" {
-		return name + "." + kind
-	}
-	if t.Slot == 0 {
-		return name
-	}
-	return fmt.Sprintf("%s.%d", name, t.Slot)
-}
-
-// waitsFor returns why a task is still on the node.
-func waitsFor(t swarm.Task, tasks []swarm.Task) string {
-	if t.Labels[api.OneOffLabel] != "" && t.DesiredState == swarm.TaskStateComplete {
-		return "its command goes on to its end"
-	}
-	if t.DesiredState != swarm.TaskStateRunning {
-		return "stopping"
-	}
-	for _, next := range tasks {
-		if next.ServiceID != t.ServiceID || next.Slot != t.Slot || next.ID == t.ID || t.Slot == 0 || ended(next.Status.State) {
+// ShowStarting prints a message that the drain is waiting for a service to start on another node. The message
+// is printed only once per service.
+func (d *Drain) ShowStarting(outages []health.Outage, services map[string]string) error {
+	for _, o := range outages {
+		if o.Why != "" || slices.Contains(d.awaited, o.ServiceID) {
 			continue
 		}
-		state := "its replacement is " + string(next.Status.State)
-		if why := strings.TrimSpace(next.Status.Err); why != "" {
-			state += ": " + why
+		d.awaited = append(d.awaited, o.ServiceID)
+		if _, err := fmt.Fprintf(d.out, "drain: waiting for service %s to start on another node\n", visible.Text(services[o.ServiceID])); err != nil {
+			return err
 		}
-		return state
 	}
-	return "waits for a replacement"
+	return nil
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
+	"shoal/service/health"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -84,7 +85,7 @@ func TestReplicatedFrames(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			f, done, err := NewWatch("web").Observe(Observation{Service: replicatedService(3, 0), Tasks: test.tasks, Down: test.down}, start)
+			f, done, err := health.NewWatch("web").Observe(health.Observation{Service: replicatedService(3, 0), Tasks: test.tasks, Down: test.down}, start)
 			if done || err != nil {
 				t.Fatalf("ended: %v", err)
 			}
@@ -106,13 +107,13 @@ func plain(lines []string) []string {
 
 func TestGlobalFrames(t *testing.T) {
 	service := swarm.Service{Spec: swarm.ServiceSpec{Mode: swarm.ServiceMode{Global: &swarm.GlobalService{}}}}
-	f, _, _ := NewWatch("g").Observe(Observation{Service: service}, start)
+	f, _, _ := health.NewWatch("g").Observe(health.Observation{Service: service}, start)
 	if got := f.Overall[0]; got != "overall progress: waiting for new tasks" {
 		t.Error(got)
 	}
 	a, b := task(0, running, running), task(0, preparing, running)
 	a.NodeID, b.NodeID = "bbbbbbbbbbbbbbbb", "aaaaaaaaaaaaaaaa"
-	f, _, _ = NewWatch("g").Observe(Observation{Service: service, Tasks: []swarm.Task{a, b}}, start)
+	f, _, _ = health.NewWatch("g").Observe(health.Observation{Service: service, Tasks: []swarm.Task{a, b}}, start)
 	want := []string{"overall progress: 1 out of 2 tasks", "aaaaaaaaaaaa: preparing", "bbbbbbbbbbbb: running"}
 	if diff := cmp.Diff(want, plain(Screen(f, 40, 24))); diff != "" {
 		t.Error(diff)
@@ -130,15 +131,15 @@ func TestJobFrames(t *testing.T) {
 		tk.JobIteration = &swarm.Version{Index: iteration}
 		return tk
 	}
-	w := NewWatch("j")
-	f, done, err := w.Observe(Observation{Service: service, Tasks: []swarm.Task{
+	w := health.NewWatch("j")
+	f, done, err := w.Observe(health.Observation{Service: service, Tasks: []swarm.Task{
 		job(0, swarm.TaskStateComplete, 9), job(1, running, 9), job(2, swarm.TaskStateComplete, 8),
 	}}, start)
 	want := []string{"job progress: 1 out of 3 complete", "active tasks: 1 out of 2 tasks", "2/3: running"}
 	if diff := cmp.Diff(want, plain(Screen(f, 40, 24))); done || err != nil || diff != "" {
 		t.Error(done, err, diff)
 	}
-	f, done, err = w.Observe(Observation{Service: service, Tasks: []swarm.Task{
+	f, done, err = w.Observe(health.Observation{Service: service, Tasks: []swarm.Task{
 		job(0, swarm.TaskStateComplete, 9), job(1, swarm.TaskStateComplete, 9), job(2, swarm.TaskStateComplete, 9),
 	}}, start)
 	if lines := Screen(f, 40, 24); !done || err != nil || lines[len(lines)-1] != "job complete" {
@@ -146,13 +147,14 @@ func TestJobFrames(t *testing.T) {
 	}
 }
 
-// look is one observation in TestConvergence: after how long, how many of two tasks run, and the state of the update.
+// look is one step of TestConvergence. It holds the elapsed time, how many of the two tasks are running, and
+// the state of the update.
 type look struct {
 	after  time.Duration
 	run    int
 	update swarm.UpdateState
-	says   string // the update's message, if not "why"
-	want   string // the verify line
+	says   string // The update's status message. If empty, the message is "why".
+	want   string // The expected "verify:" line of the progress output.
 	done   bool
 	err    string
 }
@@ -183,7 +185,7 @@ func TestConvergence(t *testing.T) {
 		}},
 		{name: "a paused update is a failure", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
-			{after: 1, run: 1, update: swarm.UpdateStatePaused, done: true, err: "service update paused: why\nsee 'shoal service logs web'; go on with 'shoal service update', or back with 'shoal service rollback web'"},
+			{after: 1, run: 1, update: swarm.UpdateStatePaused, done: true, err: "service update paused: why\nsee 'shoal service logs web'; resume with 'shoal service update', or roll back with 'shoal service rollback web'"},
 		}},
 		{name: "a paused rollback is a failure", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateRollbackPaused, done: true, err: "service rollback paused: why"},
@@ -196,7 +198,7 @@ func TestConvergence(t *testing.T) {
 		}},
 		{name: "an update that goes on over failures ends", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
-			{after: 1, run: 1, update: swarm.UpdateStateCompleted, says: "update completed with failures in 1 of 2 tasks", done: true, err: "service updated, but not all of its tasks are running: update completed with failures in 1 of 2 tasks\nsee 'shoal service ps web'; back with 'shoal service rollback web'"},
+			{after: 1, run: 1, update: swarm.UpdateStateCompleted, says: "update completed with failures in 1 of 2 tasks", done: true, err: "service updated, but not all of its tasks are running: update completed with failures in 1 of 2 tasks\nsee 'shoal service ps web'; roll back with 'shoal service rollback web'"},
 		}},
 		{name: "an update ends before all tasks run that it did not replace", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
@@ -209,9 +211,9 @@ func TestConvergence(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			w := NewWatch("web")
+			w := health.NewWatch("web")
 			for i, l := range test.looks {
-				o := Observation{Service: replicatedService(2, test.monitor)}
+				o := health.Observation{Service: replicatedService(2, test.monitor)}
 				if l.update != "" {
 					o.Service.UpdateStatus = &swarm.UpdateStatus{State: l.update, Message: "why"}
 					if l.says != "" {
@@ -225,7 +227,7 @@ func TestConvergence(t *testing.T) {
 				if done != l.done || fmt.Sprint(err) != orNil(l.err) {
 					t.Fatalf("look %d: done %v, error %v", i, done, err)
 				}
-				if got := strings.Join(f.verify(), "\n"); got != l.want {
+				if got := strings.Join(health.VerifyLines(f), "\n"); got != l.want {
 					t.Errorf("look %d: %q, want %q", i, got, l.want)
 				}
 			}
@@ -240,18 +242,18 @@ func orNil(s string) string {
 	return s
 }
 
-func slots(n int, state string) []Slot {
-	var list []Slot
+func slots(n int, state string) []health.Slot {
+	var list []health.Slot
 	for i := range n {
-		list = append(list, Slot{Label: fmt.Sprintf("%d/%d", i+1, n), State: state, Step: Steps})
+		list = append(list, health.Slot{Label: fmt.Sprintf("%d/%d", i+1, n), State: state, Step: health.Steps})
 	}
 	return list
 }
 
 func TestScreenFits(t *testing.T) {
-	f := Frame{Overall: []string{"overall progress: 99 out of 100 tasks"}, Slots: slots(100, "running"), Verify: "Waiting", Remaining: time.Second}
-	f.Slots[70] = Slot{Label: "71/100", State: "ready", Err: "a very long error that goes on and on until the end of the line and beyond"}
-	f.Slots[80] = Slot{Label: "81/100", State: "preparing", Step: 6}
+	f := health.Frame{Overall: []string{"overall progress: 99 out of 100 tasks"}, Slots: slots(100, "running"), Verify: "Waiting", Remaining: time.Second}
+	f.Slots[70] = health.Slot{Label: "71/100", State: "ready", Err: "a very long error that goes on and on until the end of the line and beyond"}
+	f.Slots[80] = health.Slot{Label: "81/100", State: "preparing", Step: 6}
 	f.Note = "rollback: " + strings.Repeat("a reason ", 20)
 	for _, size := range []struct{ width, height int }{{80, 24}, {40, 8}, {20, 3}, {200, 200}, {1, 1}} {
 		lines := Screen(f, size.width, size.height)
@@ -271,7 +273,7 @@ func TestScreenFits(t *testing.T) {
 		"line",
 		` 71/100: ready     "a very long error that goes o…`,
 		" 81/100: preparing",
-		"and 98 tasks: 98 running, 0 on their way",
+		"and 98 tasks: 98 running, 0 not running yet",
 		"verify: Waiting 1 seconds to verify that tasks ar…",
 	}
 	if diff := cmp.Diff(want, plain(Screen(f, 50, 12))); diff != "" {
@@ -290,7 +292,7 @@ func TestBars(t *testing.T) {
 		{"running", 9, "1/1: running   [=================================================>]"},
 		{"failed", 0, "1/1: failed    [                                                  ]"},
 	} {
-		if got := (Slot{Label: "1/1", State: test.state, Step: test.step}).line(3, 80); strings.TrimRight(got, " ") != strings.TrimRight(test.want, " ") {
+		if got := slotLine(health.Slot{Label: "1/1", State: test.state, Step: test.step}, 3, 80); strings.TrimRight(got, " ") != strings.TrimRight(test.want, " ") {
 			t.Errorf("got  %q\nwant %q", got, test.want)
 		}
 	}
@@ -299,7 +301,7 @@ func TestBars(t *testing.T) {
 func TestChangesSaysOnlyWhatIsNew(t *testing.T) {
 	var out bytes.Buffer
 	d := NewDisplay(&out)
-	w := NewWatch("web")
+	w := health.NewWatch("web")
 	service := replicatedService(2, time.Second)
 	for _, step := range []struct {
 		after time.Duration
@@ -314,7 +316,7 @@ func TestChangesSaysOnlyWhatIsNew(t *testing.T) {
 		{500 * time.Millisecond, []swarm.Task{task(1, running, running), task(2, running, running)}},
 		{time.Second, []swarm.Task{task(1, running, running), task(2, running, running)}},
 	} {
-		f, _, err := w.Observe(Observation{Service: service, Tasks: step.tasks}, start.Add(step.after))
+		f, _, err := w.Observe(health.Observation{Service: service, Tasks: step.tasks}, start.Add(step.after))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -338,10 +340,11 @@ verify: Service web converged
 	}
 }
 
-// TestControlCharacters: only the display itself moves the cursor.
+// TestControlCharacters checks that control characters in task data are escaped, so that only the progress
+// display itself can move the cursor.
 func TestControlCharacters(t *testing.T) {
 	const odd = "x\nFALSE\x1b[2J\u009b\u202e"
-	f := Frame{Overall: []string{odd}, Note: odd, Verify: odd, Slots: []Slot{{Label: odd, State: odd, Err: odd}}}
+	f := health.Frame{Overall: []string{odd}, Note: odd, Verify: odd, Slots: []health.Slot{{Label: odd, State: odd, Err: odd}}}
 	tasks := []swarm.Task{
 		{ID: "a", NodeID: "n", ServiceID: odd, Slot: 1, DesiredState: swarm.TaskStateRunning},
 		{ID: "b", ServiceID: odd, Slot: 1, Status: swarm.TaskStatus{State: odd, Err: odd}},
@@ -350,7 +353,7 @@ func TestControlCharacters(t *testing.T) {
 	if _, err := NewDrain(&drain).Show("n", tasks, nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range slices.Concat(Screen(f, 200, 24), Changes(Frame{}, f), strings.Split(strings.TrimSpace(drain.String()), "\n")) {
+	for _, line := range slices.Concat(Screen(f, 200, 24), health.Changes(health.Frame{}, f), strings.Split(strings.TrimSpace(drain.String()), "\n")) {
 		if strings.ContainsFunc(line, visible.IsControl) || strings.HasPrefix(line, "FALSE") {
 			t.Errorf("%q", line)
 		}
@@ -377,23 +380,24 @@ func TestRepaint(t *testing.T) {
 	}
 }
 
-// TestEndOfWaiting repeats the same observation for up to a minute, and checks how the watch ends, if it does.
+// TestEndOfWaiting feeds the same service state to the progress watch for up to a minute, and checks whether
+// the watch finishes and with which result.
 func TestEndOfWaiting(t *testing.T) {
 	const complete = swarm.TaskStateComplete
 	gone, did := task(1, failed, shutdown, "task: non-zero exit (1)"), task(1, complete, shutdown)
-	const lost = "1 of the tasks ended and may not be tried again: "
+	const lost = "1 of the service's tasks exited and will not be restarted: "
 	policy := func(condition swarm.RestartPolicyCondition, delay time.Duration) *swarm.RestartPolicy {
 		return &swarm.RestartPolicy{Condition: condition, Delay: &delay}
 	}
 	global, globalJob := swarm.ServiceMode{Global: &swarm.GlobalService{}}, swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
-	const nowhere = "No node may run a task of web now; see 'shoal service explain web'"
+	const nowhere = "No node is currently eligible to run a task of web; see 'shoal service explain web'"
 	for name, c := range map[string]struct {
 		want   uint64
 		mode   swarm.ServiceMode
 		policy *swarm.RestartPolicy
 		update swarm.UpdateState
 		tasks  []swarm.Task
-		ends   string // final message or error; "" if it still waits
+		ends   string // The expected final message or error. Empty means that the watch is still waiting.
 	}{
 		"lost":                              {want: 2, tasks: []swarm.Task{gone, task(2, running, running)}, ends: lost + "task: non-zero exit (1)"},
 		"tried again":                       {want: 2, tasks: []swarm.Task{gone, task(1, ready, ready), task(2, running, running)}},
@@ -423,9 +427,9 @@ func TestEndOfWaiting(t *testing.T) {
 			if c.update != "" {
 				service.UpdateStatus = &swarm.UpdateStatus{State: c.update}
 			}
-			w, got := NewWatch("web"), ""
+			w, got := health.NewWatch("web"), ""
 			for second := range 60 {
-				f, done, err := w.Observe(Observation{Service: service, Tasks: c.tasks}, start.Add(time.Duration(second)*time.Second))
+				f, done, err := w.Observe(health.Observation{Service: service, Tasks: c.tasks}, start.Add(time.Duration(second)*time.Second))
 				if err != nil {
 					got = err.Error()
 				} else if done {
@@ -442,18 +446,18 @@ func TestEndOfWaiting(t *testing.T) {
 	}
 }
 
-// TestUnstable checks the message for a service whose tasks were running and then ended.
+// TestUnstable checks the progress message for a service whose tasks were running and then failed or completed.
 func TestUnstable(t *testing.T) {
 	for state, want := range map[swarm.TaskState]string{
 		failed:                  "Detected task failure",
-		swarm.TaskStateComplete: "A task completed, and is to be started again",
+		swarm.TaskStateComplete: "A task completed and will be restarted",
 	} {
-		w := NewWatch("web")
+		w := health.NewWatch("web")
 		service := replicatedService(1, 0)
-		if _, _, err := w.Observe(Observation{Service: service, Tasks: []swarm.Task{task(1, running, running)}}, start); err != nil {
+		if _, _, err := w.Observe(health.Observation{Service: service, Tasks: []swarm.Task{task(1, running, running)}}, start); err != nil {
 			t.Fatal(err)
 		}
-		f, _, err := w.Observe(Observation{Service: service, Tasks: []swarm.Task{task(1, state, shutdown), task(1, ready, ready)}}, start.Add(time.Second))
+		f, _, err := w.Observe(health.Observation{Service: service, Tasks: []swarm.Task{task(1, state, shutdown), task(1, ready, ready)}}, start.Add(time.Second))
 		if err != nil || f.Verify != want {
 			t.Errorf("%s: %q, %v; want %q", state, f.Verify, err, want)
 		}

@@ -6,16 +6,18 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/health"
 )
 
-// TestStayingTaskIsNotAwaited: its node may be down for days.
+// TestStayingTaskIsNotAwaited checks that the progress watch does not wait for a task that stays assigned to
+// a down node, because that node may be down for days.
 func TestStayingTaskIsNotAwaited(t *testing.T) {
-	o := Observation{
+	o := health.Observation{
 		Service: replicatedService(2, time.Second),
 		Tasks:   []swarm.Task{task(1, running, running, api.StayingError), task(2, swarm.TaskStateStarting, running)},
 	}
-	w := NewWatch("web")
+	w := health.NewWatch("web")
 	if _, _, err := w.Observe(o, start); err != nil || w.Converged() {
 		t.Fatalf("converged while a task starts: %v", err)
 	}

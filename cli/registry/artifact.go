@@ -18,15 +18,15 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"shoal/cli/compose"
+	"shoal/service/compose"
 )
 
-// The media types and annotations of "docker compose publish".
+// These are the media types and annotations that "docker compose publish" uses.
 const (
 	projectType = "application/vnd.docker.compose.project"
 	fileType    = "application/vnd.docker.compose.file+yaml"
 	envFileType = "application/vnd.docker.compose.envfile"
-	// OCI 1.0 has no artifactType, so the type of the config marks a project there.
+	// OCI 1.0 has no artifactType field, so in OCI 1.0 the media type of the config identifies a Compose project.
 	oldConfigType = "application/vnd.docker.compose.config.empty.v1+json"
 	configType    = "application/vnd.oci.empty.v1+json"
 
@@ -35,7 +35,7 @@ const (
 	extendsKey = "com.docker.compose.extends"
 )
 
-// Limits of an artifact, beside compose.MaxLayer.
+// These limits apply to an artifact as a whole, in addition to the per-file limit compose.MaxLayer.
 const (
 	maxLayers = 200
 	maxTotal  = 16 << 20
@@ -51,11 +51,11 @@ type manifest struct {
 	Manifests     []v1.Descriptor `json:"manifests,omitempty"`
 }
 
-// RawManifest and MediaType are for remote.Pusher.
+// RawManifest and MediaType implement the interface that remote.Pusher needs to upload a manifest.
 func (m manifest) RawManifest() ([]byte, error)        { return json.Marshal(m) }
 func (m manifest) MediaType() (types.MediaType, error) { return m.Type, nil }
 
-// check returns an error if the layers are beyond the limits.
+// check returns an error if the number or size of the manifest's layers exceeds the limits.
 func (m manifest) check() error {
 	var total int64
 	for _, layer := range m.Layers {
@@ -70,10 +70,11 @@ func (m manifest) check() error {
 	return nil
 }
 
-// Pull fetches a stack, and returns it with its digest. The library verifies all that is fetched by digest.
+// Pull fetches a stack from a registry and returns the stack and its digest. The registry library verifies
+// all content that is fetched by digest.
 func (c Client) Pull(ctx context.Context, r Reference) (a *compose.Artifact, digest string, err error) {
 	a = &compose.Artifact{Name: Scheme + r.String()}
-	err = c.with(ctx, r, func(ctx context.Context, ref name.Reference, options []remote.Option) error {
+	err = c.withRemote(ctx, r, func(ctx context.Context, ref name.Reference, options []remote.Option) error {
 		puller, err := remote.NewPuller(options...)
 		if err != nil {
 			return err
@@ -85,7 +86,7 @@ func (c Client) Pull(ctx context.Context, r Reference) (a *compose.Artifact, dig
 		for _, d := range m.Layers {
 			layer, known := layerOf(d)
 			if !known {
-				continue // as Compose does
+				continue // Skip layers of unknown types, as Docker Compose does.
 			}
 			if strings.ContainsAny(layer.Name, `/\`) || layer.Name == "" {
 				return fmt.Errorf("the artifact has a file with the invalid name %q", layer.Name)
@@ -100,7 +101,8 @@ func (c Client) Pull(ctx context.Context, r Reference) (a *compose.Artifact, dig
 	return a, digest, err
 }
 
-// projectManifest returns the manifest of a project, which may be in an index, and the digest of the reference.
+// projectManifest returns the manifest of a Compose project and the digest that the reference resolves to. If
+// the reference points to an index, the project's manifest is looked up in the index.
 func projectManifest(ctx context.Context, puller *remote.Puller, ref name.Reference) (m manifest, digest string, err error) {
 	for range 2 {
 		found, err := puller.Get(ctx, ref)
@@ -109,7 +111,7 @@ func projectManifest(ctx context.Context, puller *remote.Puller, ref name.Refere
 		}
 		m, digest = manifest{}, cmp.Or(digest, found.Digest.String())
 		if err := json.Unmarshal(found.Manifest, &m); err != nil {
-			return m, "", fmt.Errorf("its manifest: %w", err)
+			return m, "", fmt.Errorf("parse the artifact's manifest: %w", err)
 		}
 		i := slices.IndexFunc(m.Manifests, func(d v1.Descriptor) bool { return d.ArtifactType == projectType })
 		if i < 0 {
@@ -118,7 +120,10 @@ func projectManifest(ctx context.Context, puller *remote.Puller, ref name.Refere
 		ref = ref.Context().Digest(m.Manifests[i].Digest.String())
 	}
 	if kind := cmp.Or(m.ArtifactType, string(m.Config.MediaType), string(m.Type)); kind != projectType && kind != oldConfigType {
-		return m, "", fmt.Errorf(`it is an image or another artifact (%s), not a stack from "shoal stack publish" or "docker compose publish"`, kind)
+		return m, "", fmt.Errorf(
+			`the reference points to an image or another kind of artifact (%s), not a stack from "shoal stack publish" or "docker compose publish"`,
+			kind,
+		)
 	}
 	return m, digest, m.check()
 }
@@ -138,26 +143,27 @@ func blob(ctx context.Context, puller *remote.Puller, at name.Digest, size int64
 	if err != nil {
 		return nil, err
 	}
-	body, err := layer.Compressed() // as it is stored
+	body, err := layer.Compressed() // Compressed returns the blob exactly as the registry stores it.
 	if err != nil {
 		return nil, err
 	}
 	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, size+1)) // the digest is checked at the end
+	// Read up to EOF, because the library verifies the digest only at the end of the blob.
+	data, err := io.ReadAll(io.LimitReader(body, size+1))
 	if err == nil && int64(len(data)) != size {
-		err = fmt.Errorf("it does not have the %d bytes that the manifest says", size)
+		err = fmt.Errorf("the file's size differs from the %d bytes that the manifest specifies", size)
 	}
 	return data, err
 }
 
-// Push stores a stack, and returns its digest, which depends on the files only. version is that of OCI: "1.0", "1.1",
-// or "" for 1.1 if the registry accepts it.
+// Push uploads a stack to a registry and returns its digest, which depends only on the stack's files. version
+// is the OCI version: "1.0", "1.1", or "" to use 1.1 if the registry accepts it and 1.0 otherwise.
 func (c Client) Push(ctx context.Context, r Reference, a *compose.Artifact, version string) (digest string, err error) {
 	m, blobs, err := manifestOf(a)
 	if err != nil {
 		return "", err
 	}
-	err = c.with(ctx, r, func(ctx context.Context, ref name.Reference, options []remote.Option) error {
+	err = c.withRemote(ctx, r, func(ctx context.Context, ref name.Reference, options []remote.Option) error {
 		pusher, err := remote.NewPusher(options...)
 		if err != nil {
 			return err
@@ -190,14 +196,14 @@ func digestOf(m manifest) (v1.Hash, error) {
 	return static.NewLayer(raw, m.Type).Digest()
 }
 
-// refusesFormat reports whether an error may come from a registry that does not know OCI 1.1.
+// refusesFormat reports whether an error may mean that the registry does not support OCI 1.1.
 func refusesFormat(err error) bool {
 	refusal, ok := errors.AsType[*transport.Error](err)
 	others := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired, http.StatusTooManyRequests}
 	return ok && refusal.StatusCode/100 == 4 && !slices.Contains(others, refusal.StatusCode)
 }
 
-// manifestOf returns the manifest of an artifact in OCI 1.1, and the blobs that it names.
+// manifestOf returns the OCI 1.1 manifest of an artifact, and the blobs that the manifest refers to.
 func manifestOf(a *compose.Artifact) (m manifest, blobs []v1.Layer, err error) {
 	add := func(data []byte, kind types.MediaType, annotations map[string]string) v1.Descriptor {
 		b := static.NewLayer(data, kind)

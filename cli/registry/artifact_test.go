@@ -15,10 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	memory "github.com/google/go-containerregistry/pkg/registry"
 
-	"shoal/cli/compose"
+	"shoal/service/compose"
 )
 
-// serve runs a registry, and returns a reference in it.
+// serve starts a mock registry with the given handler, and returns a reference that points to that registry.
 func serve(t *testing.T, h http.HandlerFunc) Reference {
 	t.Helper()
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
@@ -31,8 +31,8 @@ func serve(t *testing.T, h http.HandlerFunc) Reference {
 	return ref
 }
 
-// recorded serves a manifest that docker compose publish 2.40.3 wrote, and the layers that are embedded in it. change
-// may alter each answer.
+// recorded starts a mock registry that serves a manifest written by docker compose publish 2.40.3, and the
+// layers embedded in that manifest. The change function can modify each response.
 func recorded(t *testing.T, version string, change func([]byte) []byte) Reference {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/compose-oci-" + version + ".json")
@@ -78,11 +78,11 @@ func TestPullWhatComposePublished(t *testing.T) {
 func TestPullRefuses(t *testing.T) {
 	for _, c := range []struct{ old, changed, want string }{
 		{"good day", "evil day", "checksum"},
-		{"good day", "a much longer day", "bytes that the manifest says"},
-		{projectType, "application/other", "another artifact (application/other)"},
+		{"good day", "a much longer day", "bytes that the manifest specifies"},
+		{projectType, "application/other", "another kind of artifact (application/other)"},
 		{`"size":`, `"size":999999`, "the limit is 4 MiB"},
 		{`"compose.yaml"`, `"../compose.yaml"`, "invalid name"},
-		{`"layers"`, strings.Repeat(" ", compose.MaxLayer) + `"layers"`, "more than 4 MiB"},
+		{`"layers"`, strings.Repeat(" ", compose.MaxLayer) + `"layers"`, "response is larger than the limit of 4 MiB"},
 	} {
 		ref := recorded(t, "1.1", func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(c.old), []byte(c.changed)) })
 		if _, _, err := (Client{}).Pull(t.Context(), ref); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -102,7 +102,8 @@ func TestPushFallsBackToOCI10(t *testing.T) {
 	inner := memory.New(memory.Logger(log.New(io.Discard, "", 0)))
 	ref := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		if r.Body = io.NopCloser(bytes.NewReader(body)); bytes.Contains(body, []byte("artifactType")) {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		if bytes.Contains(body, []byte("artifactType")) {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}

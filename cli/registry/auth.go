@@ -22,7 +22,8 @@ import (
 // dockerHub is the key of Docker Hub's credentials in Docker's config.json.
 const dockerHub = "https://index.docker.io/v1/"
 
-// helperTimeout bounds a credential helper, which may wait for the user to unlock a key store.
+// helperTimeout limits how long a Docker credential helper may run. The helper may have to wait for the user
+// to unlock a key store.
 const helperTimeout = 30 * time.Second
 
 // credentials is the part of Docker's config.json that holds registry logins.
@@ -32,8 +33,9 @@ type credentials struct {
 	CredHelpers map[string]string              `json:"credHelpers"`
 }
 
-// Auth returns the X-Registry-Auth header with the credentials of "docker login" for the image's registry.
-// Without a login, the header is empty credentials, not an error.
+// Auth returns the value of the X-Registry-Auth header, with the credentials that "docker login" stored for
+// the image's registry. If the user is not logged in, Auth returns a header with empty credentials rather
+// than an error.
 func Auth(ctx context.Context, image string) (string, error) {
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
@@ -46,7 +48,15 @@ func Auth(ctx context.Context, image string) (string, error) {
 	return registry.EncodeAuthConfig(auth)
 }
 
-// loginFor returns the credentials of "docker login" for a registry, which are empty without a login.
+// MayHaveLogins reports whether Docker's config.json has credentials or names a credential helper. It is also true if
+// the file cannot be read, so that Auth reports the reason.
+func MayHaveLogins() bool {
+	config, err := readCredentials()
+	return err != nil || len(config.Auths) > 0 || config.CredsStore != "" || len(config.CredHelpers) > 0
+}
+
+// loginFor returns the credentials that "docker login" stored for a registry. The credentials are empty if
+// the user is not logged in.
 func loginFor(ctx context.Context, host string) (registry.AuthConfig, error) {
 	config, err := readCredentials()
 	if err != nil {
@@ -108,18 +118,19 @@ func hostOf(name string) string {
 	return host
 }
 
-// decodeAuth splits the "auth" field, base64 of user:password, in which the file keeps a login.
+// decodeAuth extracts the user name and password from the "auth" field, where Docker's config.json stores
+// them as base64-encoded user:password.
 func decodeAuth(auth registry.AuthConfig) (registry.AuthConfig, error) {
 	if auth.Auth == "" {
 		return auth, nil
 	}
 	plain, err := base64.StdEncoding.DecodeString(auth.Auth)
 	if err != nil {
-		return auth, fmt.Errorf("decode auth: %w", err)
+		return auth, fmt.Errorf("decode the auth field of Docker's config.json: %w", err)
 	}
 	user, password, ok := strings.Cut(string(plain), ":")
 	if !ok {
-		return auth, errors.New("auth is not user:password")
+		return auth, errors.New("the auth field of Docker's config.json is not in the form user:password")
 	}
 	auth.Username, auth.Password, auth.Auth = user, strings.TrimRight(password, "\x00"), ""
 	return auth, nil

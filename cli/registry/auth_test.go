@@ -37,7 +37,7 @@ func TestRegistryAuth(t *testing.T) {
 		{name: "a helper of its own", config: `{"credsStore":"bad","credHelpers":{"r.io":"tok"}}`, image: "r.io/a", want: registry.AuthConfig{IdentityToken: "tok", ServerAddress: "r.io"}},
 		{name: "the store has nothing", config: `{"credsStore":"none"}`, image: "r.io/a"},
 		{name: "the store fails", config: `{"credsStore":"bad"}`, image: "r.io/a", err: "credentials for r.io: docker-credential-bad: exit status 1: locked"},
-		{name: "nonsense", config: `{"auths":{"r.io":{"auth":"bWU="}}}`, image: "r.io/a", err: "credentials for r.io: auth is not user:password"},
+		{name: "nonsense", config: `{"auths":{"r.io":{"auth":"bWU="}}}`, image: "r.io/a", err: "credentials for r.io: the auth field of Docker's config.json is not in the form user:password"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

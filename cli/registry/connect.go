@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -18,41 +19,46 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
-	"shoal/cli/compose"
+	"shoal/cluster/lib/registryauth"
+	"shoal/service/compose"
 )
 
-// Client talks to registries itself, not through a daemon, with the credentials of "docker login".
+// Client talks to registries directly rather than through a daemon. It uses the credentials that "docker
+// login" stored.
 type Client struct {
-	// Insecure names the registries that may use plain HTTP, or any certificate. As in Docker, those on loopback may.
+	// Insecure lists the registries that are allowed to use plain HTTP or an unverified TLS certificate. As
+	// in Docker, registries on a loopback address are always allowed to.
 	Insecure []string
 }
 
-// timeout bounds all requests about one reference: their answers are small.
+// timeout limits the total time of all registry requests for one reference. The responses are small.
 const timeout = 2 * time.Minute
 
 // Reference is a repository with a tag or a digest.
 type Reference struct{ reference.Named }
 
-// Scheme is what the reference of a stack begins with where a file could be named instead.
+// Scheme is the prefix that marks a stack in a registry, in arguments that also accept a file name.
 const Scheme = "oci://"
 
-// ParseReference parses a reference like that of an image, with or without Scheme.
+// ParseReference parses a reference that has the same syntax as an image reference, with or without the
+// Scheme prefix.
 func ParseReference(text string) (Reference, error) {
 	named, err := reference.ParseNormalizedNamed(strings.TrimPrefix(text, Scheme))
 	if err != nil {
-		return Reference{}, fmt.Errorf("%q is not like registry.example.com/shop:1.2: %w", text, err)
+		return Reference{}, fmt.Errorf("%q is not a valid reference (expected a form such as registry.example.com/shop:1.2): %w", text, err)
 	}
 	return Reference{reference.TagNameOnly(named)}, nil
 }
 
-// At returns the reference with this digest. It keeps the tag, for people to read.
+// At returns the reference pinned to the given digest. The tag is kept for readability.
 func (r Reference) At(digest string) string {
 	text, _, _ := strings.Cut(r.String(), "@")
 	return text + "@" + digest
 }
 
-// with calls a function with what the library needs to reach a reference, and explains its error.
-func (c Client) with(ctx context.Context, r Reference, do func(context.Context, name.Reference, []remote.Option) error) error {
+// withRemote calls do with the parsed reference and the authentication and transport options that the
+// registry library needs. If do fails, withRemote adds advice to the error.
+func (c Client) withRemote(ctx context.Context, r Reference, do func(context.Context, name.Reference, []remote.Option) error) error {
 	host := reference.Domain(r)
 	login, err := loginFor(ctx, host)
 	if err != nil {
@@ -60,10 +66,12 @@ func (c Client) with(ctx context.Context, r Reference, do func(context.Context, 
 	}
 	auth := authn.Anonymous
 	if login.Username != "" || login.IdentityToken != "" || login.RegistryToken != "" {
-		auth = authn.FromConfig(authn.AuthConfig{Username: login.Username, Password: login.Password, IdentityToken: login.IdentityToken, RegistryToken: login.RegistryToken})
+		auth = authn.FromConfig(
+			authn.AuthConfig{Username: login.Username, Password: login.Password, IdentityToken: login.IdentityToken, RegistryToken: login.RegistryToken},
+		)
 	}
 	var parsing []name.Option
-	to := guarded{host: host, verified: newTransport(nil)}
+	to := restrictedTransport{host: host, verified: newTransport(nil)}
 	defer to.verified.CloseIdleConnections()
 	if slices.Contains(c.Insecure, host) || onLoopback(host) {
 		parsing, to.insecure = []name.Option{name.Insecure}, newTransport(&tls.Config{InsecureSkipVerify: true})
@@ -75,8 +83,9 @@ func (c Client) with(ctx context.Context, r Reference, do func(context.Context, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := do(ctx, ref, []remote.Option{remote.WithContext(ctx), remote.WithAuth(auth), remote.WithTransport(to)}); err != nil {
-		return fmt.Errorf("%s: %w", r, explained(err, host))
+	options := []remote.Option{remote.WithContext(ctx), remote.WithAuth(auth), remote.WithTransport(registryauth.NewTokenServers(host, to))}
+	if err := do(ctx, ref, options); err != nil {
+		return fmt.Errorf("%s: %w", r, withAdvice(err, host))
 	}
 	return nil
 }
@@ -96,19 +105,22 @@ func newTransport(config *tls.Config) *http.Transport {
 	}
 }
 
-// guarded bounds answers, and sends no plain HTTP to a secure registry: the library tries it for all private addresses.
-type guarded struct {
+// restrictedTransport is an HTTP transport that limits the size of responses and refuses to send plain HTTP to a registry
+// that is not marked as insecure. The registry library would otherwise try plain HTTP for all private IP
+// addresses.
+type restrictedTransport struct {
 	host               string
 	verified, insecure *http.Transport
 }
 
-func (g guarded) RoundTrip(r *http.Request) (*http.Response, error) {
+func (g restrictedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	to := g.verified
 	switch {
-	case r.URL.Host != g.host:
+	// A token server on another port of the registry's host usually has the registry's certificate.
+	case r.URL.Hostname() != (&url.URL{Host: g.host}).Hostname():
 	case g.insecure != nil:
 		to = g.insecure
-	case r.URL.Scheme != "https":
+	case r.URL.Host == g.host && r.URL.Scheme != "https":
 		return nil, errors.New("plain HTTP is not allowed")
 	}
 	answer, err := to.RoundTrip(r)
@@ -118,13 +130,14 @@ func (g guarded) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, err
 }
 
-// explained says what to do about the usual errors.
-func explained(err error, host string) error {
+// withAdvice adds advice on what to do to common registry errors.
+func withAdvice(err error, host string) error {
 	refusal, _ := errors.AsType[*transport.Error](err)
 	_, long := errors.AsType[*http.MaxBytesError](err)
-	switch text := err.Error(); { // the library joins the errors of HTTPS and HTTP as texts
+	// Match on the error text, because the registry library combines the HTTPS and HTTP errors into one string.
+	switch text := err.Error(); {
 	case long:
-		return fmt.Errorf("an answer of the registry has more than %d MiB", compose.MaxLayer>>20)
+		return fmt.Errorf("the registry's response is larger than the limit of %d MiB", compose.MaxLayer>>20)
 	case refusal != nil && refusal.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("not found in the registry: %w", err)
 	case refusal != nil && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode == http.StatusForbidden):
@@ -132,18 +145,19 @@ func explained(err error, host string) error {
 	case strings.Contains(text, "HTTP response to HTTPS client"):
 		return fmt.Errorf("the registry uses plain HTTP: if you trust the network, add --insecure-registry %s", host)
 	case strings.Contains(text, "x509:"):
-		return fmt.Errorf("%w: add its CA to those of this machine, or, if you trust the network, add --insecure-registry %s", err, host)
+		return fmt.Errorf("%w: add the registry's certificate authority (CA) to this machine's trusted CAs, or, if you trust the "+
+			"network, add --insecure-registry %s", err, host)
 	}
 	return err
 }
 
-// Pinned returns an image's reference with the digest that it has now.
+// Pinned returns the image reference pinned to the digest that the image currently has in the registry.
 func (c Client) Pinned(ctx context.Context, image string) (pinned string, err error) {
 	r, err := ParseReference(image)
 	if err != nil {
 		return "", err
 	}
-	err = c.with(ctx, r, func(_ context.Context, ref name.Reference, options []remote.Option) error {
+	err = c.withRemote(ctx, r, func(_ context.Context, ref name.Reference, options []remote.Option) error {
 		found, err := remote.Get(ref, options...)
 		if err == nil {
 			pinned = r.At(found.Digest.String())

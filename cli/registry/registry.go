@@ -1,14 +1,12 @@
-// Package registry has the commands for the cluster's logins at registries, and reads those of "docker login".
+// Package registry implements the commands that manage the cluster's registry logins. It also reads the
+// credentials that "docker login" stored.
 package registry
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/registry"
@@ -17,26 +15,40 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/bounded"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/secret"
 )
 
-// Commands are those of "shoal registry".
+// Commands returns the subcommands of "shoal registry".
 func Commands() []command.Spec {
 	login := flags.Set{
 		flags.Text("username", "u", "Username"),
 		flags.Text("password", "p", "Password or personal access token (PAT); --password-stdin keeps it out of the shell's history"),
 		flags.Bool("password-stdin", "", "Take the Password or Personal Access Token (PAT) from stdin"),
-		flags.Bool("no-check", "", "Do not have the registry check the credentials first"),
+		flags.Bool("no-check", "", "Do not verify the credentials with the registry before storing them"),
 	}
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display registries")}
+	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display registry names")}
 	return []command.Spec{
 		{
-			Name: "login", Args: "[REGISTRY]", Usage: "Have all nodes log in at a registry when they pull; the default is Docker Hub",
+			Name: "login", Args: "[REGISTRY]", Usage: "Store registry credentials that all nodes use to pull images; the default registry is Docker Hub",
 			Flags: login, Arity: command.Arity{Min: 0, Max: 1}, Run: command.Connected(runLogin),
 		},
-		{Name: "logout", Args: "[REGISTRY]", Usage: "Forget the credentials of all nodes for a registry", Arity: command.Arity{Min: 0, Max: 1}, Run: runLogout},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List the registries that all nodes can log in at", Flags: list, Arity: command.None, Run: runList},
+		{
+			Name:  "logout",
+			Args:  "[REGISTRY]",
+			Usage: "Remove the registry credentials that all nodes use to pull images",
+			Arity: command.Arity{Min: 0, Max: 1},
+			Run:   runLogout,
+		},
+		{
+			Name:    "ls",
+			Aliases: []string{"list"},
+			Usage:   "List the registries for which the cluster has stored credentials",
+			Flags:   list,
+			Arity:   command.None,
+			Run:     runList,
+		},
 	}
 }
 
@@ -56,7 +68,7 @@ func runLogin(ctx context.Context, cli *command.CLI, api command.API, in command
 		return err
 	}
 	name := named(in)
-	login := struct{ Host, Username, Password, IdentityToken string }{Host: name, Username: user, Password: password}
+	login := endpoint.RegistryLogin{Host: name, Username: user, Password: secret.New(password)}
 	if !in.Bool("no-check") {
 		address := name
 		if hostOf(name) == hubName {
@@ -64,13 +76,13 @@ func runLogin(ctx context.Context, cli *command.CLI, api command.API, in command
 		}
 		answer, err := api.RegistryLogin(ctx, registry.AuthConfig{Username: user, Password: password, ServerAddress: address})
 		if err != nil {
-			return fmt.Errorf("the credentials are not kept, for they could not be checked (--no-check goes without): %w", err)
+			return fmt.Errorf("the credentials were not stored because they could not be verified (use --no-check to skip verification): %w", err)
 		}
 		if answer.IdentityToken != "" {
-			login.Password, login.IdentityToken = "", answer.IdentityToken
+			login.Password, login.IdentityToken = secret.Value{}, secret.New(answer.IdentityToken)
 		}
 	}
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/registries", login, nil); err != nil {
+	if err := cli.Cluster().SetRegistry(ctx, login); err != nil {
 		return err
 	}
 	fmt.Fprintln(cli.Out, "Login Succeeded")
@@ -86,18 +98,18 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 	case in.Bool("password-stdin") && user == "":
 		return "", "", errors.New("must provide --username with --password-stdin")
 	case in.Bool("password-stdin"):
-		raw, err := bounded.Read("stdin", cli.In, bounded.MaxLine)
+		password, err := cli.ReadSecret()
 		if err != nil {
 			return "", "", fmt.Errorf("--password-stdin: %w", err)
 		}
-		return user, strings.TrimRight(string(raw), "\r\n"), nil
+		return user, password, nil
 	case password != "" && user != "":
 		fmt.Fprintln(cli.Err, "WARNING! Using --password via the CLI is insecure. Use --password-stdin.")
 		return user, password, nil
 	}
 	terminal, ok := cli.In.(*os.File)
 	if !ok || !term.IsTerminal(int(terminal.Fd())) {
-		return "", "", errors.New("no user name and password: give --username and --password-stdin")
+		return "", "", errors.New("a user name and password are required: use --username and --password-stdin")
 	}
 	if user == "" {
 		fmt.Fprint(cli.Err, "Username: ")
@@ -116,7 +128,7 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 
 func runLogout(ctx context.Context, cli *command.CLI, in command.Input) error {
 	name := named(in)
-	if err := cli.Ask(ctx, http.MethodDelete, "/shoal/registries/"+url.PathEscape(hostOf(name)), nil, nil); err != nil {
+	if err := cli.Cluster().RemoveRegistry(ctx, hostOf(name)); err != nil {
 		return err
 	}
 	fmt.Fprintf(cli.Out, "Removing login credentials for %s\n", name)
@@ -124,20 +136,15 @@ func runLogout(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var found []loggedIn
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/registries", nil, &found); err != nil {
+	found, err := cli.Cluster().Registries(ctx)
+	if err != nil {
 		return err
 	}
 	t := table(found)
 	return t.Write(cli.Out, command.ListFormat(in, "{{.Registry}}"))
 }
 
-type loggedIn struct {
-	Host, Username string
-	UpdatedAt      time.Time
-}
-
-func table(found []loggedIn) format.Table {
+func table(found []endpoint.RegistryInfo) format.Table {
 	t := format.Table{
 		Headers: map[string]string{"Registry": "REGISTRY", "Username": "USERNAME", "UpdatedAt": "UPDATED"},
 		Default: "{{.Registry}}\t{{.Username}}\t{{.UpdatedAt}}",

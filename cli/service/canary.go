@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -14,19 +13,18 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/registry"
 	"shoal/cli/spec"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/manage"
 )
 
-// A canary is a service of its own: the new version, with some tasks, that gets a part of the
-// clients of the present one.
+// A canary is a separate service that runs the new version of a service with a few tasks. The canary receives
+// a share of the stable service's clients.
 
-// canaryName returns the name of the new version of a service.
-func canaryName(service string) string { return service + "-canary" }
-
-// runCanary starts a new version beside the present one, or changes it, or its share.
+// runCanary starts a canary next to the stable service. If the canary already exists, runCanary updates its
+// spec or its share of the clients.
 func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 	name, share := in.Args[0], in.Text("canary")
 	clients, err := api.ParseCanary(share)
@@ -42,12 +40,12 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if of := stable.Spec.Labels[api.CanaryOfLabel]; of != "" {
-		return fmt.Errorf("%s is the new version of %s itself: use --canary with %[2]s", stable.Spec.Name, of)
+		return fmt.Errorf("%s is itself the canary of %s: use --canary with %[2]s", stable.Spec.Name, of)
 	}
 	if stable.Spec.Mode.Replicated == nil {
 		return fmt.Errorf("service %s is not replicated: --canary needs a replicated service", stable.Spec.Name)
 	}
-	present, _, err := engine.ServiceInspectWithRaw(ctx, canaryName(stable.Spec.Name), swarm.ServiceInspectOptions{})
+	present, _, err := engine.ServiceInspectWithRaw(ctx, manage.CanaryName(stable.Spec.Name), swarm.ServiceInspectOptions{})
 	exists := err == nil
 	if err != nil && !errdefs.IsNotFound(err) {
 		return err
@@ -69,7 +67,7 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 			next.Labels[label] = in.Text(flag)
 		}
 	}
-	auth := "" // the managers use the present version's
+	auth := "" // Without explicit registry credentials, the managers use the stable service's credentials.
 	if in.Bool("with-registry-auth") {
 		if auth, err = registry.Auth(ctx, next.TaskTemplate.ContainerSpec.Image); err != nil {
 			return err
@@ -80,19 +78,29 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	id := present.ID
 	if exists {
-		answer, err := engine.ServiceUpdate(ctx, present.ID, present.Version, next, swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, RegistryAuthFrom: swarm.RegistryAuthFromSpec})
+		answer, err := engine.ServiceUpdate(
+			ctx,
+			present.ID,
+			present.Version,
+			next,
+			swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, RegistryAuthFrom: swarm.RegistryAuthFromSpec},
+		)
 		if err != nil {
 			return err
 		}
 		cli.Warn(answer.Warnings)
 	} else {
 		now, _, err := engine.ServiceInspectWithRaw(ctx, stable.ID, swarm.ServiceInspectOptions{})
-		var before swarm.Service // the new spec shares parts with stable
+		// Decode a separate copy of the stable service, because the canary's spec shares memory with the
+		// variable stable.
+		var before swarm.Service
 		if err := errors.Join(err, json.Unmarshal(raw, &before)); err != nil {
 			return err
 		}
 		if len(compose.Differences(before.Spec, now.Spec)) > 0 {
-			return runCanary(ctx, cli, in) // changed while a registry was asked: the new version begins as a copy of the present one
+			// The stable service changed during the registry query. Start over, because the canary must begin
+			// as a copy of the current spec.
+			return runCanary(ctx, cli, in)
 		}
 		answer, err := engine.ServiceCreate(ctx, next, swarm.ServiceCreateOptions{EncodedRegistryAuth: auth})
 		if err != nil {
@@ -109,7 +117,8 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if !in.Bool("quiet") {
-		fmt.Fprintf(cli.Out, "%s gets %s of the clients. Go on with: shoal service update --promote %s, or end it with --abort\n", next.Name, describeShare(clients), stable.Spec.Name)
+		fmt.Fprintf(cli.Out, "canary %s receives %s of the clients. Promote the canary with: "+
+			"shoal service update --promote %s, or remove it with --abort\n", next.Name, describeShare(clients), stable.Spec.Name)
 	}
 	return nil
 }
@@ -124,11 +133,11 @@ func describeShare(c api.Canary) string {
 	return fmt.Sprintf("%d %%", c.Share)
 }
 
-// canarySpec returns the spec of a new version: that of the present one, without what only one
-// service can have.
+// canarySpec returns the spec for a new canary. It is a copy of the stable service's spec without the
+// settings that only one service can have, such as published ports and network aliases.
 func canarySpec(stable swarm.ServiceSpec, share int) swarm.ServiceSpec {
 	next := stable
-	next.Name = canaryName(stable.Name)
+	next.Name = manage.CanaryName(stable.Name)
 	next.Labels = map[string]string{api.CanaryOfLabel: stable.Name}
 	for label, value := range stable.Labels {
 		own := api.ConcernsHTTP(label) || strings.HasPrefix(label, api.AutoscaleLabel)
@@ -141,60 +150,28 @@ func canarySpec(stable swarm.ServiceSpec, share int) swarm.ServiceSpec {
 	next.EndpointSpec = nil
 	next.TaskTemplate.Networks = nil
 	for _, n := range stable.TaskTemplate.Networks {
-		n.Aliases = nil // they stay with the present version
+		n.Aliases = nil // Network aliases stay with the stable service.
 		next.TaskTemplate.Networks = append(next.TaskTemplate.Networks, n)
 	}
 	return next
 }
 
-// endCanary ends the time of two versions: promote makes the present one like the new one
-// first.
+// endCanary removes the canary of a service. If promote is true, endCanary first applies the canary's changes
+// to the stable service.
 func endCanary(ctx context.Context, cli *command.CLI, in command.Input, promote bool) error {
-	engine, err := cli.API()
+	m, err := cli.Manage()
 	if err != nil {
 		return err
 	}
-	stable, _, err := engine.ServiceInspectWithRaw(ctx, in.Args[0], swarm.ServiceInspectOptions{})
-	if err != nil {
-		return err
-	}
-	canary, _, err := engine.ServiceInspectWithRaw(ctx, canaryName(stable.Spec.Name), swarm.ServiceInspectOptions{})
-	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("service %s has no new version beside it: start one with --canary 10%% --image IMAGE", stable.Spec.Name)
-	}
-	if err != nil {
-		return err
-	}
-	if canary.Spec.Labels[api.CanaryOfLabel] != stable.Spec.Name {
-		return fmt.Errorf("service %s is no new version of %s: it has no label %s", canary.Spec.Name, stable.Spec.Name, api.CanaryOfLabel)
-	}
+	var name string
 	if promote {
-		if err := promoteVersion(ctx, cli, stable.ID, canary); err != nil {
-			return err
-		}
-		if err := wait(ctx, cli, stable.ID, stable.Spec.Name, in.Bool("quiet")); err != nil {
-			return errors.Join(err, fmt.Errorf("%s still runs beside it: try --promote again, or --abort", canary.Spec.Name))
-		}
+		name, err = m.PromoteCanary(ctx, in.Args[0], func(id, name string) error { return wait(ctx, cli, id, name, in.Bool("quiet")) })
+	} else {
+		name, err = m.AbortCanary(ctx, in.Args[0])
 	}
-	if err := engine.ServiceRemove(ctx, canary.ID); err != nil {
+	if err != nil {
 		return err
 	}
-	fmt.Fprintln(cli.Out, stable.Spec.Name)
+	fmt.Fprintln(cli.Out, name)
 	return nil
-}
-
-// promoteVersion gives a service the changes of its new version.
-func promoteVersion(ctx context.Context, cli *command.CLI, id string, canary swarm.Service) error {
-	var made swarm.ServiceUpdateResponse
-	err := cli.Ask(ctx, http.MethodPost, "/shoal/services/"+id+"/promote?canary="+canary.ID, nil, &made)
-	if errdefs.IsNotFound(err) { // an older leader lacks this route
-		options := swarm.ServiceUpdateOptions{RegistryAuthFrom: swarm.RegistryAuthFromSpec}
-		_, _, err = Change(ctx, cli, id, &options, func(now *swarm.Service) (string, error) {
-			now.Spec = api.Promoted(now.Spec, canary.Spec)
-			return "", nil
-		})
-		return err
-	}
-	cli.Warn(made.Warnings)
-	return err
 }

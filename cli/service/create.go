@@ -14,6 +14,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/registry"
 	"shoal/cli/spec"
+	"shoal/service/manage"
 )
 
 func runCreate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
@@ -68,8 +69,12 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	name := in.Args[0]
 	var options swarm.ServiceUpdateOptions
 	var unpinned []string
-	same := unchanged()
-	id, _, err := Change(ctx, cli, name, &options, func(now *swarm.Service) (_ string, err error) {
+	m, err := cli.Manage()
+	if err != nil {
+		return err
+	}
+	same := manage.Unchanged()
+	id, _, err := m.ChangeService(ctx, name, &options, func(now *swarm.Service) (_ string, err error) {
 		if in.Bool("rollback") {
 			if err := errors.Join(onlyRollback(in.Set), same(now)); err != nil {
 				return "", err
@@ -112,7 +117,8 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return wait(ctx, cli, id, name, in.Bool("quiet"))
 }
 
-// onlyRollback rejects flags that would change the spec that the rollback discards.
+// onlyRollback rejects flags that change the service spec when --rollback is given, because the rollback
+// would discard those changes.
 func onlyRollback(f flags.Set) error {
 	for _, flag := range f {
 		switch flag.Long {
@@ -126,7 +132,7 @@ func onlyRollback(f flags.Set) error {
 	return nil
 }
 
-// updateReferences applies the flags that name other cluster objects.
+// updateReferences applies the flags that refer to other cluster objects: secrets, configs and networks.
 func updateReferences(ctx context.Context, cli *command.CLI, f flags.Set, task *swarm.TaskSpec) error {
 	c := task.ContainerSpec
 	if f.AnyChanged("secret-add", "secret-rm") {
@@ -195,7 +201,8 @@ func networkIDs(ctx context.Context, cli *command.CLI, networks []swarm.NetworkA
 	return nil
 }
 
-// networkNames returns the names of a service's networks by ID, for display. Unknown IDs stay.
+// networkNames maps the IDs of a service's networks to their names, for display. An ID that cannot be
+// resolved maps to itself.
 func networkNames(ctx context.Context, cli *command.CLI, service swarm.Service) map[string]string {
 	names := map[string]string{}
 	for _, n := range service.Spec.TaskTemplate.Networks {
@@ -253,8 +260,8 @@ func configIDs(ctx context.Context, cli *command.CLI, which filters.Args) (map[s
 	return ids, nil
 }
 
-// credentialSpec replaces the name of a credential spec's config with its ID, and adds the config to the container
-// without a file.
+// credentialSpec replaces the name of the config that holds a credential spec with the config's ID. It also
+// adds the config to the container spec as a runtime reference, which is not mounted as a file.
 func credentialSpec(ctx context.Context, cli *command.CLI, c *swarm.ContainerSpec) error {
 	if c.Privileges == nil || c.Privileges.CredentialSpec == nil || c.Privileges.CredentialSpec.Config == "" {
 		return nil
@@ -273,7 +280,8 @@ func credentialSpec(ctx context.Context, cli *command.CLI, c *swarm.ContainerSpe
 	return nil
 }
 
-// named returns a filter by name. The server matches prefixes; callers pick the exact match.
+// named returns a filter for the names of the given secrets or configs. The server matches name prefixes, so
+// callers must pick the exact match.
 func named(files []spec.File) filters.Args {
 	args := filters.NewArgs()
 	for _, f := range files {

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"sync"
 
 	"github.com/moby/term"
@@ -15,20 +13,20 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/spec"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/visible"
 )
 
 // exitUnknown means that the command's exit code is unknown. Docker, too, uses 125 for its own failures.
 const exitUnknown = 125
 
-// exitInterrupted is what shells report after Ctrl-C.
+// exitInterrupted is the exit code that shells report after Ctrl-C.
 const exitInterrupted = 130
 
-// ExecCommand is "shoal exec".
+// ExecCommand returns the "shoal exec" command.
 func ExecCommand() command.Spec {
 	return command.Spec{
-		Name: "exec", Args: "TASK COMMAND [ARG...]", Usage: "Execute a command in a running task, on whatever node it runs",
+		Name: "exec", Args: "TASK COMMAND [ARG...]", Usage: "Execute a command in a running task on any node",
 		Arity: command.Arity{Min: 2, Max: -1}, Verbatim: true, Run: runExec,
 		Flags: flags.Set{
 			flags.Bool("detach", "d", "Detached mode: run command in the background"),
@@ -64,10 +62,10 @@ func runExec(ctx context.Context, cli *command.CLI, in command.Input) error {
 type execution struct {
 	*command.CLI
 	options  api.ExecOptions
-	fd       uintptr // of the input, if it is a terminal
+	fd       uintptr // the file descriptor of standard input, if that is a terminal
 	terminal bool
 
-	mu sync.Mutex // guards writes: frames must not mix
+	mu sync.Mutex // serializes writes so that frames are not interleaved
 	to *io.PipeWriter
 }
 
@@ -78,9 +76,11 @@ func (x *execution) run(ctx context.Context, task string) error {
 	body, to := io.Pipe()
 	x.to = to
 	defer to.Close()
-	defer context.AfterFunc(ctx, func() { _ = to.Close() })()              // a request does not end while its body is being read
-	go func() { _ = api.WriteFrameJSON(x, api.FrameOptions, x.options) }() // blocks until send reads the pipe
-	response, err := x.Send(ctx, http.MethodPost, "/shoal/tasks/"+url.PathEscape(task)+"/exec", "", body)
+	// Close the pipe on cancellation, because an HTTP request does not return while its body is still being read.
+	defer context.AfterFunc(ctx, func() { _ = to.Close() })()
+	// This write blocks until the HTTP request reads its body from the pipe.
+	go func() { _ = api.WriteFrameJSON(x, api.FrameOptions, x.options) }()
+	response, err := x.Cluster().Exec(ctx, task, body)
 	if err != nil {
 		return err
 	}
@@ -91,13 +91,14 @@ func (x *execution) run(ctx context.Context, task string) error {
 	}
 	defer restore()
 	if x.options.Stdin {
-		// A read from a terminal cannot be interrupted; it ends with this process.
-		go x.feed(nil)
+		// A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
+		go x.forwardStdin(nil)
 	}
 	return x.show(ctx, response.Body)
 }
 
-// takeTerminal gives the command the local terminal, if it asks for one, until restore is called.
+// takeTerminal switches the local terminal to raw mode and forwards window resizes if the remote command uses
+// an interactive TTY. Calling restore undoes both.
 func (x *execution) takeTerminal() (restore func(), err error) {
 	if !x.raw() {
 		return func() {}, nil
@@ -113,7 +114,7 @@ func (x *execution) takeTerminal() (restore func(), err error) {
 	}, nil
 }
 
-// raw reports whether the command gets the local terminal in raw mode.
+// raw reports whether the local terminal must be switched to raw mode for the remote command.
 func (x *execution) raw() bool { return x.options.TTY && x.options.Stdin && x.terminal }
 
 // Write sends one frame.
@@ -123,9 +124,10 @@ func (x *execution) Write(p []byte) (int, error) {
 	return x.to.Write(p)
 }
 
-// feed sends stdin until it ends. It ignores write errors, as show reports the command's end. Each
-// frame waits for room in window, unless that is nil.
-func (x *execution) feed(window chan<- struct{}) {
+// forwardStdin forwards standard input to the remote command until the input ends. Write errors are ignored,
+// because the show method reports how the command exited. If the window channel is not nil, it provides flow
+// control: forwardStdin waits for a free slot in the channel before sending each frame.
+func (x *execution) forwardStdin(window chan<- struct{}) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := x.In.Read(buf)
@@ -148,7 +150,7 @@ func (x *execution) resize() {
 	}
 }
 
-// size returns that of the local terminal; zero if it is unknown.
+// size returns the size of the local terminal, or zero if the size is unknown.
 func (x *execution) size() api.Size {
 	size, err := term.GetWinsize(x.fd)
 	if err != nil {
@@ -165,7 +167,7 @@ func (x *execution) show(ctx context.Context, from io.Reader) error {
 		case ctx.Err() != nil:
 			return command.ExitError{Code: exitInterrupted}
 		case err != nil:
-			return command.ExitError{Code: exitUnknown, Msg: "the connection was lost: how the command ended is not known"}
+			return command.ExitError{Code: exitUnknown, Msg: "the connection was lost, so the command's exit status is unknown"}
 		}
 		switch kind {
 		case api.FrameStdout:
@@ -173,7 +175,7 @@ func (x *execution) show(ctx context.Context, from io.Reader) error {
 		case api.FrameStderr:
 			_, err = visible.Raw(x.CLI.Err).Write(payload)
 		case api.FrameResult:
-			return ended(payload)
+			return execResultError(payload)
 		}
 		if err != nil {
 			return err
@@ -181,13 +183,13 @@ func (x *execution) show(ctx context.Context, from io.Reader) error {
 	}
 }
 
-func ended(payload []byte) error {
+func execResultError(payload []byte) error {
 	var result api.ExecResult
 	switch err := json.Unmarshal(payload, &result); {
 	case err != nil:
-		return command.ExitError{Code: exitUnknown, Msg: "unreadable result: " + err.Error()}
+		return command.ExitError{Code: exitUnknown, Msg: "cannot parse the command's result: " + err.Error()}
 	case result.Error != "":
-		return command.ExitError{Code: exitUnknown, Msg: "how the command ended is not known: " + result.Error}
+		return command.ExitError{Code: exitUnknown, Msg: "the command's exit status is unknown: " + result.Error}
 	case result.ExitCode != 0:
 		return command.ExitError{Code: result.ExitCode}
 	}

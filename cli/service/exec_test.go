@@ -13,11 +13,12 @@ import (
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
-	"shoal/internal/api"
-	"shoal/internal/build"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/build"
 )
 
-// TestExecEndsWhileItWaitsForTheNode interrupts a command that has no answer yet.
+// TestExecEndsWhileItWaitsForTheNode checks that the exec command exits when it is interrupted before the
+// node has responded.
 func TestExecEndsWhileItWaitsForTheNode(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	daemon := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -35,7 +36,7 @@ func TestExecEndsWhileItWaitsForTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	t.Setenv("HOME", t.TempDir()) // it has no logins
+	t.Setenv("HOME", t.TempDir()) // Use an empty home directory so that no saved logins are found.
 	cli := command.New(ctx, build.Info{}, nil, io.Discard, io.Discard)
 	cli.Client = c
 	ended := make(chan error, 1)

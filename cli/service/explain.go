@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -16,18 +14,20 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
 )
 
-// ExplainCommand is "shoal explain", which is also "shoal service explain".
+// ExplainCommand returns the "shoal explain" command, which is also available as "shoal service explain".
 func ExplainCommand() command.Spec {
 	return command.Spec{
-		Name: "explain", Args: "SERVICE|TASK", Usage: "Say why tasks do not run, and of each node why not there; or whether a service may connect to another",
+		Name: "explain", Args: "SERVICE|TASK", Usage: "Explain why a service or task is not running, node by node, or whether " +
+			"one service is allowed to connect to another",
 		Flags: flags.Set{
 			flags.Text("format", "f", format.InspectUsage),
-			flags.Text("from", "", "Service that connects; with --to instead of an argument"),
-			flags.Text("to", "", "Service that it connects to"),
+			flags.Text("from", "", "Source service of the connection to check; use with --to instead of an argument"),
+			flags.Text("to", "", "Destination service of the connection to check; use with --from"),
 		},
 		Arity: command.Arity{Min: 0, Max: 1}, Run: runExplain,
 	}
@@ -35,22 +35,19 @@ func ExplainCommand() command.Spec {
 
 func runExplain(ctx context.Context, cli *command.CLI, in command.Input) error {
 	from, to := in.Text("from"), in.Text("to")
-	path := "/shoal/explain/"
 	switch {
 	case from == "" && to == "" && len(in.Args) == 1:
-		path += url.PathEscape(in.Args[0])
 	case from != "" && to != "" && len(in.Args) == 0:
 		in.Args = []string{to}
-		path += url.PathEscape(to) + "?" + url.Values{"from": {from}}.Encode()
 	default:
-		return errors.New("name one service or task, or two services with --from and --to")
+		return errors.New("specify either one service or task, or two services with --from and --to")
 	}
-	var e api.Explanation
-	if err := cli.Ask(ctx, http.MethodGet, path, nil, &e); err != nil {
+	e, err := cli.Cluster().Explain(ctx, in.Args[0], endpoint.ExplainParams{From: from})
+	if err != nil {
 		return err
 	}
 	if from != "" && e.Connection == nil {
-		return errors.New("the manager runs an older version of shoal, which does not know --from: upgrade it")
+		return errors.New("the manager runs an older version of shoal that does not support --from: upgrade the manager")
 	}
 	if in.Changed("format") {
 		return format.Inspect(cli.Out, in.Args, in.Text("format"), func(string) (format.Object, error) {
@@ -69,13 +66,13 @@ func explanation(e api.Explanation) *format.Page {
 		}
 		return &p
 	}
-	switch { // first say if nothing is missing
+	switch { // If the service has all the tasks that it should have, start the output by saying so.
 	case len(e.Tasks) == 0 && e.Running == 0:
-		p.Line("%s: no task is wanted now", e.Name)
+		p.Line("%s: no tasks are supposed to be running at the moment", e.Name)
 	case len(e.Tasks) == 0 && e.Outdated > 0:
-		p.Line("%s: all of its tasks run (%d), %d of them not of its present revision", e.Name, e.Running, e.Outdated)
+		p.Line("%s: all tasks are running (%d), but not all use the service's current revision (outdated: %d)", e.Name, e.Running, e.Outdated)
 	case len(e.Tasks) == 0:
-		p.Line("%s: all of its tasks run (%d)", e.Name, e.Running)
+		p.Line("%s: all tasks are running (%d)", e.Name, e.Running)
 	}
 	for _, note := range e.Notes {
 		p.Line("%s", note)
@@ -86,7 +83,7 @@ func explanation(e api.Explanation) *format.Page {
 			p.Line("  %s", line)
 		}
 		if a.Last != nil {
-			p.Line("  last step: %s", autoscaleStep(*a))
+			p.Line("  last autoscaling step: %s", autoscaleStep(*a))
 		}
 	}
 	for _, t := range e.Tasks {
@@ -104,7 +101,7 @@ func explanation(e api.Explanation) *format.Page {
 		return &p
 	}
 	p.Line("")
-	p.Line("Would a node take one more task?")
+	p.Line("Could each node accept one more task?")
 	for _, n := range e.Nodes {
 		verdict := "yes"
 		if n.Why != "" {
@@ -112,14 +109,15 @@ func explanation(e api.Explanation) *format.Page {
 		}
 		has := ""
 		if n.Tasks > 0 {
-			has = fmt.Sprintf(" (has %d)", n.Tasks)
+			has = fmt.Sprintf(" (tasks: %d)", n.Tasks)
 		}
 		p.Line("  %s%s  %s", n.Hostname, has, verdict)
 	}
 	return &p
 }
 
-// writeConnection says whether one service may connect to another, on each of their networks.
+// writeConnection prints whether one service is allowed to connect to another, for each network that the two
+// services share.
 func writeConnection(p *format.Page, c api.Connection) {
 	allowed := slices.ContainsFunc(c.Networks, func(n api.ConnectionOn) bool { return n.Allowed })
 	switch {
@@ -145,17 +143,16 @@ func writeConnection(p *format.Page, c api.Connection) {
 	}
 }
 
-// autoscaling returns what the autoscaler of a service does; nil if it has none.
+// autoscaling returns the autoscaler status of a service, or nil if the service is not autoscaled.
 func autoscaling(ctx context.Context, cli *command.CLI, service swarm.Service) (*api.Autoscaling, error) {
 	if service.Spec.Labels[api.AutoscaleLabel] == "" {
 		return nil, nil
 	}
-	var e api.Explanation
-	err := cli.Ask(ctx, http.MethodGet, "/shoal/explain/"+service.ID, nil, &e)
+	e, err := cli.Cluster().Explain(ctx, service.ID, endpoint.ExplainParams{})
 	return e.Autoscaling, err
 }
 
-// autoscaleState says what the autoscaler wants, and why.
+// autoscaleState describes how many replicas the autoscaler wants, and why.
 func autoscaleState(a api.Autoscaling) string {
 	if a.Wants == a.Replicas {
 		return fmt.Sprintf("keeps %d %s: %s", a.Replicas, format.Plural(a.Replicas, "replica"), a.Why)
@@ -163,12 +160,13 @@ func autoscaleState(a api.Autoscaling) string {
 	return fmt.Sprintf("wants %d %s instead of %d: %s", a.Wants, format.Plural(a.Wants, "replica"), a.Replicas, a.Why)
 }
 
-// autoscaleStep describes the last step. Another number than the one that it set is a user's.
+// autoscaleStep describes the autoscaler's last scaling step. If the current replica count differs from the
+// count that the step set, a user has scaled the service since then.
 func autoscaleStep(a api.Autoscaling) string {
 	s := a.Last
 	text := fmt.Sprintf("from %d to %d, %s ago: %s", s.From, s.To, units.HumanDuration(time.Since(s.At)), s.Why)
 	if a.Replicas != s.To {
-		text += fmt.Sprintf("; since then changed to %d by a user", a.Replicas)
+		text += fmt.Sprintf("; a user has since changed the replica count to %d", a.Replicas)
 	}
 	return text
 }

@@ -5,17 +5,18 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestAutoscaleStep: the last step of the autoscaler need not be what set the present number.
+// TestAutoscaleStep checks the description of the autoscaler's last scaling step, including the case where a
+// user has changed the replica count since that step.
 func TestAutoscaleStep(t *testing.T) {
 	a := api.Autoscaling{Replicas: 4, Last: &api.ScaleStep{At: time.Now(), From: 2, To: 4, Why: "the load"}}
 	if got := autoscaleStep(a); !strings.HasSuffix(got, ": the load") {
 		t.Error(got)
 	}
 	a.Replicas = 3
-	if got := autoscaleStep(a); !strings.HasSuffix(got, ": the load; since then changed to 3 by a user") {
+	if got := autoscaleStep(a); !strings.HasSuffix(got, ": the load; a user has since changed the replica count to 3") {
 		t.Error(got)
 	}
 }

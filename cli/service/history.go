@@ -3,8 +3,6 @@ package service
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -12,16 +10,16 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 	"shoal/service/autoscale"
+	"shoal/service/compose"
 )
 
 func historyCommand() command.Spec {
 	return command.Spec{
-		Name: "history", Args: "SERVICE", Usage: "List the revisions of a service, and what each changed", Arity: command.One, Run: runHistory,
+		Name: "history", Args: "SERVICE", Usage: "List the revisions of a service and the changes in each revision", Arity: command.One, Run: runHistory,
 		Flags: flags.Set{
 			flags.Text("format", "", format.Usage),
 			flags.Bool("no-trunc", "", "Do not truncate output"),
@@ -30,18 +28,19 @@ func historyCommand() command.Spec {
 }
 
 func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var revisions []api.RevisionSummary
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/services/"+url.PathEscape(in.Args[0])+"/history", nil, &revisions); err != nil {
+	revisions, err := cli.Cluster().ServiceHistory(ctx, in.Args[0])
+	if err != nil {
 		return err
 	}
 	if err := historyTable(revisions, in.Bool("no-trunc")).Write(cli.Out, in.Text("format")); err != nil || in.Changed("format") {
 		return err
 	}
-	return unlisted(ctx, cli, in.Args[0])
+	return printUnlistedChanges(ctx, cli, in.Args[0])
 }
 
-// unlisted prints changes that create no revision, such as scaling, but that a rollback reverts, as in Docker.
-func unlisted(ctx context.Context, cli *command.CLI, name string) error {
+// printUnlistedChanges prints the latest changes to a service that did not create a revision, such as scaling. As in
+// Docker, a rollback reverts these changes too.
+func printUnlistedChanges(ctx context.Context, cli *command.CLI, name string) error {
 	client, err := cli.API()
 	if err != nil {
 		return err
@@ -51,8 +50,8 @@ func unlisted(ctx context.Context, cli *command.CLI, name string) error {
 		return err
 	}
 	previous := *service.PreviousSpec
-	previous.Labels = api.KeepStopped(previous.Labels, service.Spec.Labels) // a rollback neither stops nor starts a service
-	previous = autoscale.Keep(previous, &service.Spec, time.Now())          // nor does it take back what an autoscaler did
+	previous.Labels = api.KeepStopped(previous.Labels, service.Spec.Labels) // A rollback neither stops nor starts a service.
+	previous = autoscale.Keep(previous, &service.Spec, time.Now())          // A rollback does not revert the autoscaler's changes.
 	var changes []string
 	for _, d := range compose.Differences(previous, service.Spec) {
 		if !d.Replaces() && !d.Moves() {
@@ -60,7 +59,8 @@ func unlisted(ctx context.Context, cli *command.CLI, name string) error {
 		}
 	}
 	if len(changes) > 0 {
-		fmt.Fprintf(cli.Err, "\nReplicas, labels and settings make no revision, and 'shoal service rollback %s' takes back their last change, too:\n%s\n", service.Spec.Name, strings.Join(changes, "\n"))
+		fmt.Fprintf(cli.Err, "\nChanges to replicas, labels and settings do not create a revision, but 'shoal service rollback "+
+			"%s' also reverts the last such change:\n%s\n", service.Spec.Name, strings.Join(changes, "\n"))
 	}
 	return nil
 }
@@ -79,14 +79,14 @@ func historyTable(revisions []api.RevisionSummary, full bool) format.Table {
 		case r.From == 0:
 			changes, from = "created with image "+r.Image, ""
 		case changes == "":
-			changes = "nothing that shows"
+			changes = "no visible changes"
 		}
 		image := r.Image
 		if !full {
 			changes, image = format.Shorten(withoutDigests(changes), 80), withoutDigest(image)
 		}
 		if r.From != 0 && r.From != r.Number-1 {
-			changes = fmt.Sprintf("(from %d) %s", r.From, changes)
+			changes = fmt.Sprintf("(based on revision %d) %s", r.From, changes)
 		}
 		mark := ""
 		if r.Current {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -19,16 +20,18 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/parse"
+	"shoal/cluster/lib/visible"
 )
 
 func logsFlags() flags.Set {
 	return flags.Set{
-		flags.Bool("access", "", "Show the HTTP requests that all nodes led to the service, instead of what its tasks write"),
+		flags.Bool("access", "", "Show the HTTP requests that the reverse proxy on all nodes routed to the service, instead of the output of its tasks"),
 		flags.Bool("details", "", "Show extra details provided to logs"),
 		flags.Bool("follow", "f", "Follow log output"),
-		flags.Text("format", "", "Format of requests (common, combined, json); only with --access").WithDefault("common"),
+		flags.Text("format", "", "Format of the access log (common, combined, json); requires --access").WithDefault("common"),
 		flags.Bool("no-resolve", "", "Do not map IDs to Names in output"),
 		flags.Bool("no-task-ids", "", "Do not include task IDs in output"),
 		flags.Bool("no-trunc", "", "Do not truncate output"),
@@ -44,7 +47,7 @@ type logSource struct {
 	id   string
 	task bool
 	tty  bool
-	// widest is the length of the longest slot number, to align the prefixes of all tasks.
+	// widest is the number of digits in the highest slot number. It is used to align the log prefixes of all tasks.
 	widest int
 }
 
@@ -65,9 +68,10 @@ func runLogs(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	raw := in.Bool("raw")
 	options := container.LogsOptions{
-		ShowStdout: true, ShowStderr: true, Since: in.Text("since"), Timestamps: in.Bool("timestamps"), Follow: in.Bool("follow"),
-		Tail: cmp.Or(in.Text("tail"), "all"),
-		// The details name the task of each line.
+		ShowStdout: true, ShowStderr: true, Timestamps: in.Bool("timestamps"), Follow: in.Bool("follow"),
+		Since: parse.WithoutDays(in.Text("since")),
+		Tail:  cmp.Or(in.Text("tail"), "all"),
+		// Log details are needed to tell which task wrote each line.
 		Details: in.Bool("details") || !raw,
 	}
 	ask := api.ServiceLogs
@@ -95,12 +99,12 @@ func runLogs(ctx context.Context, cli *command.CLI, in command.Input) error {
 		_, err = stdcopy.StdCopy(stdout, stderr, body)
 	}
 	if ctx.Err() != nil {
-		return command.ExitError{Code: 130, Msg: ""} // an interrupt is how --follow ends
+		return command.ExitError{Code: 130, Msg: ""} // An interrupt (Ctrl-C) is the normal way to stop --follow, so print no error.
 	}
 	return err
 }
 
-// findLogSource finds a service by name or ID, or else a task.
+// findLogSource looks up a service by name or ID. If there is no such service, it looks up a task.
 func findLogSource(ctx context.Context, cli *command.CLI, name string) (logSource, error) {
 	service, _, err := cli.Client.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
 	if err == nil {
@@ -123,17 +127,18 @@ func findLogSource(ctx context.Context, cli *command.CLI, name string) (logSourc
 	return logSource{id: name, task: true, tty: UsesTTY(task.Spec), widest: len(strconv.Itoa(task.Slot))}, nil
 }
 
-// UsesTTY reports whether tasks write to a terminal: their logs then have no frames.
+// UsesTTY reports whether tasks write to a terminal. The logs of such tasks are a raw stream rather than
+// multiplexed stdout and stderr frames.
 func UsesTTY(t swarm.TaskSpec) bool { return t.ContainerSpec != nil && t.ContainerSpec.TTY }
 
-// logWriter prefixes each line with its task. The line itself stays as the task wrote it.
+// logWriter prefixes each log line with the name of the task that wrote it. The rest of the line is left unchanged.
 type logWriter struct {
 	out   io.Writer
 	names *logNames
 	in    command.Input
 }
 
-// Write expects one whole line: the daemon sends one per frame.
+// Write expects exactly one complete log line, because the daemon sends one line per frame.
 func (w *logWriter) Write(line []byte) (int, error) {
 	text, err := w.format(string(line))
 	if err != nil {
@@ -158,7 +163,7 @@ func (w *logWriter) format(line string) (string, error) {
 	}
 	encoded, message, ok := strings.Cut(rest, " ")
 	if !ok {
-		return "", fmt.Errorf("invalid log line: %q does not say where it is from", line)
+		return "", fmt.Errorf("invalid log line: %q does not identify the task that wrote it", line)
 	}
 	from, err := parseDetails(encoded)
 	if err != nil {
@@ -181,7 +186,7 @@ func parseDetails(encoded string) (map[string]string, error) {
 	for _, pair := range strings.Split(encoded, ",") {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, fmt.Errorf("bad detail %q", pair)
+			return nil, fmt.Errorf("log detail %q is not in the form key=value", pair)
 		}
 		k, err := url.QueryUnescape(key)
 		if err != nil {
@@ -205,7 +210,8 @@ func details(d map[string]string) string {
 	return strings.Join(list, ",")
 }
 
-// logNames returns the prefix of a task's lines, such as web.1.abc@host, padded to the widest slot.
+// logNames builds the prefix of a task's log lines, such as web.1.abc@host. The prefix is padded to match the
+// longest slot number.
 type logNames struct {
 	*Resolver
 	ctx    context.Context
@@ -243,4 +249,48 @@ func (n *logNames) prefix(serviceID, nodeID, taskID string) string {
 	}
 	n.cache[taskID] = text
 	return text
+}
+
+// runAccessLogs prints the HTTP access log of a service. It also prints warnings about nodes that do not respond.
+func runAccessLogs(ctx context.Context, cli *command.CLI, in command.Input) error {
+	for _, name := range []string{"details", "no-resolve", "no-task-ids", "no-trunc", "raw", "timestamps"} {
+		if in.Bool(name) {
+			return fmt.Errorf("--%s applies only to the output of tasks and cannot be combined with --access", name)
+		}
+	}
+	q := endpoint.AccessLogParams{
+		Tail:   cmp.Or(in.Text("tail"), "all"),
+		Format: cmp.Or(in.Text("format"), "common"),
+		Follow: in.Bool("follow"),
+	}
+	if text := in.Text("since"); text != "" {
+		since, err := parse.Timestamp(text, time.Now()) // The --since value is interpreted with this machine's clock and time zone.
+		if err != nil {
+			return fmt.Errorf("invalid value for --since: %w", err)
+		}
+		q.Since = since
+	}
+	response, err := cli.Cluster().AccessLog(ctx, in.Args[0], q)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	out := cli.Out
+	if q.Format == "json" {
+		out = visible.Raw(out)
+	}
+	_, err = stdcopy.StdCopy(out, cli.Err, response.Body)
+	if err != nil {
+		if text, ok := strings.CutPrefix(err.Error(), "error from daemon in stream: "); ok {
+			return errors.New(text)
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return command.ExitError{Code: 130, Msg: ""} // An interrupt (Ctrl-C) is the normal way to stop --follow, so print no error.
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("the manager that was sending the access log has stopped: "+
+			"run the command again, with --since to see the requests that you missed: %w", err)
+	}
+	return err
 }

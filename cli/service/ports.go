@@ -2,7 +2,6 @@ package service
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -11,11 +10,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// ingressPorts formats the ports published on every node, with consecutive ports as one range. A port that is open
-// on some addresses only is listed once for each.
+// ingressPorts formats the ports that are published on every node, combining consecutive ports into a range.
+// A port that is bound only to specific IP addresses is listed once per IP address.
 func ingressPorts(ports []swarm.PortConfig, bound api.HostIPs) string {
 	addresses := func(p swarm.PortConfig) []netip.Addr { return bound.Of(string(p.Protocol), uint16(p.PublishedPort)) }
 	ports = slices.DeleteFunc(slices.Clone(ports), func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeIngress })
@@ -50,13 +49,4 @@ func span(first, last uint32) string {
 		return strconv.Itoa(int(first))
 	}
 	return fmt.Sprintf("%d-%d", first, last)
-}
-
-// parseUint parses a number as decimal, as Docker does.
-func parseUint(s string) (uint64, error) {
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		return 0, errors.New("must be a whole number, 0 or more")
-	}
-	return n, nil
 }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestPortsOnOneAddress: lists of services name the addresses on which ports are open.
+// TestPortsOnOneAddress checks that the service list shows the IP addresses on which ports are published.
 func TestPortsOnOneAddress(t *testing.T) {
 	port := func(published, target uint32) swarm.PortConfig {
 		return swarm.PortConfig{Protocol: "tcp", PublishedPort: published, TargetPort: target, PublishMode: swarm.PortConfigPublishModeIngress}

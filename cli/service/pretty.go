@@ -13,9 +13,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
+	"shoal/service/manage"
 )
 
 // printService prints the output of service inspect --pretty. scaling is nil if the service is not scaled automatically.
@@ -94,7 +95,7 @@ func writeMode(p *format.Page, s swarm.Service) {
 	case m.GlobalJob != nil:
 		p.Line("Service Mode:\tGlobal Job")
 	}
-	if stopped(s.Spec) {
+	if manage.IsStopped(s.Spec) {
 		p.Line(" Stopped:\ttrue")
 	}
 }
@@ -120,7 +121,7 @@ func writeUpdateStatus(p *format.Page, u *swarm.UpdateStatus) {
 	}
 	ago := func(t time.Time) string { return units.HumanDuration(time.Since(t)) + " ago" }
 	p.Line("UpdateStatus:")
-	if u.StartedAt != nil { // otherwise it only says when a job is due
+	if u.StartedAt != nil { // Without a start time, the update status only says when a scheduled job is due.
 		p.Line(" State:\t\t%s", u.State)
 		p.Line(" Started:\t%s", ago(*u.StartedAt))
 	}

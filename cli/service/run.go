@@ -5,35 +5,37 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net/http"
 	"net/url"
 	"os"
 	"os/signal"
 	"sync/atomic"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/moby/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/spec"
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/visible"
 )
 
-// RunCommand is "shoal run".
+// RunCommand returns the "shoal run" command.
 func RunCommand() command.Spec {
 	return command.Spec{
-		Name: "run", Args: "--like SERVICE [COMMAND] [ARG...]", Usage: "Run a command once, in a new container like those of a service",
+		Name: "run", Args: "--like SERVICE [COMMAND] [ARG...]", Usage: "Run a one-off command in a new container with the same " +
+			"configuration as a service",
 		Arity: command.AnyNumber, Verbatim: true, Run: runLike,
 		Flags: flags.Set{
 			flags.Text("entrypoint", "", "Overwrite the entrypoint of the service and its image"),
 			flags.List("env", "e", "Set environment variables"),
 			flags.List("env-file", "", "Read in a file of environment variables"),
-			flags.Text("image", "", "Use another image than the service's"),
+			flags.Text("image", "", "Use this image instead of the service's image"),
 			flags.Bool("interactive", "i", "Keep STDIN open"),
 			flags.Text("like", "", "Service whose image, environment, networks, mounts, secrets and configs the container gets"),
-			flags.Bool("rm", "", "Remove the container when it exits, which is always done"),
+			flags.Bool("rm", "", "Remove the container when it exits (this always happens, even without the flag)"),
 			flags.Bool("tty", "t", "Allocate a pseudo-TTY"),
 			flags.Text("user", "u", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"),
 			flags.Text("workdir", "w", "Working directory inside the container"),
@@ -46,13 +48,15 @@ func runLike(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if exit := (command.ExitError{}); err == nil || errors.As(err, &exit) {
 		return err
 	}
-	return command.ExitError{Code: api.ExitNotRun, Msg: cli.Explain(err)} // all other codes are the command's
+	// This exit code marks shoal's own failures. All other exit codes come from the command.
+	return command.ExitError{Code: api.ExitNotRun, Msg: cli.Explain(err)}
 }
 
 func runContainer(ctx context.Context, cli *command.CLI, in command.Input) (err error) {
 	name := in.Text("like")
 	if name == "" {
-		return errors.New("name the service that the container is like: shoal run --like SERVICE COMMAND; 'docker run' runs an image on one engine")
+		return errors.New("specify the service whose configuration the container should use: shoal run --like SERVICE COMMAND; " +
+			"to run an image on a single engine, use 'docker run'")
 	}
 	options := api.RunOptions{
 		Cmd: in.Args, Image: in.Text("image"), User: in.Text("user"), Dir: in.Text("workdir"), TTY: in.Bool("tty"), Stdin: in.Bool("interactive"),
@@ -71,29 +75,33 @@ func runContainer(ctx context.Context, cli *command.CLI, in command.Input) (err 
 	if options.TTY && r.terminal {
 		options.Size = r.size()
 	}
-	path := "/shoal/services/" + url.PathEscape(name) + "/run-like"
-	switch err := cli.Ask(ctx, http.MethodGet, path, nil, nil); {
-	case errdefs.IsNotFound(err) && cli.Ask(ctx, http.MethodGet, "/services/"+url.PathEscape(name), nil, nil) == nil:
-		return errors.New("the managers run an older version of shoal, which cannot run commands like a service: upgrade them")
+	switch err := cli.Cluster().CheckRunCommand(ctx, name); {
+	case errdefs.IsNotFound(err) && serviceExists(ctx, cli, name):
+		return errors.New("the managers run an older version of shoal that does not support 'shoal run --like': upgrade the managers")
 	case err != nil:
 		return err
 	}
-	return r.run(ctx, path, options)
+	return r.run(ctx, name, options)
 }
 
-// containerRun is the client's side of a command in a container of its own.
+func serviceExists(ctx context.Context, cli *command.CLI, name string) bool {
+	_, err := client.GetDocker[swarm.Service](ctx, cli.Cluster(), "/services/"+url.PathEscape(name))
+	return err == nil
+}
+
+// containerRun is the client side of a one-off command that runs in its own container.
 type containerRun struct {
 	execution
 	started atomic.Bool
 }
 
-func (r *containerRun) run(ctx context.Context, path string, options api.RunOptions) error {
-	// Once the command runs, it decides what an interrupt means.
+func (r *containerRun) run(ctx context.Context, service string, options api.RunOptions) error {
+	// Once the command has started, an interrupt is forwarded to the command instead of canceling the request.
 	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	signals := make(chan os.Signal, 8)
 	for s := range passedSignals() {
-		if !signal.Ignored(s) { // as under nohup
+		if !signal.Ignored(s) { // Do not forward a signal that this process ignores, such as SIGHUP under nohup.
 			signal.Notify(signals, s)
 		}
 	}
@@ -106,12 +114,13 @@ func (r *containerRun) run(ctx context.Context, path string, options api.RunOpti
 	body, to := io.Pipe()
 	r.to = to
 	defer to.Close()
-	context.AfterFunc(request, func() { _ = to.Close() }) // a request does not end while its body is being read
+	// Close the pipe on cancellation, because an HTTP request does not return while its body is still being read.
+	context.AfterFunc(request, func() { _ = to.Close() })
 	go func() {
-		_ = api.WriteFrameJSON(r, api.FrameOptions, options) // blocks until Send reads the pipe
-		r.passOn(request, signals, cancel)
+		_ = api.WriteFrameJSON(r, api.FrameOptions, options) // This write blocks until the HTTP request reads its body from the pipe.
+		r.forwardSignals(request, signals, cancel)
 	}()
-	response, err := r.Send(request, http.MethodPost, path, "", body)
+	response, err := r.Cluster().RunCommand(request, service, body)
 	switch {
 	case request.Err() != nil:
 		return command.ExitError{Code: exitInterrupted}
@@ -122,8 +131,9 @@ func (r *containerRun) run(ctx context.Context, path string, options api.RunOpti
 	return r.show(request, response.Body)
 }
 
-// passOn sends signals to the command. Before it runs, they end the request.
-func (r *containerRun) passOn(ctx context.Context, signals <-chan os.Signal, cancel func()) {
+// forwardSignals forwards signals to the remote command. A signal that arrives before the command has started cancels
+// the request instead.
+func (r *containerRun) forwardSignals(ctx context.Context, signals <-chan os.Signal, cancel func()) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -133,12 +143,14 @@ func (r *containerRun) passOn(ctx context.Context, signals <-chan os.Signal, can
 				cancel()
 				return
 			}
-			_ = api.WriteFrame(r, api.FrameSignal, []byte(passedSignals()[s])) // show reports a lost connection
+			// The write error is ignored, because the show method reports a lost connection.
+			_ = api.WriteFrame(r, api.FrameSignal, []byte(passedSignals()[s]))
 		}
 	}
 }
 
-// show prints the command's output, gives it the terminal once it runs, and returns its exit code as an error.
+// show prints the remote command's output and attaches the local terminal once the command has started. It
+// returns the command's exit code as an error.
 func (r *containerRun) show(ctx context.Context, from io.Reader) error {
 	untaken := make(chan struct{}, api.StdinWindow)
 	for {
@@ -147,7 +159,7 @@ func (r *containerRun) show(ctx context.Context, from io.Reader) error {
 		case ctx.Err() != nil:
 			return command.ExitError{Code: exitInterrupted}
 		case err != nil:
-			return errors.New("the connection was lost: the command is stopped, and how far it got is not known")
+			return errors.New("the connection was lost: the command is stopped, and it is unknown how much of its work was completed")
 		}
 		switch kind {
 		case api.FrameStarted:
@@ -157,7 +169,7 @@ func (r *containerRun) show(ctx context.Context, from io.Reader) error {
 			}
 			defer restore()
 			if r.started.Store(true); r.options.Stdin {
-				go r.feed(untaken) // a read from a terminal cannot be interrupted; it ends with this process
+				go r.forwardStdin(untaken) // A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
 			}
 		case api.FrameTaken:
 			select {

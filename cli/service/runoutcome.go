@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -13,13 +11,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
-	"shoal/cli/progress"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/service/deploy"
+	"shoal/service/health"
 )
 
-// startedRun returns the number of the run that a job has just started; 0 if the cluster keeps no record of its runs, as
-// it has no schedule.
+// startedRun returns the number of the job run that has just started. It returns 0 if the job has no
+// schedule, because the cluster records runs only for scheduled jobs.
 func startedRun(ctx context.Context, cli *command.CLI, id string) (uint64, error) {
 	service, _, err := cli.Client.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 	labels := service.Spec.Labels
@@ -29,29 +28,29 @@ func startedRun(ctx context.Context, cli *command.CLI, id string) (uint64, error
 	return service.JobStatus.JobIteration.Index, nil
 }
 
-// waitForRun shows a service's progress as wait does, and returns the result of a run of a job, which may have ended before
-// it was watched. run comes from startedRun.
+// waitForRun shows a service's progress like the wait function, and returns the result of one job run. The
+// run may have finished before waitForRun was called. The run number comes from startedRun.
 func waitForRun(ctx context.Context, cli *command.CLI, id, name string, run uint64, quiet bool) error {
 	if run == 0 {
 		return wait(ctx, cli, id, name, quiet)
 	}
-	if err := waitWith(ctx, cli, id, name, quiet, observeRun(run)); err != nil || ctx.Err() != nil {
+	if err := waitWith(ctx, cli, id, name, quiet, observeRun(cli, run)); err != nil || ctx.Err() != nil {
 		return err
 	}
 	for began := time.Now(); ; {
-		runs, err := runsOf(ctx, cli, id)
+		runs, err := cli.Cluster().JobRuns(ctx, id)
 		if ctx.Err() != nil {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("ask how its run ended: %w", err)
+			return fmt.Errorf("get the result of the job run: %w", err)
 		}
 		ended, err := outcome(runs, run)
 		if ended {
 			return err
 		}
-		if time.Since(began) > recordedWithin { // a global job may wait for nodes that are away
+		if time.Since(began) > recordedWithin { // A run of a global job may still be waiting for nodes that are down.
 			if !quiet {
-				fmt.Fprintf(cli.Out, "The run goes on: see 'shoal service runs %s'\n", name)
+				fmt.Fprintf(cli.Out, "The job run is still in progress: see 'shoal service runs %s'\n", name)
 			}
 			return nil
 		}
@@ -61,25 +60,24 @@ func waitForRun(ctx context.Context, cli *command.CLI, id, name string, run uint
 	}
 }
 
-func runsOf(ctx context.Context, cli *command.CLI, id string) (runs []api.RunSummary, err error) {
-	err = cli.Ask(ctx, http.MethodGet, "/shoal/services/"+url.PathEscape(id)+"/runs", nil, &runs)
-	return runs, err
-}
-
-// observeRun observes one run of a job, also if another has begun beside it since.
-func observeRun(run uint64) observer {
-	return func(ctx context.Context, cli *command.CLI, id string) (progress.Observation, error) {
-		o, err := Observe(ctx, cli, id)
+// observeRun returns an observer for one specific job run. The observer keeps tracking that run even if
+// another run has started concurrently.
+func observeRun(cli *command.CLI, run uint64) observer {
+	return func(ctx context.Context, id string) (health.Observation, error) {
+		o, err := deploy.Observe(ctx, cli.Cluster(), id)
 		if err != nil || o.Service.JobStatus == nil || o.Service.JobStatus.JobIteration.Index == run {
 			return o, err
 		}
-		runs, err := runsOf(ctx, cli, id)
+		runs, err := cli.Cluster().JobRuns(ctx, id)
 		if err != nil {
 			return o, err
 		}
 		job := *o.Service.JobStatus
 		job.JobIteration.Index = run
 		o.Service.JobStatus, o.Service.UpdateStatus = &job, &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
+		// Clear the reason for the update status, because it describes the job's latest run and not the run
+		// that is being observed.
+		o.UpdateReason = nil
 		for _, r := range runs {
 			if r.Iteration == run && r.Result == "" {
 				o.Service.UpdateStatus = nil
@@ -87,19 +85,21 @@ func observeRun(run uint64) observer {
 				o.Service.UpdateStatus.Message = cmp.Or(r.Err, string(r.Result))
 			}
 		}
-		o.Tasks, err = cli.Client.TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", id))})
+		tasks, err := cli.Cluster().TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", id)))
+		o.SetTasks(tasks)
 		return o, err
 	}
 }
 
-// recordedWithin is how soon after its last task the managers record the end of a run.
+// recordedWithin is the time within which the managers record the result of a job run after the run's last
+// task has exited.
 const recordedWithin = 2 * time.Second
 
-// outcome reports whether a run has ended, with an error if it did not complete.
+// outcome reports whether a job run has finished. It returns an error if the run did not complete successfully.
 func outcome(runs []api.RunSummary, run uint64) (ended bool, err error) {
 	i := slices.IndexFunc(runs, func(r api.RunSummary) bool { return r.Iteration == run })
 	if i < 0 {
-		return true, fmt.Errorf("how run %d ended is not known: only the last %d runs are", run, api.MaxRuns)
+		return true, fmt.Errorf("the result of job run %d is unknown: only the last %d runs are recorded", run, api.MaxRuns)
 	}
 	switch r := runs[i]; {
 	case r.Result == "" || r.Result == api.RunComplete:

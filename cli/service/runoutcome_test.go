@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestRunOutcome: the result of a run counts, also if others began before it was asked for.
+// TestRunOutcome checks that the result of the requested job run is reported, even if later runs started
+// before the result was queried.
 func TestRunOutcome(t *testing.T) {
 	runs := []api.RunSummary{
 		{Run: api.Run{Iteration: 6}},
@@ -18,7 +19,7 @@ func TestRunOutcome(t *testing.T) {
 	}
 	for run, want := range map[uint64]string{
 		6: "false <nil>", 5: "true <nil>", 4: "true job failed: exit 1", 3: "true job replaced",
-		2: "true how run 2 ended is not known: only the last 10 runs are",
+		2: "true the result of job run 2 is unknown: only the last 10 runs are recorded",
 	} {
 		if got := fmt.Sprintln(outcome(runs, run)); got != want+"\n" {
 			t.Errorf("run %d: %s, want %s", run, got, want)

@@ -5,29 +5,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/pkg/stringid"
 	"github.com/docker/go-units"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
 func runCommands() []command.Spec {
 	return []command.Spec{
 		{
-			Name: "run", Args: "SERVICE [SERVICE...]", Usage: "Start a run of one or more jobs, without waiting for their schedule",
-			Flags: waitFlags(), Arity: command.AtLeastOne, Run: command.Connected(runJob),
+			Name: "run", Args: "SERVICE [SERVICE...]", Usage: "Run one or more jobs now, without waiting for their schedule",
+			Flags: waitFlags(), Arity: command.AtLeastOne, Run: runJob,
 		},
 		{
-			Name: "runs", Args: "SERVICE", Usage: "List the last runs of a job with a schedule", Arity: command.One, Run: listRuns,
+			Name: "runs", Args: "SERVICE", Usage: "List the recent runs of a scheduled job", Arity: command.One, Run: listRuns,
 			Flags: flags.Set{
 				flags.Text("format", "", format.Usage),
 				flags.Bool("no-trunc", "", "Do not truncate output"),
@@ -36,7 +33,11 @@ func runCommands() []command.Spec {
 	}
 }
 
-func runJob(ctx context.Context, cli *command.CLI, client command.API, in command.Input) error {
+func runJob(ctx context.Context, cli *command.CLI, in command.Input) error {
+	m, err := cli.Manage()
+	if err != nil {
+		return err
+	}
 	var failed []error
 	type started struct {
 		id, name string
@@ -44,20 +45,17 @@ func runJob(ctx context.Context, cli *command.CLI, client command.API, in comman
 	}
 	var waitFor []started
 	for _, name := range in.Args {
-		service, _, err := client.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
-		if err == nil {
-			err = cli.Ask(ctx, http.MethodPost, "/shoal/services/"+url.PathEscape(service.ID)+"/run", nil, nil)
-		}
+		id, err := m.RunJob(ctx, name)
 		var run uint64
 		if err == nil {
-			run, err = startedRun(ctx, cli, service.ID)
+			run, err = startedRun(ctx, cli, id)
 		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
 		fmt.Fprintln(cli.Out, name)
-		waitFor = append(waitFor, started{service.ID, name, run})
+		waitFor = append(waitFor, started{id, name, run})
 	}
 	if in.Bool("detach") {
 		return errors.Join(failed...)
@@ -71,14 +69,14 @@ func runJob(ctx context.Context, cli *command.CLI, client command.API, in comman
 }
 
 func listRuns(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var runs []api.RunSummary
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/services/"+url.PathEscape(in.Args[0])+"/runs", nil, &runs); err != nil {
+	runs, err := cli.Cluster().JobRuns(ctx, in.Args[0])
+	if err != nil {
 		return err
 	}
 	return runTable(runs, in.Bool("no-trunc")).Write(cli.Out, in.Text("format"))
 }
 
-// runError returns what is wrong with a run, and when it is tried again.
+// runError returns the error and warning of a job run, and the time of the next attempt if the run will be retried.
 func runError(r api.RunSummary) string {
 	text := r.Err
 	if !r.RetryAt.IsZero() {

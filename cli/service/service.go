@@ -1,12 +1,10 @@
-// Package service has the commands for services and their tasks.
+// Package service implements the CLI commands for services and their tasks.
 package service
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -17,16 +15,25 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/cli/progress"
 	"shoal/cli/spec"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/service/health"
+	"shoal/service/manage"
 )
 
-// Commands are those of "shoal service".
+// Commands returns the subcommands of "shoal service".
 func Commands() []command.Spec {
 	return append(append(startStopCommands(), runCommands()...), []command.Spec{
-		{Name: "create", Args: "IMAGE [COMMAND] [ARG...]", Usage: "Create a new service", Flags: spec.CreateFlags(), Arity: command.AtLeastOne, Verbatim: true, Run: command.Connected(runCreate)},
+		{
+			Name:     "create",
+			Args:     "IMAGE [COMMAND] [ARG...]",
+			Usage:    "Create a new service",
+			Flags:    spec.CreateFlags(),
+			Arity:    command.AtLeastOne,
+			Verbatim: true,
+			Run:      command.Connected(runCreate),
+		},
 		{
 			Name: "inspect", Args: "SERVICE [SERVICE...]", Usage: "Display detailed information on one or more services",
 			Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: command.Connected(runInspect),
@@ -35,12 +42,26 @@ func Commands() []command.Spec {
 		historyCommand(),
 		{Name: "logs", Args: "SERVICE|TASK", Usage: "Fetch the logs of a service or task", Flags: logsFlags(), Arity: command.One, Run: runLogs},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List services", Flags: command.ListFlags(), Arity: command.None, Run: command.Connected(runList)},
-		{Name: "ps", Args: "SERVICE [SERVICE...]", Usage: "List the tasks of one or more services", Flags: TaskFlags(), Arity: command.AtLeastOne, Run: command.Connected(runTasks)},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "SERVICE [SERVICE...]", Usage: "Remove one or more services", Arity: command.AtLeastOne, Run: command.Connected(runRemove)},
+		{
+			Name:  "ps",
+			Args:  "SERVICE [SERVICE...]",
+			Usage: "List the tasks of one or more services",
+			Flags: TaskFlags(),
+			Arity: command.AtLeastOne,
+			Run:   command.Connected(runTasks),
+		},
+		{
+			Name:    "rm",
+			Aliases: []string{"remove"},
+			Args:    "SERVICE [SERVICE...]",
+			Usage:   "Remove one or more services",
+			Arity:   command.AtLeastOne,
+			Run:     command.Connected(runRemove),
+		},
 		{
 			Name: "rollback", Args: "SERVICE", Usage: "Revert changes to a service's configuration",
-			Flags: append(waitFlags(), flags.Text("to", "", "Go back to this revision (number or name) instead of the previous one")),
-			Arity: command.One, Run: command.Connected(runRollback),
+			Flags: append(waitFlags(), flags.Text("to", "", "Roll back to this revision (number or name) instead of the previous revision")),
+			Arity: command.One, Run: runRollback,
 		},
 		{
 			Name: "scale", Args: "SERVICE=REPLICAS [SERVICE=REPLICAS...]", Usage: "Scale one or multiple replicated services",
@@ -58,7 +79,7 @@ func waitFlags() flags.Set {
 }
 
 func runList(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
-	// Counting tasks costs the server something, and --quiet needs no counts.
+	// Counting tasks is extra work for the server, and --quiet does not need the counts.
 	services, err := api.ServiceList(ctx, swarm.ServiceListOptions{Filters: in.Filters(), Status: !in.Bool("quiet") || in.Changed("format")})
 	if err != nil {
 		return err
@@ -67,7 +88,7 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 	return Table(services).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
 }
 
-// Table lists services.
+// Table returns the table that lists the given services.
 func Table(services []swarm.Service) format.Table {
 	t := format.Table{
 		Headers: map[string]string{"ID": "ID", "Name": "NAME", "Mode": "MODE", "Replicas": "REPLICAS", "Image": "IMAGE", "Ports": "PORTS"},
@@ -105,7 +126,7 @@ func replicas(service swarm.Service) string {
 	if service.ServiceStatus != nil {
 		st = *service.ServiceStatus
 	}
-	stop := stopped(service.Spec)
+	stop := manage.IsStopped(service.Spec)
 	if r := service.Spec.Mode.Replicated; stop && r != nil && r.Replicas != nil {
 		st.DesiredTasks = *r.Replicas
 	}
@@ -116,8 +137,8 @@ func replicas(service swarm.Service) string {
 		text += " (asleep)"
 	}
 	switch mode := service.Spec.Mode; {
-	case progress.RunNote(service) != "":
-		text += " (" + briefRunNote(progress.RunNote(service)) + ")"
+	case health.RunNote(service) != "":
+		text += " (" + briefRunNote(health.RunNote(service)) + ")"
 	case mode.ReplicatedJob != nil && mode.ReplicatedJob.TotalCompletions != nil:
 		text += fmt.Sprintf(" (%d/%d completed)", st.CompletedTasks, *mode.ReplicatedJob.TotalCompletions)
 	case mode.GlobalJob != nil:
@@ -129,8 +150,8 @@ func replicas(service swarm.Service) string {
 	return text
 }
 
-// briefRunNote shortens what a service says of its runs to what fits into a column: when the next one is due, unless the
-// last one is in trouble.
+// briefRunNote shortens the status message of a scheduled job to fit in a table column. The result says when
+// the next run is due, unless the last run has failed, is waiting or is being retried.
 func briefRunNote(note string) string {
 	next, last, _ := strings.Cut(note, "; ")
 	switch {
@@ -172,20 +193,30 @@ func runScale(ctx context.Context, cli *command.CLI, in command.Input) error {
 	for _, arg := range in.Args {
 		name, number, ok := strings.Cut(arg, "=")
 		if !ok {
-			return command.ExitError{Code: 1, Msg: fmt.Sprintf("invalid scale specifier '%s'.\nSee 'shoal service scale --help'.\n\nUsage:  shoal service scale SERVICE=REPLICAS [SERVICE=REPLICAS...]\n\nScale one or multiple replicated services", arg)}
+			return command.ExitError{
+				Code: 1,
+				Msg: fmt.Sprintf(
+					"invalid scale specifier '%s'.\nSee 'shoal service scale --help'.\n\nUsage:  shoal service scale SERVICE=REPLICAS [SERVICE=REPLICAS...]\n\nScale one or multiple replicated services",
+					arg,
+				),
+			}
 		}
-		n, err := parseUint(number)
+		n, err := manage.ParseReplicas(number)
 		if err != nil {
-			failed = append(failed, fmt.Errorf("%s: invalid replicas value %s: %w", name, number, err))
+			failed = append(failed, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
 		orders = append(orders, order{name, n})
 	}
 
+	m, err := cli.Manage()
+	if err != nil {
+		return err
+	}
 	type scaled struct{ id, name string }
 	var done []scaled
 	for _, o := range orders {
-		id, err := scale(ctx, cli, o.name, o.n)
+		id, err := m.Scale(ctx, o.name, o.n)
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", o.name, err))
 			continue
@@ -203,39 +234,18 @@ func runScale(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return errors.Join(failed...)
 }
 
-func scale(ctx context.Context, cli *command.CLI, name string, n uint64) (string, error) {
-	id, _, err := Change(ctx, cli, name, &swarm.ServiceUpdateOptions{}, func(now *swarm.Service) (string, error) {
-		if spec.Scale(&now.Spec.Mode, n) != nil {
-			return "", errors.New("scale can only be used with replicated or replicated-job mode")
-		}
-		return "", nil
-	})
-	return id, err
-}
-
-func runRollback(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
-	name := in.Args[0]
-	same := unchanged()
-	var id string
-	err := command.Retry(func() error {
-		service, _, err := api.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
-		if err != nil {
-			return err
-		}
-		if err := same(&service); err != nil {
-			return err
-		}
-		id = service.ID
-		var response swarm.ServiceUpdateResponse
-		if to := in.Text("to"); in.Changed("to") {
-			query := url.Values{"to": {to}, "version": {service.Version.String()}}
-			err = cli.Ask(ctx, http.MethodPost, "/shoal/services/"+url.PathEscape(id)+"/rollback?"+query.Encode(), nil, &response)
-		} else {
-			response, err = api.ServiceUpdate(ctx, id, service.Version, service.Spec, swarm.ServiceUpdateOptions{Rollback: "previous"})
-		}
-		cli.Warn(response.Warnings)
+func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error {
+	m, err := cli.Manage()
+	if err != nil {
 		return err
-	})
+	}
+	name := in.Args[0]
+	var id string
+	if in.Changed("to") {
+		id, err = m.RollBackTo(ctx, name, in.Text("to"))
+	} else {
+		id, err = m.RollBack(ctx, name)
+	}
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// passedSignals returns the signals that "shoal run" passes on, with their names: the numbers differ
-// between systems.
+// passedSignals returns the signals that "shoal run" forwards to the container, with their names. Signals are
+// sent by name because their numbers differ between operating systems.
 func passedSignals() map[os.Signal]string {
 	return map[os.Signal]string{
 		syscall.SIGHUP: "HUP", syscall.SIGINT: "INT", syscall.SIGQUIT: "QUIT", syscall.SIGTERM: "TERM",

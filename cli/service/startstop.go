@@ -5,62 +5,44 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"shoal/cli/command"
-	"shoal/internal/api"
+	"shoal/service/manage"
 )
-
-// Stop, start and restart are ordinary updates of the spec. A label marks a stopped service, so that every client shows
-// and keeps it.
 
 func startStopCommands() []command.Spec {
 	list := func(name, usage string, run func(ctx context.Context, cli *command.CLI, in command.Input) error) command.Spec {
 		return command.Spec{Name: name, Args: "SERVICE [SERVICE...]", Usage: usage, Flags: waitFlags(), Arity: command.AtLeastOne, Run: run}
 	}
 	return []command.Spec{
-		list("restart", "Replace all tasks of one or more services, within their update settings", runRestart),
-		list("start", "Start one or more stopped services, within their update settings", runStart),
-		list("stop", "Stop all tasks of one or more services, within their update settings; spec and number of replicas stay", runStop),
+		list("restart", "Restart one or more services by replacing all their tasks, following their update settings", runRestart),
+		list("start", "Start one or more stopped services, following their update settings", runStart),
+		list("stop", "Stop all tasks of one or more services, following their update settings; the spec and the number of replicas are kept", runStop),
 	}
 }
 
 func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return changeAll(ctx, cli, in, true, func(spec *swarm.ServiceSpec) string {
-		spec.Labels = api.SetStopped(spec.Labels, false)
-		spec.TaskTemplate.ForceUpdate++
-		return ""
-	})
+	return changeAll(ctx, cli, in, true, manage.Client.Restart)
 }
 
 func runStart(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return changeAll(ctx, cli, in, false, func(spec *swarm.ServiceSpec) string {
-		if !stopped(*spec) {
-			return "is not stopped"
-		}
-		spec.Labels = api.SetStopped(spec.Labels, false)
-		return ""
-	})
+	return changeAll(ctx, cli, in, false, manage.Client.Start)
 }
 
 func runStop(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return changeAll(ctx, cli, in, false, func(spec *swarm.ServiceSpec) string {
-		if stopped(*spec) {
-			return "is stopped already"
-		}
-		spec.Labels = api.SetStopped(spec.Labels, true)
-		return ""
-	})
+	return changeAll(ctx, cli, in, false, manage.Client.Stop)
 }
 
-func stopped(spec swarm.ServiceSpec) bool {
-	settings, _ := api.ReadSettings(spec.Labels)
-	return settings.Stopped
-}
+// stateChange is a method that starts, stops or restarts a service.
+type stateChange func(m manage.Client, ctx context.Context, name string) (id, nothing string, err error)
 
-// changeAll updates the services and waits for them to converge. If change returns a reason why there is nothing to do,
-// it prints that instead. runs says that the change starts a run of a job.
-func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs bool, change func(*swarm.ServiceSpec) string) error {
+// changeAll updates the services and waits for them to converge. If the change function returns a reason why
+// a service needs no update, changeAll prints the reason and skips that service. The runs parameter is true
+// if the change starts a new run of a job.
+func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs bool, change stateChange) error {
+	m, err := cli.Manage()
+	if err != nil {
+		return err
+	}
 	type changed struct {
 		id, name string
 		run      uint64
@@ -68,7 +50,7 @@ func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs boo
 	var waitFor []changed
 	var failed []error
 	for _, name := range in.Args {
-		id, nothing, err := changeSpec(ctx, cli, name, change)
+		id, nothing, err := change(m, ctx, name)
 		var run uint64
 		if err == nil && nothing == "" && runs {
 			run, err = startedRun(ctx, cli, id)
@@ -92,9 +74,4 @@ func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs boo
 		}
 	}
 	return errors.Join(failed...)
-}
-
-func changeSpec(ctx context.Context, cli *command.CLI, name string, change func(*swarm.ServiceSpec) string) (id, nothing string, err error) {
-	options := &swarm.ServiceUpdateOptions{RegistryAuthFrom: swarm.RegistryAuthFromSpec}
-	return Change(ctx, cli, name, options, func(now *swarm.Service) (string, error) { return change(&now.Spec), nil })
 }

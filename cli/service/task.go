@@ -15,8 +15,8 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
 // TaskFlags are the flags of commands that list tasks.
@@ -30,14 +30,15 @@ func TaskFlags() flags.Set {
 	}
 }
 
-// Resolver maps IDs to names, and requests each only once.
+// Resolver maps the IDs of services and nodes to their names. It caches the names, so that it requests each
+// ID only once.
 type Resolver struct {
 	cli   *command.CLI
 	names map[string]string
-	off   bool // --no-resolve
+	off   bool // off disables the lookup of names, so that IDs are shown instead. It is set by --no-resolve.
 }
 
-// NewResolver returns a Resolver; off leaves IDs as they are.
+// NewResolver returns a Resolver. If off is true, the Resolver returns IDs unchanged instead of looking up names.
 func NewResolver(cli *command.CLI, off bool) *Resolver {
 	return &Resolver{cli: cli, names: map[string]string{}, off: off}
 }
@@ -51,7 +52,7 @@ func (r *Resolver) lookup(id string, ask func() (string, error)) string {
 	}
 	name, err := ask()
 	if err != nil || name == "" {
-		// The object may be deleted; show its ID then.
+		// The object may have been deleted. In that case, show its ID instead of its name.
 		name = id
 	}
 	r.names[id] = name
@@ -113,7 +114,8 @@ func runTasks(ctx context.Context, cli *command.CLI, api command.API, in command
 	return errors.Join(missing...)
 }
 
-// ids finds services by name, ID or ID prefix. It returns an error for each that is missing, beside the others.
+// ids looks up services by name, ID or ID prefix. It returns the IDs of the services that it found, and an
+// error for each service that it did not find.
 func ids(ctx context.Context, cli *command.CLI, names []string) (ids []string, missing []error, err error) {
 	byID, byName := filters.NewArgs(), filters.NewArgs()
 	for _, name := range names {
@@ -160,7 +162,7 @@ func pickService(found []swarm.Service, name string) (string, error) {
 	return "", fmt.Errorf("multiple services found with provided prefix: %s", name)
 }
 
-// TaskFilters returns the --filter flags, with node=self resolved.
+// TaskFilters returns the filters given with --filter. It replaces "self" in node=self with the ID of the local node.
 func TaskFilters(ctx context.Context, cli *command.CLI, in command.Input) (filters.Args, error) {
 	which := in.Filters()
 	for _, node := range which.Get("node") {
@@ -174,14 +176,15 @@ func TaskFilters(ctx context.Context, cli *command.CLI, in command.Input) (filte
 	return which, nil
 }
 
-// PrintTasks prints the table of service ps and node ps. Only node ps truncates the IDs of --quiet, as in Docker.
+// PrintTasks prints the task table of "service ps" and "node ps". As in Docker, only "node ps" truncates the
+// IDs that --quiet prints.
 func PrintTasks(ctx context.Context, cli *command.CLI, in command.Input, tasks []swarm.Task, shortIDs bool) error {
 	view := taskView{names: NewResolver(cli, in.Bool("no-resolve")), full: in.Bool("no-trunc"), shortIDs: true}
 	how := command.ListFormat(in, "{{.ID}}")
 	if how == "{{.ID}}" {
 		view.shortIDs = shortIDs
 	}
-	// The table shows earlier tasks of a slot below the current one.
+	// The table format lists the earlier tasks of a replica slot below the slot's current task.
 	view.tree = how == "" || strings.HasPrefix(strings.TrimSpace(how), "table")
 	if err := view.table(ctx, tasks).Write(cli.Out, how); err != nil || how != "" {
 		return err
@@ -194,26 +197,23 @@ func PrintTasks(ctx context.Context, cli *command.CLI, in command.Input, tasks [
 	return nil
 }
 
-// volumeNote returns how old the data is that a task has started with, if it is not the latest, or what
-// volume it waits for. Docker's table has no room for either.
+// volumeNote returns a note about a task's volumes: the age of the data that the task started with, if that
+// data is not the latest, or the volume that the task is waiting for. Docker's task table has no room for
+// this information.
 func volumeNote(t swarm.Task) string {
 	if t.DesiredState != swarm.TaskStateRunning && t.DesiredState != swarm.TaskStateReady {
 		return ""
 	}
-	if t.NodeID == "" && strings.HasPrefix(strings.TrimPrefix(t.Status.Err, "no suitable node ("), "volume ") {
+	if reason := api.TaskStatusReason(t.Status, nil); t.NodeID == "" && reason.Volume || reason.Code == api.ReasonWaitsForWriter {
 		return t.Status.Err
 	}
-	if strings.HasPrefix(t.Status.Err, api.OneWriterPrefix) {
-		return t.Status.Err
-	}
-	notes := strings.Split(api.Warning(t.Status), "; ")
-	return strings.Join(slices.DeleteFunc(notes, func(n string) bool { return !strings.HasPrefix(n, api.DataNotice) }), "; ")
+	return strings.Join(api.DataNotices(t.Status), "; ")
 }
 
 // taskView holds the display options for tasks.
 type taskView struct {
 	names    *Resolver
-	full     bool // --no-trunc
+	full     bool // full disables the truncation of the output. It is set by --no-trunc.
 	shortIDs bool
 	tree     bool
 }

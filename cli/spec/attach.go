@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Secrets converts files to references. ids maps the names of secrets to their IDs.
+// Secrets converts parsed --secret values to secret references. ids maps the names of secrets to their IDs.
 func Secrets(files []File, ids map[string]string) ([]*swarm.SecretReference, error) {
 	var refs []*swarm.SecretReference
 	targets := map[string]bool{}
@@ -29,7 +29,7 @@ func Secrets(files []File, ids map[string]string) ([]*swarm.SecretReference, err
 	return refs, nil
 }
 
-// Configs converts files to references. ids maps the names of configs to their IDs.
+// Configs converts parsed --config values to config references. ids maps the names of configs to their IDs.
 func Configs(files []File, ids map[string]string) ([]*swarm.ConfigReference, error) {
 	var refs []*swarm.ConfigReference
 	targets := map[string]bool{}
@@ -50,19 +50,20 @@ func Configs(files []File, ids map[string]string) ([]*swarm.ConfigReference, err
 	return refs, nil
 }
 
-// EditSecrets removes references by name, then adds others.
+// EditSecrets removes secret references by name, then appends the added references.
 func EditSecrets(old, added []*swarm.SecretReference, gone []string) []*swarm.SecretReference {
 	kept := slices.DeleteFunc(slices.Clone(old), func(r *swarm.SecretReference) bool { return slices.Contains(gone, r.SecretName) })
 	return append(kept, added...)
 }
 
-// EditConfigs removes references by name, then adds others.
+// EditConfigs removes config references by name, then appends the added references.
 func EditConfigs(old, added []*swarm.ConfigReference, gone []string) []*swarm.ConfigReference {
 	kept := slices.DeleteFunc(slices.Clone(old), func(r *swarm.ConfigReference) bool { return slices.Contains(gone, r.ConfigName) })
 	return append(kept, added...)
 }
 
-// EditNetworks removes attachments by network ID, then adds others. names maps the added IDs to what the user wrote.
+// EditNetworks removes network attachments by network ID, then appends the added attachments. names maps the
+// ID of each added network to the name that the user typed.
 func EditNetworks(old, added []swarm.NetworkAttachmentConfig, gone []string, names map[string]string) ([]swarm.NetworkAttachmentConfig, error) {
 	out := slices.DeleteFunc(slices.Clone(old), func(n swarm.NetworkAttachmentConfig) bool { return slices.Contains(gone, n.Target) })
 	for _, n := range added {

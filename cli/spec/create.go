@@ -13,12 +13,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/flags"
-	"shoal/internal/api"
-	"shoal/internal/bounded"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/bounded"
 )
 
-// Create returns the spec for the flags and arguments (image, command and its arguments) of service create. It leaves
-// out secrets and configs (see Secrets and Configs), and has networks as the user wrote them, not by ID.
+// Create builds a service spec from the flags and arguments (image, command and command arguments) of
+// "service create". The spec does not include secrets and configs (see Secrets and Configs). Networks appear
+// as the user typed them and are not resolved to IDs.
 func Create(f flags.Set, args []string) (swarm.ServiceSpec, error) {
 	mode, err := serviceMode(f)
 	if err != nil {
@@ -29,13 +30,15 @@ func Create(f flags.Set, args []string) (swarm.ServiceSpec, error) {
 		return swarm.ServiceSpec{}, err
 	}
 	if f.Changed("schedule") && f.Text("schedule") == "" {
-		return swarm.ServiceSpec{}, errors.New(`--schedule is empty, and without one the job would run at once: write one such as "30 3 * * *", or leave the flag out`)
+		return swarm.ServiceSpec{}, errors.New(
+			`--schedule is empty, and a job without a schedule would run immediately: specify a schedule such as "30 3 * * *", or omit the flag`,
+		)
 	}
 	c := &swarm.ContainerSpec{
 		Image: args[0],
 		Args:  args[1:],
 		Env:   env,
-		// Always set, as in Docker's client, so that the engine's default does not apply.
+		// Init is always set, as in the Docker CLI, so that the Docker engine's default does not apply.
 		Init:      new(bool),
 		Mounts:    flags.Get[[]mount.Mount](f, "mount"),
 		DNSConfig: &swarm.DNSConfig{},
@@ -60,7 +63,8 @@ func Create(f flags.Set, args []string) (swarm.ServiceSpec, error) {
 	return s, nil
 }
 
-// schedule sets the label of a job's schedule. An empty one removes it, with the labels that mean nothing without it.
+// schedule sets the label that holds a job's schedule. An empty --schedule removes that label and the related
+// labels that have no meaning without a schedule.
 func schedule(f flags.Set, labels map[string]string) map[string]string {
 	if !f.Changed("schedule") {
 		return labels
@@ -124,12 +128,14 @@ func serviceMode(f flags.Set) (swarm.ServiceMode, error) {
 	return mode, nil
 }
 
-// Environment returns the variables of --env-file and --env; later values win.
+// Environment returns the environment variables from --env-file and --env. If a variable is set more than
+// once, the last value wins.
 func Environment(f flags.Set) ([]string, error) {
 	var env []string
 	for _, path := range f.List("env-file") {
 		more, err := ReadEnvFile(path)
-		if errors.As(err, new(*bounded.TooLargeError)) { // the other errors have the texts of Docker's client
+		// Only this error gets a prefix. The other errors use the same text as the Docker CLI.
+		if errors.As(err, new(*bounded.TooLargeError)) {
 			return nil, fmt.Errorf("--env-file: %w", err)
 		}
 		if err != nil {
@@ -142,7 +148,8 @@ func Environment(f flags.Set) ([]string, error) {
 
 var healthFlags = []string{"health-cmd", "health-interval", "health-retries", "health-start-interval", "health-start-period", "health-timeout"}
 
-// healthcheck applies the health flags to a copy of the current check; nil means that of the image.
+// healthcheck applies the health check flags to a copy of the current health check. A nil health check means
+// that the image's health check is used.
 func healthcheck(f flags.Set, old *container.HealthConfig) (*container.HealthConfig, error) {
 	given := f.AnyChanged(healthFlags...)
 	if f.Bool("no-healthcheck") {
@@ -175,12 +182,13 @@ func healthcheck(f flags.Set, old *container.HealthConfig) (*container.HealthCon
 		h.Retries = int(flags.Get[int64](f, "health-retries"))
 	}
 	if old == nil && len(h.Test) == 0 && !f.AnyChanged(healthFlags[1:]...) {
-		return nil, nil // --health-cmd "" has no effect here
+		return nil, nil // An empty --health-cmd has no effect when the service has no health check of its own.
 	}
 	return &h, nil
 }
 
-// restartPolicy applies the restart flags to a copy of the current policy; nil means the server's default.
+// restartPolicy applies the restart flags to a copy of the current restart policy. A nil policy means that
+// the server's default is used.
 func restartPolicy(f flags.Set, old *swarm.RestartPolicy) *swarm.RestartPolicy {
 	if !f.AnyChanged("restart-condition", "restart-delay", "restart-max-attempts", "restart-window") {
 		return old
@@ -208,7 +216,8 @@ func restartPolicy(f flags.Set, old *swarm.RestartPolicy) *swarm.RestartPolicy {
 	return &p
 }
 
-// rollout applies the update-* or rollback-* flags to a copy of the current settings; nil means the server's default.
+// rollout applies the update-* or rollback-* flags to a copy of the current update or rollback settings. Nil
+// settings mean that the server's default is used.
 func rollout(f flags.Set, kind string, old *swarm.UpdateConfig) *swarm.UpdateConfig {
 	name := func(what string) string { return kind + "-" + what }
 	if !f.AnyChanged(name("parallelism"), name("delay"), name("monitor"), name("failure-action"), name("max-failure-ratio"), name("order")) {

@@ -1,5 +1,5 @@
-// Package spec converts the flags of service create and service update to a service spec. It does no I/O, except to
-// read --env-file and the environment, which the flags refer to.
+// Package spec converts the flags of "service create" and "service update" to a service spec. The only I/O
+// that it does is reading the --env-file files and the environment variables that the flags refer to.
 package spec
 
 import (
@@ -72,12 +72,13 @@ func UpdateFlags() flags.Set {
 		flags.Many("placement-pref-rm", "", "pref", "Remove a placement preference", ParsePreference),
 		flags.Many("publish-add", "", "port", "Add or update a published port", ParsePorts),
 		flags.Many("publish-rm", "", "port", "Remove a published port by its target port", parseTargetPort),
-		flags.Bool("abort", "", "End the new version that --canary started"),
-		flags.Text("canary", "", "Start a new version beside the present one, with the other changes, for some clients: 10%, header:NAME=VALUE or cookie:NAME"),
-		flags.Text("canary-errors", "", "End the new version if more of its HTTP requests fail, such as 1%"),
-		flags.Text("canary-for", "", "Promote the new version after this time, such as 30m"),
-		flags.Text("canary-latency", "", "End the new version if more than 5 % of its HTTP requests take longer, such as 500ms"),
-		flags.Bool("promote", "", "Apply the changes of the new version that --canary started, and end that"),
+		flags.Bool("abort", "", "Abort the canary that was started with --canary"),
+		flags.Text("canary", "", "Start a canary with the other changes, next to the current version, and send some clients to "+
+			"it: 10%, header:NAME=VALUE or cookie:NAME"),
+		flags.Text("canary-errors", "", "Abort the canary if its HTTP error rate exceeds this value, such as 1%"),
+		flags.Text("canary-for", "", "Promote the canary automatically after this duration, such as 30m"),
+		flags.Text("canary-latency", "", "Abort the canary if more than 5 % of its HTTP requests take longer than this duration, such as 500ms"),
+		flags.Bool("promote", "", "Promote the canary that was started with --canary: apply its changes to the service, then remove the canary"),
 		flags.Bool("rollback", "", "Rollback to previous specification"),
 		flags.Many("secret-add", "", "secret", "Add or update a secret on a service", ParseFile),
 		flags.List("secret-rm", "", "Remove a secret"),
@@ -89,8 +90,8 @@ func UpdateFlags() flags.Set {
 	return set
 }
 
-// commonFlags returns the flags that create and update share. Only create shows defaults, as update keeps what is not
-// given.
+// commonFlags returns the flags that "service create" and "service update" share. Only "service create" shows
+// default values, because "service update" keeps the current value of any flag that is not given.
 func commonFlags(create bool) flags.Set {
 	def := func(f *flags.Flag, text string) *flags.Flag {
 		if create {
@@ -141,7 +142,7 @@ func commonFlags(create bool) flags.Set {
 		def(flags.Text("rollback-order", "", `Rollback order ("start-first", "stop-first")`), `"stop-first"`),
 		def(flags.Uint("rollback-parallelism", "Maximum number of tasks rolled back simultaneously (0 to roll back all at once)"), "1"),
 		def(flags.Duration("stop-grace-period", "Time to wait before force killing a container"+units), "10s"),
-		flags.Text("schedule", "", `When to run a job, as in crontab ("30 3 * * *", "@daily"); an update with "" removes the schedule`),
+		flags.Text("schedule", "", `Run a job on this cron schedule ("30 3 * * *", "@daily"); an update with "" removes the schedule`),
 		flags.Text("stop-signal", "", "Signal to stop the container"),
 		flags.Bool("tty", "t", "Allocate a pseudo-TTY"),
 		def(flags.Duration("update-delay", "Delay between updates"+units), "0s"),

@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
-	"github.com/docker/go-units"
+
+	"shoal/cluster/lib/parse"
 )
 
 // ParseMount parses --mount: type=volume,source=data,target=/data,readonly.
@@ -43,7 +44,7 @@ func ParseMount(value string) (mount.Mount, error) {
 
 func setMountField(m *mount.Mount, bindRecursive *string, key, val string) error {
 	boolean := func(into *bool) error {
-		b, err := strconv.ParseBool(val)
+		b, err := parse.Bool(val)
 		if err != nil {
 			return fmt.Errorf("invalid value for %s: %s (true or false is expected)", key, val)
 		}
@@ -91,7 +92,7 @@ func setMountField(m *mount.Mount, bindRecursive *string, key, val string) error
 		}
 		m.ImageOptions.Subpath = val
 	case "tmpfs-size":
-		size, err := units.RAMInBytes(val)
+		size, err := parse.Size(val)
 		if err != nil {
 			return fmt.Errorf("invalid value for %s: %s (a size is expected, such as 64m)", key, val)
 		}
@@ -161,7 +162,7 @@ func bind(m *mount.Mount) *mount.BindOptions {
 
 func volume(m *mount.Mount) *mount.VolumeOptions {
 	if m.VolumeOptions == nil {
-		m.VolumeOptions = &mount.VolumeOptions{DriverConfig: &mount.Driver{}} // Docker's client always sends it
+		m.VolumeOptions = &mount.VolumeOptions{DriverConfig: &mount.Driver{}} // The Docker CLI always sends DriverConfig.
 	}
 	return m.VolumeOptions
 }

@@ -33,7 +33,7 @@ func NetworkFlags() flags.Set {
 	}
 }
 
-// Network returns the options for the flags of network create.
+// Network converts the flags of "network create" to the options for creating a network.
 func Network(f flags.Set) (network.CreateOptions, error) {
 	o := network.CreateOptions{
 		Driver: "bridge", Scope: f.Text("scope"), Internal: f.Bool("internal"), Attachable: f.Bool("attachable"),
@@ -60,7 +60,7 @@ func Network(f flags.Set) (network.CreateOptions, error) {
 	return o, err
 }
 
-// split splits values at commas, which these flags allow.
+// split splits flag values at commas, for flags that accept comma-separated lists.
 func split(values []string) (out []string) {
 	for _, v := range values {
 		out = append(out, strings.Split(v, ",")...)
@@ -71,14 +71,17 @@ func split(values []string) (out []string) {
 // ipamConfigs assigns ranges, gateways and auxiliary addresses to the subnets that contain them.
 func ipamConfigs(subnets, ranges, gateways []string, aux map[string]string) ([]network.IPAMConfig, error) {
 	if len(subnets) < len(ranges) || len(subnets) < len(gateways) {
-		return nil, fmt.Errorf("every ip-range or gateway must have a corresponding subnet: add a --subnet that holds %s", strings.Join(append(ranges, gateways...), ", "))
+		return nil, fmt.Errorf(
+			"every ip-range or gateway must have a corresponding subnet: add a --subnet that contains %s",
+			strings.Join(append(ranges, gateways...), ", "),
+		)
 	}
 	var prefixes []netip.Prefix
 	var configs []network.IPAMConfig
 	for _, s := range subnets {
 		p, err := netip.ParsePrefix(s)
 		if err != nil {
-			return nil, fmt.Errorf("invalid CIDR address: %s: --subnet takes one such as 10.20.0.0/24", s)
+			return nil, fmt.Errorf("invalid CIDR address: %s: --subnet takes a value such as 10.20.0.0/24", s)
 		}
 		for _, o := range prefixes {
 			if o.Overlaps(p) {
@@ -89,14 +92,14 @@ func ipamConfigs(subnets, ranges, gateways []string, aux map[string]string) ([]n
 	}
 	in := func(what, flag, example, value string, addr netip.Addr, err error) (*network.IPAMConfig, error) {
 		if err != nil {
-			return nil, fmt.Errorf("invalid %s: %s: --%s takes one such as %s", what, value, flag, example)
+			return nil, fmt.Errorf("invalid %s: %s: --%s takes a value such as %s", what, value, flag, example)
 		}
 		for i, p := range prefixes {
 			if p.Contains(addr) {
 				return &configs[i], nil
 			}
 		}
-		return nil, fmt.Errorf("no matching subnet for %s %s: no --subnet holds it", what, value)
+		return nil, fmt.Errorf("no matching subnet for %s %s: it is not inside any --subnet", what, value)
 	}
 	for _, r := range ranges {
 		p, err := netip.ParsePrefix(r)
@@ -134,7 +137,7 @@ func ipamConfigs(subnets, ranges, gateways []string, aux map[string]string) ([]n
 	return configs, nil
 }
 
-// Endpoint returns the settings for the flags of network connect.
+// Endpoint converts the flags of "network connect" to endpoint settings.
 func Endpoint(f flags.Set) (*network.EndpointSettings, error) {
 	s := &network.EndpointSettings{
 		Links: f.List("link"), Aliases: f.List("alias"), GwPriority: int(flags.Get[int64](f, "gw-priority")),

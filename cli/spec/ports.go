@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/cli/compose"
+	"shoal/service/compose"
 )
 
 // fields splits the long syntax of a flag ("a=b,c=d") as CSV, so that quoted values may contain commas.
@@ -61,11 +61,11 @@ func parseLongPort(parts []string) (swarm.PortConfig, error) {
 		case "published":
 			n, err := strconv.ParseUint(val, 10, 16)
 			if err != nil {
-				return port, fmt.Errorf("invalid published port (%s): value must be an integer up to 65535, 0 for one that is chosen", val)
+				return port, fmt.Errorf("invalid published port (%s): value must be an integer up to 65535, or 0 to choose a port automatically", val)
 			}
 			port.PublishedPort = uint32(n)
 		default:
-			return port, fmt.Errorf("invalid field key: %s: it is target, published, protocol or mode", key)
+			return port, fmt.Errorf("invalid field key: %s: must be target, published, protocol or mode", key)
 		}
 	}
 	if port.TargetPort == 0 {
@@ -81,9 +81,9 @@ func parseShortPorts(value string) ([]swarm.PortConfig, error) {
 	}
 	ports := make([]swarm.PortConfig, 0, len(mappings))
 	for _, m := range mappings {
-		// Specs of services have no field for it.
+		// A service spec has no field for the host IP address of a published port.
 		if ip := m.Binding.HostIP; ip != "" && ip != "0.0.0.0" {
-			return nil, fmt.Errorf("hostip is not supported: publish the port without it, and add --label shoal.host-ip=%s", ip)
+			return nil, fmt.Errorf("hostip is not supported: publish the port without an IP address, and add --label shoal.host-ip=%s", ip)
 		}
 		start, end, err := publishedRange(m.Binding.HostPort)
 		if err != nil {

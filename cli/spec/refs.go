@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// File names a secret or config, and describes the file that it becomes in the container.
+// File names a secret or config, and describes the file as which it is mounted in the container.
 type File struct {
 	Source, Target, UID, GID string
 	Mode                     os.FileMode
@@ -48,7 +48,7 @@ func ParseFile(value string) (File, error) {
 			}
 			f.Mode = os.FileMode(mode)
 		default:
-			return f, fmt.Errorf("invalid field in file request: %s: it is source, target, uid, gid or mode", key)
+			return f, fmt.Errorf("invalid field in file request: %s: must be source, target, uid, gid or mode", key)
 		}
 	}
 	if f.Source == "" {
@@ -88,7 +88,7 @@ func ParseNetwork(value string) (swarm.NetworkAttachmentConfig, error) {
 			}
 			setPair(&n.DriverOpts, key+"="+val)
 		case "ip", "ip6", "mac-address", "link-local-ip", "gw-priority":
-			return n, fmt.Errorf("%s is not supported for services: their addresses are given by the swarm", key)
+			return n, fmt.Errorf("%s is not supported for services: the swarm assigns their addresses automatically", key)
 		default:
 			return n, fmt.Errorf("invalid field key %s", key)
 		}
@@ -135,7 +135,10 @@ func ParseGenericResource(value string) (swarm.GenericResource, error) {
 	}
 	n, err := strconv.ParseInt(val, 10, 64)
 	if err != nil {
-		return swarm.GenericResource{}, fmt.Errorf("invalid generic-resource request `%s`, Named Generic Resources is not supported for service create or update", value)
+		return swarm.GenericResource{}, fmt.Errorf(
+			"invalid generic-resource request `%s`, Named Generic Resources is not supported for service create or update",
+			value,
+		)
 	}
 	return swarm.GenericResource{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: kind, Value: n}}, nil
 }

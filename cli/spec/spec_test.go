@@ -15,8 +15,8 @@ import (
 	"shoal/cli/flags"
 )
 
-// parse parses a command line like the application does, up to the arguments.
-func parse(set flags.Set, args []string) ([]string, error) {
+// parseArgs parses a command line like the application does, up to the arguments.
+func parseArgs(set flags.Set, args []string) ([]string, error) {
 	line, err := set.Parse(args, false)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,8 @@ const (
 	inContainer = inTask + "ContainerSpec."
 )
 
-// clientFlags only affect the client, not the spec. references need IDs from the server, and are tested with it.
+// clientFlags lists the flags that affect only the client and not the service spec. references lists the
+// flags that need object IDs from the server, and that are therefore tested together with the server.
 var (
 	clientFlags = []string{"detach", "quiet", "no-resolve-image", "with-registry-auth", "rollback"}
 	references  = []string{"secret", "config", "secret-add", "secret-rm", "config-add", "config-rm", "network-add", "network-rm"}
@@ -165,7 +166,7 @@ func TestCreateSetsTheFieldOfEveryFlag(t *testing.T) {
 			if row.args == "" {
 				args = args[1:]
 			}
-			rest, err := parse(set, args)
+			rest, err := parseArgs(set, args)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -184,7 +185,8 @@ func TestCreateSetsTheFieldOfEveryFlag(t *testing.T) {
 	covered(t, CreateFlags(), rows, 73)
 }
 
-// covered fails if a flag is neither in the table nor listed as having no effect on the spec.
+// covered fails the test if a flag is neither in the table of test cases nor listed as having no effect on
+// the service spec.
 func covered(t *testing.T, set flags.Set, rows []flagTest, docker int) {
 	t.Helper()
 	known := map[string]bool{}
@@ -204,7 +206,8 @@ func covered(t *testing.T, set flags.Set, rows []flagTest, docker int) {
 		}
 		names[f.Long] = true
 	}
-	for _, own := range []string{"schedule", "abort", "canary", "canary-errors", "canary-for", "canary-latency", "promote"} { // Docker has none of these
+	// These flags exist only in shoal, not in Docker.
+	for _, own := range []string{"schedule", "abort", "canary", "canary-errors", "canary-for", "canary-latency", "promote"} {
 		delete(names, own)
 	}
 	if len(names) != docker {
@@ -218,13 +221,13 @@ func TestCreateRefuses(t *testing.T) {
 		{"--max-concurrent|2", "max-concurrent can only be used with replicated-job mode"},
 		{"--mode|foo", "Unknown mode: foo: --mode must be replicated, global, replicated-job or global-job"},
 		{"--health-cmd|x|--no-healthcheck", "--no-healthcheck conflicts with --health-* options"},
-		{"--mode|replicated-job|--schedule|", `--schedule is empty, and without one the job would run at once: write one such as "30 3 * * *", or leave the flag out`},
+		{"--mode|replicated-job|--schedule|", `--schedule is empty, and a job without a schedule would run immediately: specify a schedule such as "30 3 * * *", or omit the flag`},
 		{"--env-file|/nonexistent/env", "open /nonexistent/env: no such file or directory"},
-		{"-p|1.2.3.4:80:80", `invalid argument "1.2.3.4:80:80" for "-p, --publish" flag: hostip is not supported: publish the port without it, and add --label shoal.host-ip=1.2.3.4`},
+		{"-p|1.2.3.4:80:80", `invalid argument "1.2.3.4:80:80" for "-p, --publish" flag: hostip is not supported: publish the port without an IP address, and add --label shoal.host-ip=1.2.3.4`},
 		{"-p|published=80", `invalid argument "published=80" for "-p, --publish" flag: missing mandatory field 'target'`},
-		{"-p|published=x,target=1", `invalid argument "published=x,target=1" for "-p, --publish" flag: invalid published port (x): value must be an integer up to 65535, 0 for one that is chosen`},
-		{"-p|80:99999", `invalid argument "80:99999" for "-p, --publish" flag: invalid containerPort: 99999: it is a number from 1 to 65535, or a range such as 8000-8010`},
-		{"-p|80800:80", `invalid argument "80800:80" for "-p, --publish" flag: invalid hostPort: 80800: it is a number from 1 to 65535, or a range such as 8000-8010`},
+		{"-p|published=x,target=1", `invalid argument "published=x,target=1" for "-p, --publish" flag: invalid published port (x): value must be an integer up to 65535, or 0 to choose a port automatically`},
+		{"-p|80:99999", `invalid argument "80:99999" for "-p, --publish" flag: invalid containerPort: 99999: a port must be a number from 1 to 65535, or a range such as 8000-8010`},
+		{"-p|80800:80", `invalid argument "80800:80" for "-p, --publish" flag: invalid hostPort: 80800: a port must be a number from 1 to 65535, or a range such as 8000-8010`},
 		{"--mount|type=bind,src=/a", `invalid argument "type=bind,src=/a" for "--mount" flag: target is required`},
 		{"--mount|dst=/a,bind-propagation=x", `invalid argument "dst=/a,bind-propagation=x" for "--mount" flag: cannot mix 'bind-*' options with mount type 'volume'`},
 		{"--mount|dst=/a,color=x", `invalid argument "dst=/a,color=x" for "--mount" flag: unexpected key 'color' in 'color=x'`},
@@ -243,7 +246,7 @@ func TestCreateRefuses(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.args, func(t *testing.T) {
 			set := CreateFlags()
-			rest, err := parse(set, append(strings.Split(row.args, "|"), "img"))
+			rest, err := parseArgs(set, append(strings.Split(row.args, "|"), "img"))
 			if err == nil {
 				_, err = Create(set, rest)
 			}
@@ -254,7 +257,7 @@ func TestCreateRefuses(t *testing.T) {
 	}
 }
 
-// existing is a service with a value in most fields.
+// existing is the JSON spec of a service that has a value in most fields.
 const existing = `{"Name":"web","Labels":{"a":"b"},"TaskTemplate":{"ContainerSpec":{"Image":"img:1","Args":["top"],
 "Env":["A=1","B=2"],"Labels":{"cl":"1"},"Mounts":[{"Type":"volume","Source":"v1","Target":"/v1"}],
 "DNSConfig":{"Nameservers":["1.1.1.1"],"Search":["a.com"],"Options":["ndots:1"]},"Hosts":["1.2.3.4 foo","1.2.3.5 bar baz"],
@@ -366,14 +369,16 @@ func TestUpdateSetsTheFieldOfEveryFlag(t *testing.T) {
 		{"workdir", "--workdir|/w", inContainer + "Dir", `"/w"`},
 	}
 	n := len(rows)
-	rows = append(rows, flagTest{"max-concurrent", "", "", ""})                                                    // only for jobs: see TestUpdateOfAJob
-	for _, flag := range []string{"abort", "canary", "canary-errors", "canary-for", "canary-latency", "promote"} { // they are about another service: see TestCanary
+	// This flag applies only to jobs. See TestUpdateOfAJob.
+	rows = append(rows, flagTest{"max-concurrent", "", "", ""})
+	// These flags affect the canary, which is a separate service. See TestCanary.
+	for _, flag := range []string{"abort", "canary", "canary-errors", "canary-for", "canary-latency", "promote"} {
 		rows = append(rows, flagTest{flag, "", "", ""})
 	}
 	for _, row := range rows[:n] {
 		t.Run(row.flag+" "+row.args, func(t *testing.T) {
 			set := UpdateFlags()
-			if _, err := parse(set, row.fields()); err != nil {
+			if _, err := parseArgs(set, row.fields()); err != nil {
 				t.Fatal(err)
 			}
 			s := existingSpec(t)
@@ -400,7 +405,7 @@ func TestUpdateWithoutFlagsChangesNothing(t *testing.T) {
 
 func TestUpdateOfAJob(t *testing.T) {
 	set := UpdateFlags()
-	if _, err := parse(set, []string{"--max-concurrent", "2", "--replicas", "5"}); err != nil {
+	if _, err := parseArgs(set, []string{"--max-concurrent", "2", "--replicas", "5"}); err != nil {
 		t.Fatal(err)
 	}
 	s := existingSpec(t)

@@ -13,11 +13,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/flags"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/manage"
 )
 
-// Update applies the flags of service update to a service's spec, in place. It leaves out secrets, configs and
-// networks, whose IDs only the server knows: see EditSecrets, EditConfigs and EditNetworks.
+// Update applies the flags of "service update" to a service's spec, in place. It does not handle secrets,
+// configs and networks, because only the server knows their IDs: see EditSecrets, EditConfigs and
+// EditNetworks.
 func Update(f flags.Set, s *swarm.ServiceSpec) error {
 	task := &s.TaskTemplate
 	if task.ContainerSpec == nil {
@@ -100,9 +102,9 @@ func updateContainer(f flags.Set, c *swarm.ContainerSpec) {
 	}
 }
 
-// editCapabilities edits the added and dropped capabilities. Adding a dropped one (or dropping an added one) only
-// removes the earlier entry, which restores the image's default; repeating the flag then adds (or drops) it. RESET
-// clears the list.
+// editCapabilities edits the lists of added and dropped Linux capabilities. Adding a dropped capability (or
+// dropping an added capability) only removes the earlier entry, which restores the image's default. Using the
+// flag a second time then adds (or drops) the capability. The value RESET clears the list.
 func editCapabilities(f flags.Set, oldAdd, oldDrop []string) (adds, drops []string) {
 	give, take := api.Capabilities(f.List("cap-add"), f.List("cap-drop"))
 	merge := func(old, given, opposite, oldOpposite []string) []string {
@@ -178,7 +180,7 @@ func updatePlacement(f flags.Set, task *swarm.TaskSpec) {
 
 func updateMode(f flags.Set, mode *swarm.ServiceMode) error {
 	if f.Changed("replicas") {
-		if err := Scale(mode, flags.Get[uint64](f, "replicas")); err != nil {
+		if err := manage.SetReplicas(mode, flags.Get[uint64](f, "replicas")); err != nil {
 			return err
 		}
 	}
@@ -191,34 +193,22 @@ func updateMode(f flags.Set, mode *swarm.ServiceMode) error {
 	return nil
 }
 
-// Scale sets the number of a service's tasks, or of a job's completions.
-func Scale(mode *swarm.ServiceMode, n uint64) error {
-	switch {
-	case mode.Replicated != nil:
-		mode.Replicated.Replicas = &n
-	case mode.ReplicatedJob != nil:
-		mode.ReplicatedJob.TotalCompletions = &n
-	default:
-		return errors.New("replicas can only be used with replicated or replicated-job mode")
-	}
-	return nil
-}
-
-// targetPort is what --publish-rm identifies: a container's port.
+// targetPort is a container port and its protocol. The --publish-rm flag uses it to identify the published
+// ports to remove.
 type targetPort struct {
 	number uint32
 	proto  swarm.PortConfigProtocol
 }
 
 func parseTargetPort(value string) (targetPort, error) {
-	if strings.Contains(value, "=") { // the long syntax, of which only target and protocol matter
+	if strings.Contains(value, "=") { // This is the long port syntax. Only its target and protocol fields matter here.
 		ports, err := ParsePorts(value)
 		if err != nil {
 			return targetPort{}, err
 		}
 		return targetPort{ports[0].TargetPort, ports[0].Protocol}, nil
 	}
-	// A whole mapping is accepted, too: the container's port follows the colon.
+	// A full port mapping such as 8080:80 is also accepted. The container port is the part after the colon.
 	number, proto, err := parseUserPort(value[strings.LastIndex(value, ":")+1:])
 	if err != nil || number == 0 {
 		return targetPort{}, fmt.Errorf("%s: a target port is expected, such as 80 or 53/udp", value)
@@ -247,8 +237,9 @@ func updateEndpoint(f flags.Set, s *swarm.ServiceSpec) error {
 	})
 	for _, group := range flags.Get[[][]swarm.PortConfig](f, "publish-add") {
 		for _, p := range group {
-			// Ports that are already published stay. If another target uses the published port, the server's error is better
-			// than one from here.
+			// A port that is already published is not added twice. If the published port is in use for
+			// another target port, let the server report the conflict, because its error message is better
+			// than the client's would be.
 			if !slices.Contains(ports, p) {
 				ports = append(ports, p)
 			}
@@ -288,18 +279,20 @@ func updateMounts(f flags.Set, mounts *[]mount.Mount) error {
 	return nil
 }
 
-// edits reports whether the user gave any of the flags NAME (of service create), NAME-add and NAME-rm (of update).
+// edits reports whether the user gave any of the flags NAME (in "service create"), NAME-add or NAME-rm (in
+// "service update").
 func edits(f flags.Set, names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return f.AnyChanged(name, name+"-add", name+"-rm") })
 }
 
-// added returns the values of NAME or NAME-add.
+// added returns the values of the flags NAME and NAME-add.
 func added[T any](f flags.Set, name string) []T {
 	return append(flags.Get[[]T](f, name), flags.Get[[]T](f, name+"-add")...)
 }
 
-// editList applies NAME-add, then NAME-rm. It sorts the result, so that the order of edits does not change the spec. A
-// new service gets the values of NAME in the user's order.
+// editList applies the flags NAME-add and then NAME-rm to a list. It sorts the result, so that the order of
+// edits does not change the spec. A new service gets the values of the flag NAME in the order that the user
+// gave them.
 func editList(f flags.Set, name string, old []string) []string {
 	switch {
 	case !edits(f, name):
@@ -313,7 +306,8 @@ func editList(f flags.Set, name string, old []string) []string {
 	return slices.DeleteFunc(slices.Compact(out), func(item string) bool { return slices.Contains(gone, item) })
 }
 
-// editNamed removes elements by name, then adds others, which replace those of the same name.
+// editNamed removes elements from a list by name, then appends the added elements. An added element replaces
+// an existing element of the same name.
 func editNamed[T any](old, added []T, gone []string, name func(T) string) []T {
 	out := slices.DeleteFunc(slices.Clone(old), func(e T) bool { return slices.Contains(gone, name(e)) })
 	for _, a := range added {
@@ -323,7 +317,7 @@ func editNamed[T any](old, added []T, gone []string, name func(T) string) []T {
 	return out
 }
 
-// editMap applies NAME or NAME-add, then NAME-rm, to a copy.
+// editMap applies the flags NAME or NAME-add, and then NAME-rm, to a copy of a map.
 func editMap(f flags.Set, name string, old map[string]string) map[string]string {
 	if !edits(f, name) {
 		return old
@@ -352,7 +346,7 @@ func editEnv(f flags.Set, old []string) []string {
 	})
 }
 
-// editHosts removes entries by name, or by name and address, then adds others.
+// editHosts removes host-to-IP mappings by host name, or by host name and IP address, then adds the new mappings.
 func editHosts(f flags.Set, old []string) []string {
 	if !edits(f, "host") {
 		return old

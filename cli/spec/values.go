@@ -1,17 +1,14 @@
 package spec
 
 import (
-	"bufio"
-	"bytes"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"strconv"
 	"strings"
 
-	"shoal/cli/compose"
-	"shoal/internal/bounded"
+	"shoal/cluster/lib/bounded"
+	"shoal/service/compose"
 )
 
 // ParseHost parses --host: name:address, or name=address, which is easier to read with IPv6 addresses.
@@ -39,7 +36,7 @@ func ParseIP(value string) (string, error) {
 	return ip.String(), nil
 }
 
-// ParseSearch parses --dns-search; "." means none.
+// ParseSearch parses --dns-search. The value "." means no search domain.
 func ParseSearch(value string) (string, error) {
 	value = strings.TrimSpace(value)
 	if value == "." {
@@ -77,8 +74,8 @@ func ParseLabel(value string) (string, error) {
 	return value, nil
 }
 
-// ReadEnvFile reads a file of KEY=value lines. A KEY alone takes its value from the client's environment, and is
-// ignored if it has none there.
+// ReadEnvFile reads a file of KEY=value lines. A line with only a KEY takes its value from the client's
+// environment, and is ignored if the variable is not set there.
 func ReadEnvFile(path string) ([]string, error) {
 	data, err := bounded.ReadFile(path, bounded.MaxFile)
 	if err != nil {
@@ -87,23 +84,28 @@ func ReadEnvFile(path string) ([]string, error) {
 	if data, err = compose.Text(path, data); err != nil {
 		return nil, err
 	}
-	env, err := readEnv(bytes.NewReader(data))
+	env, err := readEnv(string(data))
 	if err != nil {
 		return nil, fmt.Errorf("invalid env file (%s): %w", path, err)
 	}
 	return env, nil
 }
 
-func readEnv(r io.Reader) ([]string, error) {
+// maxEnvLine is the length of the longest variable, including its name, with which Linux starts a program.
+const maxEnvLine = 128<<10 - 1
+
+func readEnv(text string) ([]string, error) {
 	var env []string
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		line := strings.TrimLeft(lines.Text(), " \t")
+	for i, line := range strings.Split(text, "\n") {
+		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")
 		if line == "" || line[0] == '#' {
 			continue
 		}
 		key, _, given := strings.Cut(line, "=")
 		switch {
+		case len(line) > maxEnvLine:
+			return nil, fmt.Errorf("line %d is too long: it has %d bytes, and a variable can have %d: use a secret or config instead",
+				i+1, len(line), maxEnvLine)
 		case key == "":
 			return nil, fmt.Errorf("no variable name on line '%s'", line)
 		case strings.ContainsAny(key, " \t"):
@@ -116,10 +118,10 @@ func readEnv(r io.Reader) ([]string, error) {
 			}
 		}
 	}
-	return env, lines.Err()
+	return env, nil
 }
 
-// pairs converts key=value strings to a map; a key alone has an empty value.
+// pairs converts key=value strings to a map. A key without "=" gets an empty value.
 func pairs(list []string) map[string]string {
 	m := make(map[string]string, len(list))
 	for _, item := range list {
@@ -129,7 +131,8 @@ func pairs(list []string) map[string]string {
 	return m
 }
 
-// byKey keeps the last key=value string for each key, at the position of the first.
+// byKey removes duplicate keys from a list of key=value strings. Each key keeps its last value, at the
+// position where the key first appeared.
 func byKey(list []string) []string {
 	at := map[string]int{}
 	var out []string
@@ -145,7 +148,7 @@ func byKey(list []string) []string {
 	return out
 }
 
-// hostsFile converts "name:address" to "address name", the format of /etc/hosts, which specs use.
+// hostsFile converts "name:address" to "address name". This is the /etc/hosts format, which service specs use.
 func hostsFile(list []string) []string {
 	var out []string
 	for _, item := range list {

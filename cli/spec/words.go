@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// ParseWords splits a command line like a shell: at blanks, unless they are quoted or escaped.
+// ParseWords splits a command line into words as a shell does: at whitespace that is not quoted or escaped.
 func ParseWords(line string) ([]string, error) {
 	var (
 		words   []string

@@ -14,17 +14,21 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
 	"shoal/cli/spec"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+	"shoal/service/manage"
 )
 
-// folderLabel marks the service of a stack that has no file.
+// folderLabel marks a service that "shoal deploy" created from a folder, without a stack file.
 const folderLabel = "com.shoal.build.folder"
 
-// folderStack is the file that such a stack would have. A new version takes over only once it runs,
-// unless the service has a volume that allows one writer: the cluster then stops the old task first.
+// folderStack is the implicit stack file for a folder that is deployed with "shoal deploy". A new version
+// replaces the old version only once it is running. The exception is a service with a volume that allows only
+// one writer: the cluster then stops the old task first.
 const folderStack = `services:
   web:
     build: .
@@ -34,20 +38,20 @@ const folderStack = `services:
       rollback_config: {order: start-first}
 `
 
-// FolderCommand is "shoal deploy".
+// FolderCommand returns the "shoal deploy" command.
 func FolderCommand() command.Spec {
 	return command.Spec{
-		Name: "deploy", Args: "DIR", Usage: "Build a folder with a Dockerfile on a node, and run it as a service",
+		Name: "deploy", Args: "DIR", Usage: "Build an image on a node from a folder with a Dockerfile, and run it as a service",
 		Arity: command.One, Run: runFolder,
 		Flags: append(rebuildFlags(),
 			flags.Many("build-arg", "", "list", "Set build-time variables", spec.ParseEnv),
 			flags.Bool("detach", "d", "Exit after the build instead of waiting for the service to converge"),
 			flags.Many("env", "e", "list", "Set environment variables", spec.ParseEnv),
 			flags.Text("file", "f", "Name of the Dockerfile").WithDefault(`"DIR/Dockerfile"`),
-			flags.Text("http", "", "Serve it at these hosts, such as app.example.com: the label "+api.HTTPLabel),
-			flags.Text("name", "", "Name of the stack; its service is NAME_web").WithDefault("the folder's"),
-			flags.Many("platform", "", "list", "Build only for these platforms, not for those of all nodes", platformList),
-			flags.Var("port", "", "port", "Port for HTTP requests, unless the image exposes exactly one", portNumber),
+			flags.Text("http", "", "Serve the service at these domains, such as app.example.com; sets the label "+api.HTTPLabel),
+			flags.Text("name", "", "Name of the stack; its service is named NAME_web").WithDefault("the folder's name"),
+			flags.Many("platform", "", "list", "Build only for these platforms instead of the platforms of all nodes", platformList),
+			flags.Var("port", "", "port", "Container port that receives HTTP requests; not needed if the image exposes exactly one port", portNumber),
 			flags.Many("publish", "p", "port", "Publish a port as a node port", spec.ParsePorts),
 			flags.Bool("quiet", "q", "Suppress progress output"),
 			flags.Uint("replicas", "Number of tasks"),
@@ -76,7 +80,7 @@ func portNumber(text string) (string, error) {
 	return text, nil
 }
 
-// buildSecret is a value of --secret, as docker build has it.
+// buildSecret is a parsed value of --secret, in the same syntax as in "docker build".
 type buildSecret struct{ id, file, variable string }
 
 func parseBuildSecret(text string) (s buildSecret, err error) {
@@ -89,7 +93,7 @@ func parseBuildSecret(text string) (s buildSecret, err error) {
 		case "env":
 			s.variable = value
 		default:
-			return s, fmt.Errorf("there is no field %q: write id=NAME,src=FILE or id=NAME,env=VARIABLE", key)
+			return s, fmt.Errorf("unknown field %q: use id=NAME,src=FILE or id=NAME,env=VARIABLE", key)
 		}
 	}
 	if s.id == "" || s.file != "" && s.variable != "" {
@@ -100,7 +104,7 @@ func parseBuildSecret(text string) (s buildSecret, err error) {
 
 func (s buildSecret) read() ([]byte, error) {
 	if s.file != "" {
-		return readBuildInput(s.file)
+		return deploy.ReadBuildInput(s.file)
 	}
 	name := cmp.Or(s.variable, s.id)
 	value, ok := os.LookupEnv(name)
@@ -111,9 +115,6 @@ func (s buildSecret) read() ([]byte, error) {
 }
 
 func runFolder(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if cli.Visitor != nil {
-		return errors.New("there are no folders to deploy from here")
-	}
 	dir, err := filepath.Abs(in.Args[0])
 	if err != nil {
 		return err
@@ -124,30 +125,38 @@ func runFolder(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	build, err := folderBuild(dir, in)
 	if err != nil {
-		return notBegun(ctx, cli, name, err)
+		return reportEarlyFailure(ctx, cli, name, err)
 	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
 	built, err := loadFolder(ctx, cli, in, name, dir)
 	if err != nil {
-		return notBegun(ctx, cli, name, err)
+		return reportEarlyFailure(ctx, cli, name, err)
+	}
+	claim := projectClaim{stack: name, origin: built.Origin, flag: "--name", named: in.Text("name") != "", adoptsUnknown: true}
+	if err := claim.check(ctx, cli); err != nil {
+		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
 	built.Services[0].Build = build
-	if err := newDeployment(cli, built, in).build(ctx, in); err != nil {
-		return notBegun(ctx, cli, name, err)
+	out, options := newPrinter(cli, in), optionsOf(cli, in)
+	options.Build.ReadFiles = true
+	options.Number = out.deployer().Announce(ctx, name)
+	if built, err = out.deployer().Build(ctx, built, options); err != nil {
+		return reportEarlyFailure(ctx, cli, name, err)
 	}
-	// A build takes long, and what others have set meanwhile stays, too.
+	// Load the service again. A build takes a long time, and changes that other users made during the build
+	// must be kept.
 	stack, err := loadFolder(ctx, cli, in, name, dir)
 	if err != nil {
-		return notBegun(ctx, cli, name, err)
+		return reportEarlyFailure(ctx, cli, name, err)
 	}
-	from := built.Services[0].Spec
-	setBuilt(&stack.Services[0].Spec, from.TaskTemplate.ContainerSpec.Image, from.Labels[api.BuildInputsLabel], from.TaskTemplate.Placement.Platforms)
-	return newDeployment(cli, stack, in).run(ctx, in)
+	deploy.CopyBuiltImage(&stack.Services[0].Spec, built.Services[0].Spec)
+	return out.result(out.deployer().Deploy(ctx, stack, options))
 }
 
-// loadFolder returns the stack of a folder: its service as it is now, with the flags applied, and nothing to build.
+// loadFolder returns the stack for a deployed folder. The stack contains the service's current spec with the
+// flags applied, and has no build section.
 func loadFolder(ctx context.Context, cli *command.CLI, in command.Input, name, dir string) (*compose.Stack, error) {
 	project, err := compose.Load(ctx, compose.Input{Name: name, Files: []string{"-"}, Stdin: strings.NewReader(folderStack), Dir: dir})
 	if err != nil {
@@ -159,14 +168,17 @@ func loadFolder(ctx context.Context, cli *command.CLI, in command.Input, name, d
 	}
 	web := &loaded.Services[0]
 	web.Build = nil
-	if err := continueFolder(ctx, cli, name, &web.Spec); err != nil {
+	if err := reuseFolderServiceSpec(ctx, cli, name, &web.Spec); err != nil {
 		return nil, err
 	}
-	// Without the positions in a file that the user has never seen.
-	return &compose.Stack{Name: name, Networks: loaded.Networks, Services: loaded.Services}, applyFolderFlags(&web.Spec, in)
+	// Return a new Stack without line positions, because they would refer to an implicit stack file that the
+	// user has never seen.
+	stack := &compose.Stack{Name: name, Networks: loaded.Networks, Services: loaded.Services, Origin: deploy.OriginOf(dir)}
+	return stack, applyFolderFlags(&web.Spec, in)
 }
 
-// folderName returns the stack's name: the given one, or the folder's as far as names allow.
+// folderName returns the stack's name: the name given with --name, or else the folder's name with invalid
+// characters replaced.
 func folderName(dir, given string) (string, error) {
 	other := func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_'
@@ -174,45 +186,48 @@ func folderName(dir, given string) (string, error) {
 	name := strings.Trim(strings.Join(strings.FieldsFunc(cmp.Or(given, strings.ToLower(filepath.Base(dir))), other), "-"), "-_")
 	switch {
 	case given != "" && name != given:
-		return "", fmt.Errorf("--name %q: a name has letters and digits, with - and _ between them", given)
+		return "", fmt.Errorf("--name %q: a name may only contain letters and digits, with - and _ between them", given)
 	case name == "":
-		return "", fmt.Errorf("%s gives no name for a stack: choose one with --name", dir)
+		return "", fmt.Errorf("cannot derive a stack name from %s: choose a name with --name", dir)
 	}
 	return name, nil
 }
 
 func folderBuild(dir string, in command.Input) (*compose.Build, error) {
 	b := &compose.Build{
-		Context: dir, File: cmp.Or(in.Text("file"), filepath.Join(dir, "Dockerfile")), Secrets: map[string][]byte{},
+		Context: dir, File: cmp.Or(in.Text("file"), filepath.Join(dir, "Dockerfile")), Secrets: map[string]secret.Bytes{},
 		Platforms:    slices.Concat(flags.Get[[][]string](in.Set, "platform")...),
 		BuildOptions: api.BuildOptions{Target: in.Text("target"), Args: map[string]string{}},
 	}
 	if info, err := os.Stat(dir); err != nil {
-		return nil, fmt.Errorf("there is no folder %s", dir)
+		return nil, fmt.Errorf("folder %s does not exist", dir)
 	} else if !info.IsDir() {
-		return nil, fmt.Errorf("%s is no folder; a stack file is deployed with \"shoal stack deploy -c FILE NAME\"", dir)
+		return nil, fmt.Errorf("%s is not a folder; to deploy a stack file, use \"shoal stack deploy -c FILE NAME\"", dir)
 	}
 	if _, err := os.Stat(b.File); err != nil {
-		return nil, fmt.Errorf("there is no %s: write one, or name another with --file", b.File)
+		return nil, fmt.Errorf("%s does not exist: create it, or specify another Dockerfile with --file", b.File)
 	}
 	for _, arg := range in.List("build-arg") {
-		if name, value, ok := strings.Cut(arg, "="); ok { // else it is not in the environment either
+		// A build argument without "=" was not found in the environment either, so it is skipped.
+		if name, value, ok := strings.Cut(arg, "="); ok {
 			b.Args[name] = value
 		}
 	}
 	for _, s := range flags.Get[[]buildSecret](in.Set, "secret") {
-		var err error
-		if b.Secrets[s.id], err = s.read(); err != nil {
+		data, err := s.read()
+		if err != nil {
 			return nil, fmt.Errorf("--secret %s: %w", s.id, err)
 		}
+		b.Secrets[s.id] = secret.NewBytes(data)
 	}
 	return b, nil
 }
 
-// continueFolder replaces a new service's spec with the present one, if there is one: with no file to say
-// otherwise, what earlier commands have set stays.
-func continueFolder(ctx context.Context, cli *command.CLI, stack string, web *swarm.ServiceSpec) error {
-	services, err := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: ofStack(stack)})
+// reuseFolderServiceSpec replaces a new service spec with the service's current spec, if the service already exists.
+// A folder deployment has no stack file that defines the service, so the settings from earlier commands are
+// kept.
+func reuseFolderServiceSpec(ctx context.Context, cli *command.CLI, stack string, web *swarm.ServiceSpec) error {
+	services, err := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: deploy.StackFilter(stack)})
 	if err != nil || len(services) == 0 {
 		return err
 	}
@@ -236,7 +251,7 @@ func applyFolderFlags(web *swarm.ServiceSpec, in command.Input) error {
 	}
 	if web.Labels[api.HTTPLabel] == "" {
 		if in.Changed("port") {
-			return errors.New("--port is where requests for --http go; --publish opens a port on the nodes")
+			return errors.New("--port requires --http, because it sets the container port for HTTP requests; to open a port on the nodes, use --publish")
 		}
 		delete(web.Labels, api.HTTPLabel)
 		delete(web.Labels, api.HTTPLabel+".port")
@@ -254,7 +269,7 @@ func applyFolderFlags(web *swarm.ServiceSpec, in command.Input) error {
 		web.EndpointSpec.Ports = slices.Concat(flags.Get[[][]swarm.PortConfig](in.Set, "publish")...)
 	}
 	if in.Changed("replicas") {
-		return spec.Scale(&web.Mode, flags.Get[uint64](in.Set, "replicas"))
+		return manage.SetReplicas(&web.Mode, flags.Get[uint64](in.Set, "replicas"))
 	}
 	return nil
 }

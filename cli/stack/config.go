@@ -6,22 +6,22 @@ import (
 	"fmt"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
+	"shoal/service/compose"
 )
 
 func configFlags() flags.Set {
 	return fileFlags(
 		flags.Text("format", "", `Format the output of --variables: "table", "json" or a Go template`),
 		flags.Bool("skip-interpolation", "", "Skip interpolation and output only merged config"),
-		flags.Bool("variables", "", "List the variables of the stack, with their defaults and meaning"),
+		flags.Bool("variables", "", "List the variables of the stack, with their defaults and descriptions"),
 	)
 }
 
 func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if len(in.Args) > 0 && !isArtifact(in.Args[0]) {
-		return fmt.Errorf("%q does not begin with oci://: a file follows -c", in.Args[0])
+		return fmt.Errorf("%q does not begin with oci://: to specify a file, use -c", in.Args[0])
 	}
 	if in.Changed("format") && !in.Bool("variables") {
 		return errors.New("--format needs --variables")
@@ -45,12 +45,13 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	cli.Warn(append(project.Warnings, project.IgnoredBuilds()...))
+	warn(cli, append(project.Warnings, project.IgnoredBuilds()...)...)
 	_, err = format.ForPrograms(cli.Out).Write(text)
 	return err
 }
 
-// variableTable has the fields of "docker compose config --variables", and two more.
+// variableTable returns a table of the variables in a stack file. The table has the fields of "docker compose
+// config --variables", and the additional fields Secret and Meaning.
 func variableTable(all []compose.Declared) format.Table {
 	t := format.Table{
 		Headers: map[string]string{

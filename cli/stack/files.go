@@ -11,12 +11,13 @@ import (
 	"strings"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
 	"shoal/cli/registry"
+	"shoal/service/compose"
+	"shoal/service/deploy"
 )
 
-// fileCommands work with stack files, without a cluster.
+// fileCommands returns the commands that work on stack files and do not need a cluster.
 func fileCommands() []command.Spec {
 	return []command.Spec{
 		{
@@ -24,7 +25,7 @@ func fileCommands() []command.Spec {
 			Flags: configFlags(), Arity: command.Arity{Max: 1}, Run: hidingDecrypted(runConfig, always),
 		},
 		{
-			Name: "publish", Args: "REPOSITORY[:TAG]", Usage: "Store a stack in a registry, as docker compose publish does",
+			Name: "publish", Args: "REPOSITORY[:TAG]", Usage: "Publish a stack to a registry, as docker compose publish does",
 			Flags: publishFlags(), Arity: command.One, Run: hidingDecrypted(runPublish, always),
 		},
 	}
@@ -34,17 +35,32 @@ func fileCommands() []command.Spec {
 func fileFlags(more ...*flags.Flag) flags.Set {
 	return append(flags.Set{
 		flags.List("compose-file", "c", `Path to a Compose file, or "-" to read from stdin`),
-		flags.Bool("decrypt", "", "Decrypt files of secrets and variables that are encrypted with SOPS or age"),
+		flags.Bool("compose", "", `Use the semantics of Docker Compose, as "shoal up" does, instead of those of Swarm`),
+		decryptFlag(),
 		flags.Many("env", "", "list", "Set a variable for the Compose file: NAME=VALUE", variable),
-		flags.List("env-file", "", "Read variables for the Compose file from a file, beside the environment"),
+		flags.List("env-file", "", "Read variables for the Compose file from a file, in addition to the environment"),
 		insecureFlag(),
-		flags.List("profile", "", "Deploy services of this profile, too"),
-		flags.Many("set", "", "list", "Set a variable that the Compose file must use: NAME=VALUE, or NAME to pass it from the environment", setting),
+		flags.List("profile", "", "Also deploy the services of this Compose profile"),
+		flags.Many("set", "", "list", "Set a variable, and fail if the Compose file does not use it: "+
+			"NAME=VALUE, or NAME to take the value from the environment", setting),
 	}, more...)
 }
 
+func decryptFlag() *flags.Flag {
+	return flags.Bool("decrypt", "", "Decrypt secret files and variable files that are encrypted with SOPS or age")
+}
+
+// semanticsOf returns the semantics that the --compose flag selects.
+func semanticsOf(asCompose bool) compose.Semantics {
+	if asCompose {
+		return compose.ComposeSemantics
+	}
+	return compose.SwarmSemantics
+}
+
 func insecureFlag() *flags.Flag {
-	return flags.Many("insecure-registry", "", "list", "Allow plain HTTP and any certificate for a registry with stacks: HOST[:PORT]", func(host string) (string, error) {
+	return flags.Many("insecure-registry", "", "list", "Allow plain HTTP and unverified certificates for a registry that stores "+
+		"stacks: HOST[:PORT]", func(host string) (string, error) {
 		if host == "" || strings.Contains(host, "/") {
 			return "", errors.New("must be HOST or HOST:PORT")
 		}
@@ -66,19 +82,22 @@ func setting(text string) (string, error) {
 	return text, nil
 }
 
-// stackArgs and stackArity describe the arguments that stackOf takes.
+// stackArgs and stackArity give the usage text and the allowed number of the command-line arguments that
+// select a stack, which the function stackOf parses.
 const stackArgs = "STACK | oci://REFERENCE [STACK]"
 
 var stackArity = command.Arity{Min: 1, Max: 2}
 
-// stackFiles are the Compose files of a command, with their variables.
+// stackFiles holds the Compose files given to a command, with their variables.
 type stackFiles struct {
-	cli    *command.CLI
-	input  compose.Input
-	source string // see compose.Stack.Source
+	cli   *command.CLI
+	input compose.Input
+	// source identifies the git commit or registry artifact that the Compose files came from. It is empty for
+	// local files.
+	source string
 }
 
-// stackOf returns the files and the name of the stack that a command's arguments and flags name.
+// stackOf returns the Compose files and the stack name that a command's arguments and flags specify.
 func stackOf(ctx context.Context, cli *command.CLI, in command.Input) (files *stackFiles, name string, err error) {
 	var artifact []string
 	names := in.Args
@@ -86,7 +105,7 @@ func stackOf(ctx context.Context, cli *command.CLI, in command.Input) (files *st
 		artifact, names = names[:1], names[1:]
 	}
 	if len(names) > 1 {
-		return nil, "", fmt.Errorf("%q and %q cannot both name the stack: the arguments are %s, and a file follows -c", names[0], names[1], stackArgs)
+		return nil, "", fmt.Errorf("%q and %q cannot both be the stack name: the arguments are %s; to specify a file, use -c", names[0], names[1], stackArgs)
 	}
 	if err := validStacks(names); err != nil {
 		return nil, "", err
@@ -105,7 +124,7 @@ func stackOf(ctx context.Context, cli *command.CLI, in command.Input) (files *st
 	repository, _, _ = strings.Cut(repository, ":")
 	name = cmp.Or(name, repository)
 	if err := validStacks([]string{name}); err != nil {
-		return nil, "", fmt.Errorf("%s: %w: name the stack after the reference", a.Name, err)
+		return nil, "", fmt.Errorf("%s: %w: specify a stack name as the argument after the oci:// reference", a.Name, err)
 	}
 	fmt.Fprintf(cli.Err, "Stack %s from %s\n", name, files.source)
 	return files, name, nil
@@ -113,45 +132,49 @@ func stackOf(ctx context.Context, cli *command.CLI, in command.Input) (files *st
 
 func isArtifact(file string) bool { return strings.HasPrefix(file, registry.Scheme) }
 
-// openFiles collects what loading needs, and fetches artifacts. The files of the flags override the first ones.
+// openFiles collects the inputs that are needed to load a stack, and pulls OCI artifacts. The Compose files
+// in the parameter named "first" are loaded first, so files given with --compose-file override them.
 func openFiles(ctx context.Context, cli *command.CLI, in command.Input, first []string) (f *stackFiles, err error) {
 	f = &stackFiles{cli: cli, input: compose.Input{
 		Files: slices.Concat(first, namedFiles(in)), Stdin: cli.In, EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
-		Keys: keysFor(cli, in), Decrypted: cli.Decrypted, Verbatim: in.Bool("skip-interpolation"), Alone: cli.Visitor != nil,
+		Keys: keysFor(cli, in), Decrypted: cli.Decrypted, Verbatim: in.Bool("skip-interpolation"),
+		Semantics: semanticsOf(in.Bool("compose")),
 	}}
-	if cli.Visitor == nil { // else it is not the user's
-		if f.input.Dir, err = os.Getwd(); err != nil {
-			return nil, err
-		}
+	if f.input.Dir, err = os.Getwd(); err != nil {
+		return nil, err
 	}
-	if cli.Checkout != nil {
-		f.input.Remote, f.input.KeysFlag, f.source = true, "--age-secret", cli.Checkout.Source
-	}
-	if profiles := os.Getenv("COMPOSE_PROFILES"); profiles != "" && atUser(cli) {
+	fromRegistry := slices.ContainsFunc(f.input.Files, isArtifact)
+	// Other stacks get this variable with the rest of the environment.
+	if profiles := os.Getenv("COMPOSE_PROFILES"); profiles != "" && fromRegistry {
 		f.input.Profiles = append(f.input.Profiles, strings.Split(profiles, ",")...)
 	}
-	if err := f.setVariables(in, !slices.ContainsFunc(f.input.Files, isArtifact)); err != nil {
+	if err := f.setVariables(in, !fromRegistry); err != nil {
 		return nil, err
 	}
 	return f, f.fetch(ctx, registry.Client{Insecure: in.List("insecure-registry")})
 }
 
-func namedFiles(in command.Input) (files []string) {
-	for _, list := range in.List("compose-file") { // Docker's flag allows comma-separated lists
+// namedFiles returns the Compose files that the flags name. A command has only one of the two flags.
+func namedFiles(in command.Input) []string {
+	return append(splitFiles(in.List("compose-file")), in.List("file")...)
+}
+
+func splitFiles(lists []string) (files []string) {
+	for _, list := range lists { // Docker's flag allows comma-separated lists
 		files = append(files, strings.Split(list, ",")...)
 	}
 	return files
 }
 
-// atUser reports whether the environment, the logins and the network of this process are the user's.
-func atUser(cli *command.CLI) bool { return cli.Visitor == nil && cli.Checkout == nil }
-
-// setVariables sets the variables for interpolation. Unless they inherit the environment, only --set passes any of it.
+// setVariables sets the variables for interpolation in Compose files. If inherit is false, the process's
+// environment variables are available only when they are passed with --set.
 func (f *stackFiles) setVariables(in command.Input, inherit bool) error {
-	var environ []string
-	if atUser(f.cli) {
-		environ = os.Environ()
-	}
+	return f.setVariablesFrom(os.Environ(), in.List("env"), in.List("set"), inherit)
+}
+
+// setVariablesFrom sets the variables for interpolation in Compose files, from the given environment
+// variables and the values of the --env and --set flags.
+func (f *stackFiles) setVariablesFrom(environ, variables, settings []string, inherit bool) error {
 	own, env := map[string]string{}, map[string]string{}
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
@@ -161,11 +184,11 @@ func (f *stackFiles) setVariables(in command.Input, inherit bool) error {
 			f.input.Withheld = append(f.input.Withheld, name)
 		}
 	}
-	for _, pair := range in.List("env") {
+	for _, pair := range variables {
 		name, value, _ := strings.Cut(pair, "=")
 		env[name] = value
 	}
-	for _, pair := range in.List("set") {
+	for _, pair := range settings {
 		name, value, err := settingOf(pair, func(name string) (string, bool) { value, ok := own[name]; return value, ok })
 		if err != nil {
 			return err
@@ -176,26 +199,27 @@ func (f *stackFiles) setVariables(in command.Input, inherit bool) error {
 	return nil
 }
 
-// settingOf reads a value of --set: NAME=VALUE, or the NAME of a variable in an environment.
+// settingOf parses a value of --set: NAME=VALUE, or only NAME, which takes the value from the given environment.
 func settingOf(text string, environment func(string) (string, bool)) (name, value string, err error) {
 	name, value, given := strings.Cut(text, "=")
 	if !given {
 		if value, given = environment(name); !given {
-			err = fmt.Errorf("--set %s: the environment has no such variable: write %[1]s=VALUE", name)
+			err = fmt.Errorf("--set %s: the variable is not set in the environment: use %[1]s=VALUE", name)
 		}
 	}
 	return name, value, err
 }
 
-// fetch pulls the artifacts among the files.
+func errNoArtifacts(file string) error {
+	return fmt.Errorf("%s: stacks from registries cannot be used here: deploy the stack from the command line", file)
+}
+
+// fetch pulls the Compose files that are OCI artifacts (oci:// references) from their registries.
 func (f *stackFiles) fetch(ctx context.Context, from registry.Client) error {
 	f.input.Artifacts = map[string]*compose.Artifact{}
 	for _, file := range f.input.Files {
 		if !isArtifact(file) {
 			continue
-		}
-		if !atUser(f.cli) {
-			return fmt.Errorf("%s: stacks from registries cannot be used here: deploy it in a shell", file)
 		}
 		ref, err := registry.ParseReference(file)
 		if err != nil {
@@ -214,15 +238,24 @@ func (f *stackFiles) fetch(ctx context.Context, from registry.Client) error {
 // load converts the files to a stack, and prints warnings about settings that are ignored.
 func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, error) {
 	f.input.Name = name
+	if f.input.Discovery == nil {
+		var err error
+		if f.input.Discovery, err = compose.Discover(f.input); err != nil {
+			return nil, err
+		}
+	}
 	project, err := compose.Load(ctx, f.input)
 	if err != nil {
 		return nil, err
 	}
 	stack, err := project.Stack(name)
-	f.cli.Warn(project.Warnings)
+	warn(f.cli, project.Warnings...)
 	if err != nil {
 		return nil, err
 	}
 	stack.Source = f.source
+	if f.input.Semantics == compose.ComposeSemantics && f.source == "" {
+		stack.Origin = deploy.OriginOf(f.input.Discovery.Dir)
+	}
 	return stack, stack.Refused()
 }

@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"shoal/internal/test/golden"
+	"shoal/service/deploy"
 )
 
 // TestFormats pins the fields that --format templates can use.
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
-		"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(Plan),
+		"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(deploy.Plan),
 		"releases": historyTable(nil, false).Headers, "variables": variableTable(nil).Headers,
 	})
 }

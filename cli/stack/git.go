@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -15,31 +13,30 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/service/deploy"
 )
-
-// gitStacks is the path of the stacks that follow a repository.
-const gitStacks = "/shoal/git-stacks"
-
-func gitPath(stack string) string { return gitStacks + "/" + url.PathEscape(stack) }
 
 func gitFlags() flags.Set {
 	return flags.Set{
-		flags.Text("git", "", "Address of a repository: the managers deploy its present commit, and each later one"),
-		flags.Text("ref", "", "Branch, tag or commit of --git (default its default branch)"),
-		flags.Text("path", "", "Folder of --git that has the Compose file"),
-		flags.Text("git-secret", "", "Secret with an SSH key, TOKEN or USER:TOKEN for --git"),
-		flags.Text("git-status-secret", "", "Secret with a token that sets the status of commits (default --git-secret)"),
-		flags.Text("git-host-key", "", "Fingerprint of the SSH server (default the first that it shows)"),
-		flags.Text("age-secret", "", "Secret with the age keys that decrypt files of --git"),
+		flags.Text("git", "", "URL of a git repository; the managers deploy its current commit and every later commit"),
+		flags.Text("ref", "", "Branch, tag or commit of the --git repository (default: the repository's default branch)"),
+		flags.Text("path", "", "Directory in the --git repository that contains the Compose file"),
+		flags.Text("git-secret", "", "Name of the secret with the credentials for --git: an SSH key, TOKEN or USER:TOKEN"),
+		flags.Text("git-status-secret", "", "Name of the secret with the token used to report commit statuses to the git server (default --git-secret)"),
+		flags.Text("git-status-url", "", "Base URL of the git server's API for commit statuses (default: derived from --git)"),
+		flags.Text("git-host-key", "", "Fingerprint of the git server's SSH host key (default: trust the first key that the server presents)"),
+		flags.Text("age-secret", "", "Name of the secret with the age keys that decrypt files in the --git repository"),
 	}
 }
 
-// withGit are the other flags of stack deploy that can be given with --git.
-var withGit = []string{"compose-file", "env", "set", "env-file", "profile", "prune", "build", "resolve-image", "timeout", "detach", "quiet"}
+// flagsAllowedWithGit lists the other "stack deploy" flags that can be combined with --git.
+var flagsAllowedWithGit = []string{
+	"compose", "compose-file", "env", "set", "env-file", "profile", "prune", "build", "resolve-image", "timeout", "detach", "quiet",
+}
 
-// checkGitFlags refuses flags that would have no effect.
+// checkGitFlags rejects git flags that are given without --git, and other flags that would have no effect with --git.
 func checkGitFlags(in command.Input) error {
 	own := gitFlags().Names()
 	for _, name := range in.Names() {
@@ -48,17 +45,18 @@ func checkGitFlags(in command.Input) error {
 		case !git && slices.Contains(own, name):
 			return fmt.Errorf("--%s needs --git", name)
 		case git && name == "with-registry-auth":
-			return errors.New(`--with-registry-auth cannot be used with --git: log the cluster in with "shoal registry login"`)
+			return errors.New(`--with-registry-auth cannot be used with --git: store the registry credentials in the cluster with "shoal registry login"`)
 		case git && name == "decrypt":
-			return errors.New("--decrypt cannot be used with --git: put the keys into a secret, and name that with --age-secret")
-		case git && !slices.Contains(own, name) && !slices.Contains(withGit, name):
+			return errors.New("--decrypt cannot be used with --git: put the decryption keys into a secret, and pass its name to --age-secret")
+		case git && !slices.Contains(own, name) && !slices.Contains(flagsAllowedWithGit, name):
 			return fmt.Errorf("--%s cannot be used with --git", name)
 		}
 	}
 	return nil
 }
 
-// deployFromGit has the managers follow a repository, and shows their deployment of its present commit.
+// deployFromGit tells the managers to deploy a stack from a git repository, and shows the progress of
+// deploying the current commit.
 func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if len(in.Args) > 1 || isArtifact(in.Args[0]) {
 		return errors.New("with --git, the only argument is the name of the stack")
@@ -71,28 +69,32 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 		Credentials: in.Text("git-secret"), StatusToken: in.Text("git-status-secret"), AgeKeys: in.Text("age-secret"),
 		Files: in.List("compose-file"), Env: in.List("env"), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
 		Prune: in.Bool("prune"), Build: in.Bool("build"), ResolveImage: in.Text("resolve-image"), Timeout: flags.Get[time.Duration](in.Set, "timeout"),
+		Compose: in.Bool("compose"), StatusURL: in.Text("git-status-url"),
 	}
 	for _, setting := range in.List("set") {
 		name, value, err := settingOf(setting, os.LookupEnv)
 		if err != nil {
-			return notBegun(ctx, cli, spec.Stack, err)
+			return reportEarlyFailure(ctx, cli, spec.Stack, err)
 		}
 		spec.Set = append(spec.Set, name+"="+value)
 	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
-	var g api.GitStatus
-	if err := cli.Ask(ctx, http.MethodPost, gitStacks, spec, &g); err != nil {
-		return notBegun(ctx, cli, spec.Stack, err)
+	g, err := setGitStack(ctx, cli, spec)
+	if err != nil {
+		return reportEarlyFailure(ctx, cli, spec.Stack, err)
+	}
+	if g.StatusURL != spec.StatusURL {
+		warn(cli, "--git-status-url is ignored, because the leader runs an older version of shoal")
 	}
 	if spec.Credentials != "" && strings.HasPrefix(spec.URL, "http://") {
-		cli.Warn([]string{"over http://, the credentials are not encrypted"})
+		warn(cli, "the git credentials are sent unencrypted because the repository URL uses http://")
 	}
 	if !in.Bool("quiet") {
-		fmt.Fprintf(cli.Out, "Stack %s follows %s\n", g.Stack, followed(&g.GitSpec))
+		fmt.Fprintf(cli.Out, "Stack %s is deployed automatically from %s\n", g.Stack, deploy.Followed(&g.GitSpec))
 		if g.HostKey != "" && spec.HostKey == "" {
-			fmt.Fprintf(cli.Out, "The server's host key is %s; no other one will be accepted\n", g.HostKey)
+			fmt.Fprintf(cli.Out, "The git server's SSH host key is %s; no other key will be accepted\n", g.HostKey)
 		}
 	}
 	if in.Bool("detach") {
@@ -101,21 +103,21 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	return awaitCommit(ctx, cli, g.GitStack, in.Bool("quiet"))
 }
 
-// followed names what a stack follows.
-func followed(s *api.GitSpec) string {
-	if s.Ref == "" {
-		return s.URL
+// setGitStack stores the settings of a git stack. An older leader refuses --compose as a field that it does not know.
+func setGitStack(ctx context.Context, cli *command.CLI, spec api.GitSpec) (api.GitStatus, error) {
+	g, err := cli.Cluster().SetGitStack(ctx, spec)
+	if spec.Compose && errdefs.IsNotImplemented(err) {
+		err = errors.New("a manager runs an older version of shoal that does not support --compose together with --git: upgrade the managers first")
 	}
-	return s.Ref + " of " + s.URL
+	return g, err
 }
 
-// awaitCommit prints the output of the deployment that a request has led to, and returns its result.
+// awaitCommit waits for the git deployment that the request triggered, prints its output, and returns its result.
 func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quiet bool) error {
 	var shown api.GitDeployment
 	answered := time.Now()
 	for range notify.Every(ctx, command.PollEvery) {
-		var g api.GitStatus
-		err := cli.Ask(ctx, http.MethodGet, gitPath(asked.Stack), nil, &g)
+		g, err := cli.Cluster().GitStack(ctx, asked.Stack)
 		switch {
 		case err == nil:
 			answered = time.Now()
@@ -129,7 +131,7 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 			return fmt.Errorf("repository %s: %s; the managers try again each minute", g.URL, g.Problem)
 		}
 		if !quiet {
-			fmt.Fprint(cli.Out, news(&shown, g.Last))
+			fmt.Fprint(cli.Out, outputSince(&shown, g.Last))
 			shown = *g.Last
 		}
 		switch last := g.Last; last.State {
@@ -137,7 +139,7 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 		case api.GitDeployed:
 			return nil
 		case api.GitRefused:
-			return command.ExitError{Code: last.ExitCode, Msg: last.String() + "\nNothing was changed. The stack gets the next commit."}
+			return command.ExitError{Code: last.ExitCode, Msg: last.String() + "\nNothing was changed. The next commit will be deployed automatically."}
 		default:
 			return command.ExitError{Code: last.ExitCode, Msg: last.String()}
 		}
@@ -148,8 +150,8 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 	return nil
 }
 
-// news returns what a deployment has printed since an earlier look.
-func news(was, is *api.GitDeployment) string {
+// outputSince returns the output that a git deployment has printed since the previous poll.
+func outputSince(was, is *api.GitDeployment) string {
 	text, seen := "", was.Skipped+len(was.Output)
 	if !was.StartedAt.Equal(is.StartedAt) {
 		text, seen = fmt.Sprintf("Deploying commit %s: %s\n", api.ShortCommit(is.Commit), is.Subject), 0
@@ -158,49 +160,4 @@ func news(was, is *api.GitDeployment) string {
 		text, seen = text+"...\n", is.Skipped
 	}
 	return text + is.Output[min(seen-is.Skipped, len(is.Output)):]
-}
-
-// usualFiles are the names of Compose files, in the order in which they are looked for.
-var usualFiles = []string{"compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "stack.yaml", "stack.yml", "docker-stack.yml"}
-
-// CommitArgs returns the command line that deploys a commit. It is called at the top of the commit's files, and
-// changes to the folder that the command runs in.
-func CommitArgs(s api.GitSpec) ([]string, error) {
-	if err := os.Chdir(s.Path); err != nil {
-		return nil, fmt.Errorf("--path %s: the commit has no such folder", s.Path)
-	}
-	if len(s.Files) == 0 {
-		i := slices.IndexFunc(usualFiles, func(name string) bool { _, err := os.Stat(name); return err == nil })
-		if i < 0 {
-			return nil, fmt.Errorf("folder %s has no %s: name the file with --compose-file, or another folder with --path", s.Path, api.OrList(usualFiles...))
-		}
-		s.Files = usualFiles[i : i+1]
-	}
-	args := []string{"stack", "deploy", "--timeout=" + s.ConvergeWithin().String()}
-	add := func(flag string, values ...string) {
-		for _, value := range values {
-			if value != "" {
-				args = append(args, "--"+flag+"="+value)
-			}
-		}
-	}
-	add("compose-file", s.Files...)
-	add("env", s.Env...)
-	add("set", s.Set...)
-	add("env-file", s.EnvFiles...)
-	add("profile", s.Profiles...)
-	add("resolve-image", s.ResolveImage)
-	add("prune", fmt.Sprint(s.Prune))
-	if s.Build {
-		add("build", "true")
-	}
-	return append(args, "--", s.Stack), nil
-}
-
-// warnIfFollowed says that the next commit takes back a deployment or rollback by hand.
-func (d *deployment) warnIfFollowed(ctx context.Context) {
-	var g api.GitStatus
-	if d.Checkout == nil && d.Ask(ctx, http.MethodGet, gitPath(d.stack.Name), nil, &g) == nil {
-		d.Warn([]string{fmt.Sprintf("stack %s follows %s, and gets its next commit: \"shoal stack unfollow %[1]s\" ends that", g.Stack, followed(&g.GitSpec))})
-	}
 }

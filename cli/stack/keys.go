@@ -8,33 +8,22 @@ import (
 	"runtime"
 
 	"shoal/cli/command"
-	"shoal/cli/compose/encrypted"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
+	"shoal/service/compose/encrypted"
 )
 
-// decrypts reports whether a command may have keys for encrypted files.
-func decrypts(cli *command.CLI, in command.Input) bool {
-	return cli.Checkout != nil && !cli.Checkout.AgeKeys.IsZero() || in.Bool("decrypt")
-}
-
-// keysFor returns the keys for encrypted files, or nil if these are to stay encrypted.
+// keysFor returns the keys that decrypt encrypted files, or nil if the files must stay encrypted.
 func keysFor(cli *command.CLI, in command.Input) *encrypted.Keys {
-	switch {
-	case cli.Checkout != nil && !cli.Checkout.AgeKeys.IsZero():
-		keys := &encrypted.Keys{}
-		_ = keys.Add("the stack's age keys", cli.Checkout.AgeKeys) // reported if no key fits
-		return keys
-	case !in.Bool("decrypt"):
+	if !in.Bool("decrypt") {
 		return nil
-	case !atUser(cli):
-		return &encrypted.Keys{}
 	}
 	return userKeys()
 }
 
-// userKeys reads the keys where sops looks for them. Keys reports what is wrong with a place if no key fits.
+// userKeys reads decryption keys from the same locations as sops. Problems with a location are only reported
+// if no key can decrypt a file.
 func userKeys() *encrypted.Keys {
-	keys := &encrypted.Keys{Hint: "name the file of a key that fits with SOPS_AGE_KEY_FILE"}
+	keys := &encrypted.Keys{Hint: "set SOPS_AGE_KEY_FILE to a file that contains a matching key"}
 	if text := command.Env("SOPS_AGE_KEY", ""); text != "" {
 		_ = keys.Add("SOPS_AGE_KEY", secret.New(text))
 	}

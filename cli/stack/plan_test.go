@@ -4,18 +4,20 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/deploy"
 )
 
-// TestPlanHint: a plan shows how to deploy it, unless the cluster would refuse a part.
+// TestPlanHint checks that a deployment plan shows the command that applies the plan, unless the cluster
+// would reject one of the changes.
 func TestPlanHint(t *testing.T) {
-	const hint = "To deploy only while this is so: shoal stack deploy --if-index 7 ... shop\n"
+	const hint = "To deploy only if the stack has not changed since this plan: shoal stack deploy --if-index 7 ... shop\n"
 	for refused, want := range map[string]bool{"": true, "port '80' is already in use": false} {
-		p := Plan{Stack: "shop", Index: 7, Changes: []Change{
-			{Action: Create, Kind: "network", Name: "shop_default"},
-			{Action: Create, Kind: "service", Name: "shop_web", Preview: &api.Preview{Refused: refused}},
+		p := &deploy.Plan{Stack: "shop", Index: 7, Changes: []deploy.Change{
+			{Action: deploy.Create, Kind: "network", Name: "shop_default"},
+			{Action: deploy.Create, Kind: "service", Name: "shop_web", Preview: &api.Preview{Refused: refused}},
 		}}
-		if text := p.page().String(); strings.Contains(text, hint) != want {
+		if text := planPage(p).String(); strings.Contains(text, hint) != want {
 			t.Errorf("refused %q: the hint should be there: %v\n%s", refused, want, text)
 		}
 	}

@@ -9,20 +9,21 @@ import (
 	"strings"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
 	"shoal/cli/registry"
+	"shoal/service/compose"
 )
 
 func publishFlags() flags.Set {
 	return flags.Set{
 		flags.List("compose-file", "c", `Path to a Compose file, or "-" to read from stdin`),
-		flags.Bool("decrypt", "", "Decrypt files of variables to check the stack; they are published encrypted"),
+		flags.Bool("decrypt", "", "Decrypt env files in order to validate the stack; the files are still published encrypted"),
 		insecureFlag(),
-		flags.Var("oci-version", "", "string", `Version of the artifact's format: "1.0" or "1.1"`, flags.OneOf([]string{"1.0", "1.1"})).WithDefault("1.1 if the registry accepts it"),
-		flags.Bool("resolve-image-digests", "", "Pin images to the digests that they have now"),
-		flags.Many("set", "", "list", "Check the stack with this value of a variable, which is not published: NAME=VALUE", setting),
-		flags.Bool("with-env", "", "Publish files of env_file, and values that look like credentials"),
+		flags.Var("oci-version", "", "string", `Version of the artifact's format: "1.0" or "1.1"`, flags.OneOf([]string{"1.0", "1.1"})).
+			WithDefault("1.1 if the registry accepts it"),
+		flags.Bool("resolve-image-digests", "", "Pin images to their current digests"),
+		flags.Many("set", "", "list", "Set a variable only to validate the stack; the value is not published: NAME=VALUE", setting),
+		flags.Bool("with-env", "", "Also publish env_file files, and values that look like credentials"),
 	}
 }
 
@@ -32,11 +33,11 @@ func runPublish(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if strings.Contains(in.Args[0], "@") {
-		return fmt.Errorf("%s has a digest, which only results from publishing: name a tag", in.Args[0])
+		return fmt.Errorf("cannot publish to %s because the reference has a digest: specify a tag instead", in.Args[0])
 	}
 	f := stackFiles{cli: cli, input: compose.Input{Files: namedFiles(in), Stdin: cli.In, Keys: keysFor(cli, in), Decrypted: cli.Decrypted}}
 	if i := slices.IndexFunc(f.input.Files, isArtifact); i >= 0 {
-		return fmt.Errorf("%s is published already: only files can be", f.input.Files[i])
+		return fmt.Errorf("%s is already published: only local Compose files can be published", f.input.Files[i])
 	}
 	if f.input.Dir, err = os.Getwd(); err != nil {
 		return err
@@ -48,7 +49,7 @@ func runPublish(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	cli.Warn(packed.Warnings)
+	warn(cli, packed.Warnings...)
 	to := registry.Client{Insecure: in.List("insecure-registry")}
 	if in.Bool("resolve-image-digests") {
 		if err := pinImages(ctx, cli, to, packed); err != nil {
@@ -65,7 +66,7 @@ func runPublish(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func pinImages(ctx context.Context, cli *command.CLI, from registry.Client, packed *compose.Packed) (err error) {
 	for _, service := range packed.Unpinned {
-		fmt.Fprintf(cli.Err, "services.%s.image is not pinned: its variables would have no effect\n", service)
+		fmt.Fprintf(cli.Err, "services.%s.image is not pinned, because pinning would override the variables in the image name\n", service)
 	}
 	pinned := map[string]string{}
 	for _, service := range slices.Sorted(maps.Keys(packed.Images)) {

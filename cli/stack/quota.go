@@ -4,34 +4,49 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
 	"shoal/service/quota"
 )
 
-// QuotaCommands are those of "shoal quota".
+// QuotaCommands returns the subcommands of "shoal quota".
 func QuotaCommands() []command.Spec {
 	set := flags.Set{
-		flags.CPUs("cpus", "CPUs that its services may reserve together (0 removes the limit)"),
-		flags.Bytes("memory", "Memory that its services may reserve together (0 removes the limit)"),
-		flags.Many("ports", "", "list", `Ports that it may publish, such as 8000-8099,9000 ("" removes the limit)`, api.ParsePortRanges),
-		flags.Int("tasks", "Tasks that may run at once (0 removes the limit)"),
+		flags.CPUs("cpus", "Total CPUs that the stack's services may reserve (0 removes the limit)"),
+		flags.Bytes("memory", "Total memory that the stack's services may reserve (0 removes the limit)"),
+		flags.Many("ports", "", "list", `Ports that the stack may publish, such as 8000-8099,9000 ("" removes the limit)`, api.ParsePortRanges),
+		flags.Int("tasks", "Maximum number of tasks that the stack may run at once (0 removes the limit)"),
 	}
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display stacks")}
+	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display stack names")}
 	return []command.Spec{
-		{Name: "set", Args: "STACK", Usage: "Limit what the services of a stack use together", Flags: set, Arity: command.One, Flagged: true, Run: runQuotaSet},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List quotas, and what is used of them", Flags: list, Arity: command.None, Run: runQuotaList},
+		{
+			Name:    "set",
+			Args:    "STACK",
+			Usage:   "Set limits on the total resources that the services of a stack can use",
+			Flags:   set,
+			Arity:   command.One,
+			Flagged: true,
+			Run:     runQuotaSet,
+		},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List quotas and their current usage", Flags: list, Arity: command.None, Run: runQuotaList},
 		{
 			Name: "inspect", Args: "STACK [STACK...]", Usage: "Display the quotas of one or more stacks, and what each service uses",
 			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)}, Arity: command.AtLeastOne, Run: runQuotaInspect,
 		},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "STACK [STACK...]", Usage: "Remove the quotas of one or more stacks", Arity: command.AtLeastOne, Run: runQuotaRemove},
+		{
+			Name:    "rm",
+			Aliases: []string{"remove"},
+			Args:    "STACK [STACK...]",
+			Usage:   "Remove the quotas of one or more stacks",
+			Arity:   command.AtLeastOne,
+			Run:     runQuotaRemove,
+		},
 	}
 }
 
@@ -49,8 +64,8 @@ func runQuotaSet(ctx context.Context, cli *command.CLI, in command.Input) error 
 	if in.Changed("ports") {
 		change.Ports = append([]api.PortRange{}, slices.Concat(flags.Get[[][]api.PortRange](in.Set, "ports")...)...)
 	}
-	var answer struct{ Warnings []string }
-	if err := cli.Ask(ctx, http.MethodPost, "/shoal/quotas", change, &answer); err != nil {
+	answer, err := cli.Cluster().SetQuota(ctx, change)
+	if err != nil {
 		return err
 	}
 	cli.Warn(answer.Warnings)
@@ -59,8 +74,8 @@ func runQuotaSet(ctx context.Context, cli *command.CLI, in command.Input) error 
 }
 
 func runQuotaList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	var found []api.QuotaStatus
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/quotas", nil, &found); err != nil {
+	found, err := cli.Cluster().Quotas(ctx)
+	if err != nil {
 		return err
 	}
 	slices.SortStableFunc(found, func(a, b api.QuotaStatus) int { return format.Naturally(a.Stack, b.Stack) })
@@ -91,9 +106,9 @@ func quotaTable(found []api.QuotaStatus) format.Table {
 }
 
 func runQuotaInspect(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Inspect(in, command.Lookup[api.QuotaStatus](ctx, cli, "/shoal/quotas/"), nil)
+	return cli.Inspect(in, command.Finder(ctx, cli, endpoint.Quota, endpoint.None{}), nil)
 }
 
 func runQuotaRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Remove(ctx, "/shoal/quotas/", in.Args)
+	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemoveQuota)
 }

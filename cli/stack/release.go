@@ -1,176 +1,130 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
+	"github.com/docker/go-units"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/service/deploy"
 )
 
 func releaseCommands() []command.Spec {
 	return []command.Spec{
 		{
-			Name: "history", Args: "STACK", Usage: "List the releases of a stack, and what each changed", Arity: command.One, Run: runHistory,
+			Name: "history", Args: "STACK", Usage: "List the releases of a stack and the changes in each release", Arity: command.One, Run: runHistory,
 			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("no-trunc", "", "Do not truncate output")},
 		},
 		{
-			Name: "rollback", Args: "STACK", Usage: "Return the services, configs and secrets of a stack to an earlier release",
+			Name: "rollback", Args: "STACK", Usage: "Roll back the services, configs and secrets of a stack to an earlier release",
 			Flags: rollbackFlags(), Arity: command.One, Run: runRollback,
 		},
 	}
 }
 
-func releasesPath(stack string) string { return "/shoal/stacks/" + url.PathEscape(stack) + "/releases" }
-
-// recordWithin limits how long the history can delay a deployment, before and after it.
-const recordWithin = 15 * time.Second
-
-// openRelease is a deployment that the cluster has been told of. No failure to do so fails the deployment.
-type openRelease struct {
-	*deployment
-	report        api.Deployment
-	detach, quiet bool
-	unknown       bool // the managers keep no releases
-}
-
-// beginRelease tells the cluster that the stack is about to change.
-func (d *deployment) beginRelease(ctx context.Context, in command.Input) *openRelease {
-	r := &openRelease{
-		deployment: d, detach: in.Bool("detach"), quiet: in.Bool("quiet"),
-		report: api.Deployment{ID: api.NewID(), Source: d.stack.Source, Result: api.ReleaseDeploying},
-	}
-	_, err := r.send(ctx)
-	r.unknown = errdefs.IsNotFound(err)
-	return r
-}
-
-func (r *openRelease) send(ctx context.Context) (made api.Release, err error) {
-	ctx, cancel := context.WithTimeout(ctx, recordWithin)
-	defer cancel()
-	err = r.Ask(ctx, http.MethodPost, releasesPath(r.stack.Name), r.report, &made)
-	return made, err
-}
-
-// end has the cluster keep the stack as a release if it has changed, and returns the result of the deployment.
-func (r *openRelease) end(ctx context.Context, result error) error {
-	if r.unknown {
-		return result
-	}
-	r.report.Result, r.report.After = releaseResult(result, r.detach, ctx.Err() != nil), dependencies(r.stack)
-	if result != nil {
-		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(result).Error(), "\n") // the other lines have logs
-	}
-	made, err := r.send(context.WithoutCancel(ctx)) // also after Ctrl-C
-	switch {
-	case err != nil && result == nil:
-		r.Warn([]string{"this deployment is not in the history of the stack: " + r.Explain(err)})
-	case made.Number != 0 && !r.quiet:
-		fmt.Fprintf(r.Out, "Release %d of stack %s: %s\n", made.Number, r.stack.Name, made.Result)
-	}
-	return result
-}
-
-// withdraw ends a rollback that has no plan. As a failure, it would keep the next one from going back.
-func (r *openRelease) withdraw(ctx context.Context) {
-	if !r.unknown {
-		r.report.Result = api.ReleaseUnfinished
-		_, _ = r.send(context.WithoutCancel(ctx)) // otherwise, the leader ends it
+func rollbackFlags() flags.Set {
+	return flags.Set{
+		flags.Bool("detach", "d", "Exit immediately instead of waiting for the stack services to converge"),
+		flags.Bool("quiet", "q", "Suppress progress output"),
+		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
+		flags.Var("to", "", "release", `Number of the release to roll back to, as shown by "stack history"`, releaseNumber).
+			WithDefault("the last release that worked before the current one"),
 	}
 }
 
-// refusalWithin limits how long a cluster that does not answer delays the error of a deployment.
-const refusalWithin = 3 * time.Second
-
-// notBegun returns the error of a deployment that has failed before beginRelease, and tells the cluster if it can:
-// "stack deploy || stack rollback" must not take back the release before. stack is "" if its name is unknown.
-func notBegun(ctx context.Context, cli *command.CLI, stack string, err error) error {
-	if stack != "" {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refusalWithin)
-		defer cancel()
-		_ = cli.Ask(ctx, http.MethodPost, releasesPath(stack), api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused}, nil)
+func releaseNumber(text string) (uint64, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || n == 0 {
+		return 0, errors.New(`must be the number of a release: see "shoal stack history"`)
 	}
-	return err
+	return n, nil
 }
 
-// namedStack returns the stack that the command line of stack deploy names; "" if it names none.
-func namedStack(in command.Input) string {
-	names := in.Args
-	if isArtifact(names[0]) {
-		names = names[1:]
+func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := validStacks(in.Args); err != nil {
+		return err
 	}
-	switch {
-	case len(names) != 1 || validStacks(names) != nil:
-		return ""
-	case in.Changed("preview"):
-		return api.PreviewStack(names[0], in.Text("preview"))
+	if err := requireManager(ctx, cli); err != nil {
+		return err
 	}
-	return names[0]
+	out := newPrinter(cli, in)
+	return out.result(out.deployer().Rollback(ctx, in.Args[0], flags.Get[uint64](in.Set, "to"), optionsOf(cli, in)))
 }
 
-// releaseResult returns what the history says of a deployment that ended with an error, or with none.
-func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
-	var exit command.ExitError
-	errors.As(err, &exit)
-	switch {
-	case err == nil && (detached || interrupted):
-		return api.ReleaseConverging
-	case err == nil:
-		return api.ReleaseSucceeded
-	case interrupted:
-		return api.ReleaseUnfinished
-	case exit.Code == command.ExitRolledBack:
-		return api.ReleaseRolledBack
-	case exit.Code == command.ExitUnplaceable:
-		return api.ReleaseUnplaceable
-	case exit.Code == command.ExitTimedOut:
-		return api.ReleaseTimedOut
+func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := validStacks(in.Args); err != nil {
+		return err
 	}
-	return api.ReleaseFailed
+	releases, err := deploy.Deployer{Cluster: cli.Cluster()}.History(ctx, in.Args[0])
+	if err != nil {
+		return err
+	}
+	if len(releases) == 0 {
+		return fmt.Errorf("stack %s has no releases: see 'shoal stack ls'", in.Args[0])
+	}
+	return historyTable(releases, in.Bool("no-trunc")).Write(cli.Out, in.Text("format"))
 }
 
-// dependencies returns the depends_on of all services, by their names in the cluster.
-func dependencies(stack *compose.Stack) map[string][]api.Dependency {
-	names, out := map[string]string{}, map[string][]api.Dependency{}
-	for _, s := range stack.Services {
-		names[s.Key] = s.Spec.Name
+func historyTable(releases []api.Release, full bool) format.Table {
+	t := format.Table{
+		Headers: map[string]string{
+			"Release": "RELEASE", "Created": "CREATED", "Time": "TIME", "Who": "WHO", "Source": "SOURCE", "Result": "RESULT",
+			"Problem": "PROBLEM", "Changes": "CHANGES",
+		},
+		Default: "{{.Release}}\t{{.Created}}\t{{.Who}}\t{{.Source}}\t{{.Result}}\t{{.Changes}}",
 	}
-	for _, s := range stack.Services {
-		var list []api.Dependency
-		for _, d := range s.After {
-			if name := names[d.Key]; name != "" && d.Condition != compose.Applied { // that order held for this deployment alone
-				list = append(list, api.Dependency{Service: name, Condition: string(d.Condition), Optional: d.Optional})
-			}
+	if full {
+		t.Default += "\t{{.Problem}}"
+	}
+	for _, r := range releases {
+		changes, source := strings.Join(r.Changes, "; "), cmp.Or(r.Source, "files")
+		switch {
+		case r.Outside:
+			source = "outside stack deploy"
+		case r.RollbackTo != 0:
+			source = fmt.Sprintf("rollback to %d", r.RollbackTo)
 		}
-		out[s.Spec.Name] = list
+		if !full {
+			changes, source = format.Shorten(shortDigests(shortBuilds(changes)), 80), shortDigests(source)
+		}
+		t.Rows = append(t.Rows, format.Row{
+			"Release": r.Number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Time": r.Time.Format(time.RFC3339),
+			"Who": r.Who, "Source": source, "Result": string(r.Result), "Problem": r.Problem, "Changes": changes,
+		})
 	}
-	return out
+	return t
 }
 
-// forget has the cluster remove what it keeps of a stack whose services were removed: its releases, and the rest of a
-// preview. It reports whether the stack is one. If this fails, the leader does the same later.
-func forget(ctx context.Context, cli *command.CLI, stack string) (preview bool) {
-	var answer struct{ Preview bool }
-	if err := cli.Ask(ctx, http.MethodDelete, releasesPath(stack), nil, &answer); err == nil && answer.Preview {
-		fmt.Fprintf(cli.Out, "Removing preview %s with its volumes\n", stack)
+// shortBuilds shortens the names of images built on cluster nodes to their tags, because the rest of these
+// names never changes. It also drops mentions of the build inputs hash label, which adds no information.
+func shortBuilds(text string) string {
+	words := strings.Split(strings.ReplaceAll(text, ", label "+api.BuildInputsLabel, ""), " ")
+	for i, word := range words {
+		if _, tag, _ := strings.Cut(word, ":"); api.IsBuilt(word) {
+			words[i] = "build:" + tag
+		}
 	}
-	return answer.Preview
+	return strings.Join(words, " ")
 }
 
-// olderManagers explains the answer of a leader that lacks a route.
-func olderManagers(err error, what string) error {
-	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("a manager runs an older version of shoal, which knows no %s: upgrade the managers first", what)
+// shortDigits is the number of hex digits that is enough to distinguish the digests in a release history.
+const shortDigits = 7
+
+// shortDigests truncates the SHA-256 digests in a text to their first hex digits.
+func shortDigests(text string) string {
+	parts := strings.Split(text, "@sha256:")
+	for i, part := range parts[1:] {
+		rest := strings.TrimLeft(part, "0123456789abcdef")
+		parts[i+1] = part[:min(shortDigits, len(part)-len(rest))] + rest
 	}
-	return err
+	return strings.Join(parts, "@")
 }

@@ -5,26 +5,38 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
 
 	"shoal/cli/command"
-	"shoal/cli/compose"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/service"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/service/compose"
 )
 
-// Commands are those of "shoal stack".
+// Commands returns the subcommands of "shoal stack".
 func Commands() []command.Spec {
 	all := slices.Concat(fileCommands(), gitCommands(), releaseCommands(), []command.Spec{
 		{
 			Name: "deploy", Aliases: []string{"up"}, Args: stackArgs, Usage: "Deploy a new stack or update an existing stack",
 			Flags: deployFlags(), Arity: stackArity, Run: hidingDecrypted(runDeploy, never),
 		},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List stacks", Flags: flags.Set{flags.Text("format", "", format.Usage)}, Arity: command.None, Run: command.Connected(runList)},
+		{
+			Name:    "ls",
+			Aliases: []string{"list"},
+			Usage:   "List stacks",
+			Flags:   flags.Set{flags.Text("format", "", format.Usage)},
+			Arity:   command.None,
+			Run:     command.Connected(runList),
+		},
 		{
 			Name: "plan", Args: stackArgs, Usage: "Show what deploying a stack would change, and where its tasks would run",
 			Flags: planFlags(), Arity: stackArity, Run: hidingDecrypted(runPlan, withFormat),
@@ -34,15 +46,17 @@ func Commands() []command.Spec {
 			Name: "rm", Aliases: []string{"remove", "down"}, Args: "STACK [STACK...]", Usage: "Remove one or more stacks",
 			Flags: flags.Set{flags.Bool("detach", "d", "Do not wait for stack removal").WithDefault("true")}, Arity: command.AtLeastOne, Run: runRemove,
 		},
-		{Name: "services", Args: "STACK", Usage: "List the services in the stack", Flags: command.ListFlags(), Arity: command.One, Run: command.Connected(runServices)},
+		{
+			Name:  "services",
+			Args:  "STACK",
+			Usage: "List the services in the stack",
+			Flags: command.ListFlags(),
+			Arity: command.One,
+			Run:   command.Connected(runServices),
+		},
 	})
 	slices.SortFunc(all, func(a, b command.Spec) int { return strings.Compare(a.Name, b.Name) })
 	return all
-}
-
-// ofStack returns a filter for the objects of a stack.
-func ofStack(name string) filters.Args {
-	return filters.NewArgs(filters.Arg("label", compose.LabelNamespace+"="+name))
 }
 
 func validStacks(names []string) error {
@@ -89,4 +103,67 @@ func runTasks(ctx context.Context, cli *command.CLI, api command.API, in command
 		return fmt.Errorf("nothing found in stack: %s", in.Args[0])
 	}
 	return service.PrintTasks(ctx, cli, in, tasks, false)
+}
+
+func runList(ctx context.Context, cli *command.CLI, conn command.API, in command.Input) error {
+	services, err := conn.ServiceList(ctx, swarm.ServiceListOptions{Filters: filters.NewArgs(filters.Arg("label", compose.LabelNamespace))})
+	if err != nil {
+		return err
+	}
+	fromGit, err := cli.Cluster().GitStacks(ctx)
+	if err != nil && !errdefs.IsNotFound(err) { // A leader that runs an older version does not have this API endpoint.
+		return err
+	}
+	previews, _ := cli.Cluster().StackPreviews(ctx) // Older daemons do not support preview environments.
+	stacks := table(services, fromGit, previews)
+	if len(fromGit)+len(previews) > 0 || strings.Contains(in.Text("format"), "Status") || strings.Contains(in.Text("format"), "json") {
+		addProblems(stacks, problemsByStack(ctx, cli, services))
+	}
+	return stacks.Write(cli.Out, in.Text("format"))
+}
+
+// table lists stacks with their number of services. It shows only Docker's columns unless a stack is deployed
+// from git or is a preview environment.
+func table(services []swarm.Service, fromGit []api.GitStatus, previews []api.StackPreview) format.Table {
+	t := format.Table{
+		Headers: map[string]string{"Name": "NAME", "Services": "SERVICES", "Commit": "COMMIT", "Deployed": "DEPLOYED", "Status": "STATUS"},
+		Default: "{{.Name}}\t{{.Services}}",
+	}
+	count, rows := map[string]int{}, map[string]format.Row{}
+	row := func(name string) format.Row {
+		if rows[name] == nil {
+			rows[name] = format.Row{"Name": name, "Services": "0", "Commit": "", "Deployed": "", "Status": ""}
+			t.Rows = append(t.Rows, rows[name])
+		}
+		return rows[name]
+	}
+	for _, service := range services {
+		name := service.Spec.Labels[compose.LabelNamespace]
+		count[name]++
+		row(name)["Services"] = strconv.Itoa(count[name])
+	}
+	for _, g := range fromGit {
+		r := row(g.Stack)
+		commit, deployed, status := gitColumns(g)
+		r["Commit"], r["Deployed"], r["Status"] = commit, format.Ago(deployed), status
+	}
+	for _, p := range previews {
+		row(p.Stack)["Status"] = previewState(p, time.Now())
+	}
+	if len(fromGit) > 0 {
+		t.Default += "\t{{.Commit}}\t{{.Deployed}}"
+	}
+	if len(fromGit)+len(previews) > 0 {
+		t.Default += "\t{{.Status}}"
+	}
+	slices.SortFunc(t.Rows, func(a, b format.Row) int { return format.Naturally(a["Name"].(string), b["Name"].(string)) })
+	return t
+}
+
+// previewState describes which stack a preview environment is a copy of, and when the preview expires.
+func previewState(p api.StackPreview, now time.Time) string {
+	if p.Ending || !p.Until.After(now) {
+		return previewPrefix + p.Of + ", being removed"
+	}
+	return previewPrefix + p.Of + ", expires in " + strings.ToLower(units.HumanDuration(p.Until.Sub(now)))
 }

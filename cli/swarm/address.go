@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,30 +12,32 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
 func addressFlags() flags.Set {
 	return flags.Set{
-		flags.Many("address", "", "address", "Address that one node holds, and another takes over if that node is lost: ADDRESS/BITS[,constraint=node.labels.edge==true]", api.ParseFloatingAddress),
-		flags.Many("address-rm", "", "address", "Remove such an address", parseAddress),
+		flags.Many("address", "", "address", "Add a floating IP, which is assigned to one node and moves to another node if that "+
+			"node fails: ADDRESS[/BITS][,constraint=node.labels.edge==true][,site=any]", api.ParseFloatingAddress),
+		flags.Many("address-rm", "", "address", "Remove a floating IP", parseAddress),
 	}
 }
 
-// parseAddress accepts an address with or without the length of its subnet.
+// parseAddress parses an IP address with or without a prefix length.
 func parseAddress(s string) (netip.Addr, error) {
 	if p, err := netip.ParsePrefix(s); err == nil {
 		return p.Addr(), nil
 	}
 	a, err := netip.ParseAddr(s)
 	if err != nil {
-		return a, errors.New("must be an address, such as 192.0.2.10")
+		return a, errors.New("must be an IP address, such as 192.0.2.10")
 	}
 	return a, nil
 }
 
-// setAddresses applies --address, which adds or replaces, and --address-rm.
+// setAddresses updates the floating IPs in the swarm spec: --address adds or replaces a floating IP, and
+// --address-rm removes one.
 func setAddresses(f flags.Set, spec *swarm.Spec) error {
 	if !f.AnyChanged(addressFlags().Names()...) {
 		return nil
@@ -48,7 +49,7 @@ func setAddresses(f flags.Set, spec *swarm.Spec) error {
 	for _, gone := range flags.Get[[]netip.Addr](f, "address-rm") {
 		n := slices.IndexFunc(all, func(a api.FloatingAddress) bool { return a.Prefix.Addr() == gone })
 		if n < 0 {
-			return fmt.Errorf("--address-rm %s: the swarm has no such address", gone)
+			return fmt.Errorf("--address-rm %s: the swarm has no such floating IP", gone)
 		}
 		all = slices.Delete(all, n, n+1)
 	}
@@ -65,24 +66,24 @@ func setAddresses(f flags.Set, spec *swarm.Spec) error {
 }
 
 const (
-	// addressTime is how long a node may take to hold a new address before the command says that it does not.
-	addressTime = 5 * time.Second
-	addressPoll = 100 * time.Millisecond
+	// floatingIPTimeout is how long the command waits for a node to take a new floating IP before it prints a warning.
+	floatingIPTimeout = 5 * time.Second
+	addressPoll       = 100 * time.Millisecond
 )
 
-// showAddresses prints which nodes hold new addresses, or why none does.
+// showAddresses prints which node holds each new floating IP, or why no node holds it.
 func showAddresses(ctx context.Context, cli *command.CLI, f flags.Set) error {
 	added := flags.Get[[]api.FloatingAddress](f, "address")
 	ours := func(s api.AddressStatus) bool {
 		return slices.ContainsFunc(added, func(a api.FloatingAddress) bool { return a.Prefix.String() == s.Address })
 	}
 	var all []api.AddressStatus
-	ctx, cancel := context.WithTimeout(ctx, addressTime)
+	ctx, cancel := context.WithTimeout(ctx, floatingIPTimeout)
 	defer cancel()
 	var err error
 	notify.Until(ctx, addressPoll, func() bool {
 		var now []api.AddressStatus
-		if err = cli.Ask(ctx, http.MethodGet, "/shoal/addresses", nil, &now); err != nil {
+		if now, err = cli.Cluster().FloatingIPs(ctx); err != nil {
 			return true
 		}
 		all = slices.DeleteFunc(now, func(s api.AddressStatus) bool { return !ours(s) })
@@ -94,13 +95,13 @@ func showAddresses(ctx context.Context, cli *command.CLI, f flags.Set) error {
 	for _, s := range all {
 		switch {
 		case s.Held:
-			fmt.Fprintf(cli.Out, "Node %s holds %s.\n", s.Node, s.Address)
+			fmt.Fprintf(cli.Out, "Node %s holds floating IP %s.\n", s.Node, s.Address)
 		case s.Problem == "":
-			fmt.Fprintf(cli.Err, "Warning: node %s does not hold %s yet: see \"shoal doctor\".\n", s.Node, s.Address)
+			fmt.Fprintf(cli.Err, "Warning: node %s does not hold floating IP %s yet: see \"shoal doctor\".\n", s.Node, s.Address)
 		case s.Node == "":
 			fmt.Fprintf(cli.Err, "Warning: %s: %s\n", s.Address, s.Problem)
 		default:
-			fmt.Fprintf(cli.Err, "Warning: node %s does not hold %s: %s\n", s.Node, s.Address, s.Problem)
+			fmt.Fprintf(cli.Err, "Warning: node %s does not hold floating IP %s: %s\n", s.Node, s.Address, s.Problem)
 		}
 	}
 	return nil

@@ -3,15 +3,13 @@ package swarm
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,14 +19,15 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
-	"shoal/internal/backup"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/backup"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
-// BackupCommands are those of "shoal backup".
+// BackupCommands returns the subcommands of "shoal backup".
 func BackupCommands() []command.Spec {
 	sealed := func(more ...*flags.Flag) flags.Set {
 		return append(more, command.PassphraseFlag())
@@ -36,14 +35,15 @@ func BackupCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "save", Args: "FILE|-", Usage: "Save the whole state of the cluster, with its secrets and keys", Arity: command.One, Run: runBackup,
-			Flags: sealed(flags.Uint("keep", "Save to a directory, under a name with the time, and keep only this many backups there")),
+			Flags: sealed(flags.Uint("keep", "Save the backup to a directory under a timestamped name, and keep only this many backups there")),
 		},
 		{
-			Name: "inspect", Args: "FILE|-", Usage: "Check a backup, and display what is in it",
+			Name: "inspect", Args: "FILE|-", Usage: "Verify a backup and display its contents",
 			Flags: sealed(flags.Text("format", "", `"json", or a Go template`)), Arity: command.One, Run: runBackupInspect,
 		},
 		{
-			Name: "restore", Args: "FILE|-", Usage: "Make this node the manager of the cluster in a backup, after all its managers were lost", Arity: command.One, Run: runRestore,
+			Name: "restore", Args: "FILE|-", Usage: "Restore a cluster from a backup after all its managers were lost, with this " +
+				"node as the manager", Arity: command.One, Run: runRestore,
 			Flags: sealed(
 				flags.Text("advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`),
 				flags.Text("data-path-addr", "", `Address or interface to use for data path traffic (format: "<ip|interface>")`),
@@ -64,9 +64,9 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if len(passphrase.Earlier.Reveal()) < minPassphrase {
-		return fmt.Errorf("the passphrase is too short: whoever guesses it has all secrets of the cluster; use %d characters or more", minPassphrase)
+		return fmt.Errorf("the passphrase is too short: anyone who guesses it can read all secrets of the cluster; use %d characters or more", minPassphrase)
 	}
-	response, err := cli.Send(ctx, http.MethodGet, "/shoal/backup", "", nil)
+	response, err := cli.Cluster().SaveBackup(ctx)
 	if err != nil {
 		return err
 	}
@@ -85,14 +85,17 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return fmt.Errorf("save the backup: %w", err)
 	}
 	if h.Behind {
-		fmt.Fprintf(cli.Err, "Warning: the managers have no quorum. This is what manager %s knows, and others may know more. If they are lost for good, \"shoal swarm init --force-new-cluster\" goes on with all that it has on its disk.\n", h.Manager.Hostname)
+		fmt.Fprintf(cli.Err, "Warning: the managers have no quorum. This backup has the state of manager %s, and other managers "+
+			"may have newer state. If the other managers are permanently lost, \"shoal swarm init --force-new-cluster\" recovers "+
+			"the cluster with all data on this manager's disk.\n", h.Manager.Hostname)
 	}
 	if path != "-" {
 		fmt.Fprintf(cli.Out, "Saved %s to %s.\n", contents(h), path)
 	}
 	if !h.Behind {
-		if err := cli.Ask(ctx, http.MethodPost, "/shoal/backup", struct{ Saved time.Time }{h.Saved}, nil); err != nil {
-			fmt.Fprintf(cli.Err, "Warning: the backup is complete, but \"shoal doctor\" will not know of it: %v\n", err)
+		if err := cli.Cluster().RecordBackup(ctx, endpoint.BackupSaved{Saved: h.Saved}); err != nil {
+			fmt.Fprintf(cli.Err, "Warning: the backup is complete, but could not be recorded in the cluster, so \"shoal doctor\" "+
+				"will not know of it: %v\n", err)
 		}
 	}
 	if keep > 0 {
@@ -101,13 +104,14 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return nil
 }
 
-// minPassphrase is the length in bytes from which on a passphrase is accepted for new backups.
+// minPassphrase is the minimum length in bytes of the passphrase for a new backup.
 const minPassphrase = 8
 
-// maxKeep is more than anybody has room for.
+// maxKeep is the upper limit for --keep. It is more backups than any disk has room for.
 const maxKeep = 1 << 20
 
-// backupTarget returns the new backup's file, and how many to keep beside it; 0 if --keep is not set.
+// backupTarget returns the path of the new backup file and the number of backups to keep in its directory.
+// The number is 0 if --keep is not set.
 func backupTarget(cli *command.CLI, in command.Input) (path string, keep int, err error) {
 	path = in.Args[0]
 	if !in.Changed("keep") {
@@ -123,11 +127,12 @@ func backupTarget(cli *command.CLI, in command.Input) (path string, keep int, er
 	return filepath.Join(path, backupName(time.Now())), int(n), nil
 }
 
-// checkTarget returns an error for what a backup cannot be written to. The new file replaces an existing one.
+// checkTarget returns an error if a backup cannot be written to the path. An existing regular file is
+// accepted and will be replaced.
 func checkTarget(cli *command.CLI, path string) error {
 	if path == "-" {
 		if f, ok := visible.Raw(cli.Out).(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-			return errors.New("a backup is not readable text: name a file instead of -, or redirect the output")
+			return errors.New("cannot write a binary backup to a terminal: specify a file instead of -, or redirect the output")
 		}
 		return nil
 	}
@@ -136,7 +141,7 @@ func checkTarget(cli *command.CLI, path string) error {
 		return nil
 	}
 	if err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file: name another one, or - for the standard output", path)
+		return fmt.Errorf("%s is not a regular file: specify another file, or - for standard output", path)
 	}
 	return err
 }
@@ -165,12 +170,12 @@ func runBackupInspect(_ context.Context, cli *command.CLI, in command.Input) err
 		p.Line("Saved without a quorum: the last changes may be missing.")
 	}
 	if h.Locked {
-		p.Line("Managers are locked: after a restart they need the unlock key of that time.")
+		p.Line("Managers are locked: after a restart they need the unlock key that was valid when the backup was saved.")
 	}
 	return p.Flush(cli.Out)
 }
 
-// contents lists what a backup has.
+// contents summarizes how many objects of each kind a backup contains.
 func contents(h backup.Header) string {
 	var parts []string
 	for _, k := range []struct {
@@ -205,10 +210,10 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive { // before anybody types a passphrase
+	if info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive { // Check this before prompting the user for a passphrase.
 		return errors.New(backup.NotHere)
 	}
-	var h backup.Header
+	var h backup.Restored
 	err = withBackup(cli, in, func(plain *openedBackup) (err error) {
 		h, err = restoreFrom(ctx, cli, in, plain)
 		return err
@@ -219,38 +224,85 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return showRestored(ctx, cli, h)
 }
 
-func restoreFrom(ctx context.Context, cli *command.CLI, in command.Input, plain *openedBackup) (h backup.Header, err error) {
-	q := url.Values{"listenAddr": {cmp.Or(in.Text("listen-addr"), command.DefaultListenAddr)}, "advertiseAddr": {in.Text("advertise-addr")}, "dataPathAddr": {in.Text("data-path-addr")}}
-	if in.Bool("force") {
-		q.Set("force", "true")
-	}
-	response, err := cli.Send(ctx, http.MethodPost, "/shoal/restore?"+q.Encode(), "application/gzip", plain)
+func restoreFrom(ctx context.Context, cli *command.CLI, in command.Input, plain *openedBackup) (h backup.Restored, err error) {
+	h, err = cli.Cluster().RestoreBackup(ctx, endpoint.RestoreParams{
+		ListenAddr:    cmp.Or(in.Text("listen-addr"), command.DefaultListenAddr),
+		AdvertiseAddr: in.Text("advertise-addr"),
+		DataPathAddr:  in.Text("data-path-addr"),
+		Force:         in.Bool("force"),
+	}, plain)
 	if plain.err != nil {
 		return h, fmt.Errorf("nothing was restored: %w", plain.err)
 	}
 	if err != nil {
 		return h, suggestAddress(err)
 	}
-	defer response.Body.Close()
-	return h, json.NewDecoder(response.Body).Decode(&h)
+	return h, nil
 }
 
-// showRestored says what the user has to do now.
-func showRestored(ctx context.Context, cli *command.CLI, h backup.Header) error {
+// showRestored prints a summary of the restored cluster and the user's next steps.
+func showRestored(ctx context.Context, cli *command.CLI, h backup.Restored) error {
 	var p format.Page
-	p.Line("Restored the cluster as it was %s ago: %s.", strings.ToLower(units.HumanDuration(time.Since(h.Saved))), contents(h))
-	p.Line("This node is its only manager now, in the place of %s.", h.Manager.Hostname)
+	p.Line("Restored the cluster as it was %s ago: %s.", strings.ToLower(units.HumanDuration(time.Since(h.Saved))), contents(h.Header))
+	p.Line("This node is now the cluster's only manager, and replaces %s.", h.Manager.Hostname)
 	p.Line("")
-	p.Line("If %s or another former manager is started again with its old data, no node follows it. To have it join,", h.Manager.Hostname)
-	p.Line("run \"shoal swarm leave --force\" there first.")
+	p.Line("If %s or another former manager is started again with its old data, the nodes will ignore it. To rejoin that manager,", h.Manager.Hostname)
+	p.Line("run \"shoal swarm leave --force\" on that manager first.")
 	if h.Locked {
-		p.Line("Managers are locked: \"shoal swarm unlock-key\" shows the key that this one needs after a restart.")
+		p.Line("Managers are locked: \"shoal swarm unlock-key\" shows the key that this manager needs after a restart.")
 	}
-	p.Line("The other nodes connect by themselves within half a minute; \"shoal node ls\" shows them. One that joined after the")
-	p.Line("backup was saved has to leave (\"shoal swarm leave --force\") and join again. If one stays Down, run \"shoal doctor\" here.")
+	p.Line("The other nodes connect automatically within half a minute if this manager can reach them (see \"shoal node ls\").")
+	if len(h.Unreachable) > 0 {
+		describeUnreachable(&p, h.Unreachable, reconnectAddress(ctx, cli))
+	}
+	p.Line("A node that joined after the backup was saved has to leave (\"shoal swarm leave --force\") and join again.")
+	p.Line("If a node stays Down, run \"shoal doctor\" here.")
 	p.Line("")
 	if err := p.Flush(cli.Out); err != nil {
 		return err
 	}
 	return printJoinCommand(ctx, cli, h.Manager.NodeID, "worker")
+}
+
+// The names of backup files in a directory contain a timestamp, so sorting by name sorts the backups by age.
+const (
+	backupPrefix = "shoal-"
+	backupSuffix = ".backup"
+	backupTime   = "20060102T150405Z"
+)
+
+func backupName(at time.Time) string {
+	return backupPrefix + at.UTC().Format(backupTime) + backupSuffix
+}
+
+// removeOldBackups removes all but the newest backups in a directory.
+func removeOldBackups(dir string, keep int) error {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, f := range files {
+		names = append(names, f.Name())
+	}
+	var errs []error
+	for _, name := range superseded(names, keep) {
+		errs = append(errs, os.Remove(filepath.Join(dir, name)))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("the new backup is complete, but old backups cannot be removed: %w", err)
+	}
+	return nil
+}
+
+// superseded returns the names of the backup files to delete: all except the newest keep backups. Files that
+// are not named like backups belong to the user and are never returned.
+func superseded(names []string, keep int) []string {
+	found := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		at, ok := strings.CutPrefix(strings.TrimSuffix(name, backupSuffix), backupPrefix)
+		_, err := time.Parse(backupTime, at)
+		return !ok || err != nil || !strings.HasSuffix(name, backupSuffix)
+	})
+	slices.Sort(found)
+	return found[:max(0, len(found)-keep)]
 }

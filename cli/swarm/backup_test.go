@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/backup"
+	"shoal/cluster/backup"
 )
 
-// contentOf writes some text as a cluster's state.
+// contentOf is a mock cluster state that writes a fixed string as its content.
 type contentOf string
 
 func (c contentOf) WriteTo(w io.Writer) (int64, error) {
@@ -56,10 +56,10 @@ func TestSealedBackup(t *testing.T) {
 		passphrase, want string
 	}{
 		"another passphrase": {file.Bytes(), "wrong", "wrong passphrase"},
-		"cut short":          {file.Bytes()[:file.Len()-1], "right", "ends too early"},
-		"changed":            {changed, "right", "was changed"},
-		"another file":       {[]byte("#!/bin/sh\n"), "right", "no backup"},
-		"only the beginning": {file.Bytes()[:10], "right", "no backup"},
+		"cut short":          {file.Bytes()[:file.Len()-1], "right", "is truncated"},
+		"changed":            {changed, "right", "was modified"},
+		"another file":       {[]byte("#!/bin/sh\n"), "right", "not a backup"},
+		"only the beginning": {file.Bytes()[:10], "right", "not a backup"},
 	} {
 		if _, err := open(c.file, c.passphrase); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)

@@ -9,11 +9,11 @@ import (
 	"filippo.io/age"
 
 	"shoal/cli/command"
-	"shoal/internal/backup"
-	"shoal/internal/secret"
+	"shoal/cluster/backup"
+	"shoal/cluster/lib/secret"
 )
 
-// Backups are sealed and opened here, so that the daemon never sees a passphrase.
+// The client encrypts and decrypts backups, so that the daemon never sees the passphrase.
 
 // sealBackup copies a backup from r to w and encrypts it. It fails if the backup is not complete.
 func sealBackup(w io.Writer, r io.Reader, passphrase string) (h backup.Header, err error) {
@@ -35,23 +35,24 @@ func sealBackup(w io.Writer, r io.Reader, passphrase string) (h backup.Header, e
 	return h, sealed.Close()
 }
 
-// openedBackup reads a decrypted backup. The HTTP client hides why its body cannot be read, so err has that.
+// openedBackup reads a decrypted backup. It saves read errors in err, because the HTTP client hides the
+// reason why a request body cannot be read.
 type openedBackup struct {
 	io.Reader
-	name string // for errors
+	name string // file name for error messages
 	err  error
 }
 
 func (o *openedBackup) Read(p []byte) (int, error) {
 	n, err := o.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		o.err = errors.New(o.name + ": the backup is damaged, was changed, or ends too early: use another copy, or an earlier backup")
+		o.err = errors.New(o.name + ": the backup is damaged, was modified, or is truncated: use another copy, or an earlier backup")
 		return n, o.err
 	}
 	return n, err
 }
 
-// withBackup opens the backup that the first argument names, for the time of use.
+// withBackup opens and decrypts the backup file named by the first argument, calls use, and closes the file.
 func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup) error) error {
 	path, r := in.Args[0], cli.In
 	if path != "-" {
@@ -74,7 +75,7 @@ func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup
 	return use(plain)
 }
 
-// unsealBackup opens a backup with the first spelling of the passphrase that fits.
+// unsealBackup decrypts a backup. It tries each given spelling of the passphrase until one works.
 func unsealBackup(r io.Reader, spellings ...string) (*openedBackup, error) {
 	var ids []age.Identity
 	for _, spelling := range spellings {
@@ -89,7 +90,7 @@ func unsealBackup(r io.Reader, spellings ...string) (*openedBackup, error) {
 		return nil, errors.New("wrong passphrase")
 	}
 	if err != nil {
-		return nil, errors.New("this is no backup of a shoal cluster, or its beginning is damaged")
+		return nil, errors.New("the file is not a backup of a shoal cluster, or its beginning is damaged")
 	}
 	return &openedBackup{Reader: plain}, nil
 }

@@ -11,13 +11,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/progress"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
+	"shoal/cluster/lib/visible"
 )
 
 // rotationPoll is how often progress is polled while the root CA is rotated, as in Docker.
@@ -37,27 +40,32 @@ func caFlags() flags.Set {
 
 func updateFlags() flags.Set {
 	return append(slices.Concat(oidcFlags(), addressFlags(), wireGuardFlags()),
-		flags.Text("acme-email", "", "Address that the authority for certificates of HTTP routes may write to"),
-		flags.Var("acme-root", "", "pem-file", "Path to the root certificate of a private authority's own server", command.ReadPEM),
-		flags.Text("acme-url", "", "ACME directory of the authority for certificates of HTTP routes (default Let's Encrypt)"),
-		flags.Bool("allow-privileged", "", "Let services have privileged containers, devices and GPUs (true|false)"),
-		flags.Text("audit-keep", "", "How long the audit log keeps entries, such as 12h; 0 for no audit log (default 90d)"),
-		flags.Text("audit-size", "", "How large the audit log may become, compressed (default 16m)"),
-		flags.Text("audit-to", "", `Also send the audit log to syslog://HOST, file:///PATH or an HTTP endpoint; "" for nowhere`),
-		flags.Duration("backup-every", "Have \"shoal doctor\" warn if the last backup is older (s|m|h); 0s for no warning"),
+		flags.Text("acme-email", "", "Contact email address for the certificate authority (CA) that issues certificates for automatic HTTPS"),
+		flags.Var("acme-root", "", "pem-file", "Path to the root certificate that verifies the server of a private ACME "+
+			"certificate authority (CA)", command.ReadPEM),
+		flags.Text("acme-url", "", "ACME directory URL of the certificate authority (CA) for automatic HTTPS (default Let's Encrypt)"),
+		flags.Bool("allow-privileged", "", "Allow services to use privileged containers, devices and GPUs (true|false)"),
+		flags.Text("audit-keep", "", "How long the audit log keeps entries, such as 12h; 0 disables the audit log (default 90d)"),
+		flags.Text("audit-size", "", "Maximum compressed size of the audit log (default 16m)"),
+		flags.Text("audit-to", "", `Also send the audit log to syslog://HOST, file:///PATH or an HTTP endpoint; "" disables forwarding`),
+		flags.Duration("backup-every", "Make \"shoal doctor\" warn if the last backup is older than this (s|m|h); 0s disables the warning"),
 		flags.Bool("autolock", "", "Change manager autolocking setting (true|false)"),
 		flags.Duration("cert-expiry", "Validity period for node certificates (ns|us|ms|s|m|h)").WithDefault("2160h0m0s"),
+		defaultIPv6Flag(),
 		flags.Duration("dispatcher-heartbeat", "Dispatcher heartbeat period (ns|us|ms|s|m|h)").WithDefault("5s"),
 		externalCAFlag(),
-		flags.Text("http-trusted-proxies", "", "Proxies in front of HTTP routes that tell who the client is, such as 192.0.2.7,10.0.0.0/8"),
-		flags.Var("image-gc", "", "percentage", "Remove images that nothing needs from nodes whose disk is fuller than this, such as 80%; off by default", imageGC),
-		flags.Var("image-limit", "", "string", "How fast each node sends images to other nodes at most, such as 50MB/s; 0 for no limit", imageLimit),
+		flags.Text("http-trusted-proxies", "", "Proxies in front of the built-in reverse proxy that are trusted to report the "+
+			"client's IP address, such as 192.0.2.7,10.0.0.0/8"),
+		flags.Var("image-gc", "", "percentage", "Remove unused images from nodes whose disk usage is above this percentage, such "+
+			"as 80%; off by default", imageGC),
+		flags.Var("image-limit", "", "string", "Maximum rate at which each node sends images to other nodes, such as 50MB/s; 0 for no limit", imageLimit),
 		flags.Uint("max-snapshots", "Number of additional Raft snapshots to retain"),
+		downAfterFlag(),
 		flags.Uint("snapshot-interval", "Number of log entries between Raft snapshots").WithDefault("10000"),
-		flags.Bool("traefik-labels", "", "Give services HTTP routes by their labels for Traefik (true|false)"),
+		flags.Bool("traefik-labels", "", "Create routes in the built-in reverse proxy from the Traefik labels of services (true|false)"),
 		flags.Int("task-history-limit", "Task history retention limit").WithDefault("5"),
-		flags.Bool("volume-homes", "", "Keep new services with one replica on the node that has their volumes (true|false)"),
-		flags.Text("ui", "", `Host at which all nodes serve the console, such as ops.example.com; "" for none`),
+		flags.Bool("volume-homes", "", "Keep new single-replica services on the node that has their volumes (true|false)"),
+		flags.Text("ui", "", `Domain at which all nodes serve the web console, such as ops.example.com; "" disables it`),
 	)
 }
 
@@ -119,6 +127,9 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	if err := api.SwarmUpdate(ctx, cluster.Version, cluster.Spec, swarm.UpdateFlags{}); err != nil {
 		return err
 	}
+	if err := setDefaultIPv6(ctx, cli, in.Set); err != nil {
+		return err
+	}
 	fmt.Fprintln(cli.Out, "Swarm updated.")
 	if in.AnyChanged(oidcFlags().Names()...) {
 		if err := showLogins(ctx, cli, cluster); err != nil {
@@ -141,7 +152,8 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	return showUnlockKey(ctx, cli)
 }
 
-// setLabel sets a setting of the swarm that Docker's spec has no field for, or removes it.
+// setLabel stores a swarm setting as a label, because Docker's spec has no field for it. An empty value
+// removes the setting.
 func setLabel(spec *swarm.Spec, label, value string) {
 	labels := maps.Clone(spec.Labels)
 	if labels == nil {
@@ -189,12 +201,14 @@ func runCA(ctx context.Context, cli *command.CLI, api command.API, in command.In
 	return printRoot(cli, cluster)
 }
 
-// rotateSpec requests another root CA: the given one, or a generated one.
+// rotateSpec changes the swarm spec to request a new root CA, which is either given in the flags or generated.
 func rotateSpec(f flags.Set, spec *swarm.Spec) error {
 	external := len(flags.Get[[]*swarm.ExternalCA](f, "external-ca")) > 0
 	switch {
 	case external && !f.Changed("ca-cert"):
-		return errors.New("rotating to an external CA requires the `--ca-cert` flag to specify the external CA's cert - to add an external CA with the current root CA certificate, use the `update` command instead")
+		return errors.New(
+			"rotating to an external CA requires the `--ca-cert` flag to specify the external CA's cert - to add an external CA with the current root CA certificate, use the `update` command instead",
+		)
 	case f.Changed("ca-cert") && !external && !f.Changed("ca-key"):
 		return errors.New("the --ca-cert flag requires that a --ca-key flag and/or --external-ca flag be provided as well")
 	}
@@ -206,7 +220,7 @@ func rotateSpec(f flags.Set, spec *swarm.Spec) error {
 	return nil
 }
 
-// awaitRotation shows progress until every node has a certificate of the new root and trusts no other.
+// awaitRotation shows progress until every node has a certificate from the new root CA and trusts no other root CA.
 func awaitRotation(ctx context.Context, api client.APIClient, show *progress.Rotation) (swarm.Swarm, error) {
 	tick := time.NewTicker(rotationPoll)
 	defer tick.Stop()
@@ -238,4 +252,38 @@ func printRoot(cli *command.CLI, cluster swarm.Swarm) error {
 	}
 	fmt.Fprintln(visible.Raw(cli.Out), strings.TrimSpace(cluster.TLSInfo.TrustRoot))
 	return nil
+}
+
+func defaultIPv6Flag() *flags.Flag {
+	return flags.Bool("default-ipv6", "", "Enable IPv6 on new networks unless they disable it (true|false)")
+}
+
+// setDefaultIPv6 sends the value of --default-ipv6 to the managers if the flag was given.
+func setDefaultIPv6(ctx context.Context, cli *command.CLI, f flags.Set) error {
+	if !f.Changed("default-ipv6") {
+		return nil
+	}
+	_, err := cli.Cluster().SetDefaultIPv6(ctx, api.DefaultIPv6{Enabled: f.Bool("default-ipv6")})
+	if errdefs.IsNotFound(err) {
+		return errors.New("the managers do not support --default-ipv6: upgrade them first")
+	}
+	return err
+}
+
+func downAfterFlag() *flags.Flag {
+	const usage = "How long a node may be unresponsive before it is marked Down and its tasks are replaced, such as 15s; " +
+		"0 marks it Down as soon as its host is unreachable"
+	return flags.Var("node-down-after", "", "duration", usage, downAfter)
+}
+
+// downAfter parses --node-down-after. It returns "" for zero, which removes the setting.
+func downAfter(value string) (string, error) {
+	if value == "" { // Reject an empty value, so that an unset shell variable does not remove the setting.
+		return "", errors.New("must be a duration such as 15s, or 0 for the default")
+	}
+	if d, err := parse.Duration(value); err == nil && d == 0 {
+		return "", nil
+	}
+	_, err := api.ParseDownAfter(value)
+	return value, err
 }

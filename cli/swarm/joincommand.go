@@ -3,27 +3,29 @@ package swarm
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/netip"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
 )
 
-// joinAddress is where new nodes reach a manager.
+// joinAddress is the network address at which new nodes reach a manager.
 type joinAddress struct {
 	addr string
-	ipv6 netip.AddrPort // zero if addr is IPv6 itself, or the manager has none
+	ipv6 netip.AddrPort // zero if addr is already an IPv6 address, or if the manager has no IPv6 address
 }
 
-// joinAddressOf returns the address for a join command that a manager prints: its own, unless that is
-// private and the cluster has a WireGuard network in which another node has a public one.
+// joinAddressOf returns the address to print in a manager's join command. This is the manager's own address,
+// unless that address is private and another node in the cluster's WireGuard network has a public address.
 func joinAddressOf(manager swarm.Node, cluster api.Swarm) joinAddress {
 	j := joinAddress{addr: manager.ManagerStatus.Addr}
 	at, err := netip.ParseAddrPort(j.addr)
-	private := err == nil && !api.Public(at.Addr()) && at.Addr().String() != manager.Status.Addr // the same without WireGuard
+	// On a cluster without WireGuard, the address that a manager advertises equals the IP address of its
+	// node, so the advertised address is not treated as private.
+	private := err == nil && !api.Public(at.Addr()) && at.Addr().String() != manager.Status.Addr
 	if private && cluster.WireGuard != nil && cluster.WireGuard.PublicAddr != "" {
 		j.addr = cluster.WireGuard.PublicAddr
 	}
@@ -33,8 +35,9 @@ func joinAddressOf(manager swarm.Node, cluster api.Swarm) joinAddress {
 	return j
 }
 
-// print shows the command that adds a node. Scripts cut that out of standard output, by its words or by the
-// number of its line, so the IPv6 address goes to standard error. Its quotes are for the shell.
+// print shows the command that joins a node to the swarm. Scripts extract this command from standard output
+// by its words or by its line number, so the hint with the IPv6 address goes to standard error. The IPv6
+// address is quoted for the shell.
 func (j joinAddress) print(cli *command.CLI, role, token string) {
 	fmt.Fprintf(cli.Out, "To add a %s to this swarm, run the following command:\n\n    shoal swarm join --token %s %s\n\n", role, token, j.addr)
 	if j.ipv6.IsValid() {
@@ -42,7 +45,7 @@ func (j joinAddress) print(cli *command.CLI, role, token string) {
 	}
 }
 
-// printJoinCommand prints the command that adds another host.
+// printJoinCommand prints the command that joins another host to the swarm.
 func printJoinCommand(ctx context.Context, cli *command.CLI, nodeID, role string) error {
 	node, cluster, err := inspectWithSwarm(ctx, cli, nodeID)
 	if err != nil || node.ManagerStatus == nil {
@@ -55,7 +58,7 @@ func printJoinCommand(ctx context.Context, cli *command.CLI, nodeID, role string
 	return nil
 }
 
-// ownJoinAddress returns where nodes join by the manager that the client talks to.
+// ownJoinAddress returns the join address of the manager that the client is connected to.
 func ownJoinAddress(ctx context.Context, cli *command.CLI) (joinAddress, error) {
 	id, err := cli.NodeID(ctx, "self")
 	if err != nil {
@@ -73,7 +76,7 @@ func ownJoinAddress(ctx context.Context, cli *command.CLI) (joinAddress, error) 
 
 func inspectWithSwarm(ctx context.Context, cli *command.CLI, nodeID string) (node swarm.Node, cluster api.Swarm, err error) {
 	if node, _, err = cli.Client.NodeInspectWithRaw(ctx, nodeID); err == nil {
-		err = cli.Ask(ctx, http.MethodGet, "/swarm", nil, &cluster)
+		cluster, err = client.GetDocker[api.Swarm](ctx, cli.Cluster(), "/swarm")
 	}
 	return node, cluster, err
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestJoinCommand: the IPv6 address is shown where it helps, and standard output stays what scripts expect.
+// TestJoinCommand checks that the manager's IPv6 address is shown as a hint when it is useful, and that
+// standard output keeps the format that scripts expect.
 func TestJoinCommand(t *testing.T) {
 	six := map[string]netip.AddrPort{"m": netip.MustParseAddrPort("[2001:db8::1]:2377")}
 	for name, tc := range map[string]struct {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -15,27 +13,25 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
 	"shoal/cli/spec"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
-
-const joinTokensPath = "/shoal/join-tokens"
 
 func joinTokenFlags() flags.Set {
 	return flags.Set{
 		flags.Text("format", "", format.Usage),
-		flags.Many("label", "", "list", `Make an additional token whose nodes get this label ("key=value")`, spec.ParseLabel),
-		flags.Bool("list", "", "List the additional tokens"),
+		flags.Many("label", "", "list", `Create an additional join token that gives this label to the nodes that join with it ("key=value")`, spec.ParseLabel),
+		flags.Bool("list", "", "List the additional join tokens"),
 		flags.Bool("quiet", "q", "Only display token"),
-		flags.Span("remove-after", "Make an additional token whose nodes are removed when they have been down for this long"),
-		flags.List("revoke", "", "Revoke the additional token with this ID"),
+		flags.Span("remove-after", "Create an additional join token; nodes that join with it are removed after being down for this long"),
+		flags.List("revoke", "", "Revoke the additional join token with this ID"),
 		flags.Bool("rotate", "", "Rotate join token"),
-		flags.Span("ttl", "Make an additional token that expires after this time, such as 24h or 30d"),
+		flags.Span("ttl", "Create an additional join token that expires after this time, such as 24h or 30d"),
 	}
 }
 
-// extraTokenFlags are those for additional join tokens.
+// extraTokenFlags lists the flags that manage additional join tokens.
 var extraTokenFlags = []string{"format", "label", "list", "remove-after", "revoke", "ttl"}
 
 func runExtraToken(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -43,9 +39,9 @@ func runExtraToken(ctx context.Context, cli *command.CLI, in command.Input) erro
 	var run func(context.Context, *command.CLI, command.Input) error
 	switch {
 	case in.Changed("format") && !lists:
-		return errors.New("--format is for --list")
+		return errors.New("--format can only be used with --list")
 	case in.Bool("rotate") || makes && lists || makes && revokes || lists && revokes || !makes && !lists && !revokes:
-		return errors.New("choose one: make a token (--ttl, --label, --remove-after), --list, --revoke or --rotate")
+		return errors.New("choose one action: create a token (--ttl, --label, --remove-after), --list, --revoke or --rotate")
 	case lists:
 		run = listTokens
 	case revokes:
@@ -55,7 +51,7 @@ func runExtraToken(ctx context.Context, cli *command.CLI, in command.Input) erro
 	}
 	err := run(ctx, cli, in)
 	if errdefs.IsNotFound(err) && strings.Contains(err.Error(), "page not found") {
-		return errors.New("the leader's version of shoal has no additional join tokens; upgrade it")
+		return errors.New("the leader's version of shoal does not support additional join tokens; upgrade the leader")
 	}
 	return err
 }
@@ -63,7 +59,7 @@ func runExtraToken(ctx context.Context, cli *command.CLI, in command.Input) erro
 func tokenRequest(in command.Input) (api.JoinTokenRequest, error) {
 	req := api.JoinTokenRequest{Role: swarm.NodeRole(in.Args[0]), TTL: flags.Get[time.Duration](in.Set, "ttl"), Labels: map[string]string{}}
 	if in.Changed("ttl") && req.TTL == 0 {
-		return req, errors.New("--ttl 0: leave it out for a token that does not expire")
+		return req, errors.New("--ttl 0 is not valid: omit --ttl to create a token that does not expire")
 	}
 	for _, label := range in.List("label") {
 		key, value, _ := strings.Cut(label, "=")
@@ -75,7 +71,7 @@ func tokenRequest(in command.Input) (api.JoinTokenRequest, error) {
 	return req, nil
 }
 
-// shortDuration writes 1h instead of 1h0m0s.
+// shortDuration formats a duration without trailing zero units, such as 1h instead of 1h0m0s.
 func shortDuration(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
@@ -85,8 +81,8 @@ func makeToken(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	var made api.JoinTokenSecret
-	if err := cli.Ask(ctx, http.MethodPost, joinTokensPath, req, &made); err != nil {
+	made, err := cli.Cluster().CreateJoinToken(ctx, req)
+	if err != nil {
 		return err
 	}
 	if in.Bool("quiet") {
@@ -95,7 +91,8 @@ func makeToken(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	at, err := ownJoinAddress(ctx, cli)
 	if err != nil {
-		at = joinAddress{addr: "HOST:PORT"} // the token exists, and cannot be shown again
+		// Print a placeholder instead of failing, because the token has been created and cannot be shown again.
+		at = joinAddress{addr: "HOST:PORT"}
 	}
 	expires := "does not expire"
 	if !made.Expires.IsZero() {
@@ -107,13 +104,14 @@ func makeToken(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func tokensOf(ctx context.Context, cli *command.CLI, role string) (all []api.JoinToken, err error) {
-	err = cli.Ask(ctx, http.MethodGet, joinTokensPath, nil, &all)
+	all, err = cli.Cluster().JoinTokens(ctx)
 	return slices.DeleteFunc(all, func(t api.JoinToken) bool { return string(t.Role) != role }), err
 }
 
 // validTokens returns the IDs of a role's additional tokens that have not expired.
 func validTokens(ctx context.Context, cli *command.CLI, role string) (ids []string) {
-	all, _ := tokensOf(ctx, cli, role) // a leader of an earlier release has none
+	// Ignore the error, because a leader that runs an older version has no additional join tokens.
+	all, _ := tokensOf(ctx, cli, role)
 	for _, t := range all {
 		if !t.Expired(time.Now()) {
 			ids = append(ids, t.ID)
@@ -148,9 +146,10 @@ func listTokens(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func revokeTokens(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.List("revoke"), func(id string) error {
-		if id == "" || strings.HasPrefix(id, "SWMTKN-") { // a secret must not get into a path, which logs have
+		// A secret token must not be put into a URL path, because paths appear in logs.
+		if id == "" || strings.HasPrefix(id, "SWMTKN-") {
 			return fmt.Errorf(`--revoke takes the ID of a token: see "shoal swarm join-token %s --list"`, in.Args[0])
 		}
-		return cli.Ask(ctx, http.MethodDelete, joinTokensPath+"/"+url.PathEscape(id), nil, nil)
+		return cli.Cluster().RevokeJoinToken(ctx, id)
 	})
 }

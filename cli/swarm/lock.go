@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"strings"
 
@@ -13,7 +12,9 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/bounded"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/bounded"
+	"shoal/cluster/lib/userfile"
 )
 
 func lockCommands() []command.Spec {
@@ -35,7 +36,11 @@ func showUnlockKey(ctx context.Context, cli *command.CLI) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cli.Out, "To unlock a swarm manager after it restarts, run the `shoal swarm unlock`\ncommand and provide the following key:\n\n    %s\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.\n", key)
+	fmt.Fprintf(
+		cli.Out,
+		"To unlock a swarm manager after it restarts, run the `shoal swarm unlock`\ncommand and provide the following key:\n\n    %s\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.\n",
+		key,
+	)
 	return nil
 }
 
@@ -69,7 +74,7 @@ func runUnlockKey(ctx context.Context, cli *command.CLI, in command.Input) error
 		return nil
 	}
 	if err := showUnlockKey(ctx, cli); err != nil || in.Bool("rotate") {
-		return err // right after a rotation, managers are about to get the new key
+		return err // Previous keys are not shown right after a rotation, because the managers are about to receive the new key.
 	}
 	return showPreviousKeys(ctx, cli)
 }
@@ -95,19 +100,21 @@ func rotateUnlockKey(ctx context.Context, cli *command.CLI, quiet bool) error {
 	return nil
 }
 
-// showPreviousKeys prints old keys, which managers that were down during a rotation may still need. Docker's client
-// drops this field.
+// showPreviousKeys prints earlier unlock keys, which managers that were down during a key rotation may still
+// need. It calls the API directly because the Docker client drops this field.
 func showPreviousKeys(ctx context.Context, cli *command.CLI) error {
 	api, err := cli.API()
 	if err != nil {
 		return err
 	}
-	var more struct{ PreviousKeys []string }
-	if err := cli.Ask(ctx, http.MethodGet, "/v"+api.ClientVersion()+"/swarm/unlockkey", nil, &more); err != nil {
+	type extension struct{ PreviousKeys []string }
+	more, err := client.GetDocker[extension](ctx, cli.Cluster(), "/v"+api.ClientVersion()+"/swarm/unlockkey")
+	if err != nil {
 		return fmt.Errorf("could not fetch unlock key: %w", err)
 	}
 	if len(more.PreviousKeys) > 0 {
-		fmt.Fprintf(cli.Out, "\nA manager that has not run since the key was rotated still needs the one of\nthat time, newest first:\n\n    %s\n", strings.Join(more.PreviousKeys, "\n    "))
+		fmt.Fprintf(cli.Out, "\nA manager that has not run since the key was rotated still needs its old\nunlock key. "+
+			"Previous keys, newest first:\n\n    %s\n", strings.Join(more.PreviousKeys, "\n    "))
 	}
 	return nil
 }
@@ -133,20 +140,24 @@ func runUnlock(ctx context.Context, cli *command.CLI, api command.API, _ command
 	return api.SwarmUnlock(ctx, swarm.UnlockRequest{UnlockKey: key})
 }
 
-// readKey reads one line, without echo on a terminal.
+// readKey reads the unlock key as one line of input. On a terminal, the input is not echoed.
 func readKey(cli *command.CLI, prompt string) (string, error) {
 	if f, ok := cli.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		fmt.Fprint(cli.Out, prompt)
 		key, err := term.ReadPassword(int(f.Fd()))
 		fmt.Fprintln(cli.Out)
 		if err != nil {
-			return "", fmt.Errorf("read the key: %w", err)
+			return "", fmt.Errorf("read the unlock key: %w", err)
 		}
 		return strings.TrimSpace(string(key)), nil
 	}
 	key, err := bounded.ReadLine("stdin", cli.In)
 	if err != nil {
-		return "", fmt.Errorf("read the key: %w", err)
+		return "", fmt.Errorf("read the unlock key: %w", err)
 	}
-	return strings.TrimSpace(key), nil
+	text, err := userfile.Text("stdin", []byte(key))
+	if err != nil {
+		return "", fmt.Errorf("read the unlock key: %w", err)
+	}
+	return strings.TrimSpace(string(text)), nil
 }

@@ -12,21 +12,21 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
-// oidcFlags are about the one issuer that --oidc-issuer names.
+// oidcFlags returns the OpenID Connect flags. All of them apply to the provider that --oidc-issuer names.
 func oidcFlags() flags.Set {
 	return flags.Set{
-		flags.Var("oidc-ca", "", "pem-file", "Path to the root certificate of a provider of your own", command.ReadPEM),
-		flags.Text("oidc-client-id", "", "Client ID that the provider's tokens must be for"),
-		flags.Text("oidc-issuer", "", "Accept logins of this OpenID Connect provider, such as https://id.example.com"),
-		flags.Bool("oidc-rm", "", "Accept logins of the provider no longer"),
-		flags.List("oidc-role", "", "Give a role to logins with a claim: CLAIM=VALUE:ROLE[@STACK,...], such as group=ops:admin"),
-		flags.List("oidc-role-rm", "", "Take such a role away"),
-		flags.List("oidc-scope", "", "Scope to log in with, instead of the usual ones"),
+		flags.Var("oidc-ca", "", "pem-file", "Path to the root CA certificate of a self-hosted OpenID Connect provider", command.ReadPEM),
+		flags.Text("oidc-client-id", "", "Client ID that the OpenID Connect provider's tokens must be issued for"),
+		flags.Text("oidc-issuer", "", "Accept logins from this OpenID Connect provider, such as https://id.example.com"),
+		flags.Bool("oidc-rm", "", "Stop accepting logins from the OpenID Connect provider"),
+		flags.List("oidc-role", "", "Grant a role to users whose login has a claim: CLAIM=VALUE:ROLE[@STACK,...], such as group=ops:admin"),
+		flags.List("oidc-role-rm", "", "Remove a role mapping that was added with --oidc-role"),
+		flags.List("oidc-scope", "", "OpenID Connect scope to request at login, instead of the default scopes"),
 	}
 }
 
@@ -45,7 +45,7 @@ func setIssuers(f flags.Set, spec *swarm.Spec) error {
 	}
 	switch {
 	case f.Bool("oidc-rm") && n == len(issuers):
-		return fmt.Errorf("--oidc-rm: the swarm does not accept logins of %s anyway", f.Text("oidc-issuer"))
+		return fmt.Errorf("--oidc-rm: the swarm is not configured to accept logins from %s", f.Text("oidc-issuer"))
 	case f.Bool("oidc-rm"):
 		issuers = slices.Delete(issuers, n, n+1)
 	default:
@@ -71,8 +71,8 @@ func setIssuers(f flags.Set, spec *swarm.Spec) error {
 	return nil
 }
 
-// pickIssuer returns the index of the issuer that the flags are about; that behind the last one for a
-// new one.
+// pickIssuer returns the index of the OpenID Connect issuer that the flags refer to. For a new issuer, it
+// returns len(issuers).
 func pickIssuer(f flags.Set, issuers []access.Issuer) (int, error) {
 	if url := f.Text("oidc-issuer"); url != "" {
 		if n := slices.IndexFunc(issuers, func(i access.Issuer) bool { return i.URL == url }); n >= 0 {
@@ -81,7 +81,7 @@ func pickIssuer(f flags.Set, issuers []access.Issuer) (int, error) {
 		return len(issuers), nil
 	}
 	if len(issuers) != 1 {
-		return 0, errors.New("--oidc-issuer is missing: it says which provider the other flags are about")
+		return 0, errors.New("--oidc-issuer is missing: it selects the provider that the other --oidc flags apply to")
 	}
 	return 0, nil
 }
@@ -104,7 +104,7 @@ func changeIssuer(f flags.Set, i *access.Issuer) error {
 		before := len(i.Roles)
 		i.Roles = slices.DeleteFunc(i.Roles, func(r string) bool { m, err := access.ParseMapping(r); return err == nil && m.Same(gone) })
 		if len(i.Roles) == before {
-			return fmt.Errorf("--oidc-role-rm %s: there is no such role for logins of %s", text, i.URL)
+			return fmt.Errorf("--oidc-role-rm %s: there is no such role mapping for logins from %s", text, i.URL)
 		}
 	}
 	for _, text := range f.List("oidc-role") {
@@ -115,7 +115,7 @@ func changeIssuer(f flags.Set, i *access.Issuer) error {
 	return nil
 }
 
-// showLogins prints how to log in at a cluster that accepts it.
+// showLogins prints login instructions if the cluster accepts OpenID Connect logins.
 func showLogins(ctx context.Context, cli *command.CLI, cluster swarm.Swarm) error {
 	block, _ := pem.Decode([]byte(cluster.TLSInfo.TrustRoot))
 	if block == nil || cluster.Spec.Labels[api.OIDCLabel] == "" {
@@ -129,11 +129,11 @@ func showLogins(ctx context.Context, cli *command.CLI, cluster swarm.Swarm) erro
 	var p format.Page
 	p.Line("")
 	addr = command.ManagerAddr(&p, addr)
-	p.Line("People log in with")
+	p.Line("Users log in with")
 	p.Line("")
 	p.Line("    shoal login --oidc --pin %s %s", pin, addr)
 	p.Line("")
-	p.Line("and continuous integration with its own ID token in SHOAL_TOKEN:")
+	p.Line("CI jobs log in by setting SHOAL_TOKEN to their own ID token:")
 	p.Line("")
 	p.Line("    SHOAL_HOST=%s SHOAL_PIN=%s shoal service ls", addr, pin)
 	return p.Flush(cli.Out)

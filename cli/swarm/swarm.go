@@ -1,4 +1,5 @@
-// Package swarm has the commands that begin, join, change and leave a cluster, and those for its backups.
+// Package swarm implements the commands that initialize, join, update and leave a cluster, and the commands
+// for cluster backups.
 package swarm
 
 import (
@@ -15,9 +16,10 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cluster/api"
 )
 
-// Commands are those of "shoal swarm".
+// Commands returns the subcommands of "shoal swarm".
 func Commands() []command.Spec {
 	return append([]command.Spec{
 		{Name: "ca", Usage: "Display and rotate the root CA", Flags: caFlags(), Arity: command.None, Run: command.Connected(runCA)},
@@ -31,6 +33,7 @@ func Commands() []command.Spec {
 			Name: "leave", Usage: "Leave the swarm", Arity: command.None, Run: command.Connected(runLeave),
 			Flags: flags.Set{flags.Bool("force", "f", "Force this node to leave the swarm, ignoring warnings")},
 		},
+		reconnectCommand(),
 		{Name: "update", Usage: "Update the swarm", Flags: updateFlags(), Arity: command.None, Flagged: true, Run: command.Connected(runUpdate)},
 	}, lockCommands()...)
 }
@@ -49,22 +52,31 @@ func joinFlags() flags.Set {
 }
 
 func initFlags() flags.Set {
-	return append(append(memberFlags(), wireGuardFlags()...),
+	return append(
+		append(memberFlags(), wireGuardFlags()...),
 		flags.Bool("autolock", "", "Enable manager autolocking (requiring an unlock key to start a stopped manager)"),
 		flags.Duration("cert-expiry", "Validity period for node certificates (ns|us|ms|s|m|h)").WithDefault("2160h0m0s"),
-		flags.Var("data-path-port", "", "uint32", "Port number to use for data path traffic (1024 - 49151). If no value is set or is set to 0, the default port (4789) is used.", port),
+		flags.Var(
+			"data-path-port",
+			"",
+			"uint32",
+			"Port number to use for data path traffic (1024 - 49151). If no value is set or is set to 0, the default port (4789) is used.",
+			port,
+		),
 		flags.Many("default-addr-pool", "", "ipNetSlice", "default address pool in CIDR format", subnet),
 		flags.Uint("default-addr-pool-mask-length", "default address pool subnet mask length").WithDefault("24"),
 		flags.Duration("dispatcher-heartbeat", "Dispatcher heartbeat period (ns|us|ms|s|m|h)").WithDefault("5s"),
 		externalCAFlag(),
 		flags.Bool("force-new-cluster", "", "Force create a new cluster from current state"),
 		flags.Uint("max-snapshots", "Number of additional Raft snapshots to retain"),
+		downAfterFlag(),
 		flags.Uint("snapshot-interval", "Number of log entries between Raft snapshots").WithDefault("10000"),
 		flags.Int("task-history-limit", "Task history retention limit").WithDefault("5"),
 	)
 }
 
-// initRequest returns the request for all flags of swarm init. The server fills in what is not set.
+// initRequest builds the API request from the flags of swarm init. The server uses defaults for the values
+// that are not set.
 func initRequest(f flags.Set) (swarm.InitRequest, error) {
 	r := swarm.InitRequest{
 		ListenAddr:       cmp.Or(f.Text("listen-addr"), command.DefaultListenAddr),
@@ -100,6 +112,9 @@ func applyFlags(f flags.Set, s *swarm.Spec) {
 	}
 	if f.Changed("dispatcher-heartbeat") {
 		s.Dispatcher.HeartbeatPeriod = flags.Get[time.Duration](f, "dispatcher-heartbeat")
+	}
+	if f.Changed("node-down-after") {
+		setLabel(s, api.DownAfterLabel, f.Text("node-down-after"))
 	}
 	if f.Changed("cert-expiry") {
 		s.CAConfig.NodeCertExpiry = flags.Get[time.Duration](f, "cert-expiry")
@@ -190,8 +205,8 @@ func runLeave(ctx context.Context, cli *command.CLI, api command.API, in command
 	return nil
 }
 
-// warnOfQuorum warns if the other managers have no quorum without this one. If the nodes cannot be listed, there is no
-// quorum to lose.
+// warnOfQuorum warns if the other managers would lose quorum when this manager leaves. If the nodes cannot be
+// listed, quorum is already lost and no warning is printed.
 func warnOfQuorum(ctx context.Context, cli *command.CLI, api *client.Client) {
 	info, err := api.Info(ctx)
 	if err != nil || !info.Swarm.ControlAvailable {
@@ -212,7 +227,9 @@ func warnOfQuorum(ctx context.Context, cli *command.CLI, api *client.Client) {
 		}
 	}
 	if needed := others/2 + 1; others > 0 && reachable < needed {
-		fmt.Fprintf(cli.Err, "Warning: the swarm has no quorum without this manager: of the %d others %d can be reached and %d are needed. Its only way back is \"shoal swarm init --force-new-cluster\" on one of them.\n", others, reachable, needed)
+		fmt.Fprintf(cli.Err, "Warning: the swarm has no quorum without this manager: "+
+			"of the %d other managers, %d can be reached and %d are needed. "+
+			"The only way to recover is to run \"shoal swarm init --force-new-cluster\" on one of the remaining managers.\n", others, reachable, needed)
 	}
 }
 
@@ -239,7 +256,7 @@ func runJoinToken(ctx context.Context, cli *command.CLI, in command.Input) error
 			return err
 		}
 		if len(revoked) > 0 {
-			fmt.Fprintf(cli.Err, "These additional join tokens are revoked, too: %s\n", strings.Join(revoked, ", "))
+			fmt.Fprintf(cli.Err, "These additional join tokens were also revoked: %s\n", strings.Join(revoked, ", "))
 		}
 		if !in.Bool("quiet") {
 			fmt.Fprintf(cli.Out, "Successfully rotated %s join token.\n\n", role)
@@ -257,7 +274,7 @@ func runJoinToken(ctx context.Context, cli *command.CLI, in command.Input) error
 		return nil
 	}
 	if _, err := api.SwarmInspect(ctx); err != nil {
-		// This comes first because its error is clearer than /info if this node is not a manager.
+		// Inspect the swarm first, because on a node that is not a manager this gives a clearer error than /info.
 		return err
 	}
 	info, err := api.Info(ctx)
@@ -267,7 +284,7 @@ func runJoinToken(ctx context.Context, cli *command.CLI, in command.Input) error
 	return printJoinCommand(ctx, cli, info.Swarm.NodeID, role)
 }
 
-var errNoJoinTokens = errors.New("only administrators see join tokens: ask one for the command that adds a node")
+var errNoJoinTokens = errors.New("only administrators can see join tokens: ask an administrator for the command that adds a node")
 
 func token(cluster swarm.Swarm, role string) string {
 	if role == "manager" {

@@ -2,15 +2,15 @@ package swarm
 
 import (
 	"shoal/cli/command"
-	"shoal/cli/format"
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
-// consoleLabel is the setting of --ui.
+// consoleLabel is the swarm label that stores the value of the --ui flag.
 const consoleLabel = api.ConsoleLabel
 
-// showConsole prints where the console is, and what is left to do until people can log in there.
+// showConsole prints the URL of the web console, and the steps that remain before users can log in.
 func showConsole(cli *command.CLI, labels map[string]string) error {
 	host := labels[consoleLabel]
 	if host == "" {
@@ -22,12 +22,12 @@ func showConsole(cli *command.CLI, labels map[string]string) error {
 	}
 	var p format.Page
 	p.Line("")
-	p.Line("The console is at https://%s, once the name leads to a node.", host)
+	p.Line("The console will be available at https://%s once this domain resolves to a node.", host)
 	if len(issuers) == 0 {
-		p.Line("People log in with a token, such as that of \"shoal token create --role view NAME\".")
+		p.Line("Users log in with an access token. Create one with, for example, \"shoal token create --role view NAME\".")
 		return p.Flush(cli.Out)
 	}
-	p.Line("For people to log in there, register this redirect address at their provider:")
+	p.Line("To let users log in to the console, register this redirect URL with the OpenID Connect provider:")
 	p.Line("")
 	p.Line("    https://%s/login/back", host)
 	return p.Flush(cli.Out)

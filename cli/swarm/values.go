@@ -12,7 +12,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // subnet parses --default-addr-pool: comma-separated subnets.
@@ -28,8 +28,9 @@ func subnet(value string) ([]string, error) {
 	return pools, nil
 }
 
-// externalCAFlag is hidden, as the cluster refuses it: scripts that use Docker's flag get this error, not one for an
-// unknown flag.
+// externalCAFlag returns the --external-ca flag, which is hidden because the cluster rejects external CAs.
+// The flag exists so that scripts written for Docker get the cluster's error instead of an unknown flag
+// error.
 func externalCAFlag() *flags.Flag {
 	return flags.Many("external-ca", "", "external-ca", "Specifications of one or more certificate signing endpoints", externalCA).Hide()
 }
@@ -50,7 +51,8 @@ func externalCA(value string) (*swarm.ExternalCA, error) {
 		switch strings.ToLower(key) {
 		case "protocol":
 			protocol = true
-			if ca.Protocol = swarm.ExternalCAProtocol(strings.ToLower(val)); ca.Protocol != swarm.ExternalCAProtocolCFSSL {
+			ca.Protocol = swarm.ExternalCAProtocol(strings.ToLower(val))
+			if ca.Protocol != swarm.ExternalCAProtocolCFSSL {
 				return nil, fmt.Errorf("unrecognized external CA protocol %s", val)
 			}
 		case "url":
@@ -98,7 +100,8 @@ func imageLimit(value string) (string, error) {
 	return value, err
 }
 
-// suggestAddress recommends --advertise-addr if the server cannot choose an address.
+// suggestAddress adds a hint about --advertise-addr to the error if the server could not choose an IP address
+// to advertise.
 func suggestAddress(err error) error {
 	for _, clue := range []string{"could not choose an IP address to advertise", "could not find the system's IP address"} {
 		if strings.Contains(err.Error(), clue) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"strconv"
 
@@ -12,13 +11,14 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
 )
 
 func wireGuardFlags() flags.Set {
 	return flags.Set{
-		flags.Bool("wireguard", "", "Connect the nodes by WireGuard, so that they may be behind NAT"),
-		flags.Var("wireguard-pool", "", "subnet", "Addresses of the nodes in the WireGuard network", wireGuardPool).WithDefault("198.19.0.0/17"),
+		flags.Bool("wireguard", "", "Connect the nodes over WireGuard, so that nodes can be behind NAT"),
+		flags.Var("wireguard-pool", "", "subnet", "Subnet for the IP addresses of the nodes in the WireGuard network", wireGuardPool).WithDefault("198.19.0.0/17"),
 		flags.Var("wireguard-port", "", "port", "UDP port of the WireGuard network", wireGuardPort).WithDefault("2378"),
 	}
 }
@@ -39,7 +39,7 @@ func wireGuardPort(s string) (uint16, error) {
 	return uint16(n), nil
 }
 
-// wireGuard returns the network that the flags ask for; nil if none.
+// wireGuard returns the WireGuard network that the flags request, or nil if they request none.
 func wireGuard(f flags.Set) (*api.Underlay, error) {
 	if f.Bool("wireguard") {
 		return &api.Underlay{Pool: flags.Get[netip.Prefix](f, "wireguard-pool"), Port: flags.Get[uint16](f, "wireguard-port")}, nil
@@ -52,29 +52,33 @@ func wireGuard(f flags.Set) (*api.Underlay, error) {
 	return nil, nil
 }
 
-// initSwarm creates a cluster, with a WireGuard network unless that is nil, and returns the node's ID.
+// initSwarm creates a cluster and returns the ID of this node. If network is not nil, the cluster gets that
+// WireGuard network.
 func initSwarm(ctx context.Context, cli *command.CLI, request swarm.InitRequest, network *api.Underlay) (id string, err error) {
-	client, err := cli.API()
+	docker, err := cli.API()
 	if err != nil {
 		return "", err
 	}
 	if network == nil {
-		return client.SwarmInit(ctx, request)
+		return docker.SwarmInit(ctx, request)
 	}
-	if err := cli.Ask(ctx, http.MethodPost, "/swarm/init", api.InitRequest{InitRequest: request, WireGuard: network}, &id); err != nil {
+	id, err = client.PostDocker[string](ctx, cli.Cluster(), "/swarm/init", api.InitRequest{InitRequest: request, WireGuard: network})
+	if err != nil {
 		return "", err
 	}
-	var cluster api.Swarm
-	if err := cli.Ask(ctx, http.MethodGet, "/swarm", nil, &cluster); err != nil {
+	cluster, err := client.GetDocker[api.Swarm](ctx, cli.Cluster(), "/swarm")
+	if err != nil {
 		return "", err
 	}
 	if cluster.WireGuard == nil {
-		return "", errors.New(`the daemon does not know --wireguard, and has created a swarm without it: run "shoal swarm leave --force", upgrade and restart the daemon, and try again`)
+		return "", errors.New(
+			`the daemon does not support --wireguard, and has created a swarm without WireGuard: run "shoal swarm leave --force", upgrade and restart the daemon, and try again`,
+		)
 	}
 	return id, nil
 }
 
-// explainWireGuard says what must be reachable in a new cluster with a WireGuard network.
+// explainWireGuard prints which ports and nodes must be reachable in a new cluster that has a WireGuard network.
 func explainWireGuard(ctx context.Context, cli *command.CLI, nodeID string) error {
 	node, cluster, err := inspectWithSwarm(ctx, cli, nodeID)
 	if err != nil || node.ManagerStatus == nil || cluster.WireGuard == nil {
@@ -82,11 +86,17 @@ func explainWireGuard(ctx context.Context, cli *command.CLI, nodeID string) erro
 	}
 	at, err := netip.ParseAddrPort(node.ManagerStatus.Addr)
 	if err != nil {
-		return fmt.Errorf("address of this manager: %w", err)
+		return fmt.Errorf("parse the address of this manager: %w", err)
 	}
-	fmt.Fprintf(cli.Out, "\nThe nodes are connected by WireGuard. Open %d/tcp and %d/udp on this machine; the others need no open port.\n", at.Port(), cluster.WireGuard.Port)
+	fmt.Fprintf(
+		cli.Out,
+		"\nThe nodes are connected by WireGuard. Open %d/tcp and %d/udp on this machine; the other nodes need no open ports.\n",
+		at.Port(),
+		cluster.WireGuard.Port,
+	)
 	if !api.Public(at.Addr()) {
-		fmt.Fprintf(cli.Out, "%s is a private address. Machines elsewhere join by a public address or name that leads to these ports.\n"+
+		fmt.Fprintf(cli.Out, "%s is a private address. Machines in other networks must join through a public IP address or DNS "+
+			"name that forwards to these ports.\n"+
 			"Managers may be behind NAT only if all nodes can reach another manager, or a node with the label %s=true.\n", at.Addr(), api.RelayLabel)
 	}
 	return nil

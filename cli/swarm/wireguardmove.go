@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"time"
@@ -14,41 +13,45 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/notify"
 )
 
 const (
 	movePoll = 250 * time.Millisecond
-	// moveAway is how long managers may not answer: each restarts once. moveQuiet is how long a reason to wait
-	// may last without being worth a line.
-	moveAway, moveQuiet = time.Minute, 5 * time.Second
+	// moveManagerTimeout is how long the managers may be unresponsive during the switch to WireGuard, in which each
+	// manager restarts once. moveReportDelay is how long the switch must be waiting for the same reason before that
+	// reason is printed.
+	moveManagerTimeout, moveReportDelay = time.Minute, 5 * time.Second
 )
 
-var errNoNetwork = errors.New("the manager that answers knows of no WireGuard network")
+var errNoNetwork = errors.New("the manager that responded reports no WireGuard network")
 
-// moveToWireGuard moves an existing cluster to a WireGuard network, and waits until all nodes are in it.
+// moveToWireGuard switches an existing cluster to a WireGuard network, and waits until all nodes have joined
+// that network.
 func moveToWireGuard(ctx context.Context, cli *command.CLI, f flags.Set) error {
 	for _, name := range updateFlags().Names() {
 		if f.Changed(name) && !slices.Contains(wireGuardFlags().Names(), name) {
-			return fmt.Errorf("--wireguard and --%s need a command each", name)
+			return fmt.Errorf("--wireguard cannot be combined with --%s: run a separate command for each", name)
 		}
 	}
 	if _, err := wireGuard(f); err != nil {
 		return err
 	}
 	if !f.Bool("wireguard") {
-		return errors.New("--wireguard=false: a WireGuard network cannot be turned off; a swarm has one only if it has asked for it")
+		return errors.New("--wireguard=false: a WireGuard network cannot be turned off; a swarm uses WireGuard only if it was enabled explicitly")
 	}
-	var asked api.Underlay // defaults must not contradict the network of an earlier call
+	// Flag defaults are not sent, because they could conflict with the network that an earlier call configured.
+	var asked api.Underlay
 	if f.Changed("wireguard-pool") {
 		asked.Pool = flags.Get[netip.Prefix](f, "wireguard-pool")
 	}
 	if f.Changed("wireguard-port") {
 		asked.Port = flags.Get[uint16](f, "wireguard-port")
 	}
-	if err := cli.Ask(ctx, http.MethodPost, api.PathWireGuard, asked, nil); errdefs.IsNotFound(err) {
-		return errors.New("the managers do not know --wireguard: upgrade all nodes first")
+	if err := cli.Cluster().MoveToWireGuard(ctx, asked); errdefs.IsNotFound(err) {
+		return errors.New("the managers do not support --wireguard: upgrade all nodes first")
 	} else if err != nil {
 		return err
 	}
@@ -59,14 +62,14 @@ func followMove(ctx context.Context, cli *command.CLI) error {
 	var (
 		last     *api.UnderlayInfo
 		answered = time.Now()
-		since    time.Time // of last.Waiting
+		since    time.Time // The time at which the reason why the switch to WireGuard is waiting (last.Waiting) last changed.
 		said     string
 	)
 	for ; ; notify.Sleep(ctx, movePoll) {
-		var cluster api.Swarm
-		if err := cli.Ask(ctx, http.MethodGet, "/swarm", nil, &cluster); err != nil || cluster.WireGuard == nil {
-			if ctx.Err() != nil || time.Since(answered) > moveAway {
-				return fmt.Errorf("the move goes on; this command shows again how far it is: %w", cmp.Or(err, ctx.Err(), errNoNetwork))
+		cluster, err := client.GetDocker[api.Swarm](ctx, cli.Cluster(), "/swarm")
+		if err != nil || cluster.WireGuard == nil {
+			if ctx.Err() != nil || time.Since(answered) > moveManagerTimeout {
+				return fmt.Errorf("the move to WireGuard continues in the background; run this command again to see its progress: %w", cmp.Or(err, ctx.Err(), errNoNetwork))
 			}
 			continue
 		}
@@ -79,18 +82,19 @@ func followMove(ctx context.Context, cli *command.CLI) error {
 		}
 		for _, name := range last.Outside {
 			if !slices.Contains(now.Outside, name) {
-				fmt.Fprintf(cli.Out, "%s has moved.\n", name)
+				fmt.Fprintf(cli.Out, "%s has moved to the WireGuard network.\n", name)
 			}
 		}
 		if now.Waiting != last.Waiting {
 			since = answered
 		}
-		if last = now; now.Waiting != said && now.Waiting != "" && answered.Sub(since) > moveQuiet {
+		if last = now; now.Waiting != said && now.Waiting != "" && answered.Sub(since) > moveReportDelay {
 			said = now.Waiting
 			fmt.Fprintf(cli.Out, "Waiting for %s\n", said)
 		}
 		if !now.Moving {
-			fmt.Fprintf(cli.Out, "The nodes are connected by WireGuard, on UDP port %d. They listen on all their addresses; \"shoal node ls --paths\" shows their paths.\n", now.Port)
+			fmt.Fprintf(cli.Out, "The nodes are connected by WireGuard, on UDP port %d. They listen on all their IP addresses; "+
+				"\"shoal node ls --paths\" shows the network paths between them.\n", now.Port)
 			return nil
 		}
 	}

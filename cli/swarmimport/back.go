@@ -16,21 +16,21 @@ import (
 	"shoal/cli/command"
 )
 
-// returnNode takes this node back to the old cluster, from wherever its move stands.
+// returnNode returns this node to the old Docker Swarm cluster, from any stage of its migration to shoal.
 func (s *importer) returnNode(ctx context.Context, old *oldSwarm) error {
 	j, err := readJournal()
 	if err != nil {
 		return err
 	}
 	if j == nil {
-		return errors.New("no move of this node was begun: nothing to take back")
+		return errors.New("no move of this node to shoal was started: there is nothing to undo")
 	}
 	conn, state, err := s.newCluster(ctx)
 	if err != nil {
 		return err
 	}
 	demoted := old.info.Swarm.LocalNodeState == swarm.LocalNodeStateActive && !old.info.Swarm.ControlAvailable
-	if demoted { // it joins again as a manager
+	if demoted { // A demoted node leaves the old cluster first, so that it can join again as a manager.
 		if err := old.SwarmLeave(ctx, false); err != nil {
 			return err
 		}
@@ -43,11 +43,11 @@ func (s *importer) returnNode(ctx context.Context, old *oldSwarm) error {
 	if err := s.restore(ctx, old, j); err != nil {
 		return fmt.Errorf("%w\nrun the same command again to continue", interrupted(ctx, err))
 	}
-	fmt.Fprintf(s.Out, "%s serves in the old cluster again.\n", j.Node.Name)
+	fmt.Fprintf(s.Out, "%s is running in the old cluster again.\n", j.Node.Name)
 	return removeJournal()
 }
 
-// rejoin leaves the new cluster and joins the old one.
+// rejoin makes this node leave the new shoal cluster and join the old Docker Swarm cluster.
 func (s *importer) rejoin(ctx context.Context, old *oldSwarm, conn *client.Client, state swarm.LocalNodeState, j *journal) error {
 	var manager string
 	for _, m := range j.Managers {
@@ -57,10 +57,13 @@ func (s *importer) rejoin(ctx context.Context, old *oldSwarm, conn *client.Clien
 		}
 	}
 	if len(j.Managers) == 0 {
-		return errors.New("the old cluster ended with this node: there is none to return to")
+		return errors.New("this node was the last node of the old cluster: the old cluster no longer exists, so the node cannot return to it")
 	}
 	if manager == "" {
-		return fmt.Errorf("no manager of the old cluster answers (%s): nodes can return only while one is left there", strings.Join(j.Managers, ", "))
+		return fmt.Errorf(
+			"no manager of the old cluster answers (%s): nodes can return only while the old cluster still has a manager",
+			strings.Join(j.Managers, ", "),
+		)
 	}
 	if state != swarm.LocalNodeStateInactive {
 		if err := s.leaveNew(ctx, conn, j); err != nil {
@@ -75,7 +78,7 @@ func (s *importer) rejoin(ctx context.Context, old *oldSwarm, conn *client.Clien
 	if err != nil {
 		return err
 	}
-	return until(ctx, roleFor, "become a manager of the old cluster", func(ctx context.Context) (bool, error) {
+	return pollUntil(ctx, roleChangeTimeout, "become a manager of the old cluster", func(ctx context.Context) (bool, error) {
 		info, err := old.Info(ctx)
 		if err != nil || !info.Swarm.ControlAvailable {
 			return false, err
@@ -86,8 +89,9 @@ func (s *importer) rejoin(ctx context.Context, old *oldSwarm, conn *client.Clien
 	})
 }
 
-// clusterAt returns the ID of the Docker Swarm whose manager listens on an address, or "". It only looks whether there is
-// one: who joins verifies its certificate by the token.
+// clusterAt returns the ID of the Docker Swarm whose manager listens on an address, or "". It only checks
+// that a manager is there and does not verify the certificate. The node that joins later verifies the
+// certificate with the join token.
 func clusterAt(ctx context.Context, address string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -104,7 +108,7 @@ func clusterAt(ctx context.Context, address string) string {
 	return ""
 }
 
-// orphans returns the other nodes of a cluster if none of them is a manager.
+// orphans returns the names of the other nodes in a cluster if none of those nodes is a reachable manager.
 func orphans(ctx context.Context, conn *client.Client, self string) (names []string, err error) {
 	nodes, err := conn.NodeList(ctx, swarm.NodeListOptions{})
 	for _, n := range nodes {
@@ -119,7 +123,8 @@ func orphans(ctx context.Context, conn *client.Client, self string) (names []str
 	return names, err
 }
 
-// leaveNew stops what must run only once, and takes this node out of the new cluster. The last node ends it.
+// leaveNew stops the services that must not run in both clusters, and removes this node from the new shoal
+// cluster. When the last node leaves, the new cluster ceases to exist.
 func (s *importer) leaveNew(ctx context.Context, conn *client.Client, j *journal) error {
 	info, err := conn.Info(ctx)
 	if err != nil {
@@ -127,14 +132,17 @@ func (s *importer) leaveNew(ctx context.Context, conn *client.Client, j *journal
 	}
 	if !info.Swarm.ControlAvailable {
 		if !slices.ContainsFunc(info.Swarm.RemoteManagers, func(m swarm.Peer) bool { return reachable(ctx, m.Addr) == nil }) {
-			return errors.New(`this node is a worker of the new cluster, and no manager of that answers: if they are gone for good, run "shoal swarm leave --force" here, then the same command again`)
+			return errors.New(
+				`this node is a worker of the new cluster, and no manager of that cluster answers: if the managers are permanently lost, run "shoal swarm leave --force" here, then run the same command again`,
+			)
 		}
 		return fmt.Errorf("this node is a worker of the new cluster: run \"shoal node promote %s\" on a manager first", j.Node.Name)
 	}
 	if others, err := orphans(ctx, conn, info.Swarm.NodeID); err != nil {
 		return err
 	} else if len(others) > 0 {
-		return fmt.Errorf("%s would have no manager in the new cluster: return them first, or promote one (\"shoal node promote %s\")", strings.Join(others, ", "), others[0])
+		return fmt.Errorf("%s would have no manager in the new cluster: return these nodes to the old cluster first, or promote "+
+			"one of them (\"shoal node promote %s\")", strings.Join(others, ", "), others[0])
 	}
 	stopped, err := changeServices(ctx, conn, func(now swarm.Service) (swarm.ServiceSpec, bool) {
 		if !j.home(now.Spec.Name) || now.Spec.Labels[afterLabel] != "" {
@@ -146,14 +154,14 @@ func (s *importer) leaveNew(ctx context.Context, conn *client.Client, j *journal
 		return err
 	}
 	if len(stopped) > 0 {
-		fmt.Fprintf(s.Out, "Stopped until %s serves in the old cluster: %s\n", j.Node.Name, strings.Join(stopped, ", "))
+		fmt.Fprintf(s.Out, "These services are stopped until %s is running in the old cluster: %s\n", j.Node.Name, strings.Join(stopped, ", "))
 	}
 	if err := changeNode(ctx, conn, info.Swarm.NodeID, func(n *swarm.NodeSpec) { n.Availability = swarm.NodeAvailabilityDrain }); err != nil {
 		return err
 	}
-	err = until(ctx, settleFor, "stop the tasks on "+j.Node.Name, func(ctx context.Context) (bool, error) {
+	err = pollUntil(ctx, convergeTimeout, "stop the tasks on "+j.Node.Name, func(ctx context.Context) (bool, error) {
 		tasks, err := conn.TaskList(ctx, swarm.TaskListOptions{})
-		return err == nil && !occupied(tasks, info.Swarm.NodeID), err
+		return err == nil && !hasActiveTasks(tasks, info.Swarm.NodeID), err
 	})
 	if err != nil {
 		return err
@@ -162,14 +170,15 @@ func (s *importer) leaveNew(ctx context.Context, conn *client.Client, j *journal
 	return conn.SwarmLeave(ctx, true)
 }
 
-// restore gives this node its place in the old cluster, and the services their replicas.
+// restore restores this node's labels, availability and role in the old Docker Swarm cluster, and restores
+// the replica counts of the services there.
 func (s *importer) restore(ctx context.Context, old *oldSwarm, j *journal) error {
 	self := old.info.Swarm.NodeID
 	nodes, err := old.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
 		return err
 	}
-	for _, n := range nodes { // what this node was before it left
+	for _, n := range nodes { // Remove the stale node entry that this node left behind when it left the old cluster.
 		if n.ID != self && n.Description.Hostname == j.Node.Name && n.Status.State != swarm.NodeStateReady {
 			if err := old.NodeRemove(ctx, n.ID, swarm.NodeRemoveOptions{Force: true}); err != nil {
 				return err
@@ -204,6 +213,6 @@ func (s *importer) restore(ctx context.Context, old *oldSwarm, j *journal) error
 	if err := demoteAgain(ctx, old); err != nil {
 		return err
 	}
-	_, err = settle(ctx, old.Client, j.Broken)
-	return s.arrived(err)
+	_, err = waitForServices(ctx, old.Client, j.Broken)
+	return s.warnIfServicesSlow(err)
 }

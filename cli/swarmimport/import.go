@@ -10,31 +10,31 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
 )
 
-// importer moves a node from a Docker Swarm to a cluster of shoal.
+// importer migrates a node from a Docker Swarm cluster to a shoal cluster.
 type importer struct {
 	*command.CLI
 	checks Checks
 }
 
-// Command is "shoal import".
+// Command returns the "shoal import" command.
 func Command(checks Checks) command.Spec {
 	return command.Spec{
-		Name: "import", Usage: "Move from a Docker Swarm: show what becomes of it, or move this node", Arity: command.None,
+		Name: "import", Usage: "Migrate from Docker Swarm: show the migration plan, or move this node to shoal", Arity: command.None,
 		Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return (&importer{cli, checks}).run(ctx, in)
 		},
 		Flags: flags.Set{
-			flags.Text("from", "", `Engine that is a manager of the swarm, such as "unix:///var/run/docker.sock"`),
-			flags.Bool("apply", "", "Move this node to the new cluster; the first one begins it"),
-			flags.Bool("back", "", "Return this node to the old cluster"),
-			flags.Bool("finish", "", "With --apply: run all services in full, whether or not the other nodes move"),
+			flags.Text("from", "", `Socket of a Docker Engine that is a manager of the swarm, such as "unix:///var/run/docker.sock"`),
+			flags.Bool("apply", "", "Move this node to the new shoal cluster; the first node to move creates that cluster"),
+			flags.Bool("back", "", "Return this node to the old Docker Swarm cluster"),
+			flags.Bool("finish", "", "With --apply: run all replicas of all services in the new cluster, whether or not the other nodes move"),
 			flags.Text("format", "", format.InspectUsage),
-			flags.Text("join", "", "With --apply: a manager of the new cluster (format: \"<ip>[:port]\")"),
-			flags.Text("join-token", "", "With --apply: the new cluster's token for managers"),
-			flags.Bool("skip-refused", "", "With --apply: leave out what cannot be moved"),
+			flags.Text("join", "", "With --apply: address of a manager of the new cluster (format: \"<ip>[:port]\")"),
+			flags.Text("join-token", "", "With --apply: manager join token of the new cluster"),
+			flags.Bool("skip-refused", "", "With --apply: skip the objects that cannot be moved to shoal"),
 		},
 	}
 }
@@ -42,7 +42,7 @@ func Command(checks Checks) command.Spec {
 func (s *importer) run(ctx context.Context, in command.Input) error {
 	from := in.Text("from")
 	if from == "" {
-		return errors.New(`--from is missing: name the engine of a manager, for example --from unix:///var/run/docker.sock`)
+		return errors.New(`--from is missing: specify the Docker Engine socket of a swarm manager, for example --from unix:///var/run/docker.sock`)
 	}
 	old, err := openSwarm(ctx, from)
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *importer) run(ctx context.Context, in command.Input) error {
 	}
 	defer old.Close()
 	if s.checks.Service == nil {
-		return errors.New(`"shoal import" runs on a manager of the swarm, on Linux`)
+		return errors.New(`"shoal import" must be run on Linux, on a manager of the Docker swarm`)
 	}
 	switch {
 	case in.Bool("apply") && in.Bool("back"):
@@ -61,7 +61,8 @@ func (s *importer) run(ctx context.Context, in command.Input) error {
 		return s.returnNode(ctx, old)
 	}
 	if j, _ := readJournal(); j != nil && old.info.Swarm.LocalNodeState == swarm.LocalNodeStateInactive {
-		return fmt.Errorf("%s has left the swarm to move to the new cluster: --apply continues its move, or says what is next; --back returns it", j.Node.Name)
+		return fmt.Errorf("%s has left the swarm to move to the new cluster: use --apply to continue its move or to see the next "+
+			"step, or --back to return it to the old cluster", j.Node.Name)
 	}
 	state, err := old.read(ctx)
 	if err != nil {
@@ -83,7 +84,7 @@ var importMarks = map[string]string{
 	Same: "=", Differs: "~", Stops: "!", Again: "-", Refused: "x",
 }
 
-// page lists what differs, and counts the rest.
+// page formats a migration plan. It lists the objects that change, and only counts the unchanged objects.
 func page(p Plan) *format.Page {
 	var out format.Page
 	all, same := map[string]int{}, 0

@@ -12,31 +12,35 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
-	"shoal/internal/atomicfile"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/secret"
 )
 
-// journal has what a node must remember while it is in neither cluster, and for its way back. Everything else is
-// in labels of the clusters.
+// journal holds the migration state that a node must remember while it is in neither cluster, and that it
+// needs to return to the old Docker Swarm cluster. All other migration state is stored in labels in the two
+// clusters.
 type journal struct {
-	Swarm    string // ID of the old cluster
+	Swarm    string // The ID of the old Docker Swarm cluster.
 	Node     Node
-	Nodes    int // of the old cluster, when the move began
+	Nodes    int // The number of nodes in the old cluster when the migration started.
 	Managers []string
-	Token    secret.Value // lets managers join the old cluster
-	// Join is a manager of the new cluster, with a token; without one, this node begins the cluster.
+	Token    secret.Value // The manager join token of the old cluster.
+	// Join is the address of a manager of the new cluster, and JoinToken is the token for joining it. If Join
+	// is empty, this node creates the new cluster.
 	Join      string       `json:",omitempty"`
 	JoinToken secret.Value `json:",omitzero"`
-	// Objects are those of the old cluster with the data of secrets. Once the new cluster has them, only the names of the
-	// services whose data is here remain.
+	// Objects are the objects of the old cluster, including the data of secrets. Once the new cluster has
+	// these objects, only the names of the services whose data is on this node are kept.
 	Objects Objects
-	// Next are the nodes that have yet to move.
+	// Next lists the nodes that have not migrated yet.
 	Next []Node
-	// Broken are the services that did not run as they should before the move began; null if that is not known yet.
+	// Broken lists the services that were already not running properly before the migration started. It is
+	// null if this has not been determined yet.
 	Broken []string
-	// Leaving is set when nothing runs on this node any more, and it gives up its role in the old cluster.
+	// Leaving is set when no tasks run on this node any more and the node is giving up its manager role in
+	// the old cluster.
 	Leaving bool `json:",omitempty"`
-	// Done is set when the node serves in the new cluster.
+	// Done is set when the node is running in the new cluster.
 	Done bool
 }
 
@@ -44,7 +48,7 @@ func journalPath() string {
 	return filepath.Join(command.Env("SHOAL_DATA_DIR", command.DefaultDataDir), "import.json")
 }
 
-// readJournal returns nil if this node has none.
+// readJournal reads the saved migration state. It returns nil if this node has no saved state.
 func readJournal() (*journal, error) {
 	raw, err := os.ReadFile(journalPath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,7 +73,7 @@ func (j *journal) write() error {
 		err = atomicfile.Write(journalPath(), raw, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the state of the move: %w", err)
+		return fmt.Errorf("save the migration state: %w", err)
 	}
 	return nil
 }
@@ -81,7 +85,7 @@ func removeJournal() error {
 	return nil
 }
 
-// planned returns a service of the plan, or nil.
+// planned returns the service with this name from the migration plan, or nil.
 func (j *journal) planned(service string) *Service {
 	i := slices.IndexFunc(j.Objects.Services, func(s Service) bool { return s.Spec.Name == service })
 	if i < 0 {
@@ -90,13 +94,14 @@ func (j *journal) planned(service string) *Service {
 	return &j.Objects.Services[i]
 }
 
-// home reports whether a service runs only once, and on this node.
+// home reports whether a service has a single replica whose data is on this node.
 func (j *journal) home(service string) bool {
 	s := j.planned(service)
 	return s != nil && s.Home == j.Node.Name
 }
 
-// homes returns what the way back needs of the objects.
+// homes returns the names of the services whose data is on this node. These names are all that the node needs
+// from the objects to return to the old cluster.
 func (j *journal) homes() (out Objects) {
 	for _, s := range j.Objects.Services {
 		if s.Home == j.Node.Name {

@@ -1,6 +1,7 @@
 package swarmimport
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -8,32 +9,36 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/health"
 )
 
-// Labels of services and nodes have what the next command must know, in both clusters. They are removed with the last
-// node.
+// These service and node labels store, in both clusters, the migration state that the next import command
+// needs. They are removed when the last node has migrated.
 const (
 	prefix = "com.shoal.import."
-	// replicasLabel has the number of replicas that a service has when nothing moves.
+	// replicasLabel holds the replica count that a service has when no migration is in progress.
 	replicasLabel = prefix + "replicas"
-	// shareLabel has the number of replicas that the last node's move gave a service. If it has another one now, the user
-	// chose that.
+	// shareLabel holds the replica count that the latest node migration set for a service. If the service now
+	// has a different replica count, the user has changed it.
 	shareLabel = prefix + "share"
-	// homeLabel names, in the old cluster, the node with the data of a service that was stopped for the move.
+	// homeLabel is set in the old cluster on a service that was stopped for the migration. It names the node
+	// that has the service's data.
 	homeLabel = prefix + "home"
-	// afterLabel names, in the new cluster, the nodes that must have moved before a service starts.
+	// afterLabel is set on a service in the new cluster. It names the nodes that must have migrated before
+	// the service starts.
 	afterLabel = prefix + "after"
-	// nodesLabel has, in the new cluster, how many nodes the old one had.
+	// nodesLabel is set on services in the new cluster. It holds the number of nodes that the old cluster had.
 	nodesLabel = prefix + "nodes"
-	// movedLabel marks a node of the old cluster that moves or has moved.
+	// movedLabel marks a node of the old cluster that is migrating or has migrated.
 	movedLabel = prefix + "moved"
-	// roleLabel has the role of a node that was promoted for the move.
+	// roleLabel holds the original role of a node that was promoted to manager for the migration.
 	roleLabel = prefix + "role"
 )
 
-// share returns how many of a service's replicas run on some of all nodes. Both clusters round up, and have at least
-// one, so each is complete while both run.
+// share returns how many of a service's replicas should run in a cluster that has the given number of nodes,
+// out of all nodes. The result is rounded up and is at least one, so that during the migration both clusters
+// run every service.
 func share(replicas uint64, nodes, all int) uint64 {
 	if nodes >= all || all <= 0 {
 		return replicas
@@ -41,16 +46,17 @@ func share(replicas uint64, nodes, all int) uint64 {
 	return (replicas*uint64(max(nodes, 1)) + uint64(all) - 1) / uint64(all)
 }
 
-// Progress is how far the move is.
+// Progress describes how far the migration from Docker Swarm has advanced.
 type Progress struct {
-	Nodes []string // of the new cluster
-	// Finish is set if no other nodes are to move: then all replicas run in the new cluster.
+	Nodes []string // The names of the nodes in the new cluster.
+	// Finish is set if no more nodes will migrate. In that case all replicas run in the new cluster.
 	Finish bool
 	// Ended is set if the old cluster has no node left.
 	Ended bool
 }
 
-// Start returns the spec with which a service of a swarm of so many nodes is created in the new cluster.
+// Start returns the spec with which a service is created in the new cluster. all is the number of nodes in
+// the old swarm.
 func (s Service) Start(now Progress, all int) swarm.ServiceSpec {
 	spec := s.Spec
 	spec.Labels = maps.Clone(spec.Labels)
@@ -81,13 +87,14 @@ func stopped(labels map[string]string) bool {
 	return settings.Stopped
 }
 
-// advance returns the spec of a service in the new cluster after more nodes have moved, and whether that changed it.
-// planned is the service in the plan of the node that moves, which has just seen where the old cluster runs it. Without
-// that, nothing starts that must not run in both.
+// advance returns the spec that a service should have in the new shoal cluster after more nodes have migrated
+// from Docker Swarm, and whether the spec changed. planned is the service's entry in the migration plan of
+// the node that is migrating. That node has just checked where the old cluster runs the service. If planned
+// is nil, a service that must not run in both clusters is not started while the old cluster exists.
 func advance(spec swarm.ServiceSpec, planned *Service, now Progress) (swarm.ServiceSpec, bool) {
 	all, err := strconv.Atoi(spec.Labels[nodesLabel])
 	if err != nil {
-		return spec, false // it was not moved, or all nodes have
+		return spec, false // The service was not migrated, or all nodes have already migrated.
 	}
 	had := spec.Labels
 	labels := maps.Clone(had)
@@ -101,7 +108,7 @@ func advance(spec swarm.ServiceSpec, planned *Service, now Progress) (swarm.Serv
 		}
 	}
 	changed := false
-	if full, ok := before(spec); ok {
+	if full, ok := originalReplicas(spec); ok {
 		want := share(full, len(now.Nodes), all)
 		if now.Finish || now.Ended {
 			want = full
@@ -116,7 +123,8 @@ func advance(spec swarm.ServiceSpec, planned *Service, now Progress) (swarm.Serv
 	}
 	if now.Finish || now.Ended {
 		maps.DeleteFunc(labels, func(name, _ string) bool {
-			waits := labels[afterLabel] != "" && (name == afterLabel || name == nodesLabel) // its node may move after all
+			// Keep these labels, because the node that the service waits for may still migrate later.
+			waits := labels[afterLabel] != "" && (name == afterLabel || name == nodesLabel)
 			return strings.HasPrefix(name, prefix) && !waits
 		})
 	}
@@ -124,9 +132,9 @@ func advance(spec swarm.ServiceSpec, planned *Service, now Progress) (swarm.Serv
 	return spec, changed || !maps.Equal(labels, had)
 }
 
-// before returns how many replicas a service has when nothing moves, as far as the move has changed that. ok is false if
-// the user chose another number since.
-func before(spec swarm.ServiceSpec) (replicas uint64, ok bool) {
+// originalReplicas returns the replica count that a service had before the migration changed it. ok is false if the
+// user has set a different replica count since then.
+func originalReplicas(spec swarm.ServiceSpec) (replicas uint64, ok bool) {
 	r := spec.Mode.Replicated
 	replicas, err := strconv.ParseUint(spec.Labels[replicasLabel], 10, 64)
 	if r == nil || err != nil {
@@ -136,32 +144,36 @@ func before(spec swarm.ServiceSpec) (replicas uint64, ok bool) {
 	return replicas, err != nil || r.Replicas != nil && *r.Replicas == share
 }
 
-// waits reports whether a service of the new cluster is stopped because the old one may run it.
+// waits reports whether a service in the new cluster is stopped because the old cluster may still be running it.
 func waits(spec swarm.ServiceSpec) bool { return spec.Labels[afterLabel] != "" && stopped(spec.Labels) }
 
 func containsAll(list, want []string) bool {
 	return !slices.ContainsFunc(want, func(w string) bool { return !slices.Contains(list, w) })
 }
 
-// pause returns the spec with which a service stops in the new cluster before its node returns to the old one.
+// pause returns the spec that stops a service in the new cluster before the service's node returns to the old
+// cluster.
 func pause(spec swarm.ServiceSpec, node string, all int) swarm.ServiceSpec {
 	spec.Labels = api.SetStopped(spec.Labels, true)
 	spec.Labels[afterLabel], spec.Labels[nodesLabel] = node, strconv.Itoa(all)
 	return spec
 }
 
-// shrink returns the spec of a service in the old cluster when some of all nodes remain there, and whether that changed
-// it. extra adds a replica for the moment in which the others stop.
+// shrink returns the scaled-down spec that a service should have in the old Docker Swarm cluster as nodes
+// leave it, and whether the spec changed. The parameter "remain" is the number of nodes that are left, and
+// "all" is the original number of nodes. If extra is true, one more replica is added to keep the service
+// available while its other replicas stop.
 func shrink(spec swarm.ServiceSpec, remain, all int, extra bool) (swarm.ServiceSpec, bool) {
 	r := spec.Mode.Replicated
 	if r == nil || r.Replicas == nil || spec.Labels[homeLabel] != "" {
 		return spec, false
 	}
 	full := *r.Replicas
-	if n, ok := before(spec); ok {
+	if n, ok := originalReplicas(spec); ok {
 		full = n
 	}
-	// Not down to one: Docker Swarm could stop the replica that serves, and start the other later.
+	// Do not scale down to one replica, because Docker Swarm could stop the replica that is serving and start
+	// the remaining replica only later.
 	want := max(share(full, remain, all), min(full, 2))
 	if extra {
 		want++
@@ -182,7 +194,8 @@ func shrink(spec swarm.ServiceSpec, remain, all int, extra bool) (swarm.ServiceS
 	return spec, true
 }
 
-// stopAtHome returns the spec with which a service stops in the old cluster, because its node leaves with its data.
+// stopAtHome returns the spec that stops a service in the old cluster because the node with the service's
+// data is leaving.
 func stopAtHome(spec swarm.ServiceSpec, home string) swarm.ServiceSpec {
 	spec.Labels = maps.Clone(spec.Labels)
 	if spec.Labels == nil {
@@ -193,7 +206,9 @@ func stopAtHome(spec swarm.ServiceSpec, home string) swarm.ServiceSpec {
 	return spec
 }
 
-// startAtHome undoes stopAtHome. ok is false if the service was not stopped for this node.
+// startAtHome returns the spec that restarts a service in the old Docker Swarm cluster after the service was
+// stopped to migrate the node that has its data. It undoes stopAtHome. ok is false if the service was not
+// stopped for the given node.
 func startAtHome(spec swarm.ServiceSpec, home string) (_ swarm.ServiceSpec, ok bool) {
 	if spec.Labels[homeLabel] != home {
 		return spec, false
@@ -204,20 +219,21 @@ func startAtHome(spec swarm.ServiceSpec, home string) (_ swarm.ServiceSpec, ok b
 	return spec, true
 }
 
-// original returns a service of the old cluster as it was before the move began, and its home if it was stopped for
-// that.
+// original returns the spec that a service in the old cluster had before the migration started. If the
+// service was stopped for the migration, it also returns the node that has the service's data.
 func original(spec swarm.ServiceSpec) (_ swarm.ServiceSpec, home string) {
 	if home = spec.Labels[homeLabel]; home != "" {
 		spec, _ = startAtHome(spec, home)
 	}
-	if n, ok := before(spec); ok {
+	if n, ok := originalReplicas(spec); ok {
 		spec.Mode.Replicated.Replicas = &n
 	}
 	maps.DeleteFunc(spec.Labels, func(name, _ string) bool { return strings.HasPrefix(name, prefix) })
 	return spec, home
 }
 
-// remaining counts the nodes of the old cluster: those that stay when one more moves, and all that there were.
+// remaining counts the nodes of the old cluster. remain is the number of nodes left after the moving node
+// leaves, and all is the original number of nodes.
 func remaining(nodes []swarm.Node, moving string) (remain, all int) {
 	for _, n := range nodes {
 		moved := n.Spec.Labels[movedLabel] != ""
@@ -251,9 +267,10 @@ func exposedServices(services []swarm.Service, tasks []swarm.Task, node string) 
 	return ids
 }
 
-// unsettledServices returns the names of services that do not have as many running tasks as they should: those whose tasks are
-// starting, failing or yet to be stopped, and those that no node takes. One that has too many counts, because the next
-// step must know which of its replicas remain.
+// unsettledServices returns the names of the services that do not have the desired number of running tasks.
+// starting lists services whose tasks are starting, failing or waiting to be stopped, and nowhere lists
+// services whose tasks cannot be scheduled on any node. A service with too many tasks is included, because
+// the next migration step must know which replicas remain.
 func unsettledServices(services []swarm.Service, tasks []swarm.Task) (starting, nowhere []string) {
 	running, missing, refused := map[string]int{}, map[string]int{}, map[string]int{}
 	for _, t := range tasks {
@@ -263,7 +280,10 @@ func unsettledServices(services []swarm.Service, tasks []swarm.Task) (starting, 
 			running[t.ServiceID]++
 		default:
 			missing[t.ServiceID]++
-			if t.Status.State == swarm.TaskStatePending && strings.Contains(t.Status.Err+t.Status.Message, "no suitable node") {
+			// Old versions of Docker Swarm report why a task cannot be scheduled in the status message
+			// instead of the error field.
+			t.Status.Err = cmp.Or(t.Status.Err, t.Status.Message)
+			if health.ListedTask(t, nil).LacksNode() {
 				refused[t.ServiceID]++
 			}
 		}
@@ -284,11 +304,21 @@ func unsettledServices(services []swarm.Service, tasks []swarm.Task) (starting, 
 	return starting, nowhere
 }
 
-// occupied reports whether a node still has tasks that have not ended.
-func occupied(tasks []swarm.Task, node string) bool {
+// hasActiveTasks reports whether a node still has tasks that have not ended.
+func hasActiveTasks(tasks []swarm.Task, node string) bool {
 	return slices.ContainsFunc(tasks, func(t swarm.Task) bool { return t.NodeID == node && !ended(t.Status.State) })
 }
 
 func ended(s swarm.TaskState) bool {
-	return slices.Contains([]swarm.TaskState{swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned}, s)
+	return slices.Contains(
+		[]swarm.TaskState{
+			swarm.TaskStateComplete,
+			swarm.TaskStateShutdown,
+			swarm.TaskStateFailed,
+			swarm.TaskStateRejected,
+			swarm.TaskStateRemove,
+			swarm.TaskStateOrphaned,
+		},
+		s,
+	)
 }

@@ -22,10 +22,12 @@ func TestShare(t *testing.T) {
 	}
 }
 
-// TestNewCluster follows services through the move of three nodes.
+// TestNewCluster checks the services in the new cluster at each step while three nodes are migrated from
+// Docker Swarm.
 func TestNewCluster(t *testing.T) {
 	state := example()
-	state.Services[1].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{volume("pgdata")} // db, on n2
+	// This is the service db, which runs on node n2.
+	state.Services[1].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{volume("pgdata")}
 	plan := newPlan(state, accept())
 	for name, want := range map[string][]struct {
 		replicas uint64
@@ -55,7 +57,7 @@ func TestNewCluster(t *testing.T) {
 	}
 }
 
-// TestFinish ends the move while n2 stays in the old cluster with the data of db.
+// TestFinish finishes the migration while node n2, which holds the data of the service db, stays in the old cluster.
 func TestFinish(t *testing.T) {
 	state := example()
 	state.Services[1].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{nfs("pgdata")}
@@ -76,7 +78,8 @@ func TestFinish(t *testing.T) {
 	}
 }
 
-// TestChangedHome has the old cluster start db on another node between two moves.
+// TestChangedHome covers the case where the old cluster starts the service db on a different node between the
+// migrations of two nodes.
 func TestChangedHome(t *testing.T) {
 	state := example()
 	state.Services[1].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{nfs("pgdata")}
@@ -95,7 +98,7 @@ func TestChangedHome(t *testing.T) {
 	}
 }
 
-// TestScaled has the user choose another number of replicas between two moves.
+// TestScaled covers the case where the user changes a service's replica count between the migrations of two nodes.
 func TestScaled(t *testing.T) {
 	service := newPlan(example(), accept()).planned(t, "web")
 	web := service.Start(Progress{Nodes: []string{"n3"}}, 3)
@@ -119,7 +122,8 @@ func serviceOf(name string, replicas uint64) swarm.ServiceSpec {
 	return service("s", name, replicas).Spec
 }
 
-// TestOldCluster shrinks a service of the old cluster, and reads it again as it was.
+// TestOldCluster scales down a service in the old Swarm cluster, and checks that the service's original spec
+// can still be read back.
 func TestOldCluster(t *testing.T) {
 	had := service("s", "web", 3).Spec
 	less, changed := shrink(had, 2, 3, false)
@@ -167,7 +171,8 @@ func TestUnsettled(t *testing.T) {
 	services := []swarm.Service{service("a", "a", 1), service("b", "b", 2), service("c", "c", 1), service("d", "d", 1), service("e", "e", 1)}
 	tasks := []swarm.Task{
 		task("a", "n1", swarm.TaskStateRunning, ""),
-		task("e", "n1", swarm.TaskStateRunning, ""), task("e", "n1", swarm.TaskStateRunning, ""), // one is yet to be stopped
+		// One of these two tasks has not been stopped yet.
+		task("e", "n1", swarm.TaskStateRunning, ""), task("e", "n1", swarm.TaskStateRunning, ""),
 		task("b", "n1", swarm.TaskStateRunning, ""), task("b", "n2", swarm.TaskStateStarting, ""),
 		task("c", "", swarm.TaskStatePending, "no suitable node (scheduling constraints not satisfied on 3 nodes)"),
 	}
@@ -178,7 +183,7 @@ func TestUnsettled(t *testing.T) {
 	if got := exposedServices(services, tasks, "n1"); !slices.Equal(got, []string{"a", "b", "e"}) {
 		t.Errorf("only on n1: %q", got)
 	}
-	if !occupied(tasks, "n2") || occupied(tasks, "n3") {
+	if !hasActiveTasks(tasks, "n2") || hasActiveTasks(tasks, "n3") {
 		t.Error("n2 has a task, n3 none")
 	}
 }

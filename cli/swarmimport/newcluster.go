@@ -17,10 +17,10 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/registry"
-	"shoal/cli/stack"
+	"shoal/service/deploy"
 )
 
-// fetchImages gets the images that this node lacks, before anything depends on them.
+// fetchImages pulls the service images that this node does not have, before any migration step depends on them.
 func (s *importer) fetchImages(ctx context.Context, old *oldSwarm, services []Service) error {
 	done := map[string]bool{}
 	for _, service := range services {
@@ -40,7 +40,8 @@ func (s *importer) fetchImages(ctx context.Context, old *oldSwarm, services []Se
 			return err
 		}
 		if err := pullImage(ctx, old.Client, name, auth); err != nil {
-			return fmt.Errorf("service %s needs image %s, which is not on this node: %w: log in with \"docker login\", or load it here", service.Spec.Name, name, err)
+			return fmt.Errorf("service %s needs image %s, which is not on this node: %w: "+
+				"log in with \"docker login\", or load the image on this node", service.Spec.Name, name, err)
 		}
 	}
 	return nil
@@ -65,8 +66,8 @@ func pullImage(ctx context.Context, conn *client.Client, name, auth string) erro
 	}
 }
 
-// enter makes this node a member of the new cluster.
-func (s *importer) enter(ctx context.Context, conn *client.Client, j *journal) error {
+// joinOrInitNew makes this node a member of the new cluster.
+func (s *importer) joinOrInitNew(ctx context.Context, conn *client.Client, j *journal) error {
 	if j.Join != "" {
 		if err := s.mayJoin(ctx, j); err != nil {
 			return err
@@ -77,14 +78,14 @@ func (s *importer) enter(ctx context.Context, conn *client.Client, j *journal) e
 			RemoteAddrs: []string{j.Join}, JoinToken: j.JoinToken.Reveal(),
 		})
 	}
-	fmt.Fprintf(s.Out, "%s begins the new cluster\n", j.Node.Name)
+	fmt.Fprintf(s.Out, "%s creates the new cluster\n", j.Node.Name)
 	request := j.Objects.Cluster
 	request.ListenAddr, request.AdvertiseAddr = command.DefaultListenAddr, j.Node.Addr
 	_, err := conn.SwarmInit(ctx, request)
 	return err
 }
 
-// createObjects creates what the new cluster does not have yet.
+// createObjects creates the networks, secrets, configs and services that the new cluster does not have yet.
 func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *journal) error {
 	exists := func(err error) bool { return errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) }
 	o := &j.Objects
@@ -93,11 +94,13 @@ func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *jo
 			continue
 		}
 		_, err := conn.NetworkCreate(ctx, n.Name, n.CreateOptions)
-		if err != nil && n.IPAM != nil && len(n.IPAM.Config) > 0 { // only now it is known what this host uses itself
+		// If creating the network failed, retry without its original subnet. A conflict with the subnets that
+		// this host uses itself cannot be detected earlier.
+		if err != nil && n.IPAM != nil && len(n.IPAM.Config) > 0 {
 			other := n.CreateOptions
 			other.IPAM = &network.IPAM{Driver: n.IPAM.Driver, Options: n.IPAM.Options}
 			if _, failed := conn.NetworkCreate(ctx, n.Name, other); failed == nil {
-				s.Warn([]string{fmt.Sprintf("network %s gets another subnet: %v", n.Name, err)})
+				s.Warn([]string{fmt.Sprintf("network %s is created with a different subnet: %v", n.Name, err)})
 				continue
 			}
 		}
@@ -115,7 +118,7 @@ func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *jo
 			return fmt.Errorf("create config %s: %w", spec.Name, err)
 		}
 	}
-	secrets, configs, err := stack.ObjectIDs(ctx, s.CLI)
+	secrets, configs, err := deploy.FileIDs(ctx, s.Client)
 	if err != nil {
 		return err
 	}
@@ -135,33 +138,35 @@ func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *jo
 	if err != nil {
 		return err
 	}
-	var refused []error // the others run meanwhile
+	var refused []error // Errors are collected so that the other services still get created and run.
 	for _, service := range o.Services {
 		if slices.ContainsFunc(services, func(s swarm.Service) bool { return s.Spec.Name == service.Spec.Name }) {
 			continue
 		}
 		spec := service.Start(Progress{Nodes: []string{j.Node.Name}, Ended: len(j.Next) == 0}, j.Nodes)
-		if missing := stack.InsertIDs(&spec, secrets, configs, networks); len(missing) > 0 {
+		if missing := deploy.InsertIDs(&spec, secrets, configs, networks); len(missing) > 0 {
 			return fmt.Errorf("create service %s: %s is missing", spec.Name, strings.Join(missing, ", "))
 		}
 		auth, err := registry.Auth(ctx, spec.TaskTemplate.ContainerSpec.Image)
 		if err != nil {
-			s.Warn([]string{err.Error()}) // the image is on this node
+			s.Warn([]string{err.Error()}) // A warning is enough, because the image is already on this node.
 		}
 		made, err := conn.ServiceCreate(ctx, spec, swarm.ServiceCreateOptions{EncodedRegistryAuth: auth})
 		if err != nil {
 			refused = append(refused, fmt.Errorf("create service %s: %w", spec.Name, err))
 			continue
 		}
-		if spec.Labels[afterLabel] == "" { // others have no node yet, as intended
+		// Skip warnings for services that wait for a node to migrate. They are not meant to be schedulable yet.
+		if spec.Labels[afterLabel] == "" {
 			s.Warn(made.Warnings)
 		}
 	}
 	return errors.Join(refused...)
 }
 
-// settleIn gives this node its labels, starts what waited for it, and waits until everything runs.
-func (s *importer) settleIn(ctx context.Context, conn *client.Client, j *journal, finish bool) error {
+// activateNode applies this node's labels in the new cluster, starts the services that were waiting for the node,
+// and waits until all services are running.
+func (s *importer) activateNode(ctx context.Context, conn *client.Client, j *journal, finish bool) error {
 	info, err := conn.Info(ctx)
 	if err != nil {
 		return err
@@ -174,25 +179,34 @@ func (s *importer) settleIn(ctx context.Context, conn *client.Client, j *journal
 		return err
 	}
 	fmt.Fprintln(s.Out, "Waiting until all services run")
-	nowhere, err := settle(ctx, conn, j.Broken)
+	nowhere, err := waitForServices(ctx, conn, j.Broken)
 	if len(nowhere) > 0 {
-		fmt.Fprintf(s.Out, "No node of the new cluster takes these yet: %s\n", strings.Join(nowhere, ", "))
+		fmt.Fprintf(s.Out, "These services cannot be scheduled on any node of the new cluster yet: %s\n", strings.Join(nowhere, ", "))
 	}
-	return s.arrived(err)
+	return s.warnIfServicesSlow(err)
 }
 
-// arrived only reports services that did not start in time: the node is in its cluster, and waiting longer does not help
-// them.
-func (s *importer) arrived(err error) error {
+// warnIfServicesSlow turns an error about services that did not start in time into a warning. The node has joined its
+// cluster, and waiting longer would not help those services.
+func (s *importer) warnIfServicesSlow(err error) error {
 	slow, ok := errors.AsType[tooFewError](err)
 	if !ok {
 		return err
 	}
-	s.Warn([]string{fmt.Sprintf("these services do not run in full after %s: %s; mend them before the next node moves", settleFor, strings.Join(slow.services, ", "))})
+	s.Warn(
+		[]string{
+			fmt.Sprintf(
+				"these services are still not fully running after %s: %s; fix them before you move the next node",
+				convergeTimeout,
+				strings.Join(slow.services, ", "),
+			),
+		},
+	)
 	return nil
 }
 
-// advance starts services and replicas as the nodes of the new cluster allow.
+// advance starts services and scales up replicas in the new cluster, according to the nodes that have
+// migrated so far.
 func (s *importer) advance(ctx context.Context, conn *client.Client, j *journal, finish bool) error {
 	nodes, err := conn.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
@@ -213,14 +227,15 @@ func (s *importer) advance(ctx context.Context, conn *client.Client, j *journal,
 		return spec, changes
 	})
 	if finish && len(waiting) > 0 {
-		s.Warn([]string{fmt.Sprintf("still stopped, because they depend on nodes of the old cluster, which may run them: %s; to start one here, scale it to 0 there, then \"shoal service start\"", strings.Join(waiting, ", "))})
+		s.Warn([]string{fmt.Sprintf("these services are still stopped, because they depend on nodes of the old cluster, which "+
+			"may still run them: %s; to start such a service here, scale it to 0 in the old cluster, then run \"shoal service start\"", strings.Join(waiting, ", "))})
 	}
 	return err
 }
 
-// awaitManager waits until this node is a manager that answers.
+// awaitManager waits until this node is a ready manager of the new cluster.
 func awaitManager(ctx context.Context, conn *client.Client) error {
-	return until(ctx, roleFor, "become a manager of the new cluster", func(ctx context.Context) (bool, error) {
+	return pollUntil(ctx, roleChangeTimeout, "become a manager of the new cluster", func(ctx context.Context) (bool, error) {
 		info, err := conn.Info(ctx)
 		if err != nil {
 			return false, err

@@ -12,23 +12,24 @@ import (
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
+	"shoal/service/deploy"
 )
 
-// Each function here brings the old cluster closer to a state, and does nothing if it is there: an interrupted move is
-// repeated from the start.
+// Each function in this file brings the old Docker Swarm cluster closer to a desired state, and does nothing
+// if that state is already reached. This allows an interrupted migration to be repeated from the start.
 
 const (
-	// settleFor is how long services may take to run elsewhere.
-	settleFor = 5 * time.Minute
-	// roleFor is how long a change of a node's role may take.
-	roleFor = time.Minute
-	// reportFor is how long nodes may take to report to a new leader.
-	reportFor = 30 * time.Second
+	// convergeTimeout is the timeout for services to start running on other nodes.
+	convergeTimeout = 5 * time.Minute
+	// roleChangeTimeout is the timeout for promoting or demoting a node.
+	roleChangeTimeout = time.Minute
+	// nodeReportTimeout is the timeout for nodes to report their state to a new leader.
+	nodeReportTimeout = 30 * time.Second
 )
 
 // changeNode applies change to a node's current spec.
 func changeNode(ctx context.Context, conn *client.Client, id string, change func(*swarm.NodeSpec)) error {
-	return command.Retry(func() error {
+	return deploy.Retry(func() error {
 		n, _, err := conn.NodeInspectWithRaw(ctx, id)
 		if err != nil {
 			return err
@@ -38,7 +39,8 @@ func changeNode(ctx context.Context, conn *client.Client, id string, change func
 	})
 }
 
-// changeServices applies change to all services of a cluster, and returns the names of those that it changed.
+// changeServices applies change to all services of a cluster, and returns the names of the services that were
+// updated.
 func changeServices(ctx context.Context, conn *client.Client, change func(swarm.Service) (swarm.ServiceSpec, bool)) (names []string, err error) {
 	all, err := conn.ServiceList(ctx, swarm.ServiceListOptions{})
 	if err != nil {
@@ -48,7 +50,7 @@ func changeServices(ctx context.Context, conn *client.Client, change func(swarm.
 		if _, changes := change(s); !changes {
 			continue
 		}
-		err := command.Retry(func() error {
+		err := deploy.Retry(func() error {
 			now, _, err := conn.ServiceInspectWithRaw(ctx, s.ID, swarm.ServiceInspectOptions{})
 			if err != nil {
 				return err
@@ -61,14 +63,15 @@ func changeServices(ctx context.Context, conn *client.Client, change func(swarm.
 			return err
 		})
 		if err != nil {
-			return names, fmt.Errorf("change service %s: %w", s.Spec.Name, err)
+			return names, fmt.Errorf("update service %s: %w", s.Spec.Name, err)
 		}
 		names = append(names, s.Spec.Name)
 	}
 	return names, nil
 }
 
-// unsettled returns the services of a cluster that do not run as they should: see unsettledServices.
+// unsettled returns the services of a cluster that do not have the desired number of running tasks. See
+// unsettledServices.
 func unsettled(ctx context.Context, conn *client.Client) (starting, nowhere []string, err error) {
 	services, err := conn.ServiceList(ctx, swarm.ServiceListOptions{})
 	if err != nil {
@@ -79,13 +82,14 @@ func unsettled(ctx context.Context, conn *client.Client) (starting, nowhere []st
 	return starting, nowhere, err
 }
 
-// settle waits until all services run as they should, except those that did not before, and those that no node takes,
-// which it returns.
-func settle(ctx context.Context, conn *client.Client, broken []string) (nowhere []string, err error) {
+// waitForServices waits until all services have the desired number of running tasks. It ignores services that were
+// already broken, and services that cannot be scheduled on any node. It returns the names of the
+// unschedulable services.
+func waitForServices(ctx context.Context, conn *client.Client, broken []string) (nowhere []string, err error) {
 	var waiting []string
 	known := func(name string) bool { return slices.Contains(broken, name) }
-	calm := 0 // a change needs a moment to create its tasks
-	err = until(ctx, settleFor, "start all tasks", func(ctx context.Context) (bool, error) {
+	calm := 0 // Counts consecutive successful checks, because a service update needs a moment to create its tasks.
+	err = pollUntil(ctx, convergeTimeout, "start all tasks", func(ctx context.Context) (bool, error) {
 		starting, refused, err := unsettled(ctx, conn)
 		if err != nil {
 			return false, err
@@ -109,11 +113,11 @@ type tooFewError struct {
 }
 
 func (e tooFewError) Error() string {
-	return fmt.Sprintf("%v: these services have too few: %s", e.error, strings.Join(e.services, ", "))
+	return fmt.Sprintf("%v: these services have too few running tasks: %s", e.error, strings.Join(e.services, ", "))
 }
 
-// until polls until done.
-func until(ctx context.Context, timeout time.Duration, what string, done func(ctx context.Context) (bool, error)) error {
+// pollUntil polls done until it returns true or the timeout expires.
+func pollUntil(ctx context.Context, timeout time.Duration, what string, done func(ctx context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	poll := time.NewTicker(2 * command.PollEvery)
@@ -130,7 +134,7 @@ func until(ctx context.Context, timeout time.Duration, what string, done func(ct
 		select {
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return errors.Join(fmt.Errorf("%s: not within %s", what, timeout), last)
+				return errors.Join(fmt.Errorf("could not %s within %s", what, timeout), last)
 			}
 			return ctx.Err()
 		case <-poll.C:
@@ -138,15 +142,16 @@ func until(ctx context.Context, timeout time.Duration, what string, done func(ct
 	}
 }
 
-// evacuate moves all tasks from this node to the others of the old cluster, and keeps at least one replica of each
-// service running meanwhile.
+// evacuate moves all tasks from this node to the other nodes of the old cluster, and keeps at least one
+// replica of each service running meanwhile.
 func (s *importer) evacuate(ctx context.Context, old *oldSwarm, j *journal) error {
 	self := old.info.Swarm.NodeID
 	nodes, err := old.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
 		return err
 	}
-	if j.Broken == nil { // later, what moves does not run either
+	// Record the broken services only once. On a later run, the services being migrated would look broken too.
+	if j.Broken == nil {
 		starting, nowhere, err := unsettled(ctx, old.Client)
 		if err != nil {
 			return err
@@ -162,9 +167,10 @@ func (s *importer) evacuate(ctx context.Context, old *oldSwarm, j *journal) erro
 	resize := func() ([]string, error) {
 		var came error
 		names, err := changeServices(ctx, old.Client, func(now swarm.Service) (swarm.ServiceSpec, bool) {
-			if s := j.planned(now.Spec.Name); s != nil && s.Home != "" { // never two of these
+			// A single-replica service with data must never get a second replica.
+			if s := j.planned(now.Spec.Name); s != nil && s.Home != "" {
 				if exposed[now.ID] && s.Home != j.Node.Name {
-					came = fmt.Errorf("service %s has changed from %s to this node meanwhile", now.Spec.Name, s.Home)
+					came = fmt.Errorf("service %s has been rescheduled from %s to this node in the meantime", now.Spec.Name, s.Home)
 				}
 				return now.Spec, false
 			}
@@ -172,14 +178,14 @@ func (s *importer) evacuate(ctx context.Context, old *oldSwarm, j *journal) erro
 		})
 		return names, errors.Join(err, came)
 	}
-	if remain > 0 { // otherwise the new cluster has a replica of everything
+	if remain > 0 { // If no node remains in the old cluster, the new cluster already has a replica of every service.
 		if err := old.mark(ctx, swarm.NodeAvailabilityPause); err != nil {
 			return err
 		}
 		if _, err := resize(); err != nil {
 			return err
 		}
-		if _, err := settle(ctx, old.Client, broken); err != nil {
+		if _, err := waitForServices(ctx, old.Client, broken); err != nil {
 			return err
 		}
 		if err := old.exposed(ctx, exposed); err != nil {
@@ -193,7 +199,7 @@ func (s *importer) evacuate(ctx context.Context, old *oldSwarm, j *journal) erro
 			if len(added) > 0 {
 				fmt.Fprintf(s.Out, "Starting another replica on the other nodes: %s\n", strings.Join(added, ", "))
 			}
-			if _, err := settle(ctx, old.Client, broken); err != nil {
+			if _, err := waitForServices(ctx, old.Client, broken); err != nil {
 				return err
 			}
 		}
@@ -205,22 +211,22 @@ func (s *importer) evacuate(ctx context.Context, old *oldSwarm, j *journal) erro
 	if err := old.mark(ctx, swarm.NodeAvailabilityDrain); err != nil {
 		return err
 	}
-	err = until(ctx, settleFor, "stop the tasks on "+j.Node.Name, func(ctx context.Context) (bool, error) {
+	err = pollUntil(ctx, convergeTimeout, "stop the tasks on "+j.Node.Name, func(ctx context.Context) (bool, error) {
 		tasks, err := old.TaskList(ctx, swarm.TaskListOptions{})
-		return err == nil && !occupied(tasks, self), err
+		return err == nil && !hasActiveTasks(tasks, self), err
 	})
 	if err != nil || remain == 0 {
 		return err
 	}
-	// Additional replicas stay: to remove one now could stop the one that serves.
-	nowhere, err := settle(ctx, old.Client, broken)
+	// The extra replicas are kept, because scaling down now could stop the replica that is serving.
+	nowhere, err := waitForServices(ctx, old.Client, broken)
 	if len(nowhere) > 0 {
-		fmt.Fprintf(s.Out, "No other node of the old cluster takes these: %s\n", strings.Join(nowhere, ", "))
+		fmt.Fprintf(s.Out, "These services cannot be scheduled on any other node of the old cluster: %s\n", strings.Join(nowhere, ", "))
 	}
 	return err
 }
 
-// mark sets this node's availability, and notes that it moves.
+// mark sets this node's availability in the old cluster, and labels the node as migrating.
 func (o *oldSwarm) mark(ctx context.Context, availability swarm.NodeAvailability) error {
 	return changeNode(ctx, o.Client, o.info.Swarm.NodeID, func(n *swarm.NodeSpec) {
 		n.Availability = availability
@@ -231,7 +237,7 @@ func (o *oldSwarm) mark(ctx context.Context, availability swarm.NodeAvailability
 	})
 }
 
-// exposed adds the IDs of the services that run on this node only.
+// exposed adds to the given set the IDs of the services that run only on this node.
 func (o *oldSwarm) exposed(ctx context.Context, into map[string]bool) error {
 	services, err := o.ServiceList(ctx, swarm.ServiceListOptions{})
 	if err != nil {
@@ -244,7 +250,8 @@ func (o *oldSwarm) exposed(ctx context.Context, into map[string]bool) error {
 	return err
 }
 
-// stopAtHome stops the services whose data is on this node: another node would start them without it.
+// stopAtHome stops the services whose data is on this node. Otherwise another node would start these services
+// without their data.
 func (s *importer) stopAtHome(ctx context.Context, old *oldSwarm, j *journal) error {
 	names, err := changeServices(ctx, old.Client, func(now swarm.Service) (swarm.ServiceSpec, bool) {
 		if !j.home(now.Spec.Name) || now.Spec.Labels[homeLabel] != "" {
@@ -253,12 +260,13 @@ func (s *importer) stopAtHome(ctx context.Context, old *oldSwarm, j *journal) er
 		return stopAtHome(now.Spec, j.Node.Name), true
 	})
 	if len(names) > 0 {
-		fmt.Fprintf(s.Out, "Stopped until %s serves in the new cluster: %s\n", j.Node.Name, strings.Join(names, ", "))
+		fmt.Fprintf(s.Out, "These services are stopped until %s is running in the new cluster: %s\n", j.Node.Name, strings.Join(names, ", "))
 	}
 	return err
 }
 
-// noteManagers writes down whom this node can ask on its way back.
+// noteManagers records the addresses of the old cluster's managers, which this node can contact if it has to
+// return to the old cluster.
 func (o *oldSwarm) noteManagers(ctx context.Context, j *journal) error {
 	nodes, err := o.NodeList(ctx, swarm.NodeListOptions{})
 	for _, n := range nodes {
@@ -269,8 +277,8 @@ func (o *oldSwarm) noteManagers(ctx context.Context, j *journal) error {
 	return err
 }
 
-// depart takes this node out of the old cluster, which keeps a manager as long as it has nodes.
-func (s *importer) depart(ctx context.Context, old *oldSwarm, j *journal) error {
+// leaveOld removes this node from the old cluster. The old cluster keeps a manager for as long as it has nodes.
+func (s *importer) leaveOld(ctx context.Context, old *oldSwarm, j *journal) error {
 	self := old.info.Swarm.NodeID
 	if len(j.Next) > 0 {
 		j.Leaving = true
@@ -280,11 +288,12 @@ func (s *importer) depart(ctx context.Context, old *oldSwarm, j *journal) error 
 		if err := j.write(); err != nil {
 			return err
 		}
-		// A manager that left without this would still count in the quorum.
+		// Demote the node first, because a manager that leaves without being demoted would still count toward
+		// the quorum.
 		if err := changeNode(ctx, old.Client, self, func(n *swarm.NodeSpec) { n.Role = swarm.NodeRoleWorker }); err != nil {
 			return fmt.Errorf("demote %s in the old cluster: %w", j.Node.Name, err)
 		}
-		err := until(ctx, roleFor, "demote "+j.Node.Name+" in the old cluster", func(ctx context.Context) (bool, error) {
+		err := pollUntil(ctx, roleChangeTimeout, "demote "+j.Node.Name+" in the old cluster", func(ctx context.Context) (bool, error) {
 			info, err := old.Info(ctx)
 			return err == nil && !info.Swarm.ControlAvailable && info.Swarm.LocalNodeState == swarm.LocalNodeStateActive, err
 		})

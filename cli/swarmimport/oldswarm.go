@@ -16,17 +16,17 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// oldSwarm is a manager of the Docker Swarm that is moved.
+// oldSwarm is a client for a manager of the Docker Swarm that is being migrated.
 type oldSwarm struct {
 	*client.Client
 	info system.Info
 }
 
-// openSwarm connects to the engine of this node, which is the one that moves.
+// openSwarm connects to the Docker Engine of this node, which is the node that is being migrated.
 func openSwarm(ctx context.Context, address string) (*oldSwarm, error) {
 	path := strings.TrimPrefix(address, "unix://")
 	if !filepath.IsAbs(path) {
-		return nil, fmt.Errorf("--from %s: must be the socket of this node's engine, such as unix:///var/run/docker.sock", address)
+		return nil, fmt.Errorf("--from %s: must be the socket of this node's Docker Engine, such as unix:///var/run/docker.sock", address)
 	}
 	conn, err := client.NewClientWithOpts(client.WithHost("unix://"+path), client.WithAPIVersionNegotiation())
 	if err != nil {
@@ -36,22 +36,22 @@ func openSwarm(ctx context.Context, address string) (*oldSwarm, error) {
 	if old.info, err = conn.Info(ctx); err != nil {
 		_ = conn.Close()
 		if client.IsErrConnectionFailed(err) {
-			return nil, fmt.Errorf("--from %s: no engine answers there", address)
+			return nil, fmt.Errorf("--from %s: no Docker Engine answers at this socket", address)
 		}
 		return nil, fmt.Errorf("--from %s: %w", address, err)
 	}
 	return old, nil
 }
 
-// read returns all that the managers tell.
+// read returns the full state of the Docker Swarm as reported by its managers.
 func (o *oldSwarm) read(ctx context.Context) (s State, err error) {
 	switch {
 	case o.info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked:
-		return s, errors.New(`it is locked: run "docker swarm unlock" first`)
+		return s, errors.New(`the swarm is locked: run "docker swarm unlock" first`)
 	case o.info.Swarm.LocalNodeState != swarm.LocalNodeStateActive:
-		return s, errors.New("this engine is in no swarm")
+		return s, errors.New("this Docker Engine is not part of a swarm")
 	case !o.info.Swarm.ControlAvailable:
-		return s, fmt.Errorf(`node %s is a worker, and only managers know the swarm: run this on one of them`, o.info.Name)
+		return s, fmt.Errorf(`node %s is a worker, and only managers can read the swarm's state: run this command on a manager`, o.info.Name)
 	}
 	version, err := o.ServerVersion(ctx)
 	if err != nil {
@@ -59,7 +59,7 @@ func (o *oldSwarm) read(ctx context.Context) (s State, err error) {
 	}
 	for _, c := range version.Components {
 		if c.Name == "shoal" {
-			return s, errors.New("this is shoal's own socket: name that of the engine")
+			return s, errors.New("this is shoal's own socket: specify the socket of Docker Engine")
 		}
 	}
 	s.Self = o.info.Swarm
@@ -85,18 +85,19 @@ func (o *oldSwarm) read(ctx context.Context) (s State, err error) {
 	return s, nil
 }
 
-// readSettled is read, but first waits a moment for nodes whose state the managers do not know: after a change of the leader
-// or of roles, nodes report again.
+// readSettled is like read, but first waits briefly for nodes whose state is unknown to the managers. Nodes
+// must report their state again after the leader or node roles have changed.
 func (o *oldSwarm) readSettled(ctx context.Context) (s State, err error) {
-	_ = until(ctx, reportFor, "learn the state of all nodes", func(ctx context.Context) (bool, error) {
+	_ = pollUntil(ctx, nodeReportTimeout, "get the state of all nodes", func(ctx context.Context) (bool, error) {
 		s, err = o.read(ctx)
 		return err != nil || !slices.ContainsFunc(s.Nodes, func(n swarm.Node) bool { return n.Status.State == swarm.NodeStateUnknown }), nil
 	})
-	return s, err // the plan names nodes that are still unknown
+	return s, err // A timeout is not an error, because the migration plan lists the nodes whose state is still unknown.
 }
 
-// networks lists the cluster's networks. The list has neither host nor bridge as services know them: these have IDs of
-// their own.
+// networks lists the networks of the Docker Swarm. Docker's network list does not include the host and bridge
+// networks that services refer to, because these have separate IDs in the swarm, so they are inspected
+// individually.
 func (o *oldSwarm) networks(ctx context.Context, services []swarm.Service) ([]network.Inspect, error) {
 	all, err := o.NetworkList(ctx, network.ListOptions{})
 	if err != nil {
@@ -111,7 +112,7 @@ func (o *oldSwarm) networks(ctx context.Context, services []swarm.Service) ([]ne
 			}
 			n, err := o.NetworkInspect(ctx, a.Target, network.InspectOptions{Scope: "swarm"})
 			if errdefs.IsNotFound(err) {
-				continue // the plan says so
+				continue // The migration plan reports the missing network.
 			}
 			if err != nil {
 				return nil, err

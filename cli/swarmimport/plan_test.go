@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// example is a swarm of three nodes with a database on n2.
+// example returns the state of a three-node swarm with a database on node n2.
 func example() State {
 	node := func(id, name string, role swarm.NodeRole) swarm.Node {
 		return swarm.Node{
@@ -62,7 +62,7 @@ func nfs(name string) mount.Mount {
 	return m
 }
 
-// accept refuses what has "bad" in its name.
+// accept returns validation checks that accept every object unless its name contains "bad".
 func accept() Checks {
 	check := func(name string) error {
 		if strings.Contains(name, "bad") {
@@ -105,19 +105,20 @@ func (p Plan) planned(t *testing.T, name string) Service {
 	return p.Objects.Services[i]
 }
 
-// TestServices changes the service db of the example, and checks what becomes of it.
+// TestServices modifies the service db of the example swarm in different ways, and checks how the migration
+// plan handles each variant.
 func TestServices(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit   func(s *swarm.Service)
 		action string
-		says   string // in one of the notes
+		says   string // Text that must appear in one of the plan's notes.
 		home   string
 		check  func(swarm.ServiceSpec) bool
 	}{
 		"nothing special": {func(*swarm.Service) {}, Same, "", "", func(s swarm.ServiceSpec) bool { return s.TaskTemplate.Networks[0].Target == "back" }},
 		"data on a node": {func(s *swarm.Service) {
 			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{volume("pgdata")}
-		}, Stops, "moves with n2, which has its data (pgdata)", "n2", func(s swarm.ServiceSpec) bool {
+		}, Stops, "moves with node n2, which has its data (pgdata)", "n2", func(s swarm.ServiceSpec) bool {
 			return slices.Equal(s.TaskTemplate.Placement.Constraints, []string{"node.hostname==n2"})
 		}},
 		"shared data": {func(s *swarm.Service) {
@@ -129,7 +130,7 @@ func TestServices(t *testing.T) {
 		"many replicas with data": {func(s *swarm.Service) {
 			s.Spec.Mode.Replicated.Replicas = new(uint64(3))
 			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{volume("cache")}
-		}, Differs, "each node has its own data, on n2 now", "", nil},
+		}, Differs, "each node has its own data, currently on n2", "", nil},
 		"a node by ID": {func(s *swarm.Service) {
 			s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id == id3", "node.id!=gone"}}
 		}, Stops, "becomes node.hostname==n3", "", func(s swarm.ServiceSpec) bool {
@@ -137,7 +138,7 @@ func TestServices(t *testing.T) {
 		}},
 		"a label of one node": {func(s *swarm.Service) {
 			s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.labels.disk == ssd"}}
-		}, Stops, "only n3 meets its constraints", "", nil},
+		}, Stops, "only node n3 meets the service's constraints", "", nil},
 		"an unknown node": {func(s *swarm.Service) {
 			s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==gone"}}
 		}, Refused, "no such node", "", nil},
@@ -224,7 +225,7 @@ func TestNetworks(t *testing.T) {
 	if _, encrypted := back.Options["encrypted"]; !encrypted || len(back.Options) != 1 {
 		t.Errorf("options: %v", back.Options)
 	}
-	if c := plan.change(t, "network", "back"); c.Action != Differs || !strings.Contains(c.Notes[0], "standalone containers use it on n3") {
+	if c := plan.change(t, "network", "back"); c.Action != Differs || !strings.Contains(c.Notes[0], "standalone containers use this network on n3") {
 		t.Errorf("standalone containers: %+v", c)
 	}
 }
@@ -240,7 +241,7 @@ func TestOrderOfNodes(t *testing.T) {
 	if !slices.Equal(names, []string{"n2", "n3", "n1"}) {
 		t.Errorf("order: %q", names)
 	}
-	if notes := plan.Nodes[2].Notes; len(notes) != 1 || !strings.Contains(notes[0], "it is down") {
+	if notes := plan.Nodes[2].Notes; len(notes) != 1 || !strings.Contains(notes[0], "the node is down") {
 		t.Errorf("a lost node: %q", notes)
 	}
 }
@@ -259,11 +260,11 @@ func TestUnknownHome(t *testing.T) {
 			{ID: "a", ServiceID: "s-db", NodeID: "id1", DesiredState: swarm.TaskStateShutdown},
 			{ID: "b", ServiceID: "s-db", NodeID: "id3", DesiredState: swarm.TaskStateShutdown, Meta: swarm.Meta{CreatedAt: time.Unix(9, 0)}},
 		}, "n3", ""},
-		"it never ran": {nil, "", "it has run on no node"},
+		"it never ran": {nil, "", "the service has not run on any node"},
 		"two tasks": {[]swarm.Task{
 			{ID: "a", ServiceID: "s-db", NodeID: "id1", DesiredState: swarm.TaskStateRunning},
 			{ID: "b", ServiceID: "s-db", NodeID: "id2", DesiredState: swarm.TaskStateRunning},
-		}, "", "it is changing nodes (n1, n2)"},
+		}, "", "the service is changing nodes (n1, n2)"},
 	} {
 		state := example()
 		state.Services[1].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{volume("pgdata")}
@@ -296,7 +297,7 @@ func TestClusterSettings(t *testing.T) {
 	if got.SubnetSize != 29 || len(got.DefaultAddrPool) != 1 || got.Spec.Dispatcher.HeartbeatPeriod != 0 || got.Spec.CAConfig.NodeCertExpiry != time.Hour {
 		t.Errorf("got %+v", got)
 	}
-	if len(plan.Notes) != 2 || !strings.Contains(plan.Notes[0], "new networks get /29") {
+	if len(plan.Notes) != 2 || !strings.Contains(plan.Notes[0], "new networks will get /29") {
 		t.Errorf("notes: %q", plan.Notes)
 	}
 }

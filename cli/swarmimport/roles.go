@@ -7,9 +7,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// promoteAll makes all nodes managers before the first one leaves: each then drains itself. Later it would be too late. A
-// node that is promoted asks one of the managers that it has ever known, and if another cluster answers at that address,
-// its engine falls out of the swarm (seen with Docker 20.10).
+// promoteAll promotes all nodes to managers before the first node leaves, so that each node can later drain
+// itself. Promoting a node later is unsafe. A promoted node contacts one of the managers that it has ever
+// known, and if another cluster answers at that address, the node's Docker Engine drops out of the swarm
+// (seen with Docker 20.10).
 func (s *importer) promoteAll(ctx context.Context, old *oldSwarm) error {
 	nodes, err := old.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
@@ -33,7 +34,7 @@ func (s *importer) promoteAll(ctx context.Context, old *oldSwarm) error {
 		if err != nil {
 			return err
 		}
-		err = until(ctx, roleFor, "promote "+name+", which needs port 2377/tcp between the nodes", func(ctx context.Context) (bool, error) {
+		err = pollUntil(ctx, roleChangeTimeout, "promote "+name+" (promotion needs port 2377/tcp between the nodes)", func(ctx context.Context) (bool, error) {
 			n, _, err := old.NodeInspectWithRaw(ctx, n.ID)
 			return err == nil && n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable, err
 		})
@@ -44,7 +45,7 @@ func (s *importer) promoteAll(ctx context.Context, old *oldSwarm) error {
 	return nil
 }
 
-// demoteAgain undoes promoteAll once all nodes are back.
+// demoteAgain undoes promoteAll once all nodes have returned to the old cluster.
 func demoteAgain(ctx context.Context, old *oldSwarm) error {
 	nodes, err := old.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
@@ -59,8 +60,8 @@ func demoteAgain(ctx context.Context, old *oldSwarm) error {
 				delete(n.Labels, roleLabel)
 				n.Role = swarm.NodeRole(role)
 			})
-			if err == nil { // one after the other, for the quorum
-				err = until(ctx, roleFor, "wait for its new role", func(ctx context.Context) (bool, error) {
+			if err == nil { // Demote one node at a time, to keep the quorum.
+				err = pollUntil(ctx, roleChangeTimeout, "change the node's role", func(ctx context.Context) (bool, error) {
 					n, _, err := old.NodeInspectWithRaw(ctx, n.ID)
 					return err == nil && n.ManagerStatus == nil && n.Status.State == swarm.NodeStateReady, err
 				})

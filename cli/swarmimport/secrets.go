@@ -20,28 +20,32 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"shoal/cli/command"
-	"shoal/internal/notify"
-	"shoal/internal/visible"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/visible"
 )
 
-// Docker Swarm gives the data of secrets only to tasks. So a short-lived service on this node mounts them, and this
-// program, which is in its container, too, prints them to an exec session: unlike a task's own output, that is in no log.
+// Docker Swarm gives the data of secrets only to tasks. To read the secrets, a short-lived service on this
+// node mounts them together with the shoal binary. The binary prints the secrets to an exec session, because
+// exec output, unlike a task's own output, is not written to any log.
 
 const (
-	// secretsLabel marks these services, to find those of an interrupted run.
+	// secretsLabel marks the temporary services that read secrets, so that services left over from an
+	// interrupted run can be found.
 	secretsLabel = "com.shoal.import.secrets"
-	// secretsAtOnce keeps what a task needs below 4 MiB, gRPC's default limit for a message: a secret has up to 500 KB.
+	// secretsAtOnce is the number of secrets that one task reads. A secret can be up to 500 KB, so this keeps
+	// the task's data below 4 MiB, which is gRPC's default message size limit.
 	secretsAtOnce = 8
-	// secretsHeld is how long such a container waits to be asked.
+	// secretsHeld is how long the container that mounts the secrets waits for the exec session that reads them.
 	secretsHeld = 2 * time.Minute
-	// secretsStart is how long a task may take to start.
+	// secretsStart is the timeout for starting the task that reads the secrets.
 	secretsStart = time.Minute
 
 	secretsDir = "/run/secrets"
 	selfMount  = "/shoal-import"
 )
 
-// HoldSecrets runs in the container: it waits to be asked, or prints the secrets as JSON.
+// HoldSecrets runs inside the temporary container that mounts the secrets. With --print it prints the secrets
+// as JSON. Otherwise it only keeps the container running for a while.
 func HoldSecrets(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if !in.Bool("print") {
 		notify.Sleep(ctx, secretsHeld)
@@ -62,7 +66,7 @@ func HoldSecrets(ctx context.Context, cli *command.CLI, in command.Input) error 
 	return json.NewEncoder(visible.Raw(cli.Out)).Encode(files)
 }
 
-// readSecrets fills in the secrets' data.
+// readSecrets reads the data of the secrets from the Docker Swarm and stores it in specs.
 func (o *oldSwarm) readSecrets(ctx context.Context, all []swarm.Secret, specs []swarm.SecretSpec) error {
 	if len(specs) == 0 {
 		return nil
@@ -80,7 +84,7 @@ func (o *oldSwarm) readSecrets(ctx context.Context, all []swarm.Secret, specs []
 		return err
 	}
 	if len(images) == 0 {
-		return errors.New("secrets are read in a container, and this node has no image: pull any one")
+		return errors.New("reading the secrets requires a container, but this node has no images: pull any image")
 	}
 	if err := o.removeReaders(ctx); err != nil {
 		return err
@@ -92,8 +96,9 @@ func (o *oldSwarm) readSecrets(ctx context.Context, all []swarm.Secret, specs []
 			return fmt.Errorf("read the secrets' data: %w", err)
 		}
 		for i := range n {
-			if specs[i].Data = data[strconv.Itoa(i)]; len(specs[i].Data) == 0 {
-				return fmt.Errorf("read the secrets' data: %s did not arrive", specs[i].Name)
+			specs[i].Data = data[strconv.Itoa(i)]
+			if len(specs[i].Data) == 0 {
+				return fmt.Errorf("read the secrets' data: no data was received for secret %s", specs[i].Name)
 			}
 		}
 		specs = specs[n:]
@@ -101,10 +106,10 @@ func (o *oldSwarm) readSecrets(ctx context.Context, all []swarm.Secret, specs []
 	return nil
 }
 
-// secretData returns the data of some secrets by their index.
+// secretData reads a batch of secrets and returns their data, keyed by each secret's index in specs.
 func (o *oldSwarm) secretData(ctx context.Context, self, imageID string, ids map[string]string, specs []swarm.SecretSpec) (map[string][]byte, error) {
 	c := &swarm.ContainerSpec{
-		// An image's ID, unlike its name, is not looked up in a registry.
+		// Use the image ID because, unlike an image name, an ID is not looked up in a registry.
 		Image: imageID, Command: []string{selfMount, "system", "secrets"}, User: "0:0",
 		Mounts:      []mount.Mount{{Type: mount.TypeBind, Source: self, Target: selfMount, ReadOnly: true}},
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
@@ -126,14 +131,18 @@ func (o *oldSwarm) secretData(ctx context.Context, self, imageID string, ids map
 	if err != nil {
 		return nil, err
 	}
-	defer func() { // also after an interruption
-		_ = o.removeReaders(context.WithoutCancel(ctx)) // the next run removes what this one cannot
+	defer func() { // Clean up even if the command was interrupted.
+		_ = o.removeReaders(context.WithoutCancel(ctx)) // The next run removes any services that this run fails to remove.
 	}()
 	id, err := o.awaitReader(ctx, made.ID)
 	if err != nil {
 		return nil, err
 	}
-	run, err := o.ContainerExecCreate(ctx, id, container.ExecOptions{User: "0:0", AttachStdout: true, AttachStderr: true, Cmd: []string{selfMount, "system", "secrets", "--print"}})
+	run, err := o.ContainerExecCreate(
+		ctx,
+		id,
+		container.ExecOptions{User: "0:0", AttachStdout: true, AttachStderr: true, Cmd: []string{selfMount, "system", "secrets", "--print"}},
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -148,14 +157,15 @@ func (o *oldSwarm) secretData(ctx context.Context, self, imageID string, ids map
 	}
 	var data map[string][]byte
 	if err := json.Unmarshal(out.Bytes(), &data); err != nil {
-		return nil, fmt.Errorf("the container did not print them: %s", bytes.TrimSpace(errs.Bytes()))
+		return nil, fmt.Errorf("the container did not print the secrets: %s", bytes.TrimSpace(errs.Bytes()))
 	}
 	return data, nil
 }
 
-// awaitReader returns the container of a service that reads secrets.
+// awaitReader waits until the service that reads secrets is running, and returns the ID of its container.
 func (o *oldSwarm) awaitReader(ctx context.Context, service string) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, secretsStart, fmt.Errorf("its task did not start within %s: this node must be active, not drained", secretsStart))
+	ctx, cancel := context.WithTimeoutCause(ctx, secretsStart, fmt.Errorf("the task that reads the secrets did not start within "+
+		"%s: this node must be active, not drained", secretsStart))
 	defer cancel()
 	for range notify.NowAndEvery(ctx, command.PollEvery) {
 		tasks, err := o.TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", service))})
@@ -167,14 +177,14 @@ func (o *oldSwarm) awaitReader(ctx context.Context, service string) (string, err
 			case t.Status.State == swarm.TaskStateRunning && t.Status.ContainerStatus != nil:
 				return t.Status.ContainerStatus.ContainerID, nil
 			case t.Status.Err != "" && t.Status.State != swarm.TaskStatePending:
-				return "", fmt.Errorf("its task failed: %s", t.Status.Err)
+				return "", fmt.Errorf("the task that reads the secrets failed: %s", t.Status.Err)
 			}
 		}
 	}
 	return "", context.Cause(ctx)
 }
 
-// removeReaders removes the services that read secrets, with those of interrupted runs.
+// removeReaders removes the temporary services that read secrets, including services left over from interrupted runs.
 func (o *oldSwarm) removeReaders(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

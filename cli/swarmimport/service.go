@@ -10,7 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// service converts a service. What refers to IDs of the old cluster then refers to names.
+// service converts a Docker Swarm service for the new cluster. References to IDs of the old cluster are
+// replaced with names.
 func (p *planner) service(had swarm.Service) {
 	var s Service
 	var stoppedOn string
@@ -28,7 +29,7 @@ func (p *planner) service(had swarm.Service) {
 	for i := range task.Networks {
 		n, known := p.networks[task.Networks[i].Target]
 		if !known {
-			p.add("service", spec.Name, fmt.Errorf("its network %s does not exist any more: remove it from the service", task.Networks[i].Target))
+			p.add("service", spec.Name, fmt.Errorf("the service's network %s does not exist any more: remove the network from the service", task.Networks[i].Target))
 			return
 		}
 		task.Networks[i].Target = n.Name
@@ -42,7 +43,7 @@ func (p *planner) service(had swarm.Service) {
 	if stoppedOn != "" {
 		running = []string{stoppedOn}
 	}
-	var unknown error // where its data is
+	var unknown error // This error is set if the node that has the service's data cannot be determined.
 	if c := task.ContainerSpec; c != nil {
 		for _, r := range c.Secrets {
 			r.SecretID = r.SecretName
@@ -50,45 +51,52 @@ func (p *planner) service(had swarm.Service) {
 		for _, r := range c.Configs {
 			r.ConfigID = r.ConfigName
 		}
-		identities(spec, note)
-		sockets(c.Mounts, note)
+		noteIDTemplates(spec, note)
+		noteSocketMounts(c.Mounts, note)
 		s.Home, unknown = home(spec, running, note)
 	}
 	if spec.Labels[cronjobLabel] == "true" {
 		for _, n := range p.Nodes {
 			s.After = append(s.After, n.Name)
 		}
-		note("it runs by a schedule: in the old cluster until all nodes have moved, then in the new one")
+		note("the service runs on a schedule: it runs in the old cluster until all nodes have moved, then in the new cluster")
 	}
-	if had.UpdateStatus != nil && slices.Contains([]swarm.UpdateState{swarm.UpdateStateUpdating, swarm.UpdateStatePaused, swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused}, had.UpdateStatus.State) {
-		note("its update is not complete (%s); all tasks of the new cluster run the new version: complete it or roll it back first", had.UpdateStatus.State)
+	if had.UpdateStatus != nil &&
+		slices.Contains(
+			[]swarm.UpdateState{swarm.UpdateStateUpdating, swarm.UpdateStatePaused, swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused},
+			had.UpdateStatus.State,
+		) {
+		note("the service's update is not complete (%s), and all tasks in the new cluster would run the new version: "+
+			"complete the update or roll it back first", had.UpdateStatus.State)
 	}
 	err := p.checks.Service(*spec)
 	if err == nil {
 		err = unknown
 	}
 	if missing := p.missing(&spec.TaskTemplate); err == nil && missing != "" {
-		err = fmt.Errorf("it needs %s, which cannot be moved", missing)
+		err = fmt.Errorf("the service needs %s, which cannot be moved", missing)
 	}
 	c := p.add("service", spec.Name, err, notes...)
 	switch {
 	case c.Action == Refused:
 	case spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil:
-		c.Action, c.Notes = Again, append(c.Notes, "it is a job, and creating it would run it again: create it when it is to run")
+		c.Action, c.Notes = Again, append(c.Notes, "the service is a job, and creating it in the new cluster would run it again: "+
+			"create it yourself when it should run")
 	case s.Home != "":
 		c.Action = Stops
 	case spec.Mode.Replicated != nil:
 		if only := p.allowed(task.Placement); len(only) == 1 && len(p.Nodes) > 1 {
-			c.Action, c.Notes = Stops, append(c.Notes, "only "+only[0]+" meets its constraints")
+			c.Action, c.Notes = Stops, append(c.Notes, "only node "+only[0]+" meets the service's constraints")
 		}
 	}
 	p.Objects.Services = append(p.Objects.Services, s)
 }
 
-// cronjobLabel marks the jobs of swarm-cronjob, which shoal runs itself.
+// cronjobLabel marks services that are scheduled by swarm-cronjob. shoal runs such scheduled jobs itself.
 const cronjobLabel = "swarm.cronjob.enable"
 
-// missing returns an object that a task needs and that is refused, or "".
+// missing returns a network, secret or config that the task needs but that cannot be migrated, or "" if there
+// is none.
 func (p *planner) missing(t *swarm.TaskSpec) string {
 	refused := p.Refused()
 	var needs []string
@@ -111,8 +119,9 @@ func (p *planner) missing(t *swarm.TaskSpec) string {
 	return ""
 }
 
-// nodesOf returns the names of the nodes that run a service, or are about to: between two attempts, the next task waits
-// in another desired state. If there are none, it is the node of the last task.
+// nodesOf returns the names of the nodes that run a service or are about to run it. The second case covers
+// the time between two restart attempts, when the next task waits in a desired state other than running. If
+// there are no such nodes, it returns the node of the most recent task.
 func (p *planner) nodesOf(id string) (names []string) {
 	var last swarm.Task
 	for _, t := range p.state.Tasks {
@@ -133,7 +142,8 @@ func (p *planner) nodesOf(id string) (names []string) {
 	return slices.Compact(names)
 }
 
-// keepPorts keeps the numbers that the swarm chose, as clients use them.
+// keepPorts writes the published ports that Docker Swarm assigned automatically into the spec, because
+// clients already use these port numbers.
 func keepPorts(spec *swarm.ServiceSpec, has swarm.Endpoint) {
 	if spec.EndpointSpec == nil {
 		return
@@ -154,26 +164,28 @@ func keepPorts(spec *swarm.ServiceSpec, has swarm.Endpoint) {
 
 var newIDs = regexp.MustCompile(`\{\{[^}]*\.(Node|Service|Task)\.ID[^}]*\}\}`)
 
-// identities reports volumes and paths whose names have an ID.
-func identities(spec *swarm.ServiceSpec, note func(string, ...any)) {
+// noteIDTemplates adds a note for each mount whose volume name or path contains a node, service or task ID template.
+func noteIDTemplates(spec *swarm.ServiceSpec, note func(string, ...any)) {
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
 		if id := newIDs.FindString(m.Source); id != "" {
-			note("mount %s: the name %s has an ID, and these are new: the data stays under the old name", m.Target, m.Source)
+			note("mount %s: the name %s contains an ID, and IDs change in the new cluster: the data stays under the old name", m.Target, m.Source)
 		}
 	}
 }
 
-// sockets reports services that may be clients of the swarm.
-func sockets(mounts []mount.Mount, note func(string, ...any)) {
+// noteSocketMounts adds a note for services that mount the Docker socket, because they may use the Swarm API.
+func noteSocketMounts(mounts []mount.Mount, note func(string, ...any)) {
 	for _, m := range mounts {
 		if m.Type == mount.TypeBind && (m.Source == "/var/run/docker.sock" || m.Source == "/run/docker.sock") {
-			note("it mounts %s, where only the node's engine answers then: if it uses services or nodes, mount /run/shoal.sock at %s instead", m.Source, m.Target)
+			note("the service mounts %s, which after the move reaches only the node's Docker Engine: "+
+				"if the service uses the API for services or nodes, mount /run/shoal.sock at %s instead", m.Source, m.Target)
 		}
 	}
 }
 
-// home returns the node that has the data of a service's only replica. Two replicas with the same data would
-// damage it, and one on another node would not find it. So it is an error if the node is unknown.
+// home returns the node that has the data of a single-replica service. It returns an error if that node is
+// unknown, because two replicas using the same data would damage it, and a replica on another node would not
+// find the data.
 func home(spec *swarm.ServiceSpec, running []string, note func(string, ...any)) (string, error) {
 	var local, shared []string
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
@@ -188,36 +200,38 @@ func home(spec *swarm.ServiceSpec, running []string, note func(string, ...any)) 
 	single := replicas != nil && (replicas.Replicas == nil || *replicas.Replicas == 1)
 	switch {
 	case len(local)+len(shared) == 0 || replicas == nil:
-		return "", nil // each node of a global service keeps its data
+		return "", nil // Either the service has no data, or it is a global service and each node keeps its own data.
 	case !single:
 		if len(local) > 0 && *replicas.Replicas > 1 {
-			note("%s: each node has its own data, on %s now; a replica on another node begins without", listed(local), listed(running))
+			note("%s: each node has its own data, currently on %s; a replica on another node starts without this data", joinSorted(local), joinSorted(running))
 		}
 		return "", nil
 	case len(running) == 0:
-		return "", fmt.Errorf("it has run on no node, so the one with its data (%s) is unknown: start it, or scale it to 0", listed(append(local, shared...)))
+		return "", fmt.Errorf("the service has not run on any node, so the node with its data (%s) is unknown: "+
+			"start the service, or scale it to 0", joinSorted(append(local, shared...)))
 	case len(running) > 1:
-		return "", fmt.Errorf("it is changing nodes (%s), and must not run twice with its data (%s): wait until it has one task", listed(running), listed(append(local, shared...)))
+		return "", fmt.Errorf("the service is changing nodes (%s), and two tasks must not use its data (%s) at the same time: "+
+			"wait until it has one task", joinSorted(running), joinSorted(append(local, shared...)))
 	case len(local) == 0:
-		note("it moves with %s, and is down meanwhile: two replicas must not use %s at the same time", running[0], listed(shared))
+		note("the service moves with node %s, and is down during that move: two replicas must not use %s at the same time", running[0], joinSorted(shared))
 		return running[0], nil
 	}
-	note("it moves with %s, which has its data (%s), and is down meanwhile", running[0], listed(local))
+	note("the service moves with node %s, which has its data (%s), and is down during that move", running[0], joinSorted(local))
 	if own := "node.hostname==" + running[0]; !constrained(spec.TaskTemplate.Placement, own) {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
 		spec.TaskTemplate.Placement.Constraints = append(spec.TaskTemplate.Placement.Constraints, own)
-		note("new constraint %s, so that it stays with its data", own)
+		note("the constraint %s is added, so that the service stays on the node with its data", own)
 	}
 	return running[0], nil
 }
 
-// Where a mount's data is.
+// These constants describe where the data of a mount is stored.
 const (
-	nowhere   = iota // nothing is written, or it ends with the task
-	onNode           // on the node's disk
-	elsewhere        // on storage that all nodes reach
+	nowhere   = iota // No data is written, or the data is removed with the task.
+	onNode           // The data is on the node's disk.
+	elsewhere        // The data is on shared storage that all nodes can reach.
 )
 
 func storage(m mount.Mount) int {
@@ -241,7 +255,8 @@ func storage(m mount.Mount) int {
 	return onNode
 }
 
-// systemPath reports whether a path has no data of services: sockets, devices, settings of the host.
+// systemPath reports whether a path belongs to the host system and so holds no service data. Examples are
+// sockets, devices and host configuration.
 func systemPath(path string) bool {
 	if strings.HasSuffix(path, ".sock") {
 		return true
@@ -251,10 +266,10 @@ func systemPath(path string) bool {
 	})
 }
 
-// dependencies finds for each service which nodes have to move first: those of services that run only once and share a
-// network with it.
+// dependencies determines which nodes must migrate before each service can start in the new cluster. These
+// are the nodes of the single-replica services with data that share a network with the service.
 func (p *planner) dependencies() {
-	homes := map[string][]string{} // by network
+	homes := map[string][]string{} // The nodes of single-replica services with data, keyed by network.
 	for _, s := range p.Objects.Services {
 		for _, n := range s.Spec.TaskTemplate.Networks {
 			if s.Home != "" {
@@ -276,7 +291,8 @@ func (p *planner) dependencies() {
 		if len(after) == 0 {
 			continue
 		}
-		text := "it shares a network with a service that runs only once: it starts in the new cluster when " + listed(after) + " has moved"
+		text := "the service shares a network with a service that can run in only one cluster at a time: it starts in the new cluster after " +
+			joinSorted(after) + " has moved"
 		s.After = append(s.After, after...)
 		slices.Sort(s.After)
 		s.After = slices.Compact(s.After)
@@ -286,4 +302,57 @@ func (p *planner) dependencies() {
 			}
 		}
 	}
+}
+
+var byNode = regexp.MustCompile(`^(?i:\s*node\.id)\s*(==|!=)\s*(\S+)\s*$`)
+
+// constraints rewrites placement constraints to refer to nodes by hostname instead of by ID, because node IDs
+// change in the migration.
+func (p *planner) constraints(in *swarm.Placement, note func(string, ...any)) error {
+	if in == nil {
+		return nil
+	}
+	for i, text := range in.Constraints {
+		m := byNode.FindStringSubmatch(text)
+		if m == nil {
+			continue
+		}
+		name, known := p.hosts[m[2]]
+		if !known {
+			if m[1] == "!=" {
+				continue // No node has this ID before or after the migration, so the constraint can stay.
+			}
+			return fmt.Errorf("constraint %s: the swarm has no such node: change the constraint to refer to another node", text)
+		}
+		in.Constraints[i] = "node.hostname" + m[1] + name
+		note("constraint %s becomes %s: nodes get new IDs", strings.TrimSpace(text), in.Constraints[i])
+	}
+	return nil
+}
+
+var byName = regexp.MustCompile(`^\s*(?:(?i:node\.(hostname))|node\.labels\.(\S+?))\s*(==|!=)\s*(.*\S)\s*$`)
+
+// allowed returns the nodes whose hostnames and labels satisfy a service's placement constraints.
+func (p *planner) allowed(in *swarm.Placement) (names []string) {
+	for _, n := range p.state.Nodes {
+		name := n.Description.Hostname
+		if in == nil || !slices.ContainsFunc(in.Constraints, func(text string) bool {
+			m := byName.FindStringSubmatch(text)
+			if m == nil {
+				return false // Constraints on other properties are ignored, because they do not select a single node.
+			}
+			has := name
+			if m[1] == "" {
+				has = n.Spec.Labels[m[2]]
+			}
+			return strings.EqualFold(has, m[4]) != (m[3] == "==")
+		}) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func constrained(p *swarm.Placement, want string) bool {
+	return p != nil && slices.ContainsFunc(p.Constraints, func(c string) bool { return strings.EqualFold(strings.ReplaceAll(c, " ", ""), want) })
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
-	"shoal/cli/format"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/secret"
 )
 
-// A node moves in three stages, and where it stands can be seen from its memberships: in the old cluster, in none, in
-// the new one. Each stage can be repeated, so an interrupted move continues when the command is run again.
+// moveNode migrates this node to shoal. The migration has three stages, which can be told apart by the node's
+// membership: in the old cluster, in no cluster, and in the new cluster. Each stage can be repeated, so an
+// interrupted migration continues when the command is run again.
 
 func (s *importer) moveNode(ctx context.Context, in command.Input, old *oldSwarm) error {
 	conn, state, err := s.newCluster(ctx)
@@ -34,12 +35,13 @@ func (s *importer) moveNode(ctx context.Context, in command.Input, old *oldSwarm
 	inOld := old.info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive
 	switch {
 	case inOld && state != swarm.LocalNodeStateInactive:
-		return errors.New(`this node is in both clusters: "shoal swarm leave --force" takes it out of the new one`)
+		return errors.New(`this node is in both clusters: run "shoal swarm leave --force" to remove it from the new cluster`)
 	case !inOld && j == nil:
-		return errors.New("this engine is in no swarm, and no move of this node was begun: nothing to do")
-	case inOld && j != nil && j.Leaving && !old.info.Swarm.ControlAvailable: // interrupted after it was demoted
+		return errors.New("this Docker Engine is not part of a swarm, and no move of this node to shoal was started: nothing to do")
+	// The previous run was interrupted after the node was demoted.
+	case inOld && j != nil && j.Leaving && !old.info.Swarm.ControlAvailable:
 		if err := old.SwarmLeave(ctx, false); err != nil {
-			return howToGoOn(ctx, err, from)
+			return withResumeHint(ctx, err, from)
 		}
 	case inOld:
 		if j, err = s.prepareMove(ctx, in, old, j); err != nil && ctx.Err() != nil {
@@ -50,10 +52,10 @@ func (s *importer) moveNode(ctx context.Context, in command.Input, old *oldSwarm
 		for _, step := range []func() error{
 			func() error { return s.promoteAll(ctx, old) },
 			func() error { return s.evacuate(ctx, old, j) },
-			func() error { return s.depart(ctx, old, j) },
+			func() error { return s.leaveOld(ctx, old, j) },
 		} {
 			if err := step(); err != nil {
-				return howToGoOn(ctx, err, from)
+				return withResumeHint(ctx, err, from)
 			}
 		}
 	case state != swarm.LocalNodeStateInactive && in.Text("join-token") != "":
@@ -64,21 +66,25 @@ func (s *importer) moveNode(ctx context.Context, in command.Input, old *oldSwarm
 	if err := s.useJoinFlags(in, j); err != nil {
 		return err
 	}
-	if err := s.arrive(ctx, conn, state, j, in.Bool("finish")); err != nil {
-		return howToGoOn(ctx, err, from)
+	if err := s.startInNew(ctx, conn, state, j, in.Bool("finish")); err != nil {
+		return withResumeHint(ctx, err, from)
 	}
-	if err := s.moved(ctx, conn, j, in); err != nil {
-		return howToGoOn(ctx, err, from)
+	if err := s.finishMove(ctx, conn, j, in); err != nil {
+		return withResumeHint(ctx, err, from)
 	}
 	return nil
 }
 
-// howToGoOn adds to an error what the user can do now.
-func howToGoOn(ctx context.Context, err error, from string) error {
-	return fmt.Errorf("%w\nRun the same command again to continue, or \"shoal import --from %s --back\" to return this node to the old cluster", interrupted(ctx, err), from)
+// withResumeHint adds instructions for continuing or undoing the migration to an error.
+func withResumeHint(ctx context.Context, err error, from string) error {
+	return fmt.Errorf(
+		"%w\nRun the same command again to continue, or \"shoal import --from %s --back\" to return this node to the old cluster",
+		interrupted(ctx, err),
+		from,
+	)
 }
 
-// interrupted replaces an error that only says that the context ended.
+// interrupted replaces the error with a plain "interrupted" error if the context was canceled.
 func interrupted(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return errors.New("interrupted")
@@ -86,22 +92,25 @@ func interrupted(ctx context.Context, err error) error {
 	return err
 }
 
-// sameCluster returns an error if this node is in another cluster than the one that a token is for.
+// sameCluster returns an error if this node is in a different cluster than the cluster that the join token
+// belongs to.
 func sameCluster(ctx context.Context, conn *client.Client, j *journal, token string) error {
 	own := j.JoinToken
-	if cluster, err := conn.SwarmInspect(ctx); err == nil { // workers cannot ask
+	if cluster, err := conn.SwarmInspect(ctx); err == nil { // This call fails on workers, which use the saved join token instead.
 		own = secret.New(cluster.JoinTokens.Manager)
 	}
-	if authority(own.Reveal()) != authority(token) {
-		return errors.New(`this node is in another new cluster than the one of --join: "shoal swarm leave --force" takes it out and stops what runs there; then run the same command again`)
+	if tokenCAPart(own.Reveal()) != tokenCAPart(token) {
+		return errors.New(
+			`this node is already in a different shoal cluster than the cluster given by --join: run "shoal swarm leave --force" to remove the node from it and stop the node's tasks, then run the same command again`,
+		)
 	}
 	return nil
 }
 
-// authority returns the part of a join token that identifies the cluster's root certificate.
-func authority(token string) string { return token[:max(0, strings.LastIndexByte(token, '-'))] }
+// tokenCAPart returns the part of a join token that identifies the cluster's root certificate.
+func tokenCAPart(token string) string { return token[:max(0, strings.LastIndexByte(token, '-'))] }
 
-// newCluster returns the client of this node's shoal daemon, and whether it is in a cluster.
+// newCluster returns a client for this node's shoal daemon, and the node's cluster membership state.
 func (s *importer) newCluster(ctx context.Context) (*client.Client, swarm.LocalNodeState, error) {
 	if err := s.EnsureDaemon(ctx); err != nil {
 		return nil, "", err
@@ -114,7 +123,8 @@ func (s *importer) newCluster(ctx context.Context) (*client.Client, swarm.LocalN
 	return conn, info.Swarm.LocalNodeState, err
 }
 
-// prepareMove checks everything that can be checked before it changes anything, and writes the journal.
+// prepareMove runs all possible checks before the migration changes anything, and then saves the migration
+// state to the journal file.
 func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSwarm, had *journal) (*journal, error) {
 	state, err := old.readSettled(ctx)
 	if err == nil && old.othersMoving(state.Nodes) != "" {
@@ -127,13 +137,14 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 	}
 	plan := newPlan(state, s.checks)
 	if refused := plan.Refused(); len(refused) > 0 && !in.Bool("skip-refused") {
-		return nil, fmt.Errorf("nothing was changed: %s cannot be moved (\"shoal import\" without --apply says why); --skip-refused leaves them out", strings.Join(refused, ", "))
+		return nil, fmt.Errorf("nothing was changed: %s cannot be moved (\"shoal import\" without --apply shows why); "+
+			"use --skip-refused to skip these objects", strings.Join(refused, ", "))
 	}
 	i := slices.IndexFunc(plan.Nodes, func(n Node) bool { return n.ID == state.Self.NodeID })
 	if i < 0 {
 		return nil, fmt.Errorf("the swarm does not list this node (%s)", state.Self.NodeID)
 	}
-	var before string // a node that has moved
+	var before string // The name of a node that has already migrated.
 	for _, n := range state.Nodes {
 		if n.ID != state.Self.NodeID && n.Spec.Labels[movedLabel] != "" {
 			before = n.Description.Hostname
@@ -149,21 +160,23 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 			j.Managers = append(j.Managers, m.Addr)
 		}
 	}
-	for _, n := range j.Next { // these become managers
+	for _, n := range j.Next { // The remaining nodes will be promoted to managers.
 		if addr := net.JoinHostPort(n.Addr, "2377"); !slices.Contains(j.Managers, addr) {
 			j.Managers = append(j.Managers, addr)
 		}
 	}
 	if had != nil && had.Swarm == j.Swarm {
 		j.Join, j.JoinToken = had.Join, had.JoinToken
-		j.Node.Availability = had.Node.Availability // it is drained now
+		j.Node.Availability = had.Node.Availability // Keep the original availability, because an earlier run has drained the node.
 		j.Broken = had.Broken
 	}
 	if err := s.useJoinFlags(in, j); err != nil {
 		return nil, err
 	}
 	if before != "" && j.Join == "" {
-		return nil, fmt.Errorf("nothing was changed: %s has moved already, and this node must join its cluster: run the command that was printed there, with --join and --join-token (\"shoal import --from %s --apply\" on %s prints it again)", before, in.Text("from"), before)
+		return nil, fmt.Errorf("nothing was changed: %s has moved already, and this node must join its cluster: "+
+			"run the command that was printed on that node, with --join and --join-token (\"shoal import --from %s --apply\" on %s "+
+			"prints the command again)", before, in.Text("from"), before)
 	}
 	for _, n := range plan.Nodes {
 		if len(n.Notes) > 0 {
@@ -175,7 +188,7 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 		if err := s.mayJoin(ctx, j); err != nil {
 			return nil, fmt.Errorf("nothing was changed: %w", err)
 		}
-		j.Objects.Secrets = nil // the new cluster has them
+		j.Objects.Secrets = nil // The new cluster already has the secrets.
 	case had != nil && had.Swarm == j.Swarm && slices.EqualFunc(had.Objects.Secrets, j.Objects.Secrets, func(a, b swarm.SecretSpec) bool { return a.Name == b.Name && len(a.Data) > 0 }):
 		j.Objects.Secrets = had.Objects.Secrets
 	default:
@@ -190,7 +203,8 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 	return j, j.write()
 }
 
-// othersMoving returns another node that is still in the old cluster, and on its way to the new one; "" if there is none.
+// othersMoving returns the name of another node that has started to migrate but is still in the old cluster,
+// or "" if there is none.
 func (o *oldSwarm) othersMoving(nodes []swarm.Node) string {
 	for _, n := range nodes {
 		if n.ID != o.info.Swarm.NodeID && n.Status.State == swarm.NodeStateReady && n.Spec.Labels[movedLabel] != "" {
@@ -200,13 +214,13 @@ func (o *oldSwarm) othersMoving(nodes []swarm.Node) string {
 	return ""
 }
 
-// leftFor is how long Docker Swarm may show a node as ready that has left.
-const leftFor = 45 * time.Second
+// nodeLeaveTimeout is how long Docker Swarm may still show a node as ready after the node has left.
+const nodeLeaveTimeout = 45 * time.Second
 
-// awaitOthers waits until no other node moves. Docker Swarm notices late that one has left.
+// awaitOthers waits until no other node is migrating. Docker Swarm takes a while to notice that a node has left.
 func (o *oldSwarm) awaitOthers(ctx context.Context) error {
 	var name string
-	err := until(ctx, leftFor, "wait for the node that moved before", func(ctx context.Context) (bool, error) {
+	err := pollUntil(ctx, nodeLeaveTimeout, "confirm that the previous node has left the old cluster", func(ctx context.Context) (bool, error) {
 		nodes, err := o.NodeList(ctx, swarm.NodeListOptions{})
 		if err == nil {
 			name = o.othersMoving(nodes)
@@ -214,12 +228,13 @@ func (o *oldSwarm) awaitOthers(ctx context.Context) error {
 		return err == nil && name == "", err
 	})
 	if err != nil && name != "" && ctx.Err() == nil {
-		return fmt.Errorf("nothing was changed: the move of %s is not complete: run the same command there again, or with --back instead of --apply", name)
+		return fmt.Errorf("nothing was changed: the move of %s is not complete: "+
+			"run the same command on that node again, or run it with --back instead of --apply", name)
 	}
 	return err
 }
 
-// useJoinFlags takes the new cluster's address from the command line.
+// useJoinFlags stores the new cluster's manager address and join token from the command line in the journal.
 func (s *importer) useJoinFlags(in command.Input, j *journal) error {
 	if !in.AnyChanged("join", "join-token") {
 		return nil
@@ -230,10 +245,10 @@ func (s *importer) useJoinFlags(in command.Input, j *journal) error {
 	}
 	j.Join, j.JoinToken = address, secret.New(in.Text("join-token"))
 	if j.JoinToken.IsZero() {
-		return errors.New(`--join-token is missing: "shoal swarm join-token -q manager" prints it on a manager of the new cluster`)
+		return errors.New(`--join-token is missing: run "shoal swarm join-token -q manager" on a manager of the new cluster to print the token`)
 	}
-	if authority(j.JoinToken.Reveal()) == authority(j.Token.Reveal()) {
-		return errors.New(`--join-token is that of the old cluster: "shoal swarm join-token -q manager" prints the new one's`)
+	if tokenCAPart(j.JoinToken.Reveal()) == tokenCAPart(j.Token.Reveal()) {
+		return errors.New(`--join-token is the token of the old cluster: run "shoal swarm join-token -q manager" to print the token of the new cluster`)
 	}
 	return nil
 }
@@ -254,21 +269,24 @@ func (s *importer) mayJoin(ctx context.Context, j *journal) error {
 	}
 	role, err := s.checks.Token(ctx, j.Join, j.JoinToken.Reveal())
 	if errdefs.IsNotFound(err) {
-		return nil // a manager of an earlier release tells only who joins
+		return nil // A manager of an earlier shoal release cannot check a token in advance, only when the node joins.
 	}
 	if err == nil && role != swarm.NodeRoleManager {
-		err = fmt.Errorf(`--join-token is that of %ss, and this node must join as a manager: "shoal swarm join-token -q manager" prints the right one on a manager of the new cluster`, role)
+		err = fmt.Errorf(
+			`--join-token is the token for %ss, but this node must join as a manager: run "shoal swarm join-token -q manager" on a manager of the new cluster to print the right token`,
+			role,
+		)
 	}
 	return err
 }
 
-// arrive makes this node serve in the new cluster.
-func (s *importer) arrive(ctx context.Context, conn *client.Client, state swarm.LocalNodeState, j *journal, finish bool) error {
+// startInNew joins this node to the new cluster, or creates that cluster, and starts the services there.
+func (s *importer) startInNew(ctx context.Context, conn *client.Client, state swarm.LocalNodeState, j *journal, finish bool) error {
 	if state == swarm.LocalNodeStateInactive {
 		if j.Done && j.Join == "" {
-			return errors.New("this node has left the cluster that it began: name a manager of the new cluster with --join and --join-token")
+			return errors.New("this node has left the new cluster that it created: specify a manager of the new cluster with --join and --join-token")
 		}
-		if err := s.enter(ctx, conn, j); err != nil {
+		if err := s.joinOrInitNew(ctx, conn, j); err != nil {
 			return err
 		}
 	}
@@ -280,10 +298,11 @@ func (s *importer) arrive(ctx context.Context, conn *client.Client, state swarm.
 			return err
 		}
 	}
-	return s.settleIn(ctx, conn, j, finish)
+	return s.activateNode(ctx, conn, j, finish)
 }
 
-// managerFor returns the address of a manager that the next node can join: not this one if it is to be a worker.
+// managerFor returns the address of a manager that the next node can join. It does not choose this node if
+// this node is about to become a worker.
 func managerFor(nodes []swarm.Node, j *journal) string {
 	for _, n := range nodes {
 		self := n.Description.Hostname == j.Node.Name
@@ -298,8 +317,9 @@ func reachableManager(n swarm.Node) bool {
 	return n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable
 }
 
-// moved forgets what is not needed any more, and says what to do next.
-func (s *importer) moved(ctx context.Context, conn *client.Client, j *journal, in command.Input) error {
+// finishMove finishes the migration of this node. It discards the saved state that is no longer needed, and prints
+// the next step.
+func (s *importer) finishMove(ctx context.Context, conn *client.Client, j *journal, in command.Input) error {
 	cluster, err := conn.SwarmInspect(ctx)
 	if err != nil {
 		return err
@@ -312,10 +332,13 @@ func (s *importer) moved(ctx context.Context, conn *client.Client, j *journal, i
 		return n.Description.Hostname != j.Node.Name && reachableManager(n)
 	}) {
 		j.Node.Role = swarm.NodeRoleManager
-		s.Warn([]string{fmt.Sprintf("%s was a worker, and stays a manager, as the new cluster has no other one; later: \"shoal node demote %s\"", j.Node.Name, j.Node.Name)})
+		s.Warn([]string{fmt.Sprintf("%s was a worker, but stays a manager because the new cluster has no other manager; "+
+			"to demote it later, run \"shoal node demote %s\"", j.Node.Name, j.Node.Name)})
 	}
 	manager := managerFor(nodes, j)
-	j.Next = slices.DeleteFunc(j.Next, func(next Node) bool { // if this node moved long ago
+	// Remove the nodes that are already in the new cluster from the saved list of nodes to migrate next. The
+	// list can be out of date if this node migrated long ago.
+	j.Next = slices.DeleteFunc(j.Next, func(next Node) bool {
 		return slices.ContainsFunc(nodes, func(n swarm.Node) bool {
 			return n.Description.Hostname == next.Name && n.Status.State == swarm.NodeStateReady
 		})
@@ -329,7 +352,7 @@ func (s *importer) moved(ctx context.Context, conn *client.Client, j *journal, i
 			return err
 		}
 	}
-	fmt.Fprintf(s.Out, "%s serves in the new cluster.\n", j.Node.Name)
+	fmt.Fprintf(s.Out, "%s is running in the new cluster.\n", j.Node.Name)
 	if len(j.Next) == 0 {
 		fmt.Fprintln(s.Out, "All nodes have moved.")
 		return removeJournal()
@@ -342,7 +365,8 @@ func (s *importer) moved(ctx context.Context, conn *client.Client, j *journal, i
 	if in.Bool("skip-refused") {
 		flags = " --skip-refused"
 	}
-	fmt.Fprintf(s.Out, "%d of %d nodes have moved. Next, on %s (%s):\n\n    shoal import --from %s --apply%s --join %s --join-token %s\n\nTo go back, on this node: shoal import --from %s --back\n",
+	fmt.Fprintf(s.Out, "%d of %d nodes have moved. Next, run this on %s (%s):\n\n    shoal import --from %s --apply%s --join %s "+
+		"--join-token %s\n\nTo return to the old cluster, run this on this node: shoal import --from %s --back\n",
 		j.Nodes-len(j.Next), j.Nodes, next.Name, next.Addr, from, flags, manager, cluster.JoinTokens.Manager, from)
 	return nil
 }

@@ -1,3 +1,4 @@
+// Package top turns rows of metrics into lines for a terminal.
 package top
 
 import (
@@ -7,55 +8,56 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
+	"shoal/internal/usageview"
 )
 
-// Keys are what the user may press while the display runs: orders by their key.
+// Keys maps the keys that the user can press in the live display to the sort orders that they select.
 func Keys() map[byte]string {
 	return map[byte]string{'c': "cpu", 'm': "memory", 'n': "network", 'o': "connections", 'r': "restarts", 'a': "name"}
 }
 
 const keyHelp = "sort: c cpu, m memory, n network, o connections, r restarts, a name; q quit"
 
-// column is a column of the display. The last ones to leave a narrow window have the smallest rank.
+// column is a column of the display. In a narrow terminal, the columns with the highest rank are hidden first.
 type column struct {
 	title string
 	rank  int
 	left  bool
-	text  func(Row) string
+	text  func(usageview.Row) string
 }
 
-func columns(v View, notes bool) []column {
-	tasks := column{"TASKS", 6, false, func(r Row) string { return strconv.Itoa(r.Tasks) }}
-	restarts := column{"RESTARTS", 5, false, func(r Row) string { return strconv.FormatUint(r.Restarts, 10) }}
-	first := []column{{"NAME", 0, true, func(r Row) string { return r.Name }}}
+func columns(v usageview.View, notes bool) []column {
+	tasks := column{"TASKS", 6, false, func(r usageview.Row) string { return strconv.Itoa(r.Tasks) }}
+	restarts := column{"RESTARTS", 5, false, func(r usageview.Row) string { return strconv.FormatUint(r.Restarts, 10) }}
+	first := []column{{"NAME", 0, true, func(r usageview.Row) string { return r.Name }}}
 	figures := []column{
-		{"CPU %", 1, false, Row.cpu},
-		{"MEM USAGE / LIMIT", 2, false, Row.memory},
-		{"MEM %", 7, false, Row.memoryShare},
-		{"NET", 3, false, Row.traffic},
-		{"CONNS", 4, false, func(r Row) string { return r.count(r.Connections) }},
-		{"NEW", 7, false, Row.opened},
+		{"CPU %", 1, false, usageview.Row.CPUText},
+		{"MEM USAGE / LIMIT", 2, false, usageview.Row.MemoryText},
+		{"MEM %", 7, false, usageview.Row.MemoryShareText},
+		{"NET", 3, false, usageview.Row.TrafficText},
+		{"CONNS", 4, false, func(r usageview.Row) string { return r.CountText(r.Connections) }},
+		{"NEW", 7, false, usageview.Row.OpenedText},
 	}
 	var last []column
 	if notes {
-		last = []column{{"", 9, true, func(r Row) string { return r.Note }}}
+		last = []column{{"", 9, true, func(r usageview.Row) string { return r.Note }}}
 	}
 	switch v {
-	case Tasks:
-		node := column{"NODE", 6, true, func(r Row) string { return r.Node }}
-		state := column{"STATE", 8, true, func(r Row) string { return r.State }}
+	case usageview.Tasks:
+		node := column{"NODE", 6, true, func(r usageview.Row) string { return r.Node }}
+		state := column{"STATE", 8, true, func(r usageview.Row) string { return r.State }}
 		return slices.Concat(first, []column{node}, figures, []column{restarts, state}, last)
-	case Nodes:
-		return slices.Concat(first, []column{tasks}, figures, []column{{"", 5, true, func(r Row) string { return r.Note }}})
+	case usageview.Nodes:
+		return slices.Concat(first, []column{tasks}, figures, []column{{"", 5, true, func(r usageview.Row) string { return r.Note }}})
 	}
 	return slices.Concat(first, []column{tasks}, figures, []column{restarts}, last)
 }
 
-// Screen returns the lines of the display, none longer than width and no more than height. keys is set if the user can
-// press some.
-func Screen(rows []Row, notes []string, v View, order string, keys bool, width, height int) []string {
-	cols := columns(v, noted(rows))
+// Screen returns the lines of the display: at most height lines, each at most width characters long. keys is
+// true if the user can press keys, in which case the key help is shown.
+func Screen(rows []usageview.Row, notes []string, v usageview.View, order string, keys bool, width, height int) []string {
+	cols := columns(v, anyRowHasNote(rows))
 	table := [][]string{make([]string, len(cols))}
 	for i, c := range cols {
 		table[0][i] = c.title
@@ -96,7 +98,7 @@ func Screen(rows []Row, notes []string, v View, order string, keys bool, width, 
 		if left >= minGraph && n == 0 {
 			b.WriteString("  HISTORY")
 		} else if left >= minGraph {
-			b.WriteString("  " + Graph(rows[n-1].History, min(left, maxHistory)))
+			b.WriteString("  " + Graph(rows[n-1].History, min(left, usageview.MaxHistory)))
 		}
 		out = append(out, clip(strings.TrimRight(b.String(), " "), width))
 	}
@@ -106,11 +108,11 @@ func Screen(rows []Row, notes []string, v View, order string, keys bool, width, 
 	return out[:min(len(out), max(1, height))]
 }
 
-// minGraph is the smallest useful width of a graph; its title needs as much.
+// minGraph is the smallest useful width of the history graph. The graph's title needs the same width.
 const minGraph = 8
 
-// fit chooses the columns that fit into a line, and returns the room for the graph. The graph is worth more than the
-// columns of the highest ranks.
+// fit chooses the columns that fit on a line, and returns the width that is left for the history graph.
+// Columns with a high rank are hidden to make room for the graph.
 func fit(cols []column, widths []int, width int) (shown []int, left int) {
 	for i := range cols {
 		shown = append(shown, i)
@@ -129,7 +131,7 @@ func fit(cols []column, widths []int, width int) (shown []int, left int) {
 	}
 }
 
-// graphRank is the rank of the graph among the columns.
+// graphRank is the rank of the history graph, which decides when the graph is hidden in favor of columns.
 const graphRank = 5
 
 func pad(text string, width int, left bool) string {
@@ -147,10 +149,11 @@ func clip(line string, width int) string {
 	return line
 }
 
-// minScale is the processor time, in cores, that fills a graph at least: idle noise stays flat.
+// minScale is the smallest CPU usage, in cores, that fills the full height of the graph. This keeps the graph
+// of an idle task flat.
 const minScale = 0.1
 
-// Graph returns the last values as bars of a line, scaled to the largest.
+// Graph renders the most recent values as a one-line bar chart, scaled to the largest value.
 func Graph(values []float64, width int) string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	values = values[max(0, len(values)-width):]

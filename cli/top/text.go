@@ -1,20 +1,17 @@
 package top
 
 import (
-	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/docker/docker/pkg/stringid"
-	"github.com/docker/go-units"
 
-	"shoal/cli/format"
+	"shoal/cluster/lib/format"
+	"shoal/internal/usageview"
 )
 
-// unknown is Docker's text for a figure that there is not.
-const unknown = "--"
-
 // Table returns rows for --format, with the names and units of "docker stats".
-func Table(rows []Row, v View, full bool) format.Table {
+func Table(rows []usageview.Row, v usageview.View, full bool) format.Table {
 	t := format.Table{Headers: map[string]string{
 		"ID": "ID", "Container": "CONTAINER", "Name": "NAME", "Node": "NODE", "Service": "SERVICE", "State": "STATE", "Tasks": "TASKS",
 		"CPUPerc": "CPU %", "MemUsage": "MEM USAGE / LIMIT", "MemPerc": "MEM %", "NetIO": "NET I/O", "BlockIO": "BLOCK I/O", "PIDs": "PIDS",
@@ -22,80 +19,36 @@ func Table(rows []Row, v View, full bool) format.Table {
 	}}
 	const figures = "{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}\t{{.NetIO}}\t{{.Connections}}"
 	switch v {
-	case Services:
+	case usageview.Services:
 		t.Default = "{{.Name}}\t{{.Tasks}}\t" + figures + "\t{{.Restarts}}"
-	case Tasks:
+	case usageview.Tasks:
 		t.Default = "{{.Name}}\t{{.Node}}\t" + figures + "\t{{.Restarts}}\t{{.State}}"
-	case Nodes:
+	case usageview.Nodes:
 		t.Default = "{{.Name}}\t{{.Tasks}}\t" + figures
 	}
-	if v == Nodes || noted(rows) {
+	if v == usageview.Nodes || anyRowHasNote(rows) {
 		t.Default += "\t{{.Note}}"
 	}
 	for _, r := range rows {
 		id, container := r.ID, r.Container
 		if !full {
 			container = stringid.TruncateID(container)
-			if v != Services {
+			if v != usageview.Services {
 				id = stringid.TruncateID(id)
 			}
 		}
 		t.Rows = append(t.Rows, format.Row{
 			"ID": id, "Container": container, "Name": r.Name, "Node": r.Node, "Service": r.Service, "State": r.State, "Tasks": strconv.Itoa(r.Tasks),
-			"CPUPerc": r.cpu(), "MemUsage": r.memory(), "MemPerc": r.memoryShare(), "NetIO": r.bytes(r.Received, r.Sent), "BlockIO": r.bytes(r.BlockRead, r.BlockWritten),
-			"PIDs": r.count(r.Processes), "Connections": r.count(r.Connections), "ConnectionRate": r.opened(), "Restarts": strconv.FormatUint(r.Restarts, 10), "Note": r.Note,
+			"CPUPerc": r.CPUText(), "MemUsage": r.MemoryText(), "MemPerc": r.MemoryShareText(), "NetIO": r.BytesText(r.Received, r.Sent), "BlockIO": r.BytesText(r.BlockRead, r.BlockWritten),
+			"PIDs": r.CountText(
+				r.Processes,
+			), "Connections": r.CountText(r.Connections), "ConnectionRate": r.OpenedText(), "Restarts": strconv.FormatUint(r.Restarts, 10), "Note": r.Note,
 		})
 	}
 	return t
 }
 
-// cpu returns the share of one core, as Docker does. A node with two busy cores has 200 %, so that its tasks add up to it.
-func (r Row) cpu() string {
-	if !r.Rated {
-		return unknown
-	}
-	return fmt.Sprintf("%.2f%%", 100*r.CPU)
-}
-
-func (r Row) memory() string {
-	if !r.Known {
-		return unknown + " / " + unknown
-	}
-	return units.BytesSize(float64(r.Memory)) + " / " + units.BytesSize(float64(r.Limit))
-}
-
-func (r Row) memoryShare() string {
-	if !r.Known {
-		return unknown
-	}
-	return fmt.Sprintf("%.2f%%", 100*float64(r.Memory)/float64(max(1, r.Limit)))
-}
-
-func (r Row) bytes(in, out uint64) string {
-	if !r.Known {
-		return unknown
-	}
-	return units.HumanSizeWithPrecision(float64(in), 3) + " / " + units.HumanSizeWithPrecision(float64(out), 3)
-}
-
-func (r Row) traffic() string {
-	if !r.Rated {
-		return unknown
-	}
-	return units.HumanSizeWithPrecision(r.Traffic, 3) + "/s"
-}
-
-// opened returns the new connections per second.
-func (r Row) opened() string {
-	if !r.Rated {
-		return unknown
-	}
-	return strconv.FormatFloat(r.Opened, 'f', 1, 64) + "/s"
-}
-
-func (r Row) count(n uint64) string {
-	if !r.Known {
-		return unknown
-	}
-	return strconv.FormatUint(n, 10)
+// anyRowHasNote reports whether any row has a note. If no row has a note, the notes column is omitted.
+func anyRowHasNote(rows []usageview.Row) bool {
+	return slices.ContainsFunc(rows, func(r usageview.Row) bool { return r.Note != "" })
 }

@@ -1,18 +1,17 @@
 package top
 
 import (
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
 
-	"shoal/internal/api"
-	"shoal/internal/visible"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/visible"
+	"shoal/internal/usageview"
 )
 
-// observation returns two tasks of a service, one of them on a node that does not answer.
+// observation returns usage metrics for two tasks of a service. One of the tasks is on a node that does not respond.
 func observation(at time.Time, cpu float64) api.ClusterUsage {
 	return api.ClusterUsage{
 		Nodes: []api.NodeFigures{
@@ -27,73 +26,10 @@ func observation(at time.Time, cpu float64) api.ClusterUsage {
 	}
 }
 
-func TestObserve(t *testing.T) {
-	start := time.Now()
-	for view, want := range map[View]string{
-		Services: "web 2 50.00% 100B / 1000B 4 5.0/s 3|db 1 0.00% 500B / 1000B 0 0.0/s 0|h2: no answer within 2s",
-		Tasks:    "web.1 1 50.00% 100B / 1000B 4 5.0/s 1|web.10 1 -- -- / -- -- -- 2|db.1 1 0.00% 500B / 1000B 0 0.0/s 0|h2: no answer within 2s",
-		Nodes:    "h1 2 50.00% 0B / 1000B 0 3.0/s 0|h2 1 -- -- / -- -- -- 0",
-	} {
-		w := NewWatch(view)
-		if rows, _ := w.Observe(observation(start, 1)); rows[0].Rated {
-			t.Errorf("%d: there is a rate after one observation", view)
-		}
-		w.Observe(observation(start.Add(2*time.Second), 2))
-		rows, notes := w.Observe(observation(start.Add(2*time.Second), 2)) // the node repeated its answer
-		var got []string
-		for _, r := range rows {
-			got = append(got, strings.Join([]string{r.Name, strconv.Itoa(r.Tasks), r.cpu(), r.memory(), r.count(r.Connections), r.opened(), strconv.FormatUint(r.Restarts, 10)}, " "))
-		}
-		if s := strings.Join(append(got, notes...), "|"); s != want {
-			t.Errorf("view %d:\n got %s\nwant %s", view, s, want)
-		}
-		if h := rows[0].History; !slices.Equal(h, []float64{0.5, 0.5}) {
-			t.Errorf("the history is %v", h)
-		}
-	}
-}
-
-// TestForget watches services whose tasks are replaced all the time.
-func TestForget(t *testing.T) {
-	start := time.Now()
-	for _, view := range []View{Services, Tasks, Nodes} {
-		w := NewWatch(view)
-		for i := range 50 {
-			u := observation(start.Add(time.Duration(i)*time.Second), float64(i))
-			for j := range u.Tasks {
-				u.Tasks[j].ID += strconv.Itoa(i / 2)
-			}
-			u.Nodes[0].ID += strconv.Itoa(i / 2)
-			u.Tasks[0].Node, u.Tasks[2].Node = u.Nodes[0].ID, u.Nodes[0].ID
-			w.Observe(u)
-		}
-		if len(w.totals) > 2 || len(w.rates) > 2 || len(w.rates) == 0 || len(w.history) > 3 {
-			t.Errorf("view %d remembers %d totals, %d rates, %d histories", view, len(w.totals), len(w.rates), len(w.history))
-		}
-	}
-}
-
-func TestSort(t *testing.T) {
-	rows := []Row{{Name: "web.10", CPU: 1, Memory: 1}, {Name: "web.2", CPU: 1, Memory: 3, Restarts: 1}, {Name: "db", CPU: 2, Memory: 2, Connections: 1, Traffic: 5}}
-	for order, want := range map[string]string{
-		"cpu": "db web.2 web.10", "memory": "web.2 db web.10", "network": "db web.2 web.10", "connections": "db web.2 web.10",
-		"restarts": "web.2 db web.10", "name": "db web.2 web.10",
-	} {
-		Sort(rows, order)
-		var got []string
-		for _, r := range rows {
-			got = append(got, r.Name)
-		}
-		if s := strings.Join(got, " "); s != want {
-			t.Errorf("by %s: %s, want %s", order, s, want)
-		}
-	}
-}
-
 // TestScreenFits draws every view in windows of all sizes.
 func TestScreenFits(t *testing.T) {
-	for _, view := range []View{Services, Tasks, Nodes} {
-		w := NewWatch(view)
+	for _, view := range []usageview.View{usageview.Services, usageview.Tasks, usageview.Nodes} {
+		w := usageview.NewWatch(view)
 		start := time.Now()
 		w.Observe(observation(start, 1))
 		rows, notes := w.Observe(observation(start.Add(time.Second), 2))
@@ -127,8 +63,8 @@ func TestScreenFits(t *testing.T) {
 
 func TestControlCharacters(t *testing.T) {
 	const odd = "x\nFALSE\x1b[2J\u009b\u202e"
-	for _, view := range []View{Services, Tasks, Nodes} {
-		for _, line := range Screen([]Row{{Name: odd, Node: odd, State: odd, Note: odd}}, []string{odd}, view, "cpu", true, 200, 24) {
+	for _, view := range []usageview.View{usageview.Services, usageview.Tasks, usageview.Nodes} {
+		for _, line := range Screen([]usageview.Row{{Name: odd, Node: odd, State: odd, Note: odd}}, []string{odd}, view, "cpu", true, 200, 24) {
 			if strings.ContainsFunc(line, visible.IsControl) {
 				t.Errorf("%q", line)
 			}
@@ -143,22 +79,11 @@ func TestGraph(t *testing.T) {
 		want   string
 	}{
 		{nil, 5, ""},
-		{[]float64{0, 0.01, 0.1}, 5, "▁▁█"}, // idle noise stays flat
+		{[]float64{0, 0.01, 0.1}, 5, "▁▁█"}, // Small fluctuations of an idle load are drawn as a flat line.
 		{[]float64{9, 0, 1, 2, 4}, 4, "▁▃▅█"},
 	} {
 		if got := Graph(c.values, c.width); got != c.want {
 			t.Errorf("%v: %s, want %s", c.values, got, c.want)
 		}
-	}
-}
-
-// TestPartial checks that no sum looks complete that is not.
-func TestPartial(t *testing.T) {
-	rows, _ := NewWatch(Services).Observe(observation(time.Now(), 1))
-	if got, want := rows[0].Note, "without 1 of 2 tasks (h2: no answer within 2s)"; got != want || rows[1].Note != "" {
-		t.Errorf("notes %q and %q, want %q and none", got, rows[1].Note, want)
-	}
-	if got, want := partial(9, []string{"b: x", "a: x", "b: x"}), "without 3 of 9 tasks (a: x; and 1 more)"; got != want {
-		t.Errorf("%q, want %q", got, want)
 	}
 }

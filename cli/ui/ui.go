@@ -1,5 +1,5 @@
-// Package ui has the command that opens the console: the daemon's pages, on a local port, with the rights of the
-// command's user.
+// Package ui has the command that opens the web console. The command serves the daemon's web pages on a local
+// port, with the permissions of the user who runs it.
 package ui
 
 import (
@@ -27,18 +27,19 @@ import (
 	"shoal/cli/flags"
 )
 
-// Command is "shoal ui".
+// Command returns the "shoal ui" command.
 func Command() command.Spec {
 	return command.Spec{
-		Name: "ui", Usage: "Open the cluster in a browser", Arity: command.None, Run: run,
+		Name: "ui", Usage: "Open the cluster's web console in a browser", Arity: command.None, Run: run,
 		Flags: flags.Set{
-			flags.Text("listen", "", "Address to serve the pages at").WithDefault("127.0.0.1, with a free port"),
-			flags.Bool("no-open", "", "Print the address only"),
+			flags.Text("listen", "", "Address (HOST:PORT) to serve the web console on").WithDefault("127.0.0.1, with a free port"),
+			flags.Bool("no-open", "", "Print the URL without opening a browser"),
 		},
 	}
 }
 
-// consolePath is where the daemon has the pages, and baseHeader tells it where the browser sees them.
+// consolePath is the path at which the daemon serves the web console. baseHeader tells the daemon the base
+// path that the browser uses for the console.
 const (
 	consolePath = "/shoal/ui/"
 	baseHeader  = "Shoal-Ui-Base"
@@ -70,11 +71,11 @@ func run(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	link := "http://" + d.shown + "/?key=" + d.key
 	if in.Bool("no-open") || !openBrowser(ctx, link) {
-		fmt.Fprintln(cli.Out, "Open this address in a browser; it works once:")
+		fmt.Fprintln(cli.Out, "Open this URL in a browser; it works only once:")
 	} else {
-		fmt.Fprintln(cli.Out, "Opening a browser. If none appears, use this address, which works once:")
+		fmt.Fprintln(cli.Out, "Opening a browser. If no browser appears, use this URL, which works only once:")
 	}
-	fmt.Fprintf(cli.Out, "  %s\nCtrl-C ends it.\n", link)
+	fmt.Fprintf(cli.Out, "  %s\nPress Ctrl-C to stop the web console.\n", link)
 	server := &http.Server{Handler: d, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(cli.Err, "", 0)}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
@@ -84,7 +85,7 @@ func run(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return nil
 }
 
-// check returns an error if the daemon has no console for the user.
+// check returns an error if the daemon has no web console, or if the user may not access it.
 func check(ctx context.Context, to http.RoundTripper) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://shoal"+consolePath+"assets/icon.svg", nil)
 	if err != nil {
@@ -101,19 +102,19 @@ func check(ctx context.Context, to http.RoundTripper) error {
 	case http.StatusNotFound:
 		return errors.New("the daemon runs an older version of shoal, which has no console: upgrade it")
 	}
-	return fmt.Errorf("the daemon refuses the console: %s", response.Status)
+	return fmt.Errorf("the daemon refused access to the web console: %s", response.Status)
 }
 
-// server lets one browser in, and forwards its requests to the daemon.
+// server authenticates a single browser and forwards that browser's requests to the daemon.
 type server struct {
-	hosts []string // names under which it may be asked; others may lead here by a forged DNS answer
-	shown string   // host:port for the address
-	key   string   // works once
-	name  string   // of the cookie: browsers do not tell ports apart
+	hosts []string // allowed hostnames; any other name could be a DNS rebinding attack
+	shown string   // host:port in the printed URL
+	key   string   // one-time login key
+	name  string   // cookie name; includes the port, because browsers share cookies between ports
 	proxy http.Handler
 
 	mu   sync.Mutex
-	pass string // the browser's cookie; "" until it has come
+	pass string // value of the browser's session cookie; "" until the browser has logged in
 }
 
 func newServer(name, address string, to http.RoundTripper) (*server, error) {
@@ -129,18 +130,19 @@ func newServer(name, address string, to http.RoundTripper) (*server, error) {
 	}
 	d := &server{hosts: []string{"localhost", host}, shown: net.JoinHostPort(host, port), key: random(), name: "shoal-ui-" + port}
 	d.proxy = &httputil.ReverseProxy{
-		Transport: to, FlushInterval: -1, ErrorLog: log.New(nothing{}, "", 0),
+		Transport: to, FlushInterval: -1, ErrorLog: log.New(discardWriter{}, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Path, r.Out.URL.RawPath = consolePath+strings.TrimPrefix(r.In.URL.Path, "/"), ""
 			r.Out.Header.Set(baseHeader, "/")
-			for _, own := range []string{"Cookie", "Authorization", "Origin", "Sec-Fetch-Site"} { // checked here
+			// this proxy handles these headers, so do not forward them
+			for _, own := range []string{"Cookie", "Authorization", "Origin", "Sec-Fetch-Site"} {
 				r.Out.Header.Del(own)
 			}
 		},
 		ModifyResponse: explain,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			w.Header().Set("Refresh", "3") // it may be starting
-			http.Error(w, "The daemon does not answer; this page tries again every 3 seconds.\n\n"+err.Error(), http.StatusBadGateway)
+			w.Header().Set("Refresh", "3") // the daemon may still be starting
+			http.Error(w, "The daemon is not responding; this page tries again every 3 seconds.\n\n"+err.Error(), http.StatusBadGateway)
 		},
 	}
 	return d, nil
@@ -148,7 +150,7 @@ func newServer(name, address string, to http.RoundTripper) (*server, error) {
 
 const eventStream = "text/event-stream"
 
-// explain turns an error of the API, which is meant for programs, into text: the token may have ended.
+// explain converts a JSON error from the API, such as for an expired token, into plain text for the browser.
 func explain(r *http.Response) error {
 	if r.StatusCode < http.StatusBadRequest || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") {
 		return nil
@@ -156,11 +158,12 @@ func explain(r *http.Response) error {
 	defer r.Body.Close()
 	var refusal struct{ Message string }
 	if err := json.NewDecoder(r.Body).Decode(&refusal); err != nil {
-		return fmt.Errorf("it answers %s", r.Status)
+		return fmt.Errorf("the daemon responded with %s", r.Status)
 	}
 	text := "The cluster refuses to show this page: " + refusal.Message + "\n\nRun \"shoal ui\" again once you have access.\n"
 	contentType := "text/plain; charset=utf-8"
-	// A browser hides the response to a refused event stream from the page, which would report a lost connection.
+	// If an event stream request is refused, the browser hides the response from the page, which would then
+	// report a lost connection. Send the refusal as an event instead.
 	isRefused := r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden
 	if isRefused && strings.Contains(r.Request.Header.Get("Accept"), eventStream) {
 		r.StatusCode = http.StatusOK
@@ -173,10 +176,10 @@ func explain(r *http.Response) error {
 	return nil
 }
 
-// nothing drops what the proxy logs: the browser gets it, too.
-type nothing struct{}
+// discardWriter discards the proxy's log output, because the same errors are sent to the browser.
+type discardWriter struct{}
 
-func (nothing) Write(p []byte) (int, error) { return len(p), nil }
+func (discardWriter) Write(p []byte) (int, error) { return len(p), nil }
 
 func random() string {
 	var b [16]byte
@@ -191,7 +194,7 @@ func (d *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		host = name
 	}
 	if !d.hasName(host) {
-		http.Error(w, "This address is not that of the console: open the one that \"shoal ui\" printed.", http.StatusMisdirectedRequest)
+		http.Error(w, "The web console is not served under this hostname: open the URL that \"shoal ui\" printed.", http.StatusMisdirectedRequest)
 		return
 	}
 	if d.authenticated(r) {
@@ -199,7 +202,7 @@ func (d *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "/", http.StatusSeeOther)
 			return
 		}
-		if err := http.NewCrossOriginProtection().Check(asChange(r)); err != nil {
+		if err := http.NewCrossOriginProtection().Check(upgradeAsPost(r)); err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -208,16 +211,17 @@ func (d *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	pass := d.login(r.URL.Query().Get("key"))
 	if pass == "" {
-		http.Error(w, "This address works for one browser, and once: run \"shoal ui\" again for another.", http.StatusForbidden)
+		http.Error(w, "This URL works only once, and only for one browser: run \"shoal ui\" again to get a new URL.", http.StatusForbidden)
 		return
 	}
 	http.SetCookie(w, &http.Cookie{Name: d.name, Value: pass, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// asChange returns a request for a WebSocket as one that changes something, which other sites must not
-// send: it begins as if it only read.
-func asChange(r *http.Request) *http.Request {
+// upgradeAsPost turns a WebSocket upgrade request into a POST request for the cross-origin check. A WebSocket
+// starts with a GET request, which the check would allow from other sites, although a WebSocket can change
+// state.
+func upgradeAsPost(r *http.Request) *http.Request {
 	if r.Header.Get("Upgrade") == "" {
 		return r
 	}
@@ -238,7 +242,7 @@ func (d *server) hasName(host string) bool {
 	return false
 }
 
-// authenticated reports whether a request is of the browser that was let in.
+// authenticated reports whether a request comes from the browser that logged in.
 func (d *server) authenticated(r *http.Request) bool {
 	c, err := r.Cookie(d.name)
 	d.mu.Lock()
@@ -246,7 +250,8 @@ func (d *server) authenticated(r *http.Request) bool {
 	return err == nil && d.pass != "" && subtle.ConstantTimeCompare([]byte(c.Value), []byte(d.pass)) == 1
 }
 
-// login returns the cookie for the browser with the key; "" for others, and from the second time on.
+// login exchanges the one-time key for a session cookie value. It returns "" if the key is wrong or has
+// already been used.
 func (d *server) login(key string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -257,7 +262,7 @@ func (d *server) login(key string) string {
 	return d.pass
 }
 
-// openBrowser reports whether there is a program that opens addresses.
+// openBrowser tries to open link in a browser, and reports whether it could start a program to do so.
 func openBrowser(ctx context.Context, link string) bool {
 	if _, err := url.Parse(link); err != nil {
 		return false

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// daemon answers what the door lets through.
+// daemon is a mock daemon. It records and responds to the requests that the UI server's access check allows.
 type daemon struct{ got []*http.Request }
 
 func (d *daemon) RoundTrip(r *http.Request) (*http.Response, error) {

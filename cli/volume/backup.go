@@ -6,17 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 )
 
-// exitIncomplete is the exit code of a command that got only a part of a damaged backup.
+// exitIncomplete is the exit code of a command that could recover only part of a damaged backup.
 const exitIncomplete = 5
 
 func backupCommands() []command.Spec {
@@ -24,14 +24,15 @@ func backupCommands() []command.Spec {
 		{
 			Name:  "backup",
 			Args:  "VOLUME [TARGET]",
-			Usage: "Save a volume to a directory, an SSH host or S3, now and by a schedule",
+			Usage: "Back up a volume to a directory, an SSH host or S3, now and optionally on a schedule",
 			Flags: backupFlags(),
 			Arity: upToTwo,
 			Run:   runBackup,
 		},
 		{Name: "backups", Args: "VOLUME [TARGET]", Usage: "List the backups of a volume", Flags: listFlags(), Arity: upToTwo, Run: runBackups},
-		{Name: "restore", Args: "VOLUME [TARGET]", Usage: "Make a backup the data of a volume", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore},
-		// These are not subcommands of "backup", whose first argument is a volume that may have any name.
+		{Name: "restore", Args: "VOLUME [TARGET]", Usage: "Restore a volume from a backup", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore},
+		// The backup-* commands are not subcommands of "backup", because the first argument of "backup" is a
+		// volume name, which could collide with a subcommand name.
 		{
 			Name:  "backup-files",
 			Args:  "VOLUME TARGET [PATH...]",
@@ -61,46 +62,48 @@ func backupCommands() []command.Spec {
 
 func backupFlags() flags.Set {
 	return targetFlags(
-		flags.Span("every", "Do it again this often, such as 1d; 0 only ends the schedule to TARGET, or all schedules"),
-		flags.Uint("keep", "Remove all but this many backups from the target"),
-		flags.Bool("verify", "", "Rehearse a restore: read the whole backup back, and check it"),
-		flags.Bool("confirm-prune", "", "Confirm that the volume is meant to have far less data or other data, so that old backups are removed again"),
+		flags.Span("every", "Repeat the backup at this interval, such as 1d; 0 makes no backup and removes the schedule for TARGET, or all schedules"),
+		flags.Uint("keep", "Number of backups to keep at the target; older backups are removed"),
+		flags.Bool("verify", "", "Verify the backup by reading all of it back, as a restore would"),
+		flags.Bool("confirm-prune", "", "Confirm that the volume's data was shrunk or replaced on purpose, so that the removal of old backups resumes"),
 		takeOverFlag(),
 		limitFlag(), detachFlag(),
 	)
 }
 
 func takeOverFlag() *flags.Flag {
-	return flags.Bool("take-over", "", "Go on with the backups that another swarm has made there")
+	return flags.Bool("take-over", "", "Take over the backups that another swarm has written to the target")
 }
 
 func backupIDFlag() *flags.Flag {
-	return flags.Text("backup", "", "ID of the backup (default the last one)")
+	return flags.Text("backup", "", "ID of the backup (defaults to the latest backup)")
 }
 
 func partialFlag() *flags.Flag {
-	return flags.Bool("partial", "", "If the backup is damaged, take what is readable, list the rest, and exit with 5")
+	return flags.Bool("partial", "", "If the backup is damaged, recover the readable files, list the others, and exit with code 5")
 }
 
 func restoreFlags() flags.Set {
 	return targetFlags(
-		flags.Text("backup", "", "ID of the backup (default the last one; required if that is empty or far smaller, and a service mounts the volume)"),
+		flags.Text("backup", "", "ID of the backup (defaults to the latest; required if the latest is empty or far smaller than "+
+			"earlier backups and a service mounts the volume)"),
 		partialFlag(),
-		flags.Text("to", "", "Name of the volume that gets the data (default the same)"),
-		flags.Text("node", "", "Node that becomes its home (default the present one)"),
-		flags.Bool("force", "f", "Replace the data that the volume has; it is kept under another name"),
+		flags.Text("to", "", "Name of the volume to restore into (defaults to the volume that was backed up)"),
+		flags.Text("node", "", "Node to restore the volume on, which becomes its home node (defaults to the current home node)"),
+		flags.Bool("force", "f", "Replace the volume's existing data; the old data is kept under another name"),
 		limitFlag(), detachFlag(),
 	)
 }
 
-// request returns what the flags say of a target. Without one, the cluster uses the volume's default target.
+// request builds a backup request from the TARGET argument and the target flags. If no target is given, the
+// cluster uses the volume's default target.
 func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupRequest, err error) {
 	if strings.ContainsAny(in.Args[0], "/:") {
-		return r, fmt.Errorf("%q is no name of a volume: that comes first, and then the TARGET", in.Args[0])
+		return r, fmt.Errorf("%q is not a volume name: give the volume name first, and then the TARGET", in.Args[0])
 	}
 	if len(in.Args) < 2 {
 		if i := slices.IndexFunc(targetFlags(), func(f *flags.Flag) bool { return in.Changed(f.Long) }); i >= 0 {
-			err = fmt.Errorf("--%s needs the TARGET, after the name of the volume", targetFlags()[i].Long)
+			err = fmt.Errorf("--%s requires a TARGET argument after the volume name", targetFlags()[i].Long)
 		}
 		return r, err
 	}
@@ -115,54 +118,60 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 	return r, err
 }
 
-// askWithPassphrase sends a request about backups. An older manager refuses the spellings of a passphrase,
-// and then gets the one that its release would have sent.
-func askWithPassphrase(ctx context.Context, cli *command.CLI, path string, r api.BackupRequest, answer any) error {
-	err := cli.Ask(ctx, http.MethodPost, path, r, answer)
+// askWithPassphrase sends a backup-related request. An older manager rejects the Spellings field (alternative
+// forms of the passphrase), so the request is then repeated with only the form that the older release would
+// have sent.
+func askWithPassphrase[Response any](ctx context.Context, send backupCall[Response], name string, r api.BackupRequest) (Response, error) {
+	response, err := send(ctx, name, r)
 	if err != nil && len(r.Spellings) > 0 && strings.Contains(err.Error(), "Spellings") {
 		r.Spellings = nil
-		err = cli.Ask(ctx, http.MethodPost, path, r, answer)
+		return send(ctx, name, r)
 	}
-	return err
+	return response, err
 }
 
-// startWithPassphrase is like start, for a backup or a restore.
-func startWithPassphrase(ctx context.Context, cli *command.CLI, path string, r api.BackupRequest, detach bool) error {
-	var started api.Started
-	if err := askWithPassphrase(ctx, cli, path, r, &started); err != nil {
+// backupCall is a method of the client that sends a request about the backups of a volume.
+type backupCall[Response any] = func(ctx context.Context, volume string, r api.BackupRequest) (Response, error)
+
+// startWithPassphrase sends a request that starts a volume backup or restore, and shows the progress until
+// the operation finishes. The request may include a passphrase.
+func startWithPassphrase(ctx context.Context, cli *command.CLI, send backupCall[api.Started], name string, r api.BackupRequest, detach bool) error {
+	started, err := askWithPassphrase(ctx, send, name, r)
+	if err != nil {
 		return err
 	}
 	return follow(ctx, cli, started, detach)
 }
 
-// scheduleOfOlderLeader returns the target of a volume's schedule if the leader keeps only one, and otherwise "".
+// scheduleOfOlderLeader returns the target of a volume's backup schedule if the leader runs an older release
+// that supports only one schedule per volume. Otherwise it returns "".
 func scheduleOfOlderLeader(ctx context.Context, cli *command.CLI, name string) string {
-	var s api.VolumeStatus
-	// If this request fails, the one that follows it reports why.
-	if cli.Ask(ctx, http.MethodGet, pathOf(name), nil, &s) != nil || s.Backup == nil || len(s.Backups) > 0 || s.Backup.Every == 0 {
+	// Ignore an error here, because the next request will fail and report the cause.
+	s, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{})
+	if err != nil || s.Backup == nil || len(s.Backups) > 0 || s.Backup.Every == 0 {
 		return ""
 	}
 	return s.Backup.Target
 }
 
-// endSchedule ends the schedule to the TARGET, or all schedules of the volume.
+// endSchedule removes the volume's backup schedule for TARGET, or all of its backup schedules if no TARGET is given.
 func endSchedule(ctx context.Context, cli *command.CLI, in command.Input) error {
 	name := in.Args[0]
 	change := api.VolumeChange{NoSchedule: true}
 	if len(in.Args) > 1 {
 		change.ScheduleTarget = strings.TrimSpace(in.Args[1])
 		if change.ScheduleTarget == "" {
-			return errors.New("the TARGET is empty: name the target whose schedule ends, or leave it out to end all schedules")
+			return errors.New("the TARGET is empty: name the target whose backup schedule to remove, or omit it to remove all schedules")
 		}
 		if only := scheduleOfOlderLeader(ctx, cli, name); only != "" {
 			if !api.SameBackupURL(only, change.ScheduleTarget) {
-				return fmt.Errorf("volume %s has no schedule to that TARGET, only to %s", name, only)
+				return fmt.Errorf("volume %s has no schedule for backups to that TARGET, only to %s", name, only)
 			}
 			change.ScheduleTarget = ""
 		}
 	}
 	return cli.Each(in.Args[:1], func(string) error {
-		return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/update", change, nil)
+		return cli.Cluster().UpdateVolume(ctx, name, change)
 	})
 }
 
@@ -173,7 +182,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	keep := flags.Get[uint64](in.Set, "keep")
 	if in.Changed("keep") && (keep == 0 || keep > math.MaxInt32) {
-		return fmt.Errorf("--keep %d: must be the number of backups that stay, 1 or more", keep)
+		return fmt.Errorf("--keep %d: must be the number of backups to keep, 1 or more", keep)
 	}
 	r, err := request(cli, in, true)
 	if err != nil {
@@ -183,11 +192,14 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	r.ConfirmPrune = in.Bool("confirm-prune")
 	if every > 0 && r.Target.URL != "" {
 		if only := scheduleOfOlderLeader(ctx, cli, name); only != "" && !api.SameBackupURL(only, r.Target.URL) {
-			return fmt.Errorf(`volume %s already has a schedule to %s, and the leader runs an older version of shoal, which keeps only one: `+
-				`upgrade the managers first, or end that schedule with "shoal volume backup --every 0 %[1]s"`, name, only)
+			return fmt.Errorf(
+				`volume %s already has a schedule for backups to %s, and the leader runs an older version of shoal, which supports only one schedule per volume: upgrade the managers first, or remove that schedule with "shoal volume backup --every 0 %[1]s"`,
+				name,
+				only,
+			)
 		}
 	}
-	return startWithPassphrase(ctx, cli, pathOf(name)+"/backup", r, in.Bool("detach"))
+	return startWithPassphrase(ctx, cli, cli.Cluster().BackUpVolume, name, r, in.Bool("detach"))
 }
 
 func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -197,5 +209,5 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], in.Text("backup"), in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
 	r.Partial = in.Bool("partial")
-	return startWithPassphrase(ctx, cli, pathOf(cmp.Or(in.Text("to"), r.Source))+"/restore", r, in.Bool("detach"))
+	return startWithPassphrase(ctx, cli, cli.Cluster().RestoreVolume, cmp.Or(in.Text("to"), r.Source), r, in.Bool("detach"))
 }

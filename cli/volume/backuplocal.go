@@ -12,22 +12,23 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 	"shoal/task/volume/tree"
 )
 
-// The commands of this file read a target from this machine. They need no daemon, and write nothing to the target.
+// The commands in this file read a backup target directly from this machine. They need no daemon, and write
+// nothing to the target.
 
 var volumeTargetPaths = command.Arity{Min: 2, Max: -1}
 
 func filesFlags() flags.Set {
 	return targetFlags(
 		backupIDFlag(),
-		flags.Bool("damaged", "", "Read the data, and list only the files that cannot be restored"),
+		flags.Bool("damaged", "", "Read all data in the backup, and list only the files that cannot be restored"),
 		flags.Text("format", "", format.Usage),
 		flags.Bool("quiet", "q", "Only display paths"),
 	)
@@ -37,7 +38,7 @@ func extractFlags() flags.Set {
 	return targetFlags(backupIDFlag(), flags.Text("output", "o", "Directory to write to; it must be empty or not exist"), partialFlag(), limitFlag())
 }
 
-// withRepository opens the backups of a volume for reading, and calls use with them.
+// withRepository opens a volume's backup repository for reading, and passes the repository to the use callback.
 func withRepository(ctx context.Context, name string, plan api.BackupPlan, use func(*backup.Repository) error) error {
 	url := plan.Target.URL
 	if !strings.Contains(url, ":") || filepath.VolumeName(url) != "" {
@@ -45,7 +46,7 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 		if err != nil {
 			return err
 		}
-		// A target's path starts with a slash, which on Windows means the current drive.
+		// The path of a backup target starts with a slash, which on Windows means the current drive.
 		current, _ := filepath.Abs(".")
 		if !strings.EqualFold(filepath.VolumeName(absolute), filepath.VolumeName(current)) {
 			return fmt.Errorf("target %s is on another drive: change to that drive first", url)
@@ -63,7 +64,7 @@ func withRepository(ctx context.Context, name string, plan api.BackupPlan, use f
 		return fmt.Errorf("%w; the daemon writes backups that only root can read: run this as root, or on a copy that you own", err)
 	}
 	if errors.Is(err, backup.ErrNoRepository) && plan.IsDirectory() {
-		return fmt.Errorf("%w; this command reads the directory of this machine, so run it on the node that has the backups", err)
+		return fmt.Errorf("%w; this command reads a directory on this machine, so run it on the node that has the backups", err)
 	}
 	if err != nil {
 		return err
@@ -99,7 +100,7 @@ func warnIfShrunk(ctx context.Context, cli *command.CLI, repository *backup.Repo
 		fmt.Fprintf(cli.Err, "Warning: cannot compare the backup with earlier ones: %v\n", err)
 	}
 	if shrunk := list.Describe(s).Shrunk; shrunk != "" {
-		fmt.Fprintf(cli.Err, "Warning: %s; --backup chooses another one.\n", shrunk)
+		fmt.Fprintf(cli.Err, "Warning: %s; use --backup to choose another backup.\n", shrunk)
 	}
 }
 
@@ -141,7 +142,8 @@ func listDamaged(ctx context.Context, cli *command.CLI, in command.Input, reposi
 	return incomplete(s, stats.Damage)
 }
 
-// incomplete returns the error that ends a command which could read only a part of a backup, or nil.
+// incomplete returns the exit error for a command that could read only part of a backup, or nil if the backup
+// is not damaged.
 func incomplete(s backup.Snapshot, damage backup.Damage) error {
 	if !damage.Any() {
 		return nil
@@ -200,7 +202,7 @@ func fileTable(files []tree.File) format.Table {
 func runBackupExtract(ctx context.Context, cli *command.CLI, in command.Input) error {
 	dir := in.Text("output")
 	if dir == "" {
-		return errors.New("--output is missing: name the directory that gets the files")
+		return errors.New("--output is missing: name the directory to extract the files into")
 	}
 	r, err := request(cli, in, false)
 	if err != nil {
@@ -218,19 +220,19 @@ func runBackupExtract(ctx context.Context, cli *command.CLI, in command.Input) e
 		s := done.Snapshot
 		fmt.Fprintf(cli.Out, "Extracted %s (%s) from backup %s of %s to %s.\n", countFiles(done.Files), size(uint64(done.Stats.Processed)), s.ID, utc(s.Time), dir)
 		warnIfShrunk(ctx, cli, repository, s)
-		cli.Warn(notKept(done))
+		cli.Warn(extractionWarnings(done))
 		return incomplete(s, done.Stats.Damage)
 	})
 }
 
-// notKept says what an extraction has left out.
-func notKept(done backup.Extracted) (lines []string) {
+// extractionWarnings returns warnings about the files and metadata that could not be extracted from a backup.
+func extractionWarnings(done backup.Extracted) (lines []string) {
 	add := func(n int, text string) {
 		if n > 0 {
 			lines = append(lines, fmt.Sprintf(text, countFiles(n)))
 		}
 	}
-	add(done.Owners, "The owners and setuid bits of %s were not kept: that needs root, and a file system that has owners.")
+	add(done.Owners, "The owners and setuid bits of %s were not kept: that requires root and a file system that supports file ownership.")
 	add(done.Modes, "The permissions or times of %s were not kept: the file system refused them.")
 	add(done.Xattrs, "The extended attributes of %s, such as ACLs and capabilities, were not kept.")
 	add(done.Links, "Links were left out (%s): the file system refused them.")

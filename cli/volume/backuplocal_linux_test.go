@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 )

@@ -4,23 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
-	"github.com/docker/docker/client"
+	dockerclient "github.com/docker/docker/client"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
 )
 
 func listFlags() flags.Set {
 	return targetFlags(
-		flags.Text("node", "", "Node that reads the target (default the volume's home, and each node that has backups in a directory)"),
-		flags.Bool("local", "", "Read the TARGET from this machine, without a cluster (default if no manager answers)"),
+		flags.Text("node", "", "Node that reads the backup target (defaults to the volume's home node, plus every node that has "+
+			"backups in a local directory)"),
+		flags.Bool("local", "", "Read the TARGET directly from this machine, without a cluster (default if no manager responds)"),
 		flags.Text("format", "", format.Usage),
 		flags.Bool("quiet", "q", "Only display IDs"),
 	)
@@ -29,8 +30,8 @@ func listFlags() flags.Set {
 func removeBackupFlags() flags.Set {
 	return targetFlags(
 		flags.List("backup", "", "ID of a backup to remove"),
-		flags.Text("node", "", "Node that removes the backups (default the node that has them)"),
-		flags.Bool("force", "f", "Also remove the last whole backup at the target"),
+		flags.Text("node", "", "Node that removes the backups (defaults to the node that stores them)"),
+		flags.Bool("force", "f", "Allow removing the last intact backup at the target"),
 		takeOverFlag(),
 	)
 }
@@ -38,9 +39,9 @@ func removeBackupFlags() flags.Set {
 func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
 	switch {
 	case in.Bool("local") && len(in.Args) < 2:
-		return errors.New("--local needs the TARGET, after the name of the volume")
+		return errors.New("--local requires a TARGET argument after the volume name")
 	case in.Bool("local") && in.Changed("node"):
-		return errors.New("--local and --node exclude each other: either this machine or that node reads the target")
+		return errors.New("--local and --node cannot be combined: the backup target is read either by this machine or by that node")
 	}
 	r, err := request(cli, in, false)
 	if err != nil {
@@ -64,27 +65,29 @@ func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
 // findBackups lists the backups at a target. The notes name other places that have backups of the volume.
 func findBackups(ctx context.Context, cli *command.CLI, name string, r api.BackupRequest, local bool) (all []api.VolumeSnapshot, notes []string, err error) {
 	if !local {
-		err = askWithPassphrase(ctx, cli, pathOf(name)+"/backups", r, &all)
-		var s api.VolumeStatus
-		// A volume that the cluster does not know has no other places.
-		if err == nil && r.Node == "" && cli.Ask(ctx, http.MethodGet, pathOf(name), nil, &s) == nil {
-			notes = unlistedBackups(s, r.Target.URL, all)
+		all, err = askWithPassphrase(ctx, cli.Cluster().VolumeBackups, name, r)
+		// If the cluster does not know the volume, there are no other backup locations to report.
+		if err == nil && r.Node == "" {
+			if s, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{}); err == nil {
+				notes = unlistedBackups(s, r.Target.URL, all)
+			}
 		}
 		if err == nil || r.Target.URL == "" || r.Node != "" || !hasNoManager(err) {
 			return all, notes, err
 		}
-		fmt.Fprintln(cli.Err, "No manager answers, so this machine reads the target.")
+		fmt.Fprintln(cli.Err, "No manager is responding, so the backup target is read directly from this machine.")
 	}
 	all, err = listLocally(ctx, name, r.BackupPlan)
 	return all, nil, err
 }
 
 func hasNoManager(err error) bool {
-	return client.IsErrConnectionFailed(err) || strings.Contains(err.Error(), "This node is not a swarm manager")
+	return dockerclient.IsErrConnectionFailed(err) || strings.Contains(err.Error(), "This node is not a swarm manager")
 }
 
-// unlistedBackups names the nodes and targets that have backups which are not in a list. Without a URL,
-// the list is that of the default target.
+// unlistedBackups returns notes about the nodes and backup targets that have backups of a volume that are not
+// in the parameter "listed". That parameter holds the backups found at the target with the given URL, or at
+// the default target if url is empty.
 func unlistedBackups(s api.VolumeStatus, url string, listed []api.VolumeSnapshot) (notes []string) {
 	for i, b := range s.AllBackups() {
 		isListed := url == "" && i == 0 || url != "" && api.SameBackupURL(url, b.Target)
@@ -99,7 +102,7 @@ func unlistedBackups(s api.VolumeStatus, url string, listed []api.VolumeSnapshot
 			if hasListed || l.Storage == api.StorageNetwork {
 				continue
 			}
-			why := "which lists none now: --node " + l.Node + " shows why"
+			why := "which does not list any backups now: use --node " + l.Node + " to see why"
 			if l.Removed {
 				why = "which has left the cluster: use --local on that machine"
 			} else if l.Down {
@@ -141,9 +144,8 @@ func runBackupRemove(ctx context.Context, cli *command.CLI, in command.Input) er
 	r.Node = in.Text("node")
 	r.Force = in.Bool("force")
 	r.TakeOver = in.Bool("take-over")
-	var removed api.BackupsRemoved
-	err = askWithPassphrase(ctx, cli, pathOf(in.Args[0])+"/backups/remove", r, &removed)
-	if errdefs.IsNotFound(err) && strings.Contains(err.Error(), "page not found") {
+	removed, err := askWithPassphrase(ctx, cli.Cluster().RemoveVolumeBackups, in.Args[0], r)
+	if client.IsUnknownEndpoint(err) {
 		return errors.New("a manager runs an older version of shoal, which cannot remove backups: upgrade the managers first")
 	}
 	if err != nil {
@@ -151,7 +153,7 @@ func runBackupRemove(ctx context.Context, cli *command.CLI, in command.Input) er
 	}
 	fmt.Fprintf(cli.Out, "%s: removed backup %s, which freed %s\n", in.Args[0], strings.Join(removed.IDs, ", "), size(removed.Freed))
 	if removed.Problem != "" {
-		return fmt.Errorf("the removal is not complete: %s", removed.Problem)
+		return fmt.Errorf("the backups were not completely removed: %s", removed.Problem)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -12,20 +11,21 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cli/command"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
 )
 
 func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	which := in.Filters()
 	if err := which.Validate(map[string]bool{"name": true, "node": true, "service": true, "stack": true}); err != nil {
-		return fmt.Errorf("%w: there are name, node, service and stack", err)
+		return fmt.Errorf("%w: the supported filters are name, node, service and stack", err)
 	}
 	if in.Bool("trash") {
 		return listTrash(ctx, cli, in)
 	}
-	var all []api.VolumeStatus
-	if err := cli.Ask(ctx, http.MethodGet, fmt.Sprintf("%s?size=%t", base, !in.Bool("quiet")), nil, &all); err != nil {
+	all, err := cli.Cluster().Volumes(ctx, endpoint.VolumeParams{Size: !in.Bool("quiet")})
+	if err != nil {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(s api.VolumeStatus) bool {
@@ -48,11 +48,29 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func table(all []api.VolumeStatus) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Node": "NODE", "State": "STATE", "Size": "SIZE", "Services": "SERVICES", "Copies": "COPIES", "Backup": "LAST BACKUP", "Stack": "STACK"},
+		Headers: map[string]string{
+			"Name":     "NAME",
+			"Node":     "NODE",
+			"State":    "STATE",
+			"Size":     "SIZE",
+			"Services": "SERVICES",
+			"Copies":   "COPIES",
+			"Backup":   "LAST BACKUP",
+			"Stack":    "STACK",
+		},
 		Default: "{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Services}}\t{{.Copies}}\t{{.Backup}}",
 	}
 	for _, s := range all {
-		row := format.Row{"Name": s.Name, "Node": s.Node, "State": s.State, "Size": "", "Services": strings.Join(s.Services, ","), "Copies": copies(s), "Backup": "", "Stack": s.Stack}
+		row := format.Row{
+			"Name":     s.Name,
+			"Node":     s.Node,
+			"State":    s.State,
+			"Size":     "",
+			"Services": strings.Join(s.Services, ","),
+			"Copies":   copies(s),
+			"Backup":   "",
+			"Stack":    s.Stack,
+		}
 		if s.Bytes != nil {
 			row["Size"] = size(*s.Bytes)
 		}
@@ -64,7 +82,8 @@ func table(all []api.VolumeStatus) format.Table {
 	return t
 }
 
-// copies says how many nodes have the data, of how many that should, and how old each copy is.
+// copies formats the number of nodes that have a volume's data, the desired number, and the age of each
+// volume replica.
 func copies(s api.VolumeStatus) string {
 	if s.Node == "" {
 		return ""
@@ -91,7 +110,7 @@ func problems(s api.VolumeStatus) (out []string) {
 	}
 	for _, c := range s.Copies {
 		if c.Problem != "" {
-			out = append(out, "the last copy to "+c.Node+" failed: "+c.Problem)
+			out = append(out, "the last replication to "+c.Node+" failed: "+c.Problem)
 		}
 		if c.Warning != "" {
 			out = append(out, "the volume replica on "+c.Node+" is not complete: "+c.Warning)
@@ -111,7 +130,7 @@ func problems(s api.VolumeStatus) (out []string) {
 	return slices.Concat(out, pruneProblems(s), s.Warnings)
 }
 
-// pruneProblems says for each target why its old backups are not removed.
+// pruneProblems returns, for each backup target whose old backups are not being removed, the reason and the remedy.
 func pruneProblems(s api.VolumeStatus) (out []string) {
 	for _, b := range s.BackupsInUse(time.Now()) {
 		if why, remedy := s.NotPruned(b); why != "" {
@@ -121,7 +140,7 @@ func pruneProblems(s api.VolumeStatus) (out []string) {
 	return out
 }
 
-// backupAge is like ago, for a time that is zero if all backups were removed.
+// backupAge formats the age of the latest backup. A zero time means that all backups were removed.
 func backupAge(t time.Time) string {
 	if t.IsZero() {
 		return "none left"
@@ -129,7 +148,7 @@ func backupAge(t time.Time) string {
 	return ago(t)
 }
 
-// location says which node has backups in a directory.
+// location describes a node that stores backups in a local directory.
 func location(l api.BackupLocationStatus) string {
 	text := l.Node + ", up to " + utc(l.At)
 	switch {
@@ -138,7 +157,7 @@ func location(l api.BackupLocationStatus) string {
 	case l.Down:
 		text += "; the node is down"
 	case l.Storage == api.StorageOfData:
-		text += "; on the disk of its volumes"
+		text += "; on the same disk as the node's volumes"
 	}
 	return text
 }
@@ -148,7 +167,7 @@ func utc(t time.Time) string { return t.UTC().Format(time.DateTime + " MST") }
 func ago(t time.Time) string { return strings.ToLower(units.HumanDuration(time.Since(t))) + " ago" }
 
 func runInspect(ctx context.Context, cli *command.CLI, in command.Input) error {
-	measured := command.LookupWith[api.VolumeStatus](ctx, cli, base+"/", "?size=true")
+	measured := command.Finder(ctx, cli, endpoint.Volume, endpoint.VolumeParams{Size: true})
 	return cli.Inspect(in, measured, func(object any) error { return page(object.(api.VolumeStatus)).Flush(cli.Out) })
 }
 
@@ -180,7 +199,7 @@ func page(s api.VolumeStatus) *format.Page {
 		}
 	}
 	if op := s.Operation; op != nil {
-		line("Under way", strings.TrimSuffix(fmt.Sprintf("%s, %s, %s so far; to %s", op.Kind, op.Phase, size(op.Bytes), op.Node), "; to "))
+		line("Ongoing", strings.TrimSuffix(fmt.Sprintf("%s, %s, %s so far; to %s", op.Kind, op.Phase, size(op.Bytes), op.Node), "; to "))
 	}
 	if o := s.Outcome; o != nil && o.Failed {
 		line("Last", fmt.Sprintf("%s, failed %s: %s", o.Kind, ago(o.At), o.Text))
@@ -199,7 +218,7 @@ func page(s api.VolumeStatus) *format.Page {
 	return &p
 }
 
-// schedule says where backups go, and when.
+// schedule describes a backup schedule: its target, its interval, and how many backups are kept.
 func schedule(b *api.BackupStatus) string {
 	if b.Every == 0 {
 		return "to " + b.Target + ", without a schedule"
@@ -208,10 +227,10 @@ func schedule(b *api.BackupStatus) string {
 	if b.Keep > 0 {
 		return fmt.Sprintf("%s, which keeps the last %d", text, b.Keep)
 	}
-	return text + ", which keeps all: --keep limits them"
+	return text + ", which keeps all backups: use --keep to limit their number"
 }
 
-// span writes a duration as flags take it.
+// span formats a duration in the syntax that flags accept, such as 7d.
 func span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

@@ -7,24 +7,37 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/lib/userfile"
 )
 
-// targetFlags say how to get into a target.
+// targetFlags returns the flags with the credentials and connection settings for a backup target.
 func targetFlags(more ...*flags.Flag) flags.Set {
-	return append(more,
+	return append(
+		more,
 		command.PassphraseFlag(),
-		flags.Var("ssh-key", "", "file", "Private key for an SSH target, without a passphrase", readKey),
-		flags.Text("ssh-host-key", "", `Public key of an SSH target, such as "ssh-ed25519 AAAA..."; otherwise the first one that it shows`),
-		flags.Text("s3-endpoint", "", "URL of an S3 server (default $AWS_ENDPOINT_URL, or that of AWS)"),
+		flags.Var("ssh-key", "", "file", "Private key for an SSH target; the key must not have a passphrase", readKey),
+		flags.Text(
+			"ssh-host-key",
+			"",
+			`Public host key of an SSH target, such as "ssh-ed25519 AAAA..." (by default, the first key that the host presents is trusted)`,
+		),
+		flags.Text("s3-endpoint", "", "URL of an S3 server (default $AWS_ENDPOINT_URL, or the AWS endpoint)"),
 		flags.Text("s3-region", "", "Region of an S3 bucket (default $AWS_REGION, or us-east-1)"),
-		flags.Var("s3-addressing", "", "style", `Where S3 URLs have the bucket: "path", "virtual" (in the host name) or "auto" (the default)`, parseAddressing),
-		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server with a private authority", command.ReadPEM),
+		flags.Var(
+			"s3-addressing",
+			"",
+			"style",
+			`S3 addressing style: "path" (bucket in the URL path), "virtual" (bucket in the host name) or "auto" (the default)`,
+			parseAddressing,
+		),
+		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server that uses a private certificate authority (CA)", command.ReadPEM),
 	)
 }
 
-// parseAddressing returns the empty value for "auto", which nodes of all releases accept.
+// parseAddressing parses the value of --s3-addressing. It returns "" for "auto", because nodes of all
+// releases accept the empty value.
 func parseAddressing(text string) (api.S3Addressing, error) {
 	switch style := api.S3Addressing(text); style {
 	case "auto":
@@ -37,13 +50,16 @@ func parseAddressing(text string) (api.S3Addressing, error) {
 
 func readKey(path string) (string, error) {
 	raw, err := command.ReadText(path)
+	if userfile.IsPuTTYKey(raw) {
+		return "", userfile.ErrPuTTYKey
+	}
 	if err == nil && !strings.Contains(string(raw), "PRIVATE KEY") {
-		err = errors.New("it has no private key; a public one ends in .pub, and the private one has the same name without")
+		err = errors.New("the file has no private key; if its name ends in .pub, it is the public key, so use the file of the same name without .pub")
 	}
 	return strings.TrimSpace(strings.ReplaceAll(string(raw), "\r\n", "\n")) + "\n", err
 }
 
-// readTarget returns the target at a URL, with the credentials from the flags and the environment.
+// readTarget returns the backup target for a URL, with the credentials from the flags and the environment.
 func readTarget(in command.Input, url string) (api.BackupTarget, error) {
 	t := api.BackupTarget{URL: strings.TrimSpace(url), SSHKey: secret.New(in.Text("ssh-key")), SSHHostKey: in.Text("ssh-host-key")}
 	if t.URL == "" {

@@ -3,27 +3,21 @@ package volume
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
-
-const trashBase = "/shoal/trash"
-
-func trashPathOf(name string) string { return trashBase + "/" + url.PathEscape(name) }
 
 func undeleteCommand() command.Spec {
 	return command.Spec{
-		Name: "undelete", Args: "NAME", Usage: "Restore data from the trash, or data that was set aside", Arity: command.One, Run: runUndelete,
+		Name: "undelete", Args: "NAME", Usage: "Restore volume data from the trash, or old data that was set aside when it was replaced", Arity: command.One, Run: runUndelete,
 		Flags: flags.Set{
-			flags.Text("to", "", "Name of the volume that gets the data (default the volume that it came from)"),
-			flags.Bool("force", "f", "Replace the data that the volume has; it is kept under another name"),
+			flags.Text("to", "", "Name of the volume to restore into (defaults to the original volume)"),
+			flags.Bool("force", "f", "Replace the volume's existing data; the old data is kept under another name"),
 			detachFlag(),
 		},
 	}
@@ -31,12 +25,16 @@ func undeleteCommand() command.Spec {
 
 func runUndelete(ctx context.Context, cli *command.CLI, in command.Input) error {
 	request := api.Undelete{To: in.Text("to"), Force: in.Bool("force")}
-	return start(ctx, cli, trashPathOf(in.Args[0])+"/undelete", request, in.Bool("detach"))
+	started, err := cli.Cluster().UndeleteVolume(ctx, in.Args[0], request)
+	if err != nil {
+		return err
+	}
+	return follow(ctx, cli, started, in.Bool("detach"))
 }
 
-// trashMatching returns the data in the trash that the filters of "volume ls" select.
+// trashMatching returns the entries in the volume trash that match the filters of "volume ls".
 func trashMatching(ctx context.Context, cli *command.CLI, in command.Input) (all []api.TrashEntry, err error) {
-	err = cli.Ask(ctx, http.MethodGet, trashBase, nil, &all)
+	all, err = cli.Cluster().Trash(ctx)
 	which := in.Filters()
 	return slices.DeleteFunc(all, func(e api.TrashEntry) bool {
 		matches := which.FuzzyMatch("name", e.Volume) && which.ExactMatch("node", e.Node) && which.ExactMatch("stack", e.Labels[api.StackLabel])
@@ -79,13 +77,14 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return t.Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
 }
 
-// noteTrash names the newest data in the trash below the list of volumes. It prints nothing for a user who may
-// not see the trash, or if the leader is too old to have one.
+// noteTrash prints the newest entries of the volume trash below the list of volumes. It prints nothing if the
+// user may not see the trash, or if the leader runs a release without a trash.
 func noteTrash(ctx context.Context, cli *command.CLI, in command.Input) {
 	const shown = 5
-	// Asking without the right would add a refusal to the audit log, for something that the user has not requested.
-	var rights api.Rights
-	if err := cli.Ask(ctx, http.MethodGet, "/shoal/rights", nil, &rights); err != nil || !rights.All {
+	// Check the user's permissions first. A denied request would appear in the audit log, although the user
+	// never asked to see the trash.
+	rights, err := cli.Cluster().CallerRights(ctx)
+	if err != nil || !rights.All {
 		return
 	}
 	all, err := trashMatching(ctx, cli, in)
@@ -96,7 +95,7 @@ func noteTrash(ctx context.Context, cli *command.CLI, in command.Input) {
 		fmt.Fprintf(cli.Err, "In the trash of %s until %s: %s\n", e.Node, utcIfKnown(e.ExpiresAt), e.Name)
 	}
 	if len(all) > shown {
-		fmt.Fprintf(cli.Err, "The trash has %d more. ", len(all)-shown)
+		fmt.Fprintf(cli.Err, "The trash has %d more entries. ", len(all)-shown)
 	}
 	fmt.Fprintln(cli.Err, `"shoal volume ls --trash" shows details, and "shoal volume undelete NAME" restores data.`)
 }

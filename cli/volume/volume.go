@@ -1,26 +1,22 @@
-// Package volume has the commands for volumes that have a home.
+// Package volume has the commands for cluster-managed volumes, each of which has a home node (primary).
 package volume
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
-	"shoal/cli/format"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
 )
 
-const base = "/shoal/volumes"
-
-func pathOf(name string) string { return base + "/" + url.PathEscape(name) }
-
-// Commands are those of "shoal volume".
+// Commands returns the subcommands of "shoal volume".
 func Commands() []command.Spec {
 	return append([]command.Spec{
 		{
@@ -29,20 +25,27 @@ func Commands() []command.Spec {
 				flags.Filters(`Provide filter values ("name", "node", "service" or "stack")`),
 				flags.Text("format", "", format.Usage),
 				flags.Bool("quiet", "q", "Only display names"),
-				flags.Bool("trash", "", "List the data in the trash instead"),
+				flags.Bool("trash", "", "List the deleted volume data in the trash instead of the volumes"),
 			},
 		},
-		{Name: "inspect", Args: "VOLUME [VOLUME...]", Usage: "Display detailed information on one or more volumes", Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: runInspect},
+		{
+			Name:  "inspect",
+			Args:  "VOLUME [VOLUME...]",
+			Usage: "Display detailed information on one or more volumes",
+			Flags: command.InspectFlags(),
+			Arity: command.AtLeastOne,
+			Run:   runInspect,
+		},
 		moveCommand(),
 		{
 			Name: "failover", Args: "VOLUME [NODE]", Usage: "Promote a volume replica after the volume's node has failed", Arity: upToTwo, Run: runFailover,
-			Flags: flags.Set{flags.Bool("force", "f", "Promote the volume replica although the home node is not lost"), detachFlag()},
+			Flags: flags.Set{flags.Bool("force", "f", "Promote the volume replica even if the volume's home node has not failed"), detachFlag()},
 		},
 		{
-			Name: "update", Args: "VOLUME", Usage: "Change the settings of a volume, or say which node has its data", Arity: command.One, Flagged: true, Run: runUpdate,
+			Name: "update", Args: "VOLUME", Usage: "Update a volume's settings, or set which node has its data", Arity: command.One, Flagged: true, Run: runUpdate,
 			Flags: flags.Set{
-				flags.Text("home", "", "Node whose volume of this name has the data; nothing is copied"),
-				flags.Bool("force", "f", "With --home, also if that node has no data"),
+				flags.Text("home", "", "Set the volume's home node to a node that already has the data in a volume of this name; no data is copied"),
+				flags.Bool("force", "f", "With --home, set the home node even if that node has no data"),
 				flags.Many("label-add", "", "list", `Add or update a label, such as "shoal.copies=2"`, parseLabel),
 				flags.List("label-rm", "", "Remove a label"),
 			},
@@ -50,21 +53,27 @@ func Commands() []command.Spec {
 		{
 			Name:  "confirm",
 			Args:  "VOLUME [VOLUME...]",
-			Usage: "Accept that a volume is now empty or far smaller than before",
+			Usage: "Confirm that a volume is intentionally empty or far smaller than before",
 			Arity: command.AtLeastOne,
 			Run:   runConfirm,
 		},
 		undeleteCommand(),
-		{Name: "cancel", Args: "VOLUME [VOLUME...]", Usage: "End the move, backup or restore of one or more volumes", Arity: command.AtLeastOne, Run: runCancel},
+		{
+			Name:  "cancel",
+			Args:  "VOLUME [VOLUME...]",
+			Usage: "Cancel the running move, backup or restore of one or more volumes",
+			Arity: command.AtLeastOne,
+			Run:   runCancel,
+		},
 		{
 			Name:    "rm",
 			Aliases: []string{"remove"},
 			Args:    "VOLUME [VOLUME...]",
-			Usage:   "Delete volumes that no service mounts, with their volume replicas, or data in the trash",
+			Usage:   "Remove volumes that no service mounts, including their volume replicas, or remove data from the trash",
 			Arity:   command.AtLeastOne,
 			Run:     runRemove,
 			Flags: flags.Set{
-				flags.Bool("force", "f", "Leave behind what nodes have that cannot delete it now"),
+				flags.Bool("force", "f", "Remove the volume even if some nodes cannot delete their data now; that data is left behind"),
 				flags.Bool("keep-data", "", "Remove only the volume replicas; the home node keeps the data as an ordinary volume"),
 			},
 		},
@@ -74,11 +83,11 @@ func Commands() []command.Spec {
 var upToTwo = command.Arity{Min: 1, Max: 2}
 
 func limitFlag() *flags.Flag {
-	return flags.Var("limit", "", "string", "How fast data is sent at most, such as 50MB/s", api.ParseBandwidth)
+	return flags.Var("limit", "", "string", "Maximum transfer rate, such as 50MB/s", api.ParseBandwidth)
 }
 
 func detachFlag() *flags.Flag {
-	return flags.Bool("detach", "d", "Exit immediately instead of waiting for the end")
+	return flags.Bool("detach", "d", "Exit immediately instead of waiting for the operation to finish")
 }
 
 func parseLabel(text string) ([2]string, error) {
@@ -94,7 +103,7 @@ func runFailover(ctx context.Context, cli *command.CLI, in command.Input) error 
 	if len(in.Args) > 1 {
 		m.Node = in.Args[1]
 	}
-	return start(ctx, cli, base+"/failover", m, in.Bool("detach"))
+	return start(ctx, cli, cli.Cluster().FailOverVolume, m, in.Bool("detach"))
 }
 
 func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -102,40 +111,87 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	for _, label := range flags.Get[[][2]string](in.Set, "label-add") {
 		change.AddLabels[label[0]] = label[1]
 	}
-	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/update", change, nil) })
+	return cli.Each(in.Args, func(name string) error { return cli.Cluster().UpdateVolume(ctx, name, change) })
 }
 
 func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Each(in.Args, func(name string) error { return cli.Ask(ctx, http.MethodPost, pathOf(name)+"/cancel", nil, nil) })
+	return cli.Each(in.Args, func(name string) error { return cli.Cluster().CancelVolumeOperation(ctx, name) })
 }
 
-// stopWait is how long a removal waits for the containers of a service that was just removed.
+// stopWait is how long "volume rm" waits for the containers of a just-removed service to stop.
 const stopWait = 30 * time.Second
 
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error {
 		if strings.HasPrefix(name, api.TrashPrefix) {
-			return cli.Ask(ctx, http.MethodDelete, trashPathOf(name), nil, nil)
+			return cli.Cluster().RemoveFromTrash(ctx, name)
 		}
-		remove := func() error {
-			return cli.Ask(ctx, http.MethodDelete, fmt.Sprintf("%s?force=%t&keep-data=%t", pathOf(name), in.Bool("force"), in.Bool("keep-data")), nil, nil)
+		return Remove(ctx, cli, name, endpoint.RemoveVolumeParams{Force: in.Bool("force"), KeepData: in.Bool("keep-data")})
+	})
+}
+
+// Remove removes a volume that no service mounts, and waits until the nodes have deleted its data.
+func Remove(ctx context.Context, cli *command.CLI, name string, how endpoint.RemoveVolumeParams) error {
+	if err := cli.Cluster().RemoveVolume(ctx, name, how); err != nil {
+		return err
+	}
+	began := time.Now()
+	return watch(ctx, cli, name, func(s *api.VolumeStatus) (bool, error) {
+		switch {
+		case s == nil || s.State != string(api.VolumeRemoving):
+			return true, nil
+		case s.Problem == "":
+			return false, nil
+		case strings.Contains(s.Problem, "in use by container") && time.Since(began) < stopWait:
+			return false, nil
+		case how.Force:
+			return true, cli.Cluster().RemoveVolume(ctx, name, how)
 		}
-		if err := remove(); err != nil {
+		return true, fmt.Errorf("volume %s is not removed yet, and the swarm keeps trying: %s", name, s.Problem)
+	})
+}
+
+func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.Each(in.Args, func(name string) error {
+		before, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{Size: true})
+		if err != nil {
 			return err
 		}
-		began := time.Now()
-		return watch(ctx, cli, name, func(s *api.VolumeStatus) (bool, error) {
-			switch {
-			case s == nil || s.State != string(api.VolumeRemoving):
-				return true, nil
-			case s.Problem == "":
-				return false, nil
-			case strings.Contains(s.Problem, "in use by container") && time.Since(began) < stopWait:
-				return false, nil
-			case in.Bool("force"):
-				return true, remove()
-			}
-			return true, fmt.Errorf("volume %s is not removed yet, and the swarm keeps trying: %s", name, s.Problem)
-		})
+		if err := cli.Cluster().ConfirmVolume(ctx, name); err != nil {
+			return err
+		}
+		shrunk := slices.ContainsFunc(before.Copies, func(c api.CopyStatus) bool { return c.Shrunk })
+		if !shrunk && before.State != api.VolumeStateMissing {
+			fmt.Fprintf(cli.Err, "%s: no task and no volume replica was waiting for a confirmation\n", name)
+		}
+		// This command does not confirm the removal of old backups, which needs --confirm-prune. Only print
+		// why old backups are not being removed.
+		for _, problem := range pruneProblems(before) {
+			fmt.Fprintf(cli.Err, "%s: %s\n", name, problem)
+		}
+		return nil
 	})
+}
+
+func moveCommand() command.Spec {
+	return command.Spec{
+		Name:  "move",
+		Args:  "VOLUME [[VOLUME...] NODE]",
+		Usage: "Move volumes to another node, with the services that mount them",
+		Arity: command.AtLeastOne,
+		Run:   runMove,
+		Flags: flags.Set{
+			flags.Bool("all", "a", "Also move the other volumes and services that must stay on the same node as this volume"),
+			flags.Bool("force", "f", "Move even if this loses the data in an image's VOLUME that is nested below the mount point"),
+			limitFlag(), detachFlag(),
+		},
+	}
+}
+
+func runMove(ctx context.Context, cli *command.CLI, in command.Input) error {
+	m := api.VolumeMove{Names: in.Args, All: in.Bool("all"), Force: in.Bool("force"), Limit: flags.Get[uint64](in.Set, "limit")}
+	if last := len(in.Args) - 1; last > 0 {
+		m.Names, m.Node = in.Args[:last], in.Args[last]
+	}
+	return start(ctx, cli, cli.Cluster().MoveVolume, m, in.Bool("detach"))
 }

@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -11,23 +10,26 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cli/command"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
 	"shoal/task/volume/backup"
 )
 
 const (
-	// progressEvery is how often a transfer says how far it is.
+	// progressEvery is how often the progress of a transfer is printed.
 	progressEvery = 5 * time.Second
-	// startWait bounds the wait for a task after its data has arrived: it may be stopped, or slow to start.
+	// startWait limits how long to wait for a task to start after its volume's data has arrived. The service
+	// may be stopped, or the task may be slow to start.
 	startWait = 30 * time.Second
 )
 
-// watch calls look with the status of a volume, nil if there is none, until that is done or the user interrupts.
+// watch polls a volume's status and passes it to the look callback, until the callback reports that it is
+// done or the user interrupts. The status is nil if the volume does not exist.
 func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.VolumeStatus) (done bool, err error)) error {
 	for answered := time.Now(); ; {
-		s := new(api.VolumeStatus)
-		err := cli.Ask(ctx, http.MethodGet, pathOf(name), nil, s)
+		status, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{})
+		s := &status
 		if errdefs.IsNotFound(err) {
 			s, err = nil, nil
 		}
@@ -38,24 +40,26 @@ func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.Vo
 			}
 			answered = time.Now()
 		case ctx.Err() == nil && time.Since(answered) > command.UnreachableFor:
-			return fmt.Errorf("%w; the swarm goes on with volume %s: \"shoal volume inspect --pretty %[2]s\" shows how far it is", err, name)
+			return fmt.Errorf("%w; the operation on volume %s continues in the background: "+
+				"\"shoal volume inspect --pretty %[2]s\" shows its progress", err, name)
 		}
 		if !notify.Sleep(ctx, command.PollEvery) {
-			return command.ExitError{Code: command.ExitFailed, Msg: fmt.Sprintf("The swarm goes on with volume %s: \"shoal volume inspect --pretty %[1]s\" shows how far it is, and \"shoal volume cancel %[1]s\" ends it.", name)}
+			return command.ExitError{Code: command.ExitFailed, Msg: fmt.Sprintf("The operation on volume %s continues in the "+
+				"background: \"shoal volume inspect --pretty %[1]s\" shows its progress, and \"shoal volume cancel %[1]s\" cancels it.", name)}
 		}
 	}
 }
 
-// start sends a request that begins an operation, and shows its progress until it has ended.
-func start(ctx context.Context, cli *command.CLI, path string, request any, detach bool) error {
-	var started api.Started
-	if err := cli.Ask(ctx, http.MethodPost, path, request, &started); err != nil {
+// start sends a request that starts a volume operation, and shows the operation's progress until it finishes.
+func start(ctx context.Context, cli *command.CLI, send func(context.Context, api.VolumeMove) (api.Started, error), move api.VolumeMove, detach bool) error {
+	started, err := send(ctx, move)
+	if err != nil {
 		return err
 	}
 	return follow(ctx, cli, started, detach)
 }
 
-// follow shows the progress of an operation until it has ended.
+// follow shows the progress of a volume operation until it finishes.
 func follow(ctx context.Context, cli *command.CLI, started api.Started, detach bool) error {
 	cli.Warn(started.Warnings)
 	if detach {
@@ -67,7 +71,7 @@ func follow(ctx context.Context, cli *command.CLI, started api.Started, detach b
 		return err
 	}
 	return command.ExitError{Code: exitIncomplete, Msg: fmt.Sprintf(
-		`Volume %s is incomplete. What is left of a damaged file, if anything, is in NAME%s, and "shoal volume backup-files --damaged" lists all such files.`,
+		`Volume %s is incomplete. Any readable part of a damaged file was saved as NAME%s, and "shoal volume backup-files --damaged" lists all damaged files.`,
 		p.names, backup.DamagedSuffix)}
 }
 
@@ -79,7 +83,7 @@ type progress struct {
 
 	step      string
 	shown     time.Time // when the last line was printed
-	completed time.Time // when the operation was first seen to be
+	completed time.Time // when the operation was first seen as completed
 	// isIncomplete is set after a restore that left out damaged files.
 	isIncomplete bool
 }
@@ -88,13 +92,13 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 	switch {
 	case s != nil && s.Operation != nil && s.Operation.ID == p.started.ID:
 		if s.Problem != "" {
-			return true, fmt.Errorf("%s: the data has not arrived, and the swarm keeps trying: %s", p.names, s.Problem)
+			return true, fmt.Errorf("%s: the volume's data has not arrived on the destination node, and the swarm keeps trying: %s", p.names, s.Problem)
 		}
 		p.showStep(s)
 		return false, nil
 	case !p.completed.IsZero():
 	case s == nil || s.Outcome == nil || s.Outcome.ID != p.started.ID:
-		return true, fmt.Errorf("%s: something else was done with it since, so the outcome is unknown", p.names)
+		return true, fmt.Errorf("%s: another operation has changed the volume since, so the outcome is unknown", p.names)
 	case s.Outcome.Failed && s.Outcome.Kind == api.OperationMove:
 		return true, fmt.Errorf("%s: the move failed, and the data stays on %s: %s", p.names, s.Node, s.Outcome.Text)
 	case s.Outcome.Failed:
@@ -112,13 +116,13 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 		return true, nil
 	}
 	if time.Since(p.completed) > startWait {
-		fmt.Fprintf(p.cli.Err, "No task runs with it yet: \"shoal explain %s\" says why.\n", strings.Join(s.Services[:min(1, len(s.Services))], ""))
+		fmt.Fprintf(p.cli.Err, "No task is running with the volume yet: \"shoal explain %s\" shows why.\n", strings.Join(s.Services[:min(1, len(s.Services))], ""))
 		return true, nil
 	}
 	return false, nil
 }
 
-// showTargets prints the schedules of a volume after a backup, and what is wrong with its targets.
+// showTargets prints a volume's backup schedules after a backup, and warns about problems with the backup targets.
 func (p *progress) showTargets(s *api.VolumeStatus) {
 	for _, b := range s.AllBackups() {
 		if b.Every > 0 {
@@ -126,7 +130,13 @@ func (p *progress) showTargets(s *api.VolumeStatus) {
 		}
 		for _, l := range b.Locations {
 			if l.Storage == api.StorageOfData && l.Node == s.Node && l.At.Equal(s.LastBackup()) {
-				fmt.Fprintf(p.cli.Err, "Warning: %s is on the same disk of node %s as volume %s: if that disk fails, the backups are lost with the data.\n", b.Target, l.Node, s.Name)
+				fmt.Fprintf(
+					p.cli.Err,
+					"Warning: %s is on the same disk of node %s as volume %s: if that disk fails, the backups are lost with the data.\n",
+					b.Target,
+					l.Node,
+					s.Name,
+				)
 			}
 		}
 	}
@@ -139,7 +149,7 @@ func (p *progress) showStep(s *api.VolumeStatus) {
 	op, step := s.Operation, ""
 	switch {
 	case op.Kind == api.OperationBackup:
-		step = "saving on " + s.Node
+		step = "backing up on " + s.Node
 	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
 		step = "reading the backup on " + op.Node
 	case op.Phase == api.PhaseCopying:

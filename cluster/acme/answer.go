@@ -10,27 +10,29 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/mholt/acmez/v3"
 
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/secret"
 )
 
-// Answer is a certificate for a router.
+// Answer is a TLS certificate and key that the leader sends to a node's reverse proxy.
 type Answer struct {
 	Chain string       // PEM
 	Key   secret.Value // PEM
-	// Again is how long the router may use it before it asks again; 0: it must always ask.
+	// Again is how long the reverse proxy may cache the certificate before it asks the leader again. 0 means
+	// no caching.
 	Again time.Duration
 }
 
 const (
-	againSoon   = 10 * time.Second // while an order may succeed at any time
-	againLater  = 5 * time.Minute  // a user may replace a secret, or move a route
-	maxLocal    = 10000            // names that clients invented must not fill the memory
-	defaultName = "shoal.internal" // in the local certificate for clients that send no name
+	againSoon   = 10 * time.Second // cache time while a certificate order may succeed at any moment
+	againLater  = 5 * time.Minute  // normal cache time; limited because a user may replace a secret or move a route
+	maxLocal    = 10000            // limits the cache of local certificates, since clients can request arbitrary names
+	defaultName = "shoal.internal" // name in the local certificate for clients that send no server name (SNI)
 )
 
-// Certificate returns the certificate for a name that a client asks for. protocol is
-// "acme-tls/1" if an authority asks to see its challenge. Only the leader can answer.
+// Certificate returns the TLS certificate for the server name that a client requested. protocol is
+// "acme-tls/1" if the client is a certificate authority (CA) that is validating a TLS-ALPN challenge. Only
+// the leader can serve this call.
 func (m *Manager) Certificate(ctx context.Context, name, protocol string) (Answer, error) {
 	if name = canonical(name); name == "" {
 		name = anyName
@@ -43,13 +45,13 @@ func (m *Manager) Certificate(ctx context.Context, name, protocol string) (Answe
 		return p.answer(0), nil
 	}
 	if !m.routed(name) {
-		// Any node may ask for any name: the root that users trust vouches only for those of
-		// routes. This client gets a certificate for another name.
+		// Any node may request any name, but users trust the local CA, so it must sign only names that have a
+		// route. This client gets a certificate for the default name instead.
 		p, err := m.localCertificate(ctx, anyName)
 		if err != nil {
 			return Answer{}, err
 		}
-		return p.answer(againSoon), nil // the route may just have come
+		return p.answer(againSoon), nil // cache briefly, because a route for the name may have just been added
 	}
 	c, err := m.choose(name)
 	if c != nil {
@@ -65,7 +67,8 @@ func (m *Manager) Certificate(ctx context.Context, name, protocol string) (Answe
 	return p.answer(againLater), nil
 }
 
-// find returns what the routes want for a name, and whether one has exactly this name.
+// find returns the certificate settings of the route that matches a name, and whether the match is exact
+// rather than by wildcard.
 func (m *Manager) find(name string) (w Wanted, exact bool) {
 	wanted := m.wanted()
 	if w, exact = wanted[name]; exact {
@@ -79,7 +82,7 @@ func (m *Manager) find(name string) (w Wanted, exact bool) {
 	return wanted[anyName], false
 }
 
-// routed reports whether a route answers at a name.
+// routed reports whether any route matches a host name.
 func (m *Manager) routed(name string) bool {
 	wanted := m.wanted()
 	_, domain, _ := strings.Cut(name, ".")
@@ -89,8 +92,8 @@ func (m *Manager) routed(name string) bool {
 	return exact || wildcard || any
 }
 
-// choose returns the certificate that a route asks for, or nil if a local one must do. An error
-// says why that is not what the route asks for.
+// choose returns the certificate that a route is configured to use, or nil if a certificate from the
+// cluster's local CA must be used. A non-nil error explains why the configured certificate is not available.
 func (m *Manager) choose(name string) (*pair, error) {
 	w, exact := m.find(name)
 	if w.Secret != "" {
@@ -98,7 +101,9 @@ func (m *Manager) choose(name string) (*pair, error) {
 	}
 	settings := m.cfg.Settings()
 	if w.Internal || !exact || uncertifiable(name, settings.private()) != "" {
-		return nil, nil // !exact: a client may have invented the name
+		// Use the local CA. If no route has exactly this host name, a client may have made the name up, so no
+		// ACME certificate is used for it.
+		return nil, nil
 	}
 	if p := m.public(settings, name); p != nil {
 		return p, nil
@@ -109,12 +114,12 @@ func (m *Manager) choose(name string) (*pair, error) {
 func (m *Manager) secret(secret, name string) (*pair, error) {
 	v := m.cfg.Store.View()
 	f, ok := v.Secrets.One(store.ByName, secret)
-	if !ok || strings.HasPrefix(secret, Prefix) { // a route must not name the cluster's own keys
-		return nil, fmt.Errorf("secret %s does not exist: create it, with the certificate's chain and its key in PEM", secret)
+	if !ok || strings.HasPrefix(secret, Prefix) { // a route must not use the secrets that hold the cluster's own ACME keys
+		return nil, fmt.Errorf("secret %s does not exist: create it with the certificate chain and the private key in PEM format", secret)
 	}
 	data, ok := f.Join(v.Chunks.Get)
 	if !ok {
-		return nil, fmt.Errorf("secret %s is incomplete: store it again", secret)
+		return nil, fmt.Errorf("secret %s is incomplete: store its data again", secret)
 	}
 	p, err := parsePair(data)
 	if err == nil {
@@ -126,8 +131,8 @@ func (m *Manager) secret(secret, name string) (*pair, error) {
 	return p, nil
 }
 
-// localCertificate returns a certificate of the local authority. These are only in memory: each
-// leader makes its own, and clients trust the root.
+// localCertificate returns a certificate issued by the cluster's local CA. These certificates are kept only
+// in memory. Each new leader issues new ones, which works because clients trust the root.
 func (m *Manager) localCertificate(ctx context.Context, name string) (*pair, error) {
 	if name == anyName {
 		name = defaultName
@@ -146,7 +151,7 @@ func (m *Manager) localCertificate(ctx context.Context, name string) (*pair, err
 		return p, nil
 	}
 	if p, err = newLeaf(root, name, m.now()); err != nil {
-		return nil, fmt.Errorf("make a local certificate for %s: %w", name, err)
+		return nil, fmt.Errorf("issue a certificate for %s from the local CA: %w", name, err)
 	}
 	if len(m.local) >= maxLocal {
 		clear(m.local)
@@ -159,8 +164,8 @@ func (p *pair) answer(again time.Duration) Answer {
 	return Answer{Chain: string(p.chainPEM()), Key: secret.New(string(p.keyPEM)), Again: again}
 }
 
-// Challenge returns what an authority wants to read at /.well-known/acme-challenge/TOKEN of a
-// host; "" if the token is unknown.
+// Challenge returns the response to an ACME HTTP challenge, which the CA fetches from
+// /.well-known/acme-challenge/TOKEN on a host. It returns "" if the token is unknown.
 func (m *Manager) Challenge(_ context.Context, host, token string) (string, error) {
 	return m.challenges.text(canonical(host), token), nil
 }

@@ -23,31 +23,31 @@ import (
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// LetsEncrypt is the directory of the default authority.
+// LetsEncrypt is the ACME directory URL of the default certificate authority (CA).
 const LetsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
 
-// Settings say which authority certifies public names.
+// Settings select the ACME certificate authority (CA) that issues certificates for public domains.
 type Settings struct {
-	Directory string // URL of the authority's ACME directory; "" for LetsEncrypt
-	Email     string // the authority may write to it; "" for none
-	// Root is the root, in PEM, that the authority's own server is verified with; "" for those
-	// of the system. An authority that needs one is private: it also certifies reserved names.
+	Directory string // URL of the CA's ACME directory; "" for LetsEncrypt
+	Email     string // contact email address for the CA account; "" for none
+	// Root is the PEM root certificate for verifying the CA's own ACME server. "" means the system's roots. A
+	// CA that needs its own root is considered private, so it is also used for reserved domains.
 	Root string
 }
 
-// Validate returns what is wrong with the settings.
+// Validate returns an error if the ACME settings are invalid.
 func (s Settings) Validate() error {
 	if u, err := url.Parse(s.directory()); err != nil || u.Scheme != "https" || u.Host == "" {
-		return fmt.Errorf("authority %q: give the URL of its ACME directory, such as %s", s.Directory, LetsEncrypt)
+		return fmt.Errorf("invalid certificate authority %q: give the URL of its ACME directory, such as %s", s.Directory, LetsEncrypt)
 	}
 	if s.Email != "" && (strings.Count(s.Email, "@") != 1 || strings.ContainsAny(s.Email, " ,;<>?")) {
-		return fmt.Errorf("e-mail address %q of the authority's account: give one address, such as admin@example.com", s.Email)
+		return fmt.Errorf("invalid email address %q for the ACME account: give one address, such as admin@example.com", s.Email)
 	}
 	if s.Root != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.Root)) {
-		return errors.New("the authority's root has no certificate in PEM")
+		return errors.New("the root of the ACME certificate authority has no certificate in PEM format")
 	}
 	return nil
 }
@@ -59,24 +59,26 @@ func (s Settings) directory() string {
 	return s.Directory
 }
 
-// private reports whether the authority is one that only this administrator trusts.
+// private reports whether the CA is a private one, which the administrator trusts explicitly through its root
+// certificate.
 func (s Settings) private() bool { return s.Root != "" && s.directory() != LetsEncrypt }
 
-// key names the authority in the storage.
+// key returns the name that identifies the CA in the certificate storage.
 func (s Settings) key() string {
 	return strings.Trim(strings.NewReplacer("https://", "", "/", "-", ":", "-", "?", "-").Replace(s.directory()), "-")
 }
 
-// authority implements certmagic.Issuer. Certmagic's own would open ports for challenges on
-// the leader, whereas here any node answers them, and it does not tell when to retry.
+// authority implements certmagic.Issuer for an ACME CA. Certmagic's own issuer is not used for two reasons.
+// It would open ports for challenges on the leader, whereas in shoal any node responds to challenges. It also
+// does not report when to retry.
 type authority struct {
 	Settings
 	storage    certmagic.Storage
 	challenges *challenges
-	challenge  string            // the only type to use: each failure counts towards the authority's limits
-	replaces   *x509.Certificate // the one that an order renews, which is free of some limits; nil for none
+	challenge  string            // the only challenge type to try, because each failure counts toward the CA's rate limits
+	replaces   *x509.Certificate // certificate that the order renews, which exempts the order from some rate limits; may be nil
 	retryAfter time.Duration
-	limited    bool // the last answer was "429 Too Many Requests"
+	limited    bool // the CA's last response was "429 Too Many Requests"
 	base       http.RoundTripper
 }
 
@@ -87,7 +89,7 @@ func (a *authority) IssuerKey() string { return a.key() }
 func (a *authority) Issue(ctx context.Context, csr *x509.CertificateRequest) (*certmagic.IssuedCertificate, error) {
 	chain, err := a.issue(ctx, csr)
 	if _, explained := errors.AsType[acme.Problem](err); err != nil && a.limited && !explained {
-		// The answer to a request for a nonce, which uses HEAD, has no body that could name the problem.
+		// Nonce requests use HEAD, so the CA's response has no body that could describe the problem.
 		err = acme.Problem{Type: acme.ProblemTypeRateLimited, Status: http.StatusTooManyRequests, Detail: http.StatusText(http.StatusTooManyRequests)}
 	}
 	if err != nil {
@@ -123,21 +125,21 @@ func (a *authority) issue(ctx context.Context, csr *x509.CertificateRequest) ([]
 	chains, err := client.ObtainCertificate(ctx, order)
 	if err != nil {
 		if p := (acme.Problem{}); errors.As(err, &p) && p.Type == acme.ProblemTypeAccountDoesNotExist {
-			// The authority has lost it: the next attempt registers the key again.
+			// The CA no longer knows the account. Clear it, so that the next attempt registers the key again.
 			err = errors.Join(err, a.save(ctx, account.PrivateKey, acme.Account{}))
 		}
 		return nil, err
 	}
 	if len(chains) == 0 {
-		return nil, errors.New("the authority sent no certificate")
+		return nil, errors.New("the certificate authority sent no certificate")
 	}
-	return chains[0].ChainPEM, nil // the first is the authority's default
+	return chains[0].ChainPEM, nil // the first chain is the CA's default chain
 }
 
-// requestTimeout bounds one request to the authority.
+// requestTimeout is the timeout for one request to the CA.
 const requestTimeout = 30 * time.Second
 
-// RoundTrip implements http.RoundTripper: it notes when the authority wants to be asked again.
+// RoundTrip implements http.RoundTripper. It records the CA's rate limit responses and Retry-After header.
 func (a *authority) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := a.base.RoundTrip(r)
 	a.limited = err == nil && resp.StatusCode == http.StatusTooManyRequests
@@ -147,7 +149,7 @@ func (a *authority) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// retryAfter returns how long an answer wants its client to wait; 0 if it does not say.
+// retryAfter returns the delay from a Retry-After header, or 0 if the header is missing or invalid.
 func retryAfter(h http.Header) time.Duration {
 	text := h.Get("Retry-After")
 	if at, err := http.ParseTime(text); err == nil {
@@ -160,14 +162,14 @@ func retryAfter(h http.Header) time.Duration {
 	return time.Duration(s) * time.Second
 }
 
-// savedAccount is an account in the storage.
+// savedAccount is the stored form of an ACME account.
 type savedAccount struct {
 	Key     secret.Value // PEM
 	Account acme.Account
 }
 
-// account returns the cluster's account with the authority. The key is stored before it is
-// registered: a leader that ends in between leaves its successor the same account.
+// account returns the cluster's ACME account, and registers one if needed. The key is stored before it is
+// registered, so that the next leader uses the same account if this leader fails in between.
 func (a *authority) account(ctx context.Context, client *acme.Client) (acme.Account, error) {
 	saved, key, err := a.load(ctx)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -176,7 +178,7 @@ func (a *authority) account(ctx context.Context, client *acme.Client) (acme.Acco
 		}
 	}
 	if err != nil {
-		return saved, fmt.Errorf("account with the authority: %w", err)
+		return saved, fmt.Errorf("load or create the ACME account key: %w", err)
 	}
 	var contact []string
 	if a.Email != "" {
@@ -190,12 +192,12 @@ func (a *authority) account(ctx context.Context, client *acme.Client) (acme.Acco
 	var now acme.Account
 	if _, err = client.GetDirectory(ctx); err == nil && known {
 		now, err = client.UpdateAccount(ctx, saved)
-		now.Location = saved.Location // the answer to an update does not have it
+		now.Location = saved.Location // the response to an account update does not include the location
 	} else if err == nil {
 		now, err = client.NewAccount(ctx, saved)
 	}
 	if err != nil {
-		return saved, fmt.Errorf("register with the authority: %w", err)
+		return saved, fmt.Errorf("register with the certificate authority: %w", err)
 	}
 	now.PrivateKey, now.Contact = key, contact
 	return now, a.save(ctx, key, now)

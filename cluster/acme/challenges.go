@@ -13,11 +13,11 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// challenges has what the authority wants to see while an order is open. They are only in the
-// leader's memory: an order ends with its leadership.
+// challenges holds the ACME challenges of the certificate orders in progress. They are kept only in the
+// leader's memory, because an order is abandoned when the leader changes.
 type challenges struct {
 	mu   sync.Mutex
-	open map[string]acme.Challenge // by name
+	open map[string]acme.Challenge // by domain name
 }
 
 func newChallenges() *challenges { return &challenges{open: map[string]acme.Challenge{}} }
@@ -45,7 +45,7 @@ func (c *challenges) get(name, kind string) (acme.Challenge, bool) {
 	return ch, ok && ch.Type == kind
 }
 
-// text returns the answer to an HTTP challenge, or "".
+// text returns the response to an ACME HTTP-01 challenge, or "" if no such challenge is pending.
 func (c *challenges) text(host, token string) string {
 	ch, ok := c.get(host, acme.ChallengeTypeHTTP01)
 	if !ok || ch.Token != token {
@@ -54,15 +54,15 @@ func (c *challenges) text(host, token string) string {
 	return ch.KeyAuthorization
 }
 
-// certificate returns the answer to a TLS challenge.
+// certificate returns the certificate that responds to an ACME TLS-ALPN-01 challenge.
 func (c *challenges) certificate(name string) (*pair, error) {
 	ch, ok := c.get(name, acme.ChallengeTypeTLSALPN01)
 	if !ok {
-		return nil, fmt.Errorf("no order for %s waits for a TLS challenge: %w", name, errdefs.ErrNotFound)
+		return nil, fmt.Errorf("no certificate order for %s is waiting for a TLS challenge: %w", name, errdefs.ErrNotFound)
 	}
 	made, err := acmez.TLSALPN01ChallengeCert(ch)
 	if err != nil {
-		return nil, fmt.Errorf("make the challenge's certificate for %s: %w", name, err)
+		return nil, fmt.Errorf("create the TLS challenge certificate for %s: %w", name, err)
 	}
 	return fromTLS(made)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// clock is one that runs ahead of the authority's.
+// clock is a test clock that can run ahead of the certificate authority's clock.
 type clock struct{ ahead atomic.Int64 }
 
 func (c *clock) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
@@ -21,15 +21,15 @@ func (c *clock) of(changed chan struct{}) func(*Manager) {
 	return func(m *Manager) { m.now, m.cfg.Changed = c.now, changed }
 }
 
-// misdirect makes all names lead to another server.
+// misdirect simulates that every domain points to a different server, so that ACME challenges fail.
 func (w *world) misdirect() {
 	notFound := http.HandlerFunc(http.NotFound)
 	w.plain.Store(&notFound)
 	w.brokenTLS.Store(true)
 }
 
-// TestFailuresAreCounted: a new leader, or a daemon that was restarted, goes on with the pauses of
-// the last one.
+// TestFailuresAreCounted checks that a new leader or a restarted daemon continues the previous leader's
+// backoff after failed certificate orders.
 func TestFailuresAreCounted(t *testing.T) {
 	w := newWorld(t)
 	w.misdirect()
@@ -42,15 +42,15 @@ func TestFailuresAreCounted(t *testing.T) {
 		stop()
 		m, stop = w.lead(wanted, c.of(changed))
 		changed <- struct{}{}
-		changed <- struct{}{} // Run has planned twice
+		changed <- struct{}{} // After the second send, Manager.Run has planned certificate orders twice.
 	}
 	s := status(t, m, "a.test")
-	if n := w.orders.Load(); n != 3 || !strings.Contains(s.Problem, "another server") || !strings.Contains(s.Problem, "service update --force") {
+	if n := w.orders.Load(); n != 3 || !strings.Contains(s.Problem, "a server outside this cluster") || !strings.Contains(s.Problem, "service update --force") {
 		t.Errorf("%d orders, %+v", n, s)
 	}
 	stop()
 
-	w.plain.Store(nil) // the user has corrected it, and says so
+	w.plain.Store(nil) // The user has fixed the problem and requests a retry.
 	w.brokenTLS.Store(false)
 	m, _ = w.lead(map[string]Wanted{"a.test": {Request: "2"}}, c.of(changed))
 	c.advance(requestPause + time.Minute)
@@ -58,7 +58,8 @@ func TestFailuresAreCounted(t *testing.T) {
 	certified(w, m, "a.test")
 }
 
-// TestInterruptedOrders: orders count although the leader ends during each.
+// TestInterruptedOrders checks that certificate orders are counted as attempts even if the leader stops
+// during each order.
 func TestInterruptedOrders(t *testing.T) {
 	w := newWorld(t)
 	asked := make(chan struct{})
@@ -77,7 +78,8 @@ func TestInterruptedOrders(t *testing.T) {
 	w.wait("the record", func() bool { return time.Until(status(t, m, "a.test").Next) > 30*time.Minute })
 }
 
-// TestOldLeader: a leader of an earlier release gets the certificate, and keeps no record.
+// TestOldLeader covers the case where a leader running an earlier release obtained the certificate without
+// updating the record of failed attempts. The next leader must not report the outdated failure.
 func TestOldLeader(t *testing.T) {
 	w := newWorld(t)
 	m, stop := w.lead(map[string]Wanted{"a.test": {}}, nil)
@@ -96,8 +98,8 @@ func TestOldLeader(t *testing.T) {
 	}
 }
 
-// TestPausedName: Let's Encrypt pauses a name. Its user learns where to go on, and others get their
-// certificates.
+// TestPausedName covers the case where Let's Encrypt pauses issuance for a domain. The user must be told
+// where to unpause the domain, and other domains must still get their certificates.
 func TestPausedName(t *testing.T) {
 	w := newWorld(t)
 	front := http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
@@ -118,8 +120,8 @@ func TestPausedName(t *testing.T) {
 	certified(w, m, "working.test")
 }
 
-// TestRevoked: what the authority revokes is replaced when it says so, and it is not asked all the
-// time.
+// TestRevoked checks that a revoked certificate is replaced when the certificate authority (CA) reports the
+// revocation, and that the CA is not polled constantly.
 func TestRevoked(t *testing.T) {
 	w := newWorld(t)
 	var c clock
@@ -130,7 +132,7 @@ func TestRevoked(t *testing.T) {
 	plan()
 	before := w.asks.Load()
 	plan()
-	c.advance(5 * time.Hour) // it wants to be asked after six
+	c.advance(5 * time.Hour) // The certificate authority asks to be polled again after six hours.
 	plan()
 	if orders, asks := w.orders.Load(), w.asks.Load(); orders != 1 || before == 0 || asks != before {
 		t.Errorf("%d orders, asked %d times, then %d times", orders, before, asks)
@@ -155,7 +157,8 @@ func TestRevoked(t *testing.T) {
 	}
 }
 
-// TestNoRenewalInfo: an authority that knows no renewal information is asked once for it.
+// TestNoRenewalInfo checks that a certificate authority without support for ACME renewal information is asked
+// for that information only once.
 func TestNoRenewalInfo(t *testing.T) {
 	w := newWorld(t)
 	front := http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
@@ -182,7 +185,7 @@ func TestNoRenewalInfo(t *testing.T) {
 	changed <- struct{}{}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if time.Until(m.silent) < time.Hour || w.asks.Load() != 0 {
-		t.Errorf("silent for %s, asked %d times", time.Until(m.silent), w.asks.Load())
+	if time.Until(m.renewalInfoPausedUntil) < time.Hour || w.asks.Load() != 0 {
+		t.Errorf("silent for %s, asked %d times", time.Until(m.renewalInfoPausedUntil), w.asks.Load())
 	}
 }

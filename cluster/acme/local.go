@@ -20,30 +20,31 @@ import (
 )
 
 const (
-	rootKey      = "local/root.pem" // certificate and key, in the storage
+	rootKey      = "local/root.pem" // storage key of the local CA's certificate and private key
 	rootValidity = 20 * 365 * 24 * time.Hour
 	leafValidity = 90 * 24 * time.Hour
-	backdate     = time.Hour // for clients whose clock is slow
+	backdate     = time.Hour // makes new certificates valid for clients whose clock is behind
 )
 
-// localRoot returns the local authority. Its root is made once for the cluster; it is not the
-// one that certifies nodes, so that trusting it in a browser gives no node any power.
+// localRoot returns the root certificate and key of the local CA for HTTPS, which is created once per
+// cluster. It is separate from the CA that issues node certificates, so trusting it in a browser does not
+// mean trusting the nodes' certificates.
 func (m *Manager) localRoot(ctx context.Context) (*pair, error) {
 	if p, err := m.loadRoot(ctx); err == nil {
 		return p, nil
 	}
 	made, err := newRoot(m.now())
 	if err != nil {
-		return nil, fmt.Errorf("make the root of local certificates: %w", err)
+		return nil, fmt.Errorf("create the root certificate of the local CA: %w", err)
 	}
 	err = m.storage.store.Update(ctx, func(tx *store.Tx) error {
 		if _, ok := tx.Secrets.One(store.ByName, Prefix+rootKey); ok {
-			return nil // another request was faster
+			return nil // a concurrent request has already created the root
 		}
 		return put(tx, rootKey, append(made.chainPEM(), made.keyPEM...))
 	})
-	if err != nil && !errdefs.IsAlreadyExists(err) { // another request was faster
-		return nil, fmt.Errorf("store the root of local certificates: %w", err)
+	if err != nil && !errdefs.IsAlreadyExists(err) { // "already exists" means that a concurrent request has created the root
+		return nil, fmt.Errorf("store the root certificate of the local CA: %w", err)
 	}
 	return m.loadRoot(ctx)
 }
@@ -56,8 +57,8 @@ func (m *Manager) loadRoot(ctx context.Context) (*pair, error) {
 	return parsePair(data)
 }
 
-// Root returns the certificate of the local authority in PEM, for the clients that should trust
-// it. Only the leader can answer: if there is none yet, this makes it.
+// Root returns the local CA's root certificate in PEM format, for clients that should trust it. Only the
+// leader can serve this call, because Root creates the certificate if it does not exist yet.
 func (m *Manager) Root(ctx context.Context) (string, error) {
 	p, err := m.localRoot(ctx)
 	if err != nil {
@@ -75,7 +76,7 @@ func newRoot(now time.Time) (*pair, error) {
 	}, nil)
 }
 
-// newLeaf certifies a name, which may be an IP address. The leaf ends before its root.
+// newLeaf issues a certificate for a host name or IP address. The certificate expires no later than its root.
 func newLeaf(root *pair, name string, now time.Time) (*pair, error) {
 	c := &x509.Certificate{
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(leafValidity),
@@ -93,7 +94,8 @@ func newLeaf(root *pair, name string, now time.Time) (*pair, error) {
 	return issue(c, root)
 }
 
-// issue makes a key and a certificate for it, signed by an authority or by itself.
+// issue generates a key and a certificate for it. The certificate is signed by the CA given in by, or
+// self-signed if by is nil.
 func issue(c *x509.Certificate, by *pair) (*pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -119,12 +121,12 @@ func issue(c *x509.Certificate, by *pair) (*pair, error) {
 	return newPair([]*x509.Certificate{leaf}, key)
 }
 
-// pair is a certificate with its chain, leaf first, and its key.
+// pair is a certificate chain, leaf first, and the leaf's private key.
 type pair struct {
 	chain  []*x509.Certificate
 	key    crypto.Signer
 	keyPEM []byte
-	stored time.Time // when the authority's certificate was stored
+	stored time.Time // when the certificate was stored, if it came from an ACME CA
 }
 
 func newPair(chain []*x509.Certificate, key crypto.Signer) (*pair, error) {

@@ -14,8 +14,8 @@ import (
 	"github.com/caddyserver/certmagic"
 	"go.uber.org/zap/zaptest"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 func newLocal(t *testing.T, s *store.Store, wanted map[string]Wanted) *Manager {
@@ -25,8 +25,8 @@ func newLocal(t *testing.T, s *store.Store, wanted map[string]Wanted) *Manager {
 	})
 }
 
-// TestNameWithoutRoute: any node may ask for any name, so the root that users trust vouches for
-// none that has no route.
+// TestNameWithoutRoute checks that a certificate for a domain without a route does not chain to the root CA
+// that users trust. This matters because any node can request a certificate for any domain.
 func TestNameWithoutRoute(t *testing.T) {
 	m := newLocal(t, store.New(), map[string]Wanted{"web.test": {}, "*.apps.test": {}})
 	for name, vouched := range map[string]bool{"web.test": true, "a.apps.test": true, "bank.example": false, "a.b.apps.test": false} {
@@ -44,7 +44,8 @@ func TestNameWithoutRoute(t *testing.T) {
 	}
 }
 
-// TestRoot: whoever asks for the root first makes it, and all get the same.
+// TestRoot checks that the first request for the root certificate creates the certificate, and that all
+// concurrent callers get the same root.
 func TestRoot(t *testing.T) {
 	s := store.New()
 	roots := make([]string, 8)
@@ -64,8 +65,9 @@ func TestRoot(t *testing.T) {
 	}
 }
 
-// TestLocal: reserved names get certificates that clients who trust the root accept, also after
-// a change of the leader, and no order is planned for them.
+// TestLocal checks that reserved domain names get certificates from the cluster's own CA, and that no ACME
+// order is planned for these names. Clients that trust the cluster's root must accept the certificates, even
+// after a leader change.
 func TestLocal(t *testing.T) {
 	s := store.New()
 	names := []string{"web", "web.internal", "10.0.0.1", "2001:db8::1", "stack_web", "*.web.test", "public.dev"}
@@ -78,7 +80,7 @@ func TestLocal(t *testing.T) {
 		if plans := m.due(); len(plans) != 0 {
 			t.Fatalf("would order %v", plans)
 		}
-		wanted[anyName] = Wanted{} // of a route whose rule lists no names
+		wanted[anyName] = Wanted{} // This entry represents a route whose rule lists no domains.
 		for _, name := range append(names, "pattern.test") {
 			a, err := m.Certificate(t.Context(), name, "")
 			if err != nil {
@@ -120,7 +122,8 @@ func TestLocal(t *testing.T) {
 	}
 }
 
-// TestUserSecret: a route's secret is served while it is good, and a local certificate otherwise.
+// TestUserSecret checks that the certificate in a route's secret is served while that certificate is valid.
+// Otherwise a certificate from the cluster's own CA is served.
 func TestUserSecret(t *testing.T) {
 	s := store.New()
 	m := newLocal(t, s, map[string]Wanted{"www.shoal.dev": {Secret: "tls"}})
@@ -224,7 +227,7 @@ func TestStorage(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// TestSweep: certificates that no route wants are kept until they end, in case it comes back.
+// TestSweep checks that a certificate which no route uses is kept until it expires, in case the route is added again.
 func TestSweep(t *testing.T) {
 	ctx := t.Context()
 	m := newLocal(t, store.New(), map[string]Wanted{"kept.dev": {}})
@@ -246,7 +249,7 @@ func TestSweep(t *testing.T) {
 		want  bool
 	}{{leafValidity - time.Hour, true}, {leafValidity + time.Hour, false}} {
 		m.now = func() time.Time { return time.Now().Add(c.after) }
-		if err := m.sweep(ctx); err != nil {
+		if err := m.removeExpired(ctx); err != nil {
 			t.Fatal(err)
 		}
 		if m.storage.Exists(ctx, "certificates/ca/gone.dev") != c.want || !m.storage.Exists(ctx, "certificates/ca/kept.dev") {

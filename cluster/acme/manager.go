@@ -1,6 +1,6 @@
-// Package acme gets and keeps the certificates of the cluster's HTTP routes. Only the leader
-// orders them; the nodes' routers ask it for certificates and for the answers to challenges, so
-// that an authority may ask any node.
+// Package acme obtains and renews the TLS certificates for the cluster's HTTP routes. Only the leader orders
+// certificates. The reverse proxy on each node asks the leader for certificates and for ACME challenge
+// responses, so the certificate authority (CA) can validate a domain through any node.
 package acme
 
 import (
@@ -16,32 +16,32 @@ import (
 	"shoal/cluster/store"
 )
 
-// Wanted says where the certificate of a name comes from. The zero value is the authority for
-// names that it can certify, and the cluster for others.
+// Wanted says where the certificate for a name should come from. The zero value means the ACME CA if it can
+// issue a certificate for the name, and the cluster's local CA otherwise.
 type Wanted struct {
-	Internal bool   // issued by the cluster
-	Secret   string // name of a secret with the certificate's chain and its key, in PEM
-	// Request changes when a user asks for another attempt after failures.
+	Internal bool   // issued by the cluster's local CA
+	Secret   string // name of a secret with the certificate chain and private key in PEM format
+	// Request changes whenever a user asks to retry a failed certificate order.
 	Request string
 }
 
-// anyName stands for the names that no route has, such as those of routes without a host, and
-// for clients that send no name.
+// anyName matches the host names that no route lists, as a route without a host does. It also stands for
+// clients that send no server name (SNI).
 const anyName = "*"
 
-// Config is what a Manager needs.
+// Config holds the dependencies of a Manager.
 type Config struct {
 	Store *store.Store
-	// Wanted returns the names of all routes that answer over TLS: host names, IP addresses,
-	// *.DOMAIN, or * for a route without a host. Changed receives after it returns something
-	// else, or Settings does.
+	// Wanted returns the names of all routes that are served over TLS: host names, IP addresses, *.DOMAIN, or
+	// * for a route without a host. Changed receives a value whenever the result of Wanted or Settings
+	// changes.
 	Wanted   func() map[string]Wanted
 	Changed  <-chan struct{}
 	Settings func() Settings
 	Log      *zap.Logger
 }
 
-// Manager has the certificates of the cluster.
+// Manager obtains, renews and serves the cluster's HTTPS certificates.
 type Manager struct {
 	cfg        Config
 	now        func() time.Time
@@ -50,17 +50,19 @@ type Manager struct {
 	storage    *storage
 	challenges *challenges
 
-	mu          sync.Mutex
-	settings    Settings
-	record      record                // of the attempts with these settings
-	ordering    string                // the name whose order is open
-	ordered     map[string]*pair      // by authority and name: see public
-	suggestions map[string]suggestion // by name
-	silent      time.Time             // until then, the authority suggests nothing
-	local       map[string]*pair      // by name: certificates of the local authority
+	mu       sync.Mutex
+	settings Settings
+	record   record // order attempts made with the current settings
+	ordering string // the name whose certificate order is in progress
+	// ordered caches the certificates that ACME CAs have issued, keyed by CA and domain name. The method
+	// named "public" fills this cache.
+	ordered                map[string]*pair
+	suggestions            map[string]suggestion // the CA's renewal suggestions, by name
+	renewalInfoPausedUntil time.Time             // do not ask the CA for renewal information before this time
+	local                  map[string]*pair      // certificates issued by the local CA, by name
 }
 
-// New returns a Manager. It reads nothing yet.
+// New returns a Manager. It does not read from the store yet.
 func New(c Config) *Manager {
 	return &Manager{
 		cfg: c, now: time.Now, pauses: retryPauses, general: generalPauses,
@@ -70,11 +72,10 @@ func New(c Config) *Manager {
 	}
 }
 
-// sweepEvery is how often Run looks for certificates that ended.
+// sweepEvery is how often Run looks for expired certificates.
 const sweepEvery = 24 * time.Hour
 
-// Run orders and renews certificates, one at a time, until ctx ends. Only the leader may call
-// it.
+// Run orders and renews certificates, one at a time, until ctx is canceled. Only the leader may call it.
 func (m *Manager) Run(ctx context.Context) error {
 	m.begin(m.cfg.Settings())
 	cache := certmagic.NewCache(certmagic.CacheOptions{
@@ -86,8 +87,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if m.now().Sub(swept) >= sweepEvery {
 			swept = m.now()
-			if err := m.sweep(ctx); err != nil && ctx.Err() == nil {
-				m.cfg.Log.Warn("cannot remove certificates that ended", zap.Error(err))
+			if err := m.removeExpired(ctx); err != nil && ctx.Err() == nil {
+				m.cfg.Log.Warn("cannot remove expired certificates", zap.Error(err))
 			}
 		}
 		if settings := m.cfg.Settings(); settings != m.settings {
@@ -97,7 +98,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		switch {
 		case do == nil:
 		case do.ask:
-			m.ask(ctx, do.name)
+			m.fetchRenewalInfo(ctx, do.name)
 			continue
 		default:
 			m.order(ctx, cache, do.name)
@@ -112,17 +113,18 @@ func (m *Manager) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// begin reads what was tried before: others may have led since, and settings have changed.
+// begin loads the record of earlier order attempts and clears the caches. Other managers may have been the
+// leader in the meantime, or the settings may have changed.
 func (m *Manager) begin(s Settings) {
 	r := m.readRecord(s)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.settings, m.record, m.silent = s, r, time.Time{}
+	m.settings, m.record, m.renewalInfoPausedUntil = s, r, time.Time{}
 	clear(m.ordered)
 	clear(m.suggestions)
 }
 
-// due returns when to order the certificate of each name that the authority certifies.
+// due returns, for each name whose certificate comes from the ACME CA, when to order the certificate.
 func (m *Manager) due() []plan {
 	settings, now := m.cfg.Settings(), m.now()
 	var out []plan
@@ -141,7 +143,8 @@ func (m *Manager) due() []plan {
 		m.mu.Lock()
 		p.order = later(p.order, m.record.General.next("", now))
 		m.mu.Unlock()
-		if p.at = p.order; c != nil && ask.Before(p.order) {
+		p.at = p.order
+		if c != nil && ask.Before(p.order) {
 			p.at, p.ask = ask, true
 		}
 		out = append(out, p)
@@ -149,8 +152,9 @@ func (m *Manager) due() []plan {
 	return out
 }
 
-// attempts returns those for a name. A certificate that was stored later ends a series of
-// failures: a manager of an earlier release, which keeps no record, may have led meanwhile.
+// attempts returns the recorded order attempts for a name. If a certificate was stored after the last
+// attempt, earlier failures are ignored, because the leader in between may have run an earlier release that
+// records no attempts.
 func (m *Manager) attempts(name string, c *pair) attempts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -169,14 +173,14 @@ func (m *Manager) wanted() map[string]Wanted {
 	return out
 }
 
-// order gets a certificate, and records the result. The attempt counts as failed before it
-// begins: the authority also counts those during which the leader ends.
+// order obtains a certificate and records the result. The attempt is recorded as failed before it starts,
+// because the CA also counts attempts that are interrupted by a leader change.
 func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, name string) {
 	settings, current := m.settings, m.public(m.settings, name)
 	before := m.attempts(name, current)
 	before.Request = m.wanted()[name].Request
 	issuer := &authority{Settings: settings, storage: m.storage, challenges: m.challenges, challenge: challengeTypes[before.Failures%len(challengeTypes)]}
-	if current != nil && before.Failures == 0 { // later without: the authority may not know it
+	if current != nil && before.Failures == 0 { // retries do not name the old certificate, because the CA may not know it
 		issuer.replaces = current.leaf()
 	}
 	a, all := before, attempts{}
@@ -195,18 +199,18 @@ func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, name string
 
 	now := m.now()
 	switch {
-	case ctx.Err() != nil: // the next leader goes on
+	case ctx.Err() != nil: // the next leader will retry the order
 		m.mu.Lock()
 		m.ordering = ""
 		m.mu.Unlock()
 		return
 	case err == nil:
 		a = attempts{Tried: now, Next: now.Add(successPause)}
-		m.cfg.Log.Info("got a certificate", zap.String("name", name), zap.String("authority", settings.directory()))
+		m.cfg.Log.Info("obtained a certificate", zap.String("name", name), zap.String("authority", settings.directory()))
 	default:
 		a = before
 		problem := describe(err, name, settings)
-		if concernsAll(err, name) {
+		if affectsAllNames(err, name) {
 			all = general
 			all.fail(now, m.general, 0, problem)
 			a.Tried, a.Allowed, a.Problem = now, now.Add(issuer.retryAfter), problem
@@ -217,7 +221,7 @@ func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, name string
 		m.cfg.Log.Warn("cannot get a certificate; retrying", zap.String("name", name), zap.Time("next", a.Next), zap.String("problem", problem), zap.Error(err))
 	}
 	m.mu.Lock()
-	delete(m.ordered, settings.key()+"/"+name) // read it again
+	delete(m.ordered, settings.key()+"/"+name) // reload the certificate from storage on next use
 	m.ordering, m.record.Names[name], m.record.General = "", a, all
 	m.mu.Unlock()
 	if err := m.saveRecord(ctx); err != nil && ctx.Err() == nil {
@@ -225,7 +229,7 @@ func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, name string
 	}
 }
 
-// orderTimeout bounds one order. Authorities take seconds.
+// orderTimeout is the timeout for one certificate order. A CA normally needs only seconds.
 const orderTimeout = 5 * time.Minute
 
 // obtain orders a certificate with certmagic, which stores it.
@@ -234,20 +238,23 @@ func (m *Manager) obtain(ctx context.Context, cache *certmagic.Cache, issuer *au
 	defer cancel()
 	cfg := certmagic.New(cache, certmagic.Config{
 		Storage: m.storage, Issuers: []certmagic.Issuer{issuer}, Logger: zap.NewNop(),
-		DisableStorageCheck: true, DisableARI: true, // due does what the authority suggests
+		// Disable certmagic's handling of ACME Renewal Information (ARI), because Manager.due applies the
+		// CA's suggested renewal times itself.
+		DisableStorageCheck: true, DisableARI: true,
 	})
 	if m.public(issuer.Settings, name) != nil {
 		return cfg.RenewCertAsync(ctx, name, true)
 	}
-	// What a leader left that ended while it stored a certificate would count as one.
+	// Delete any leftovers from a leader that failed while storing a certificate. Certmagic would treat them
+	// as an existing certificate.
 	if err := m.storage.Delete(ctx, certmagic.StorageKeys.CertsSitePrefix(issuer.key(), name)); err != nil {
 		return err
 	}
 	return cfg.ObtainCertAsync(ctx, name)
 }
 
-// public returns the certificate that the authority issued for a name, or nil. It is kept in
-// memory, because certmagic replaces certificate and key one after the other.
+// public returns the certificate that the ACME CA issued for a name, or nil. The certificate is cached in
+// memory, because certmagic does not replace the stored certificate and key atomically.
 func (m *Manager) public(s Settings, name string) *pair {
 	key := s.key() + "/" + name
 	m.mu.Lock()
@@ -267,7 +274,7 @@ func (m *Manager) public(s Settings, name string) *pair {
 }
 
 func (m *Manager) load(issuer, name string) *pair {
-	ctx := context.Background() // reads from memory
+	ctx := context.Background() // the storage reads from memory and does not block
 	chain, err := m.storage.Load(ctx, certmagic.StorageKeys.SiteCert(issuer, name))
 	if err != nil {
 		return nil
@@ -286,10 +293,10 @@ func (m *Manager) load(issuer, name string) *pair {
 	return p
 }
 
-// sweep removes what no route has wanted for so long that it ended.
-func (m *Manager) sweep(ctx context.Context) error {
+// removeExpired removes the expired certificates that no route uses any more.
+func (m *Manager) removeExpired(ctx context.Context) error {
 	wanted := slices.Collect(maps.Keys(m.wanted()))
-	for _, site := range ended(m.cfg.Store.View(), wanted, m.now()) {
+	for _, site := range expiredCertificateFolders(m.cfg.Store.View(), wanted, m.now()) {
 		if err := m.storage.Delete(ctx, site); err != nil {
 			return err
 		}

@@ -6,18 +6,17 @@ import (
 	"strings"
 )
 
-// reservedDomains are never delegated in the public DNS, so that no public authority
-// certifies what is below them: the special-use names that IANA lists, the one that ICANN
-// reserved for private networks, and those that such networks have used so long that ICANN
-// does not delegate them either.
+// reservedDomains are never delegated in the public DNS, so no public CA issues certificates for names under
+// them. The list has IANA's special-use names, the name that ICANN reserved for private networks, and names
+// that private networks have used for so long that ICANN does not delegate them either.
 var reservedDomains = []string{
 	"alt", "arpa", "example", "example.com", "example.net", "example.org", "internal", "invalid",
 	"local", "localhost", "onion", "test",
 	"corp", "home", "intranet", "lan", "localdomain", "mail", "private",
 }
 
-// canonical returns a name as clients ask for it: in lower case, without a final dot, and an
-// IPv6 address without brackets.
+// canonical normalizes a host name to the form that clients request: lower case, without a trailing dot, and
+// without brackets around an IPv6 address.
 func canonical(name string) string {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	if strings.HasPrefix(name, "[") {
@@ -26,31 +25,32 @@ func canonical(name string) string {
 	return name
 }
 
-// Public reports whether a name needs a certificate of an authority that looks for it in the
+// Public reports whether the certificate for a name comes from a public CA, which looks up the name in the
 // public DNS.
 func (s Settings) Public(name string) bool {
 	return !s.private() && uncertifiable(canonical(name), false) == ""
 }
 
-// uncertifiable returns why no authority can certify a name over HTTP or TLS, or "". A private
-// authority, which the cluster's administrator trusts explicitly, also certifies reserved names.
+// uncertifiable returns the reason why an ACME CA cannot issue a certificate for a name with an HTTP or TLS
+// challenge, or "" if it can. A private CA, which the cluster's administrator trusts explicitly, can also
+// issue certificates for reserved domains.
 func uncertifiable(name string, private bool) string {
 	_, notAddress := netip.ParseAddr(name)
 	switch {
 	case notAddress == nil:
-		return "it is an IP address"
+		return "the name is an IP address"
 	case strings.HasPrefix(name, "*."):
-		return "authorities certify a wildcard only through DNS: store a certificate of your own as a secret"
+		return "certificate authorities issue wildcard certificates only through DNS challenges: store a certificate of your own as a secret"
 	case !hostname(name):
-		return "it is not a valid host name"
+		return "the name is not a valid host name"
 	case strings.Contains(name, "_"):
-		return "authorities certify no name with an underscore"
+		return "certificate authorities do not issue certificates for names with an underscore"
 	case name == "localhost" || strings.HasSuffix(name, ".localhost"):
-		return "each computer has its own localhost"
+		return "localhost is a different host on every computer"
 	case private:
 		return ""
 	case !strings.Contains(name, "."):
-		return "it has no domain"
+		return "the name has no domain"
 	}
 	if i := slices.IndexFunc(reservedDomains, func(d string) bool { return name == d || strings.HasSuffix(name, "."+d) }); i >= 0 {
 		return "." + reservedDomains[i] + " is not in the public DNS"
@@ -58,14 +58,15 @@ func uncertifiable(name string, private bool) string {
 	return ""
 }
 
-// local reports whether the local authority certifies a name: any that a client can ask for.
+// local reports whether the cluster's local CA can issue a certificate for a name. It can for any valid host
+// name, wildcard or IP address.
 func local(name string) bool {
 	_, err := netip.ParseAddr(name)
 	return err == nil || hostname(strings.TrimPrefix(name, "*."))
 }
 
-// hostname reports whether a name has the form that a certificate may contain. Names in other
-// alphabets must be in their encoded form (xn--...), as clients send them.
+// hostname reports whether a name is a valid host name for a certificate. Internationalized names must be in
+// their encoded form (xn--...), as clients send them.
 func hostname(name string) bool {
 	if name == "" || len(name) > 253 {
 		return false

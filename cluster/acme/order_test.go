@@ -32,7 +32,8 @@ func certified(w *world, m *Manager, name string) *pair {
 	return p
 }
 
-// TestChallenges: a name is validated over HTTP, and over TLS if something else answers there.
+// TestChallenges checks that a domain is validated with the HTTP challenge, and with the TLS challenge if a
+// different server responds on the HTTP port.
 func TestChallenges(t *testing.T) {
 	w := newWorld(t)
 	m, stop := w.lead(map[string]Wanted{"a.test": {}}, nil)
@@ -71,7 +72,7 @@ func TestRenewal(t *testing.T) {
 	})
 	first := certified(w, m, "a.test").leaf()
 	changed <- struct{}{}
-	changed <- struct{}{} // Run has planned again
+	changed <- struct{}{} // After the second send, Manager.Run has planned certificate orders again.
 	if n := w.orders.Load(); n != 1 {
 		t.Fatalf("%d orders for one certificate", n)
 	}
@@ -83,14 +84,14 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
-// TestRefusal: a name that the authority refuses has a local certificate, and keeps no other
-// from getting theirs.
+// TestRefusal checks that a domain which the ACME certificate authority rejects gets a certificate from the
+// cluster's own CA, and does not block certificates for other domains.
 func TestRefusal(t *testing.T) {
 	w := newWorld(t)
 	m, _ := w.lead(map[string]Wanted{"blocked.test": {}, "good.test": {}}, nil)
 	certified(w, m, "good.test")
 	w.wait("the refusal", func() bool {
-		return strings.Contains(status(t, m, "blocked.test").Problem, "refuses to certify blocked.test")
+		return strings.Contains(status(t, m, "blocked.test").Problem, "refuses to issue a certificate for blocked.test")
 	})
 	s := status(t, m, "blocked.test")
 	if s.Source != FromCluster || s.Next.IsZero() || s.Until.Before(time.Now()) {
@@ -102,8 +103,9 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-// TestRateLimit: no name is ordered before the authority allows it. The client caches the directory, so the
-// first request that is refused may also be that for a nonce.
+// TestRateLimit checks that after a rate limit error, no certificate is ordered until the certificate
+// authority allows orders again. The ACME client caches the directory, so the first rejected request can also
+// be the request for a nonce.
 func TestRateLimit(t *testing.T) {
 	for _, cached := range []bool{false, true} {
 		w := newWorld(t)
@@ -120,14 +122,14 @@ func TestRateLimit(t *testing.T) {
 		w.front.Store(&refuse)
 		start := time.Now()
 		m, _ := w.lead(map[string]Wanted{"a.test": {}}, nil)
-		w.wait("the refusal", func() bool { return strings.Contains(status(t, m, "a.test").Problem, "allows no more requests") })
+		w.wait("the refusal", func() bool { return strings.Contains(status(t, m, "a.test").Problem, "rate limit was reached") })
 		if next := status(t, m, "a.test").Next; next.Before(start.Add(2 * time.Hour)) {
 			t.Errorf("asks again after %s", next.Sub(start))
 		}
 	}
 }
 
-// TestAway: orders go on when the authority is back.
+// TestAway checks that certificate orders resume when an unreachable certificate authority becomes reachable again.
 func TestAway(t *testing.T) {
 	w := newWorld(t)
 	broken := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
@@ -143,7 +145,8 @@ func TestAway(t *testing.T) {
 	certified(w, m, "a.test")
 }
 
-// TestNewSettings: who corrects the settings does not wait for the end of a pause.
+// TestNewSettings checks that a user who corrects the ACME settings does not have to wait for the current
+// backoff to end.
 func TestNewSettings(t *testing.T) {
 	w := newWorld(t)
 	var settings atomic.Pointer[Settings]
@@ -154,15 +157,15 @@ func TestNewSettings(t *testing.T) {
 		m.cfg.Changed, m.cfg.Settings = changed, func() Settings { return *settings.Load() }
 	})
 	w.wait("the failure", func() bool {
-		return strings.HasPrefix(status(t, m, "a.test").Problem, `authority "none": give the URL`)
+		return strings.HasPrefix(status(t, m, "a.test").Problem, `invalid certificate authority "none": give the URL`)
 	})
 	settings.Store(&w.settings)
 	changed <- struct{}{}
 	certified(w, m, "a.test")
 }
 
-// TestLeaderChange: the leader ends while the authority validates a name. The next one orders
-// it again, with the same account; the one after that orders nothing.
+// TestLeaderChange stops the leader while the certificate authority is validating a domain. The second leader
+// must order the certificate again with the same ACME account, and the third leader must not order anything.
 func TestLeaderChange(t *testing.T) {
 	w := newWorld(t)
 	wanted := map[string]Wanted{"a.test": {}}
@@ -192,7 +195,7 @@ func TestLeaderChange(t *testing.T) {
 	changed := make(chan struct{})
 	m, _ = w.lead(wanted, func(m *Manager) { m.cfg.Changed = changed })
 	changed <- struct{}{}
-	changed <- struct{}{} // Run has planned twice
+	changed <- struct{}{} // After the second send, Manager.Run has planned certificate orders twice.
 	if !certified(w, m, "a.test").leaf().Equal(first) || w.orders.Load() != orders {
 		t.Errorf("ordered %d times, then %d times", orders, w.orders.Load())
 	}

@@ -30,25 +30,27 @@ import (
 	"shoal/internal/test/pebble"
 )
 
-// world is an ACME server that validates names at a router, as a node has one.
+// world is a test environment with an ACME server that validates domains against a reverse proxy like the one
+// on a node.
 type world struct {
 	t        *testing.T
 	store    *store.Store
 	settings Settings
-	leader   atomic.Pointer[Manager] // the router asks it
-	// front handles requests to the authority, and may refuse them or pass them on; nil passes
-	// on all.
+	leader   atomic.Pointer[Manager] // The current leader's certificate manager, which the reverse proxy queries.
+	// front intercepts requests to the certificate authority, and can reject or forward them. If front is
+	// nil, all requests are forwarded.
 	front    atomic.Pointer[http.HandlerFunc]
 	pass     http.Handler
 	orders   atomic.Int32
-	replaces atomic.Int32 // orders that name the certificate that they replace
-	asks     atomic.Int32 // for renewal information
+	replaces atomic.Int32 // The number of certificate orders that name the certificate they replace.
+	asks     atomic.Int32 // The number of requests for ACME renewal information.
 	accounts atomic.Int32
-	// plain handles requests to the router's port for HTTP; nil answers challenges.
+	// plain handles requests to the reverse proxy's HTTP port. If plain is nil, the proxy responds to ACME
+	// challenges.
 	plain     atomic.Pointer[http.HandlerFunc]
-	overTLS   atomic.Int32 // TLS challenges answered
-	overPlain atomic.Int32 // HTTP challenges answered
-	brokenTLS atomic.Bool  // the router's port for TLS has no certificate
+	overTLS   atomic.Int32 // The number of ACME challenges answered over TLS.
+	overPlain atomic.Int32 // The number of ACME challenges answered over HTTP.
+	brokenTLS atomic.Bool  // If set, the reverse proxy's TLS port has no certificate.
 }
 
 func newWorld(t *testing.T) *world {
@@ -87,7 +89,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// payloadOf returns what a client signed, and leaves the request as it was.
+// payloadOf returns the signed payload of an ACME request, and leaves the request body readable.
 func payloadOf(t *testing.T, r *http.Request) string {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -165,7 +167,7 @@ func (w *world) startTLS() int {
 	return port(l)
 }
 
-// startDNS serves the address 127.0.0.1 for every name.
+// startDNS starts a DNS server that resolves every name to 127.0.0.1.
 func (w *world) startDNS() string {
 	l := w.listen()
 	s := &dns.Server{Listener: l, Handler: dns.HandlerFunc(func(rw dns.ResponseWriter, q *dns.Msg) {
@@ -236,7 +238,8 @@ func (w *world) startPebble(binary string, plain, secure int, resolver string) *
 	return &url.URL{Scheme: "https", Host: address}
 }
 
-// lead returns a new leader of the same cluster, and a function that ends its leadership.
+// lead starts the certificate manager of a new leader in the same cluster. It returns the manager and a
+// function that ends the leadership.
 func (w *world) lead(wanted map[string]Wanted, change func(*Manager)) (*Manager, func()) {
 	m := New(Config{
 		Store: w.store, Wanted: func() map[string]Wanted { return wanted },
@@ -268,7 +271,7 @@ func (w *world) wait(what string, ok func() bool) {
 	}
 }
 
-// status returns the status of a name.
+// status returns the certificate status of a domain.
 func status(t *testing.T, m *Manager, name string) Status {
 	t.Helper()
 	for _, s := range m.Status() {

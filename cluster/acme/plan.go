@@ -16,27 +16,28 @@ import (
 	"shoal/cluster/store"
 )
 
-// retryPauses follow the first, second, ... failure; the last one repeats. Let's Encrypt allows
-// five failures per name and hour, and pauses a name whose failures go on more than once a day.
+// retryPauses are the delays after the first, second and later failures of a certificate order. The last
+// delay repeats. Let's Encrypt allows five failures per name and hour, and pauses issuance for a name that
+// keeps failing more than once a day.
 var retryPauses = []time.Duration{
 	30 * time.Second, 5 * time.Minute, 20 * time.Minute, time.Hour, 2 * time.Hour, 4 * time.Hour, 8 * time.Hour, 24 * time.Hour,
 }
 
-// generalPauses are those of failures that do not depend on the name: the authority may be back
-// at any time.
+// generalPauses are the retry delays for failures that affect all names, such as a CA outage. They stay
+// shorter, because the CA may recover at any time.
 var generalPauses = retryPauses[:5]
 
 const (
-	// requestPause is the shortest time between a failure and an attempt that a user asks for.
+	// requestPause is the minimum time between a failed certificate order and a retry that a user requests.
 	requestPause = 15 * time.Minute
-	// successPause is the shortest time between two certificates of a name. However wrong this
-	// clock or the authority's suggestion is, it gets no stream of orders.
+	// successPause is the minimum time between two successful orders for the same name. It prevents a flood
+	// of orders if the local clock or the CA's renewal suggestion is wrong.
 	successPause = time.Hour
-	// rememberFor is how long failures count after no route wants the name any more.
+	// rememberFor is how long failed orders are remembered for a name that no route uses any more.
 	rememberFor = 30 * 24 * time.Hour
 )
 
-// challengeTypes are used in turn, one per order.
+// challengeTypes are the ACME challenge types. Each order uses one type, and retries alternate between them.
 var challengeTypes = []string{acme.ChallengeTypeHTTP01, acme.ChallengeTypeTLSALPN01}
 
 func later(a, b time.Time) time.Time {
@@ -46,31 +47,34 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// renewal returns when to renew a certificate: after about two thirds of its time. It differs
-// between certificates, because many are first ordered together.
+// renewal returns when to renew a certificate: after about two thirds of its lifetime. Each certificate gets
+// a different offset, because many certificates are first ordered at the same time.
 func renewal(c *x509.Certificate) time.Time {
 	life := c.NotAfter.Sub(c.NotBefore)
 	return c.NotBefore.Add(life*2/3 + spread(c)*life/12/1000)
 }
 
-// spread returns a number from 0 to 999 that depends on a certificate.
+// spread returns a number from 0 to 999 that is derived from a certificate's hash, for use as jitter.
 func spread(c *x509.Certificate) time.Duration {
 	h := fnv.New32a()
 	h.Write(c.Raw)
 	return time.Duration(h.Sum32() % 1000)
 }
 
-// plan is when to order the certificate of a name.
+// plan holds when to order the certificate for a name.
 type plan struct {
 	name  string
 	order time.Time
-	tried time.Time // the last attempt; zero if there was none
-	at    time.Time // when something is to do: the order, or
-	ask   bool      // before it, to ask whether to renew earlier
+	tried time.Time // time of the last attempt; zero if there was none
+	// at is when the next action for this certificate is due. The action is to order the certificate or, if
+	// the field "ask" is true, to ask the CA whether to renew earlier.
+	at  time.Time
+	ask bool // the next action is to ask the CA whether to renew earlier
 }
 
-// next returns what to do now, or how long to wait. The name that was tried last comes last: if
-// the authority refuses it for a reason that seems general, others get their turn.
+// next returns the certificate plan to run now, or how long to wait for one. The most recently tried name
+// goes last, so that other names get a turn if the CA rejects that name with an error that seems to affect
+// all names.
 func next(plans []plan, now time.Time) (do *plan, wait time.Duration) {
 	wait = sweepEvery
 	var first *plan
@@ -96,9 +100,9 @@ func rank(p *plan) int {
 	return 0
 }
 
-// concernsAll reports whether an order for a name failed for a reason that concerns every name: the
-// authority cannot be reached, has a fault, or wants fewer requests.
-func concernsAll(err error, name string) bool {
+// affectsAllNames reports whether a certificate order failed for a reason that affects all names: the CA is
+// unreachable, has an internal error, or is rate limiting requests.
+func affectsAllNames(err error, name string) bool {
 	var p acme.Problem
 	if !errors.As(err, &p) {
 		return true
@@ -114,8 +118,8 @@ func concernsAll(err error, name string) bool {
 	return p.Status == http.StatusTooManyRequests || p.Status >= 500
 }
 
-// limitsName reports whether a limit concerns only a name, or only its domain: authorities then
-// name it, or call it the set of identifiers of the order.
+// limitsName reports whether a rate limit error applies only to one name or its domain. In that case, the
+// CA's message mentions the name or domain, or the order's "exact set of" identifiers.
 func limitsName(detail, name string) bool {
 	words := strings.FieldsFunc(strings.ToLower(detail), func(r rune) bool {
 		return r <= ' ' || strings.ContainsRune(`"'(),:;`, r)
@@ -128,8 +132,8 @@ func limitsName(detail, name string) bool {
 	return strings.Contains(detail, "exact set of")
 }
 
-// ended returns the folders, in the storage, of certificates that ended and that no route wants.
-func ended(v *store.View, wanted []string, now time.Time) []string {
+// expiredCertificateFolders returns the storage folders of the expired certificates that no route uses.
+func expiredCertificateFolders(v *store.View, wanted []string, now time.Time) []string {
 	var out []string
 	for _, f := range below(v, "certificates") {
 		name := strings.TrimPrefix(f.Spec.Name, Prefix)

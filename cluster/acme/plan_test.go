@@ -38,8 +38,9 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// TestPauses: a name that always fails stays within the limits of Let's Encrypt: five failures an
-// hour, and 1,152 in a row, of which it forgives one a day.
+// TestPauses checks that retries for a domain whose validation always fails stay within the rate limits of
+// Let's Encrypt. The limits are five failures per hour and 1,152 consecutive failures, with one consecutive
+// failure forgiven per day.
 func TestPauses(t *testing.T) {
 	start := time.Now()
 	now, a := start, attempts{}
@@ -63,8 +64,8 @@ func TestPauses(t *testing.T) {
 	}
 }
 
-// TestRequest: after an update by force, a name does not wait for a day, but still long enough for
-// the limit of five failures an hour.
+// TestRequest checks that after a forced service update, a failed certificate order is retried without
+// waiting for a day. The delay must still be long enough to respect the limit of five failures per hour.
 func TestRequest(t *testing.T) {
 	now := time.Now()
 	a := attempts{Failures: 9, Tried: now, Next: now.Add(24 * time.Hour), Request: "1"}
@@ -90,8 +91,9 @@ func TestRequest(t *testing.T) {
 func TestForget(t *testing.T) {
 	now := time.Now()
 	r := record{Names: map[string]attempts{
-		"fails":     {Failures: 3, Tried: now.Add(-90 * 24 * time.Hour)},
-		"gone":      {Failures: 3, Tried: now.Add(-24 * time.Hour)}, // "stack rm" and "stack deploy" begin no new count
+		"fails": {Failures: 3, Tried: now.Add(-90 * 24 * time.Hour)},
+		// The record is kept so that "stack rm" followed by "stack deploy" does not reset the failure count.
+		"gone":      {Failures: 3, Tried: now.Add(-24 * time.Hour)},
 		"long gone": {Failures: 3, Tried: now.Add(-31 * 24 * time.Hour)},
 		"just got":  {Next: now.Add(time.Minute)},
 		"got":       {Next: now.Add(-time.Minute)},
@@ -160,7 +162,8 @@ func TestRenewalTime(t *testing.T) {
 	}
 }
 
-// TestConcernsAll has the words of Let's Encrypt's limits.
+// TestConcernsAll checks which ACME errors affect all domains. It uses the wording of the rate limit errors
+// of Let's Encrypt.
 func TestConcernsAll(t *testing.T) {
 	limit := func(detail string) error {
 		return acme.Problem{Type: acme.ProblemTypeRateLimited, Status: 429, Detail: detail}
@@ -181,7 +184,7 @@ func TestConcernsAll(t *testing.T) {
 		{limit("too many certificates (5) already issued for this exact set of identifiers in the last 168h0m0s"), false},
 		{limit("Your account is temporarily prevented from requesting certificates for app.shoal.dev and possibly others. Please visit: " + portal), false},
 	} {
-		if got := concernsAll(c.err, "app.shoal.dev"); got != c.want {
+		if got := affectsAllNames(c.err, "app.shoal.dev"); got != c.want {
 			t.Errorf("%v: %v", c.err, got)
 		}
 	}
@@ -189,14 +192,15 @@ func TestConcernsAll(t *testing.T) {
 
 const portal = "https://portal.letsencrypt.org/sfe/v1/unpause?jwt=abc.def-g_h"
 
-// TestLinks: what only a user can do on a page of the authority has the page's address.
+// TestLinks checks that an error message includes the URL when the user must take action on a web page of the
+// certificate authority.
 func TestLinks(t *testing.T) {
 	for _, c := range []struct {
 		p    acme.Problem
 		want string
 	}{
 		{acme.Problem{Type: acme.ProblemTypeRateLimited, Detail: "Your account is temporarily prevented from requesting certificates for a.dev and possibly others. Please visit: " + portal}, "open this link: " + portal},
-		{acme.Problem{Type: acme.ProblemTypeRateLimited, Detail: "too many new orders: see https://letsencrypt.org/docs/rate-limits/"}, "nothing to do"},
+		{acme.Problem{Type: acme.ProblemTypeRateLimited, Detail: "too many new orders: see https://letsencrypt.org/docs/rate-limits/"}, "no action is needed"},
 		{acme.Problem{Type: acme.ProblemTypeUserActionRequired, Instance: "https://ca.test/terms", Detail: "new terms"}, "open this link: https://ca.test/terms"},
 	} {
 		if got := describe(c.p, "a.dev", Settings{}); !strings.Contains(got, c.want) {
@@ -205,9 +209,11 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestNames: names that no public authority certifies never reach one.
+// TestNames checks that names for which no public certificate authority (CA) issues certificates are never
+// sent to a public CA.
 func TestNames(t *testing.T) {
-	for name, want := range map[string][2]bool{ // may be certified by a public, a private authority
+	// The two values say whether a public CA and a private CA, in that order, can issue a certificate for the name.
+	for name, want := range map[string][2]bool{
 		"shoal.dev": {true, true}, "a.b.shoal.co.uk": {true, true}, "xn--bcher-kva.de": {true, true},
 		"web": {false, true}, "web.test": {false, true}, "web.internal": {false, true}, "nas.home.arpa": {false, true},
 		"printer.local": {false, true}, "www.example.com": {false, true}, "x.example": {false, true}, "x.lan": {false, true},

@@ -9,26 +9,28 @@ import (
 	"time"
 )
 
-// attempts are the orders for one name since its last certificate.
+// attempts records the certificate orders for one name since its last certificate was issued.
 type attempts struct {
 	Failures int       `json:",omitempty"`
-	Tried    time.Time // the last attempt
-	Next     time.Time // not before
-	Allowed  time.Time `json:",omitzero"` // by the authority: not before, even if a user asks for it
+	Tried    time.Time // time of the last attempt
+	Next     time.Time // earliest time of the next attempt
+	Allowed  time.Time `json:",omitzero"` // earliest retry that the CA allows, even if a user requests one sooner
 	Problem  string    `json:",omitempty"`
-	// Request is what Wanted.Request was at the last attempt.
+	// Request is the value that the retry marker (Wanted.Request) had at the last certificate order. The
+	// marker changes whenever a user asks to retry a failed order.
 	Request string `json:",omitempty"`
 }
 
-// record is what the cluster stores about the orders at an authority, so that a new leader goes
-// on where the last one ended: authorities count failures across leaders.
+// record is the history of certificate orders at one CA. The cluster stores it so that a new leader continues
+// the same backoff, because the CA counts failures regardless of which manager leads.
 type record struct {
 	Settings string // identifies the settings that the attempts were made with
 	Names    map[string]attempts
-	General  attempts // failures that do not depend on the name
+	General  attempts // failures that affect all names
 }
 
-// fail notes a failure. atLeast is the pause that the authority asked for.
+// fail records a failed certificate order and schedules the next attempt. atLeast is the minimum delay that
+// the CA requested.
 func (a *attempts) fail(now time.Time, pauses []time.Duration, atLeast time.Duration, problem string) {
 	pause := pauses[min(a.Failures, len(pauses)-1)]
 	pause += time.Duration(rand.Int64N(int64(pause)/10 + 1))
@@ -37,11 +39,11 @@ func (a *attempts) fail(now time.Time, pauses []time.Duration, atLeast time.Dura
 	a.Allowed = now.Add(atLeast)
 }
 
-// next returns when a name may be ordered again. A user who updates its service by force has
-// probably corrected the cause: that shortens a long pause.
+// next returns when the certificate for a name may be ordered again. A forced update of the service shortens
+// a long backoff, because the user has probably fixed the cause.
 func (a *attempts) next(request string, now time.Time) time.Time {
 	if a.Tried.After(now) {
-		return now // the clock was wrong
+		return now // the last attempt is in the future, so the clock was wrong
 	}
 	if soon := later(a.Tried.Add(requestPause), a.Allowed); a.Request != request && soon.Before(a.Next) {
 		return soon
@@ -49,7 +51,7 @@ func (a *attempts) next(request string, now time.Time) time.Time {
 	return a.Next
 }
 
-// forget removes what has no meaning any more.
+// forget removes the obsolete order attempts from the record.
 func (r *record) forget(wanted map[string]Wanted, now time.Time) {
 	for name, a := range r.Names {
 		_, ok := wanted[name]
@@ -59,21 +61,22 @@ func (r *record) forget(wanted map[string]Wanted, now time.Time) {
 	}
 }
 
-// id identifies the settings without containing them.
+// id returns a short hash that identifies the settings.
 func (s Settings) id() string {
-	text, _ := json.Marshal(s) // strings only
+	text, _ := json.Marshal(s) // cannot fail, because Settings has only strings
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:8])
 }
 
 func recordKey(s Settings) string { return "orders/" + s.key() + ".json" }
 
-// readRecord returns what was tried at the authority. With other settings than before, all names
-// may be ordered at once, as those may have caused the failures; these still count.
+// readRecord loads the history of certificate orders at the CA. If the settings have changed, all names may
+// be ordered immediately, because the old settings may have caused the failures. The failure counts are kept.
 func (m *Manager) readRecord(s Settings) record {
 	r := record{}
-	if data, err := m.storage.Load(context.Background(), recordKey(s)); err == nil { // from memory
-		_ = json.Unmarshal(data, &r) // what cannot be read begins anew
+	// the storage reads from memory and does not block
+	if data, err := m.storage.Load(context.Background(), recordKey(s)); err == nil {
+		_ = json.Unmarshal(data, &r) // an unreadable record is treated as empty
 	}
 	if r.Names == nil {
 		r.Names = map[string]attempts{}
@@ -88,7 +91,7 @@ func (m *Manager) readRecord(s Settings) record {
 	return r
 }
 
-// saveRecord stores what was tried.
+// saveRecord stores the history of certificate orders.
 func (m *Manager) saveRecord(ctx context.Context) error {
 	wanted := m.wanted()
 	m.mu.Lock()

@@ -14,8 +14,8 @@ import (
 	"unicode/utf16"
 )
 
-// CheckSecret returns what is wrong with a certificate that a user stored as a secret, for a
-// name of a route; nil if it can be served.
+// CheckSecret validates a certificate that a user stored as a secret. It returns nil if the certificate can
+// be served for the given host name of a route.
 func CheckSecret(data []byte, name string, now time.Time) error {
 	p, err := parsePair(data)
 	if err != nil {
@@ -24,7 +24,7 @@ func CheckSecret(data []byte, name string, now time.Time) error {
 	return p.check(canonical(name), now)
 }
 
-// check returns why a certificate cannot be served for a name.
+// check returns an error if a certificate cannot be served for a name.
 func (p *pair) check(name string, now time.Time) error {
 	c := p.leaf()
 	switch err := c.VerifyHostname(name); {
@@ -32,31 +32,34 @@ func (p *pair) check(name string, now time.Time) error {
 		return fmt.Errorf("the certificate expired on %s: store a new one", day(c.NotAfter))
 	case now.Before(c.NotBefore):
 		return fmt.Errorf("the certificate is not valid before %s: check the date, and the clock of this manager", c.NotBefore.UTC().Format(time.RFC3339))
-	case name == anyName || slices.Contains(c.DNSNames, name): // VerifyHostname takes no wildcard
+	case name == anyName || slices.Contains(c.DNSNames, name): // VerifyHostname does not accept a wildcard as the host name
 		return nil
 	case err != nil && len(c.DNSNames)+len(c.IPAddresses) == 0:
-		return fmt.Errorf("the certificate has no subject alternative name, which clients require, only the common name %q: get one for DNS name %s", c.Subject.CommonName, name)
+		return fmt.Errorf("the certificate has no subject alternative name, which clients require, only the common name %q: "+
+			"get a certificate for DNS name %s", c.Subject.CommonName, name)
 	case err != nil:
 		names := slices.Clone(c.DNSNames)
 		for _, ip := range c.IPAddresses {
 			names = append(names, ip.String())
 		}
-		return fmt.Errorf("the certificate is for %s, not for %s: get one that includes it", strings.Join(names, ", "), name)
+		return fmt.Errorf("the certificate is for %s, not for %s: get a certificate that includes this name", strings.Join(names, ", "), name)
 	}
 	return nil
 }
 
 func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// parsePair reads a certificate's chain and its key from PEM, in any order. It returns the
-// chain in the order that TLS needs, without a root, which clients must have anyway.
+// parsePair parses a certificate chain and its private key from PEM blocks in any order. It returns the chain
+// in the order that TLS requires, without the root certificate, which clients must already have.
 func parsePair(data []byte) (*pair, error) {
 	certs, keys, err := parseBlocks(plainText(data))
 	switch {
 	case err != nil:
 		return nil, err
 	case len(certs)+len(keys) == 0:
-		return nil, errors.New(`found neither certificate nor key in PEM ("-----BEGIN CERTIFICATE-----"): convert a PKCS #12 file with: openssl pkcs12 -nodes -in FILE`)
+		return nil, errors.New(
+			`found neither certificate nor key in PEM ("-----BEGIN CERTIFICATE-----"): convert a PKCS #12 file with: openssl pkcs12 -nodes -in FILE`,
+		)
 	case len(certs) == 0:
 		return nil, errors.New("found a key, but no certificate: one secret must have both, so append the certificate with its chain")
 	case len(keys) == 0:
@@ -79,7 +82,7 @@ func subject(c *x509.Certificate) string {
 	return c.Subject.String()
 }
 
-// order returns the chain from a leaf to the last issuer that is not a root.
+// order sorts certificates into a chain, from the leaf to the last intermediate certificate. The root is left out.
 func order(leaf *x509.Certificate, certs []*x509.Certificate) []*x509.Certificate {
 	chain := []*x509.Certificate{leaf}
 	for range certs {
@@ -113,7 +116,7 @@ func parseBlocks(data []byte) (certs []*x509.Certificate, keys []crypto.Signer, 
 			certs = append(certs, c)
 			continue
 		case b.Type == "ENCRYPTED PRIVATE KEY" || b.Headers["DEK-Info"] != "":
-			return nil, nil, errors.New("the private key is protected by a passphrase: remove it with: openssl pkey -in FILE")
+			return nil, nil, errors.New("the private key is protected by a passphrase: remove the passphrase with: openssl pkey -in FILE")
 		case b.Type == "PRIVATE KEY":
 			key, err = x509.ParsePKCS8PrivateKey(b.Bytes)
 		case b.Type == "RSA PRIVATE KEY":
@@ -121,7 +124,7 @@ func parseBlocks(data []byte) (certs []*x509.Certificate, keys []crypto.Signer, 
 		case b.Type == "EC PRIVATE KEY":
 			key, err = x509.ParseECPrivateKey(b.Bytes)
 		default:
-			continue // such as EC PARAMETERS, which openssl writes before a key
+			continue // skip other blocks, such as the EC PARAMETERS that openssl writes before a key
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("the private key is damaged (%w): copy it again", err)
@@ -134,8 +137,8 @@ func parseBlocks(data []byte) (certs []*x509.Certificate, keys []crypto.Signer, 
 	}
 }
 
-// plainText removes what editors and shells add and the PEM decoder does not skip: byte order
-// marks, UTF-16 as PowerShell writes it, and spaces at the ends of lines.
+// plainText cleans up PEM data for the decoder. It removes byte order marks and spaces at the ends of lines,
+// and converts UTF-16, which PowerShell writes.
 func plainText(data []byte) []byte {
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
 		if rest, ok := bytes.CutPrefix(data, []byte(mark)); ok {
@@ -147,8 +150,8 @@ func plainText(data []byte) []byte {
 		}
 	}
 	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil)
-	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n")) // an empty line does no harm
-	// Files that were joined although the first did not end with a new line.
+	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n")) // the empty lines that this creates from CRLF are harmless
+	// Separate PEM files that were concatenated without a newline between them.
 	data = bytes.ReplaceAll(data, []byte("----------BEGIN"), []byte("-----\n-----BEGIN"))
 	lines := bytes.Split(data, []byte("\n"))
 	for i := range lines {

@@ -21,7 +21,8 @@ func block(kind string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 }
 
-// family is a root, an intermediate and a leaf for www.shoal.dev and *.shoal.dev.
+// family is a test certificate chain: a root, an intermediate, and a leaf certificate for www.shoal.dev and
+// *.shoal.dev.
 type family struct {
 	root, middle, leaf, key string
 	pair                    *pair
@@ -46,7 +47,8 @@ func newFamily(t *testing.T, now time.Time) family {
 	return family{string(root.chainPEM()), string(middle.chainPEM()), string(leaf.chainPEM()), string(leaf.keyPEM), leaf}
 }
 
-// TestSecretForms: what people save is understood.
+// TestSecretForms checks that the common formats in which users store a certificate and its key in a secret
+// can be parsed.
 func TestSecretForms(t *testing.T) {
 	now := time.Now()
 	f := newFamily(t, now)
@@ -101,7 +103,7 @@ func TestRSAKey(t *testing.T) {
 	}
 }
 
-// TestBadSecrets: messages say what is wrong.
+// TestBadSecrets checks that the error message for an invalid TLS secret says what is wrong with the secret.
 func TestBadSecrets(t *testing.T) {
 	now := time.Now().Add(time.Second)
 	f, other := newFamily(t, now.Add(-time.Minute)), newFamily(t, now.Add(-time.Minute))

@@ -15,26 +15,26 @@ import (
 // Source says who issued a certificate.
 type Source string
 
-// The sources.
+// These are the possible sources of a certificate.
 const (
 	FromAuthority Source = "authority"
-	FromCluster   Source = "cluster" // the local authority
+	FromCluster   Source = "cluster" // the cluster's local CA
 	FromSecret    Source = "secret"
 )
 
-// Status describes the certificate that clients of a route's name get.
+// Status describes the certificate that is served for a route's host name.
 type Status struct {
 	Name         string
 	Source       Source
 	Since, Until time.Time
-	// Problem says why it is not the certificate that the route asks for, or why that cannot be
-	// renewed, and what to do; "" if all is well.
+	// Problem explains why the route's configured certificate is not being served or cannot be renewed, and
+	// what to do. It is "" if there is no problem.
 	Problem string
-	Next    time.Time // of the next order; zero if none is planned
+	Next    time.Time // time of the next certificate order; zero if none is planned
 }
 
-// Status returns the state of all wanted names, in order of name. Only the leader knows the
-// problems.
+// Status returns the certificate status of every route's host name, sorted by name. Only the leader knows
+// about failed orders.
 func (m *Manager) Status() []Status {
 	var out []Status
 	orders := map[string]time.Time{}
@@ -67,15 +67,15 @@ func (m *Manager) Status() []Status {
 	return out
 }
 
-// pending returns why the authority's certificate for a name is missing.
+// pending returns an error that explains why a name has no certificate from the ACME CA yet.
 func (m *Manager) pending(name string) error {
 	if err := m.failure(name, nil); err != nil {
 		return err
 	}
-	return errors.New("the authority's certificate is being ordered")
+	return errors.New("the certificate is being ordered from the certificate authority")
 }
 
-// failure returns why the last order for a name failed, or nil. c is its present certificate.
+// failure returns why the last certificate order for a name failed, or nil. c is the name's current certificate.
 func (m *Manager) failure(name string, c *pair) error {
 	a := m.attempts(name, c)
 	m.mu.Lock()
@@ -87,35 +87,54 @@ func (m *Manager) failure(name string, c *pair) error {
 		return nil
 	}
 	if a.Next.Sub(a.Tried) > 2*requestPause && m.record.General.Problem == "" {
-		return fmt.Errorf("%s; next attempt at %s, or within %d minutes after \"shoal service update --force\"", a.Problem, a.Next.UTC().Format("2006-01-02 15:04 MST"), int(requestPause.Minutes()))
+		return fmt.Errorf(
+			"%s; next attempt at %s, or within %d minutes after \"shoal service update --force\"",
+			a.Problem,
+			a.Next.UTC().Format("2006-01-02 15:04 MST"),
+			int(requestPause.Minutes()),
+		)
 	}
 	return errors.New(a.Problem)
 }
 
-// advice says what an authority's error means and what to do, for a name.
+// advice maps ACME error types to messages that explain the error and what to do. Each message takes the
+// domain name as its argument.
 var advice = map[string]string{
-	acme.ProblemTypeConnection:              "the authority cannot connect to %s: its DNS record must have the public addresses of nodes, and firewalls must let ports 80 and 443 through",
-	acme.ProblemTypeDNS:                     "the authority finds no address for %s: add a DNS record with the public addresses of nodes",
-	acme.ProblemTypeUnauthorized:            "another server than this cluster answered the authority for %s: its DNS record (A and AAAA) must only have addresses of nodes",
-	acme.ProblemTypeIncorrectResponse:       "another server than this cluster answered the authority for %s: its DNS record (A and AAAA) must only have addresses of nodes",
-	acme.ProblemTypeTLS:                     "the authority cannot establish TLS with %s: port 443 must lead to nodes, without another proxy that ends TLS",
-	acme.ProblemTypeCAA:                     "a CAA record in the DNS forbids this authority to certify %s: add the authority to it, or remove it",
-	acme.ProblemTypeRejectedIdentifier:      "the authority refuses to certify %s: use another name, or store a certificate as a secret",
-	acme.ProblemTypeUnsupportedIdentifier:   "the authority cannot certify %s: use another name, or store a certificate as a secret",
-	acme.ProblemTypeRateLimited:             "the authority allows no more requests for now, also for %s: nothing to do, it is asked again later",
-	acme.ProblemTypeInvalidContact:          "the authority refuses the e-mail address of its account, so that %s has no certificate: correct the address",
-	acme.ProblemTypeUnsupportedContact:      "the authority refuses the e-mail address of its account, so that %s has no certificate: correct the address",
-	acme.ProblemTypeExternalAccountRequired: "the authority wants an account that was made on its website, which shoal does not support: choose another authority for %s",
+	acme.ProblemTypeConnection: "the certificate authority cannot connect to %s: " +
+		"its DNS record must have the public IP addresses of nodes, and firewalls must let ports 80 and 443 through",
+	acme.ProblemTypeDNS: "the certificate authority finds no IP address for %s: " +
+		"add a DNS record with the public IP addresses of nodes",
+	acme.ProblemTypeUnauthorized: "a server outside this cluster answered the certificate authority's challenge for " +
+		"%s: its DNS records (A and AAAA) must have only IP addresses of nodes",
+	acme.ProblemTypeIncorrectResponse: "a server outside this cluster answered the certificate authority's challenge for " +
+		"%s: its DNS records (A and AAAA) must have only IP addresses of nodes",
+	acme.ProblemTypeTLS: "the certificate authority cannot establish TLS with %s: " +
+		"port 443 must be forwarded to nodes, without another proxy that terminates TLS",
+	acme.ProblemTypeCAA: "a CAA record in the DNS forbids this certificate authority to issue a certificate " +
+		"for %s: add the authority to the record, or remove the record",
+	acme.ProblemTypeRejectedIdentifier: "the certificate authority refuses to issue a certificate for %s: " +
+		"use another name, or store a certificate as a secret",
+	acme.ProblemTypeUnsupportedIdentifier: "the certificate authority cannot issue a certificate for %s: " +
+		"use another name, or store a certificate as a secret",
+	acme.ProblemTypeRateLimited: "the certificate authority's rate limit was reached, so the certificate for %s is " +
+		"delayed: no action is needed, the order is retried later",
+	acme.ProblemTypeInvalidContact: "the certificate authority rejects the email address of the ACME account, so %s has " +
+		"no certificate: correct the email address",
+	acme.ProblemTypeUnsupportedContact: "the certificate authority rejects the email address of the ACME account, so %s has " +
+		"no certificate: correct the email address",
+	acme.ProblemTypeExternalAccountRequired: "the certificate authority requires an account created on its website (external " +
+		"account binding), which shoal does not support: choose another authority for %s",
 }
 
-// describe says in plain words why an order failed, and what to do.
+// describe explains in plain words why a certificate order failed, and what to do.
 func describe(err error, name string, s Settings) string {
 	var p acme.Problem
 	if !errors.As(err, &p) {
 		if invalid := s.Validate(); invalid != nil {
 			return invalid.Error()
 		}
-		return fmt.Sprintf("cannot get a certificate from %s: check that the managers can reach it, and its settings (%v)", s.directory(), innermost(err))
+		return fmt.Sprintf("cannot get a certificate from %s: check that the managers can reach it, and check the certificate "+
+			"authority settings (%v)", s.directory(), innermost(err))
 	}
 	for _, sub := range p.Subproblems {
 		if advice[p.Type] == "" && advice[sub.Type] != "" {
@@ -123,20 +142,26 @@ func describe(err error, name string, s Settings) string {
 		}
 	}
 	if link := unpauseLink(p); link != "" {
-		return fmt.Sprintf("the authority has paused %s, because too many attempts failed: correct its DNS record, then open this link: %s", name, link)
+		return fmt.Sprintf("the certificate authority has paused issuance for %s, because too many attempts failed: "+
+			"correct its DNS record, then open this link: %s", name, link)
 	}
 	if p.Type == acme.ProblemTypeUserActionRequired && p.Instance != "" {
-		return fmt.Sprintf("the authority wants its user to do something before it certifies %s: open this link: %s (%s)", name, p.Instance, p.Detail)
+		return fmt.Sprintf(
+			"the certificate authority requires user action before it issues a certificate for %s: open this link: %s (%s)",
+			name,
+			p.Instance,
+			p.Detail,
+		)
 	}
-	text := "the authority did not certify %s; it is asked again"
+	text := "the certificate authority did not issue a certificate for %s; the order will be retried"
 	if known, ok := advice[p.Type]; ok {
 		text = known
 	}
 	return fmt.Sprintf(text+" (%s)", name, p.Detail)
 }
 
-// unpauseLink returns the address at which Let's Encrypt lets its users go on with a name that it
-// has paused, or "".
+// unpauseLink returns the URL at which a user can unpause a name that Let's Encrypt has paused, or "" if the
+// error has no such URL.
 func unpauseLink(p acme.Problem) string {
 	for word := range strings.FieldsSeq(p.Detail) {
 		if p.Type == acme.ProblemTypeRateLimited && strings.HasPrefix(word, "https://") && strings.Contains(word, "/unpause") {
@@ -146,7 +171,7 @@ func unpauseLink(p acme.Problem) string {
 	return ""
 }
 
-// innermost returns the cause, without the steps that led to it.
+// innermost unwraps an error completely and returns its root cause.
 func innermost(err error) error {
 	for {
 		inner := errors.Unwrap(err)

@@ -11,16 +11,16 @@ import (
 	"github.com/caddyserver/certmagic"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Prefix begins the names of the secrets that this package stores. Names of users' secrets
-// contain no slash, so the two never meet, and lists can leave these out.
+// Prefix starts the name of every secret that this package stores. The names of users' secrets cannot contain
+// a slash, so they never collide with these names, and lists of secrets can omit these internal secrets.
 const Prefix = "acme/"
 
-// storage implements certmagic.Storage: each value is a secret of the cluster, which every
-// release can replicate, and which is encrypted on the managers' disks like all state.
+// storage implements certmagic.Storage by storing each value as a cluster secret. Every release can replicate
+// secrets, and secrets are encrypted on the managers' disks like all other state.
 type storage struct {
 	store *store.Store
 
@@ -49,7 +49,7 @@ func put(tx *store.Tx, key string, value []byte) error {
 	f.Spec = swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: map[string]string{}}}
 	if old, ok := tx.Secrets.One(store.ByName, name); ok {
 		f = api.Clone(old)
-		if err := deletePieces(tx, old); err != nil {
+		if err := deleteChunks(tx, old); err != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ func put(tx *store.Tx, key string, value []byte) error {
 	return tx.Put(f)
 }
 
-func deletePieces(tx *store.Tx, f *api.File) error {
+func deleteChunks(tx *store.Tx, f *api.File) error {
 	for _, id := range f.Pieces {
 		if err := tx.Delete(api.KindChunk, id); err != nil {
 			return err
@@ -85,11 +85,11 @@ func (s *storage) Load(_ context.Context, key string) ([]byte, error) {
 	return data, nil
 }
 
-// Delete implements certmagic.Storage: it also removes what is below the key.
+// Delete implements certmagic.Storage. It also removes all keys below the given key.
 func (s *storage) Delete(ctx context.Context, key string) error {
 	return s.store.Update(ctx, func(tx *store.Tx) error {
 		for _, f := range below(&tx.View, key) {
-			if err := deletePieces(tx, f); err != nil {
+			if err := deleteChunks(tx, f); err != nil {
 				return err
 			}
 			if err := tx.Delete(api.KindSecret, f.ID); err != nil {
@@ -100,7 +100,7 @@ func (s *storage) Delete(ctx context.Context, key string) error {
 	})
 }
 
-// below returns the secret with this key and those in the folder of this name.
+// below returns the secret stored under key, and all secrets in the folder with that name.
 func below(v *store.View, key string) []*api.File {
 	var out []*api.File
 	folder := path.Join(Prefix, key)
@@ -147,8 +147,8 @@ func (s *storage) Stat(_ context.Context, key string) (certmagic.KeyInfo, error)
 	return certmagic.KeyInfo{Key: key, Modified: f.UpdatedAt, Size: int64(f.Size), IsTerminal: true}, nil
 }
 
-// Lock implements certmagic.Storage. Only the leader orders certificates, so the locks are its
-// own.
+// Lock implements certmagic.Storage. The locks are local to this process, because only the leader orders
+// certificates.
 func (s *storage) Lock(ctx context.Context, name string) error {
 	for {
 		s.mu.Lock()

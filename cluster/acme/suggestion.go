@@ -13,44 +13,44 @@ import (
 	"go.uber.org/zap"
 )
 
-// How often to ask for renewal information (RFC 9773, 4.3). The authority's Retry-After counts
-// within the limits.
+// These constants control how often to ask the CA for renewal information (RFC 9773, 4.3). The CA's
+// Retry-After header is honored within the minimum and maximum intervals.
 const (
-	askEvery      = 12 * time.Hour
-	askAtMost     = time.Minute
-	askAtLeast    = 24 * time.Hour
-	askAfterError = 6 * time.Hour
-	askTimeout    = 30 * time.Second
+	askEvery               = 12 * time.Hour
+	minRenewalInfoInterval = time.Minute
+	maxRenewalInfoInterval = 24 * time.Hour
+	askAfterError          = 6 * time.Hour
+	askTimeout             = 30 * time.Second
 )
 
-// suggestion is when an authority wants a certificate to be renewed: earlier than usual if it
-// is going to revoke it, or has done so.
+// suggestion is the time at which the CA suggests renewing a certificate. The time is earlier than usual if
+// the CA has revoked the certificate or is about to.
 type suggestion struct {
 	of    *x509.Certificate
-	renew time.Time // zero if it suggests nothing
-	again time.Time // when to ask again
+	renew time.Time // zero if the CA has suggested no renewal time
+	again time.Time // when to ask the CA again
 }
 
-// renewalInfo is an authority's answer.
+// renewalInfo is the CA's response to an ACME renewal information (ARI) request.
 type renewalInfo struct {
 	SuggestedWindow struct{ Start, End time.Time }
 	ExplanationURL  string
-	retryAfter      time.Duration // 0 if it does not say
+	retryAfter      time.Duration // 0 if the response has no Retry-After header
 }
 
-// newSuggestion reads the answer of an authority. The time within its window is the same
-// whenever it is asked, and differs between certificates.
+// newSuggestion picks a renewal time within the window that the CA suggests. The position in the window is
+// always the same for one certificate, and differs between certificates.
 func newSuggestion(c *x509.Certificate, info renewalInfo, now time.Time) suggestion {
 	start, end := info.SuggestedWindow.Start, info.SuggestedWindow.End
 	wait := askEvery
 	if info.retryAfter > 0 {
-		wait = min(max(info.retryAfter, askAtMost), askAtLeast)
+		wait = min(max(info.retryAfter, minRenewalInfoInterval), maxRenewalInfoInterval)
 	}
 	return suggestion{of: c, renew: start.Add(end.Sub(start) / 1000 * spread(c)), again: now.Add(wait)}
 }
 
-// renewal returns when to renew the certificate. However late the suggestion, there is time left
-// for an authority that is away.
+// renewal returns when to renew the certificate. Even if the CA suggests a later time, a tenth of the
+// certificate's lifetime is left in case the CA is unavailable.
 func (s suggestion) renewal(c *x509.Certificate) time.Time {
 	if s.renew.IsZero() {
 		return renewal(c)
@@ -61,8 +61,8 @@ func (s suggestion) renewal(c *x509.Certificate) time.Time {
 	return s.renew
 }
 
-// suggested returns what the authority suggested for a certificate; the zero value if it was not
-// asked yet.
+// suggested returns the CA's renewal suggestion for a certificate. The suggestion has no renewal time if the
+// CA has not been asked yet.
 func (m *Manager) suggested(name string, c *x509.Certificate) suggestion {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -70,12 +70,12 @@ func (m *Manager) suggested(name string, c *x509.Certificate) suggestion {
 	if s.of == nil || !s.of.Equal(c) {
 		s = suggestion{of: c}
 	}
-	s.again = later(s.again, m.silent)
+	s.again = later(s.again, m.renewalInfoPausedUntil)
 	return s
 }
 
-// ask gets the authority's renewal information for the certificate of a name.
-func (m *Manager) ask(ctx context.Context, name string) {
+// fetchRenewalInfo fetches the CA's renewal information for the certificate of a name.
+func (m *Manager) fetchRenewalInfo(ctx context.Context, name string) {
 	settings := m.settings
 	p := m.public(settings, name)
 	if p == nil {
@@ -95,14 +95,14 @@ func (m *Manager) ask(ctx context.Context, name string) {
 	m.suggestions[name] = s
 	switch {
 	case err == nil && s.renew.Before(now) && now.Before(renewal(p.leaf())):
-		m.cfg.Log.Warn("the authority wants a certificate to be replaced early", zap.String("name", name), zap.String("reason", info.ExplanationURL))
-	case err != nil && concernsAll(err, name):
-		m.silent = s.again
+		m.cfg.Log.Warn("the certificate authority requests early renewal of a certificate", zap.String("name", name), zap.String("reason", info.ExplanationURL))
+	case err != nil && affectsAllNames(err, name):
+		m.renewalInfoPausedUntil = s.again
 	}
 }
 
-// renewalInfo asks when to renew a certificate. The ACME client has a method for it, which
-// refuses windows of a second, as authorities give them for what they have revoked.
+// renewalInfo asks the CA when to renew a certificate. The ACME client's own method is not used, because it
+// rejects the one-second windows that CAs return for revoked certificates.
 func (a *authority) renewalInfo(ctx context.Context, c *x509.Certificate) (info renewalInfo, err error) {
 	client, done := a.client()
 	defer done()
@@ -133,7 +133,7 @@ func (a *authority) renewalInfo(ctx context.Context, c *x509.Certificate) (info 
 		return info, acme.Problem{Type: acme.ProblemTypeMalformed, Detail: err.Error()}
 	}
 	if w := info.SuggestedWindow; w.Start.IsZero() || !w.Start.Before(w.End) {
-		return info, acme.Problem{Type: acme.ProblemTypeMalformed, Detail: "it suggests no time"}
+		return info, acme.Problem{Type: acme.ProblemTypeMalformed, Detail: "the renewal information has no valid time window"}
 	}
 	info.retryAfter = retryAfter(answer.Header)
 	return info, nil

@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// This file reads bbolt's file format (stable since 2014) with plain reads, and
-// checks every offset before using it: bbolt itself trusts its pages.
+// This file reads bbolt's file format (stable since 2014) with plain reads, and checks every offset before
+// using it, because bbolt itself does not validate its pages.
 
 const (
 	pageHeader = 16
@@ -33,13 +33,13 @@ type meta struct {
 	pageSize, root, freelist, pages, txid uint64
 }
 
-// bucketWalk is called for every key of every top-level bucket, in order.
+// bucketWalk is a callback that is called for every key of every top-level bbolt bucket, in order.
 type bucketWalk func(bucket string, key, value []byte) error
 
 type tree struct {
 	r     io.ReaderAt
 	meta  meta
-	seen  []bool // by page: pages reached so far
+	seen  []bool // pages visited so far, indexed by page ID
 	visit bucketWalk
 }
 
@@ -51,7 +51,7 @@ func walkFile(r io.ReaderAt, size int64, visit bucketWalk, buckets ...string) er
 		return err
 	}
 	if m.pages < 4 || int64(m.pages) > size/int64(m.pageSize) {
-		return fmt.Errorf("file is cut short: %d bytes, %d pages in use", size, m.pages)
+		return fmt.Errorf("the database file is truncated: %d bytes, %d pages in use", size, m.pages)
 	}
 	t := &tree{r: r, meta: m, seen: make([]bool, m.pages), visit: visit}
 	t.seen[0], t.seen[1] = true, true
@@ -71,9 +71,9 @@ func walkFile(r io.ReaderAt, size int64, visit bucketWalk, buckets ...string) er
 	return err
 }
 
-// readMetas returns the newer of the two meta pages. Both must be intact and
-// successive: bbolt accepts either alone, and would silently go back to the state
-// before the last commit, which was already acknowledged.
+// readMetas returns the newer of bbolt's two meta pages. Both pages must be intact and have consecutive
+// transaction IDs. bbolt would accept a single intact page, and silently roll back the last commit, which was
+// already acknowledged.
 func readMetas(r io.ReaderAt, size int64) (meta, error) {
 	first, err := readMeta(r, 0, 0)
 	if err != nil {
@@ -92,7 +92,7 @@ func readMetas(r io.ReaderAt, size int64) (meta, error) {
 	if first.txid == second.txid+1 {
 		return first, nil
 	}
-	return meta{}, fmt.Errorf("meta pages are not successive (%d and %d)", first.txid, second.txid)
+	return meta{}, fmt.Errorf("the transaction IDs of the meta pages are not consecutive (%d and %d)", first.txid, second.txid)
 }
 
 func readMeta(r io.ReaderAt, id uint64, offset int64) (meta, error) {
@@ -122,7 +122,7 @@ func readMeta(r io.ReaderAt, id uint64, offset int64) (meta, error) {
 		txid:     order.Uint64(body[48:]),
 	}
 	if m.pageSize < 1024 || m.pageSize > 1<<16 || m.pageSize&(m.pageSize-1) != 0 {
-		return meta{}, fmt.Errorf("meta page %d: page size %d", id, m.pageSize)
+		return meta{}, fmt.Errorf("meta page %d: invalid page size %d", id, m.pageSize)
 	}
 	if m.freelist != noFreelist && m.txid > 1 {
 		return meta{}, fmt.Errorf("meta page %d: unexpected free list", id)
@@ -132,7 +132,7 @@ func readMeta(r io.ReaderAt, id uint64, offset int64) (meta, error) {
 
 func (t *tree) bucket(name string, value []byte) error {
 	if len(value) < 16 {
-		return fmt.Errorf("bucket %s: cut short", name)
+		return fmt.Errorf("bucket %s: truncated", name)
 	}
 	leaf := func(key, value []byte, flags uint32) error {
 		if flags != 0 {
@@ -152,7 +152,8 @@ func (t *tree) bucket(name string, value []byte) error {
 
 type leafFunc func(key, value []byte, flags uint32) error
 
-// page walks one page. Its keys must lie in [low, high); nil means no limit.
+// page validates one bbolt page and walks its content. The page's keys must lie in [low, high). A nil bound
+// means no limit.
 func (t *tree) page(id uint64, low, high []byte, depth int, leaf leafFunc) error {
 	if id < 2 || id >= t.meta.pages || depth > maxDepth {
 		return fmt.Errorf("page %d: out of bounds", id)
@@ -183,7 +184,7 @@ func (t *tree) page(id uint64, low, high []byte, depth int, leaf leafFunc) error
 	case flagBranch:
 		err = t.branches(b, low, high, depth, leaf)
 	default:
-		err = fmt.Errorf("bad type")
+		err = fmt.Errorf("invalid page type")
 	}
 	if err != nil {
 		return fmt.Errorf("page %d: %w", id, err)
@@ -237,7 +238,7 @@ func (t *tree) branches(b, low, high []byte, depth int, leaf leafFunc) error {
 		return err
 	}
 	if len(children) == 0 {
-		return fmt.Errorf("branch without children")
+		return fmt.Errorf("branch page has no children")
 	}
 	for i, c := range children {
 		next := high
@@ -255,7 +256,7 @@ func (t *tree) branches(b, low, high []byte, depth int, leaf leafFunc) error {
 func elements(b []byte, fn func(elem []byte, at uint64) error) error {
 	count := uint64(binary.NativeEndian.Uint16(b[10:]))
 	if pageHeader+count*elemSize > uint64(len(b)) {
-		return fmt.Errorf("too many keys")
+		return fmt.Errorf("too many keys for the page size")
 	}
 	for i := range count {
 		at := pageHeader + i*elemSize

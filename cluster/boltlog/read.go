@@ -1,5 +1,5 @@
-// Package boltlog reads the raft log of data format 1, a bbolt file. Package wal has taken its
-// place; a manager copies the old log at its first start.
+// Package boltlog reads the raft log of data format 1, which is a bbolt file. Package wal has replaced this
+// format. A manager copies the old log to the new format the first time it starts.
 package boltlog
 
 import (
@@ -23,13 +23,14 @@ const (
 	boundsKey = "bounds"
 )
 
-// DamagedError means that a file is damaged.
+// DamagedError means that the raft log file is corrupted.
 type DamagedError struct{ error }
 
 func (e *DamagedError) Unwrap() []error { return []error{e.error, errdefs.ErrDataLoss} }
 
-// Read verifies the log of the node that owns this data key. It calls visit for each entry, in
-// order, and returns raft's stable values. What visit has received counts only if Read succeeds.
+// Read verifies the raft log of the node that owns the given data key. Read calls visit for each entry in
+// order, and returns raft's stable values. The entries passed to visit are valid only if Read returns no
+// error.
 func Read(path string, key *seal.Key, visit func(*raft.Log) error) (map[string][]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -40,7 +41,8 @@ func Read(path string, key *seal.Key, visit func(*raft.Log) error) (map[string][
 	if err != nil {
 		return nil, err
 	}
-	// Only when the stamp has shown that this is the right key can a failure to unseal mean damage.
+	// Check the file's stamp (its owner and key ID) first. A decryption failure indicates corruption only
+	// after the stamp has confirmed that this is the right key.
 	mark, err := findStamp(f, info.Size())
 	if err != nil {
 		return nil, &DamagedError{err}
@@ -66,13 +68,15 @@ func (have stamp) check(path string, key *seal.Key) error {
 	want := stampOf(key)
 	switch {
 	case have.Format != want.Format:
-		return fmt.Errorf("raft log %s has format %d, this release reads format %d; run the release that wrote it: %w",
+		return fmt.Errorf("raft log %s has format %d, but this release reads format %d; run the shoal release that wrote the log: %w",
 			path, have.Format, want.Format, errdefs.ErrFailedPrecondition)
 	case have.ClusterID != want.ClusterID || have.NodeID != want.NodeID:
-		return fmt.Errorf("raft log %s is of node %s in cluster %s, this is node %s in cluster %s; move the data directory away, or give each daemon its own --data-dir: %w",
+		return fmt.Errorf("raft log %s belongs to node %s in cluster %s, but this is node %s in cluster %s; "+
+			"move the data directory away, or give each daemon its own --data-dir: %w",
 			path, have.NodeID, have.ClusterID, want.NodeID, want.ClusterID, errdefs.ErrFailedPrecondition)
 	case have.KeyID != want.KeyID:
-		return fmt.Errorf("raft log %s is sealed with data key %s, the one beside it is %s; restore the data directory from one backup, or move it away and join again: %w",
+		return fmt.Errorf("raft log %s is encrypted with data key %s, but the data directory contains data key %s; "+
+			"restore the whole data directory from a single backup, or move it away and join the cluster again: %w",
 			path, have.KeyID, want.KeyID, errdefs.ErrFailedPrecondition)
 	}
 	return nil
@@ -113,11 +117,11 @@ func unsealAll(r io.ReaderAt, size int64, key *seal.Key, visit func(*raft.Log) e
 			return nil
 		case logBucket:
 			if len(name) != 8 {
-				return fmt.Errorf("entry with a malformed index")
+				return fmt.Errorf("raft log entry has a malformed index")
 			}
 			index := keyIndex(name)
 			if seen.last != 0 && index != seen.last+1 {
-				return fmt.Errorf("entry %d: missing", seen.last+1)
+				return fmt.Errorf("raft log entry %d: missing", seen.last+1)
 			}
 			if seen.first == 0 {
 				seen.first = index
@@ -148,7 +152,7 @@ func unsealAll(r io.ReaderAt, size int64, key *seal.Key, visit func(*raft.Log) e
 		return nil, err
 	}
 	if stored != seen {
-		return nil, fmt.Errorf("entries %d to %d found, %d to %d expected", seen.first, seen.last, stored.first, stored.last)
+		return nil, fmt.Errorf("found raft log entries %d to %d, but expected %d to %d", seen.first, seen.last, stored.first, stored.last)
 	}
 	return values, nil
 }

@@ -38,8 +38,8 @@ func encodeEntry(e *raft.Log) []byte {
 	return who.Seal(entryPlace(e.Index), append(append(b, e.Data...), e.Extensions...))
 }
 
-// write creates a log as earlier releases did: in several transactions, so that the file has free
-// pages, too.
+// write creates a raft log in the bbolt format of earlier releases. It uses several transactions so that the
+// file also contains free pages.
 func write(t testing.TB, path string, log []*raft.Log, values stable) {
 	t.Helper()
 	db, err := bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true, FreelistType: bolt.FreelistMapType, NoSync: true})
@@ -139,9 +139,9 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// FuzzRead overwrites parts of a valid file and truncates it: it must be refused as damaged, or be
-// complete. The changed meta pages get a matching checksum, so they may also point to an earlier
-// state, which no seal can detect.
+// FuzzRead overwrites parts of a valid raft log file and truncates the file. Reading must either reject the
+// file as damaged or return a complete log. Modified meta pages get a matching checksum, so they can also
+// point to an earlier state of the database, which no integrity check can detect.
 func FuzzRead(f *testing.F) {
 	dir := f.TempDir()
 	path := filepath.Join(dir, "raft.db")
@@ -155,9 +155,10 @@ func FuzzRead(f *testing.F) {
 	f.Add(uint32(0), []byte{}, uint32(0))
 	f.Add(uint32(0), []byte{}, uint32(size))
 	for page := range len(healthy) / size {
-		f.Add(uint32(page*size+8), []byte{flagLeaf, 0, 1, 0}, uint32(0))         // type and number of keys
-		f.Add(uint32(page*size+12), []byte{1}, uint32(0))                        // overflow
-		f.Add(uint32(page*size+pageHeader), []byte{0, 0, 0, 0, 255}, uint32(16)) // the first key
+		// This seed corrupts the page's type and its number of keys.
+		f.Add(uint32(page*size+8), []byte{flagLeaf, 0, 1, 0}, uint32(0))
+		f.Add(uint32(page*size+12), []byte{1}, uint32(0))                        // This seed corrupts the page's overflow count.
+		f.Add(uint32(page*size+pageHeader), []byte{0, 0, 0, 0, 255}, uint32(16)) // This seed corrupts the page's first key.
 	}
 	for meta := range 2 {
 		for field := range 7 {

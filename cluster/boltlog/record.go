@@ -14,20 +14,22 @@ import (
 
 const formatVersion = 2
 
-// Each entry is sealed for its index, so an intact entry under another key, or in
-// another node's file, is detected too. The sealed data:
+// Each log entry is encrypted and authenticated together with its index. This also detects an intact entry
+// that is stored under the wrong database key or in another node's file. The layout of the plaintext, with
+// sizes in bytes, is:
 //
-//	term 8 | type 1 | appended at, unix ns 8 | extensions' length 4 | data | extensions
+//   - term (8), type (1), append time in Unix nanoseconds (8), length of the extensions (4), data, extensions
 const entryHeader = 8 + 1 + 8 + 4
 
-// decodeEntry keeps no reference to sealed, which may be mapped memory.
+// decodeEntry decrypts and decodes a raft log entry. It keeps no reference to the sealed argument, which may
+// point into memory-mapped data.
 func decodeEntry(k *seal.Key, index uint64, sealed []byte, e *raft.Log) error {
 	b, err := k.Open(entryPlace(index), sealed)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", index, err)
 	}
 	if len(b) < entryHeader || int64(binary.BigEndian.Uint32(b[17:])) > int64(len(b)-entryHeader) {
-		return fmt.Errorf("entry %d: lengths do not add up", index)
+		return fmt.Errorf("entry %d: the encoded lengths do not match the size of the entry", index)
 	}
 	*e = raft.Log{
 		Index: index,
@@ -48,9 +50,9 @@ func decodeEntry(k *seal.Key, index uint64, sealed []byte, e *raft.Log) error {
 
 func entryPlace(index uint64) seal.Place { return seal.Place{Kind: seal.KindEntry, Index: index} }
 
-// All other values in the file are small, and stored by name in one bucket. They
-// are sealed, except the stamp, which names the key: it is preceded by crc32c(name,
-// value).
+// valuePlace returns the encryption context of a named value. All values other than log entries are small and
+// are stored by name in one bucket. They are all encrypted except for the stamp, which identifies the
+// encryption key and is prefixed with crc32c(name, value) instead.
 
 func valuePlace(name string) seal.Place { return seal.Place{Kind: seal.KindValue, Name: name} }
 
@@ -70,7 +72,7 @@ func stampSum(value []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(stampKey), table), table, value)
 }
 
-// stamp identifies the owner of a file, and the key that opens it.
+// stamp identifies the node and cluster that own a raft log file, and the key that decrypts the file.
 type stamp struct {
 	Format    int
 	ClusterID string
@@ -82,13 +84,13 @@ func stampOf(k *seal.Key) stamp {
 	return stamp{Format: formatVersion, ClusterID: k.Owner().ClusterID, NodeID: k.Owner().NodeID, KeyID: k.ID()}
 }
 
-// stable has all of raft's stable values (term, vote) in one record. With a record
-// each, one could get lost, and raft would believe that it had not voted.
+// stable holds all of raft's stable values (term and vote) in a single record. With one record per value, a
+// record could be lost unnoticed, and raft would then assume that it had not voted.
 type stable map[string][]byte
 
-// bounds are the first and last index in the log, both 0 if it is empty. They are
-// stored beside the entries, so that a log that lost its newest entries does not
-// pass for a shorter one.
+// bounds holds the first and last index of the raft log. Both are 0 if the log is empty. The bounds are
+// stored separately from the entries, so that a log that has lost its newest entries is not mistaken for a
+// valid shorter log.
 type bounds struct{ first, last uint64 }
 
 func decodeBounds(b []byte) (bounds, error) {
@@ -97,7 +99,7 @@ func decodeBounds(b []byte) (bounds, error) {
 	}
 	out := bounds{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
 	if out.first > out.last || (out.first == 0) != (out.last == 0) {
-		return bounds{}, fmt.Errorf("%s: %d to %d", boundsKey, out.first, out.last)
+		return bounds{}, fmt.Errorf("%s: invalid index range %d to %d", boundsKey, out.first, out.last)
 	}
 	return out, nil
 }

@@ -13,22 +13,22 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// The API over the network uses certificates of the same authority, but with roles
-// that no node can have. So they do not work on the port between nodes, and node
-// certificates do not work for the API.
+// The remote API uses certificates from the same certificate authority as the nodes, but with roles that no
+// node can have. As a result, API certificates are not accepted on the port between nodes, and node
+// certificates are not accepted by the API.
 const (
 	roleClient Role = "shoal-client"
 	roleAPI    Role = "shoal-api"
 )
 
-// Client is whom a client certificate belongs to.
+// Client identifies the owner of an API client certificate.
 type Client struct {
-	Name string // only for display
-	// Token is the ID of the token that says what the client may do; "" if there is none.
+	Name string // the client's name, which is used only for display
+	// Token is the ID of the token that defines the client's permissions. It is empty if the client has no token.
 	Token string
 }
 
-// tokenScheme is that of the URI with the token's ID, shoal-token:ID.
+// tokenScheme is the scheme of the URI that holds the token ID in a client certificate: shoal-token:ID.
 const tokenScheme = "shoal-token"
 
 func (c Client) uris() []*url.URL {
@@ -58,36 +58,44 @@ func (r *Root) SignClient(csrPEM []byte, c Client, clusterID string, validity ti
 // NewServerKey creates a key for a node's API certificates.
 func NewServerKey() (crypto.Signer, error) { return newKey() }
 
-// ServerCertificate issues the certificate for a node's API, for the names and
-// addresses that clients connect to.
-func (r *Root) ServerCertificate(key crypto.Signer, nodeID, clusterID string, names []string, addrs []net.IP, validity time.Duration, now time.Time) (*tls.Certificate, error) {
+// ServerCertificate issues the certificate for a node's API server. The certificate is valid for the host
+// names and IP addresses that clients connect to.
+func (r *Root) ServerCertificate(
+	key crypto.Signer,
+	nodeID, clusterID string,
+	names []string,
+	addrs []net.IP,
+	validity time.Duration,
+	now time.Time,
+) (*tls.Certificate, error) {
 	der, err := r.issue(key.Public(), Identity{NodeID: nodeID, Role: roleAPI, ClusterID: clusterID}, &x509.Certificate{
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(validity),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames:    names, IPAddresses: addrs,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("sign certificate of the API: %w", err)
+		return nil, fmt.Errorf("sign the API server certificate: %w", err)
 	}
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read back certificate of the API: %w", err)
+		return nil, fmt.Errorf("parse the newly signed API server certificate: %w", err)
 	}
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }
 
-// VerifyClient returns the client if the certificate chain is valid for the cluster's API.
+// VerifyClient checks that a client certificate chain is valid for the cluster's API, and returns the
+// client's identity.
 func VerifyClient(chain []*x509.Certificate, rootsPEM []byte, clusterID string, now time.Time) (Client, error) {
 	if len(chain) == 0 {
 		return Client{}, ErrNoCertificate
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(rootsPEM) {
-		return Client{}, fmt.Errorf("no trusted root: %w", errdefs.ErrFailedPrecondition)
+		return Client{}, fmt.Errorf("no trusted root certificate: %w", errdefs.ErrFailedPrecondition)
 	}
 	s := chain[0].Subject
 	if len(s.OrganizationalUnit) != 1 || len(s.Organization) != 1 || s.OrganizationalUnit[0] != string(roleClient) || s.Organization[0] != clusterID {
-		return Client{}, fmt.Errorf("certificate of %q is not a client's of this cluster: %w", s.CommonName, errdefs.ErrUnauthenticated)
+		return Client{}, fmt.Errorf("certificate of %q is not a client certificate of this cluster: %w", s.CommonName, errdefs.ErrUnauthenticated)
 	}
 	if _, err := verifyChain(chain, roots, x509.ExtKeyUsageClientAuth, now); err != nil {
 		return Client{}, fmt.Errorf("certificate of client %q: %w: %w", s.CommonName, err, errdefs.ErrUnauthenticated)

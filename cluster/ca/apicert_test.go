@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// TestClientCertificates: client certificates work only for the API, and node
-// certificates do not work there.
+// TestClientCertificates checks that client certificates are accepted only by the API, and that the API does
+// not accept node certificates.
 func TestClientCertificates(t *testing.T) {
 	root, foreign := newRoot(t, "c1"), newRoot(t, "c1")
 	now := time.Now()
@@ -53,10 +53,10 @@ func TestClientCertificates(t *testing.T) {
 	}{
 		"a client":             {sign(root, "c1", time.Hour), now, ""},
 		"of yesterday":         {sign(root, "c1", time.Hour), now.Add(25 * time.Hour), "expired"},
-		"of another cluster":   {sign(root, "c2", time.Hour), now, "not a client's of this cluster"},
+		"of another cluster":   {sign(root, "c2", time.Hour), now, "not a client certificate of this cluster"},
 		"of another root":      {sign(foreign, "c1", time.Hour), now, "unknown authority"},
-		"a manager":            {nodeChain, now, "not a client's"},
-		"the API's own":        {[]*x509.Certificate{server.Leaf}, now, "not a client's"},
+		"a manager":            {nodeChain, now, "not a client certificate"},
+		"the API's own":        {[]*x509.Certificate{server.Leaf}, now, "not a client certificate"},
 		"nobody":               {nil, now, "no client certificate"},
 		"that outlives a root": {sign(root, "c1", 100*365*24*time.Hour), now.Add(21 * 365 * 24 * time.Hour), "expired"},
 	} {

@@ -17,8 +17,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
-	"shoal/internal/secret"
 )
 
 func newRoot(t testing.TB, cluster string) *Root {
@@ -56,7 +56,7 @@ func TestSecrets(t *testing.T) {
 			digits[id[i]]++
 		}
 	}
-	// 50,000 digits: 1,389 of each expected, with a standard deviation of 37.
+	// Among 50,000 random digits, each digit is expected 1,389 times, with a standard deviation of 37.
 	for i := range len(alphabet) {
 		if n := digits[alphabet[i]]; n < 1150 || n > 1630 {
 			t.Errorf("digit %c came up %d times", alphabet[i], n)
@@ -100,7 +100,7 @@ func TestTokens(t *testing.T) {
 		_, err := ParseToken(bad)
 		if !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%s: %v", name, err)
-		} else if bad == "" && !strings.Contains(err.Error(), "none was given; on a manager, 'shoal swarm join-token worker' says how to join") {
+		} else if bad == "" && !strings.Contains(err.Error(), "none was given; run 'shoal swarm join-token worker' on a manager to get the join command") {
 			t.Errorf("%s: %v", name, err)
 		} else if strings.Contains(err.Error(), want.Secret) {
 			t.Errorf("%s: the error gives the secret away: %v", name, err)
@@ -123,7 +123,7 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// FuzzSign: signing requests come from machines that are not members yet.
+// FuzzSign fuzzes certificate signing requests, because they come from machines that are not cluster members yet.
 func FuzzSign(f *testing.F) {
 	root, err := NewRoot("c1", time.Now())
 	if err != nil {
@@ -151,7 +151,7 @@ func FuzzSign(f *testing.F) {
 	})
 }
 
-// FuzzIdentity: a certificate's identity can be read in only one way.
+// FuzzIdentity checks that the node identity in a certificate can be interpreted in only one way.
 func FuzzIdentity(f *testing.F) {
 	root := newRoot(f, "c1")
 	for _, id := range []Identity{
@@ -289,8 +289,7 @@ func TestBundlesMustFitTogether(t *testing.T) {
 	if err := creds.Replace(issue(t, root, stranger, time.Now())); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("another node's: %v", err)
 	}
-	// An expired certificate is accepted, but not one that expired before its root
-	// was valid.
+	// An expired certificate is accepted, unless it expired before its root certificate became valid.
 	if _, err := NewCredentials(issue(t, root, id, time.Now().Add(-2*DefaultNodeValidity))); err == nil {
 		t.Error("a certificate from before its root was accepted")
 	}
@@ -346,7 +345,7 @@ func saveAndLoad(t *testing.T, key *seal.Key) {
 		}
 	}
 
-	// A crash at each step of a renewal.
+	// Simulate a crash at each step of a certificate renewal.
 	write := func(name string, data []byte) {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			t.Fatal(err)

@@ -12,18 +12,18 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// Bundle is the key material of one node as stored on disk.
+// Bundle holds a node's certificates and private key as they are stored on disk.
 type Bundle struct {
 	CAPEM   []byte // the trusted roots: one, or two during a root rotation
 	CertPEM []byte // the node's certificate, then any intermediates
 	KeyPEM  secret.Bytes
 }
 
-// Credentials is a node's identity in use. It can be replaced while connections are
-// open: every handshake uses the current one.
+// Credentials holds the certificates and key that a node currently uses. They can be replaced while
+// connections are open, and each new TLS handshake uses the current set.
 type Credentials struct {
 	current atomic.Pointer[material]
 }
@@ -31,22 +31,21 @@ type Credentials struct {
 type material struct {
 	bundle   Bundle
 	identity Identity
-	issuer   *x509.Certificate // the authority that signed the certificate
+	issuer   *x509.Certificate // the CA certificate that signed the node certificate
 	cert     tls.Certificate
 	roots    []*x509.Certificate
 	pool     *x509.CertPool
 }
 
-// NewCredentials checks that the parts of a bundle belong together. It accepts an
-// expired certificate: the node may still renew that by proving that it has the
-// key.
+// NewCredentials checks that the key and certificates in a bundle belong together. It accepts an expired
+// certificate, because the node can still renew the certificate by proving that it has the private key.
 func NewCredentials(b Bundle) (*Credentials, error) {
 	c := &Credentials{}
 	return c, c.Replace(b)
 }
 
-// Replace switches to a renewed bundle. Node and cluster must be the same; the role
-// may change, as in a promotion.
+// Replace switches to a renewed certificate bundle. The node ID and cluster ID must stay the same. The role
+// may change, for example when the node is promoted.
 func (c *Credentials) Replace(b Bundle) error {
 	next, err := parseBundle(b)
 	if err != nil {
@@ -54,7 +53,7 @@ func (c *Credentials) Replace(b Bundle) error {
 	}
 	if old := c.current.Load(); old != nil &&
 		(old.identity.NodeID != next.identity.NodeID || old.identity.ClusterID != next.identity.ClusterID) {
-		return fmt.Errorf("certificate is of node %s in cluster %s, this is node %s in cluster %s: %w",
+		return fmt.Errorf("the certificate belongs to node %s in cluster %s, but this is node %s in cluster %s: %w",
 			next.identity.NodeID, next.identity.ClusterID, old.identity.NodeID, old.identity.ClusterID, errdefs.ErrFailedPrecondition)
 	}
 	c.current.Store(next)
@@ -64,7 +63,7 @@ func (c *Credentials) Replace(b Bundle) error {
 func parseBundle(b Bundle) (*material, error) {
 	roots, err := ParseCertificates(b.CAPEM)
 	if err != nil {
-		return nil, fmt.Errorf("read trusted roots: %w", err)
+		return nil, fmt.Errorf("read trusted root certificates: %w", err)
 	}
 	chain, err := ParseCertificates(b.CertPEM)
 	if err != nil {
@@ -86,14 +85,14 @@ func parseBundle(b Bundle) (*material, error) {
 	for _, r := range roots {
 		m.pool.AddCert(r)
 	}
-	// Verify at a time within its validity: an expired certificate is accepted
-	// here.
+	// Verify the chain at a time within the certificate's validity period, because expired certificates must
+	// be accepted here.
 	verified, err := verifyChain(chain, m.pool, x509.ExtKeyUsageAny, leaf.NotAfter)
 	if err != nil {
 		return nil, fmt.Errorf("node certificate is not signed by the trusted root: %w: %w", err, errdefs.ErrFailedPrecondition)
 	}
 	if len(verified[0]) < 2 {
-		return nil, fmt.Errorf("node certificate is one of the trusted roots: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("the node certificate must not itself be one of the trusted root certificates: %w", errdefs.ErrFailedPrecondition)
 	}
 	m.issuer = verified[0][1]
 
@@ -101,8 +100,8 @@ func parseBundle(b Bundle) (*material, error) {
 	for _, c := range chain {
 		m.cert.Certificate = append(m.cert.Certificate, c.Raw)
 	}
-	// The chain includes the roots, so that a node that has only a join token with
-	// the root's digest can verify the server in the first handshake.
+	// The chain includes the root certificates. This lets a joining node, which only knows the root
+	// certificate's digest from its join token, verify the server in the first handshake.
 	for _, r := range roots {
 		m.cert.Certificate = append(m.cert.Certificate, r.Raw)
 	}
@@ -130,21 +129,24 @@ func (c *Credentials) Expiry() time.Time { return c.current.Load().cert.Leaf.Not
 // Roots returns the trusted root certificates, the current one first.
 func (c *Credentials) Roots() []*x509.Certificate { return c.current.Load().roots }
 
-// Issuer returns the authority that signed the current certificate.
+// Issuer returns the CA certificate that signed the node's current certificate.
 func (c *Credentials) Issuer() *x509.Certificate { return c.current.Load().issuer }
 
-// TLSInfo describes the key material in the form that Docker's clients compare.
+// TLSInfo returns the node's trusted roots and certificate issuer in the format that Docker clients compare.
 func (c *Credentials) TLSInfo() swarm.TLSInfo {
 	m := c.current.Load()
-	return swarm.TLSInfo{TrustRoot: string(encodeCertificates(m.roots...)), CertIssuerSubject: m.issuer.RawSubject, CertIssuerPublicKey: m.issuer.RawSubjectPublicKeyInfo}
+	return swarm.TLSInfo{
+		TrustRoot:           string(encodeCertificates(m.roots...)),
+		CertIssuerSubject:   m.issuer.RawSubject,
+		CertIssuerPublicKey: m.issuer.RawSubjectPublicKeyInfo,
+	}
 }
 
-// Bundle returns the current key material as stored on disk.
+// Bundle returns the node's current certificates and private key as they are stored on disk.
 func (c *Credentials) Bundle() Bundle { return c.current.Load().bundle }
 
-// ServerConfig returns the TLS configuration for the cluster port. A client
-// certificate is verified if there is one; the listener decides what is open to
-// clients without one.
+// ServerConfig returns the TLS configuration for the cluster port. A client certificate is verified if the
+// client presents one. The listener decides what clients without a certificate may access.
 func (c *Credentials) ServerConfig(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -153,7 +155,7 @@ func (c *Credentials) ServerConfig(protocols ...string) *tls.Config {
 			protocols := protocols
 			for _, p := range hello.SupportedProtos {
 				if slices.Contains(protocols, p) {
-					protocols = []string{p} // the client's first choice, not ours
+					protocols = []string{p} // Use the protocol that the client prefers, not the one that the server prefers.
 					break
 				}
 			}
@@ -163,45 +165,47 @@ func (c *Credentials) ServerConfig(protocols ...string) *tls.Config {
 				ClientAuth:   tls.VerifyClientCertIfGiven,
 				ClientCAs:    m.pool,
 				NextProtos:   protocols,
-				// A resumed session would keep using the old certificate after a
-				// rotation or a removal.
+				// Session resumption is disabled because a resumed session would keep using the old
+				// certificate after a CA rotation or a node removal.
 				SessionTicketsDisabled: true,
-				// Small records suit browsers; between nodes each costs a system call.
+				// Small TLS records help browsers, but between nodes each record just costs an extra system call.
 				DynamicRecordSizingDisabled: true,
 			}, nil
 		},
 	}
 }
 
-// ClientConfig returns the TLS configuration for a connection to another node. The
-// server is verified against the cluster's roots and then by identity, because its
-// certificate names a node and not a host.
+// ClientConfig returns the TLS configuration for a connection to another node. The server is verified against
+// the cluster's root certificates and then by its node identity, because its certificate names a node rather
+// than a host.
 func (c *Credentials) ClientConfig(protocol string, expect Peer) *tls.Config {
 	m := c.current.Load()
-	config := m.strangerConfig(protocol, expect)
-	// Only clients need the roots. A server would verify the signature with each again.
+	config := m.unauthenticatedConfig(protocol, expect)
+	// Leave the root certificates out of the chain that the client sends. Only clients need to receive the
+	// roots, and a server would verify the signature again with each of them.
 	own := m.cert
 	own.Certificate = own.Certificate[:len(own.Certificate)-len(m.roots)]
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		// Send our certificate whatever authorities the server lists. Otherwise the
-		// server reports "no certificate" when the cause is another cluster.
+		// Always send this node's certificate, regardless of which CAs the server lists. Otherwise, the
+		// server would report "no certificate" when the real cause is that the node belongs to another
+		// cluster.
 		return &own, nil
 	}
 	return config
 }
 
-// NoCertConfig is ClientConfig without a client certificate, for a node whose own
-// has expired. The server is verified as usual. See Prove.
+// NoCertConfig is like ClientConfig but sends no client certificate. It is for a node whose certificate has
+// expired. The server is verified as usual. See Prove.
 func (c *Credentials) NoCertConfig(protocol string, expect Peer) *tls.Config {
-	return c.current.Load().strangerConfig(protocol, expect)
+	return c.current.Load().unauthenticatedConfig(protocol, expect)
 }
 
-func (m *material) strangerConfig(protocol string, expect Peer) *tls.Config {
+func (m *material) unauthenticatedConfig(protocol string, expect Peer) *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		NextProtos:                  []string{protocol},
 		DynamicRecordSizingDisabled: true,
-		InsecureSkipVerify:          true, // replaced by VerifyConnection
+		InsecureSkipVerify:          true, // VerifyConnection verifies the server instead.
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if len(cs.PeerCertificates) == 0 {
 				return errNoPeerCertificate
@@ -218,9 +222,9 @@ func (m *material) strangerConfig(protocol string, expect Peer) *tls.Config {
 	}
 }
 
-// JoinConfig returns the TLS configuration for a node that has only a join token.
-// The node sends no data until the server has presented the root that the token
-// pins, and a manager's certificate signed by it.
+// JoinConfig returns the TLS configuration for a node that has only a join token. The node sends no data
+// until the server has presented both the root certificate that the token pins and a manager certificate
+// signed by that root.
 func JoinConfig(protocol string, token Token) *tls.Config {
 	return pinnedConfig(protocol, func(cs tls.ConnectionState) error {
 		_, err := PinnedRoot(&cs, token)
@@ -228,7 +232,8 @@ func JoinConfig(protocol string, token Token) *tls.Config {
 	})
 }
 
-// AnyNodeConfig is JoinConfig for a server that may be a worker, which must not get the token.
+// AnyNodeConfig is like JoinConfig but also accepts a worker as the server. The caller must not send the join
+// token to a worker.
 func AnyNodeConfig(protocol string, token Token) *tls.Config {
 	return pinnedConfig(protocol, func(cs tls.ConnectionState) error {
 		if _, err := PinnedRoot(&cs, token); !errors.Is(err, ErrNotManager) {
@@ -238,7 +243,8 @@ func AnyNodeConfig(protocol string, token Token) *tls.Config {
 	})
 }
 
-// ErrNotManager means that a server is a node of the token's cluster, but a worker.
+// ErrNotManager means that the server belongs to the cluster that the join token is for, but is a worker
+// rather than a manager.
 var ErrNotManager = errors.New("is not a manager; join through a manager")
 
 func pinnedConfig(protocol string, verify func(tls.ConnectionState) error) *tls.Config {
@@ -246,14 +252,13 @@ func pinnedConfig(protocol string, verify func(tls.ConnectionState) error) *tls.
 		MinVersion:                  tls.VersionTLS13,
 		NextProtos:                  []string{protocol},
 		DynamicRecordSizingDisabled: true,
-		InsecureSkipVerify:          true, // replaced by VerifyConnection
+		InsecureSkipVerify:          true, // VerifyConnection verifies the server instead.
 		VerifyConnection:            verify,
 	}
 }
 
-// PinnedRoot returns the root that the token pins from the server's certificates,
-// after verifying that the server's own certificate is signed by it and is a
-// manager's.
+// PinnedRoot returns the root certificate in the server's chain that the join token pins. It first verifies
+// that the server's own certificate is signed by that root and has the manager role.
 func PinnedRoot(cs *tls.ConnectionState, token Token) (*x509.Certificate, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return nil, errNoPeerCertificate
@@ -265,7 +270,7 @@ func PinnedRoot(cs *tls.ConnectionState, token Token) (*x509.Certificate, error)
 		pool := x509.NewCertPool()
 		pool.AddCert(root)
 		if _, err := verifyChain(cs.PeerCertificates, pool, x509.ExtKeyUsageServerAuth, time.Now()); err != nil {
-			return nil, fmt.Errorf("verify the manager to join: %w: %w", err, errdefs.ErrUnauthenticated)
+			return nil, fmt.Errorf("verify the certificate of the manager to join: %w: %w", err, errdefs.ErrUnauthenticated)
 		}
 		id, err := CertificateIdentity(cs.PeerCertificates[0])
 		if err != nil {
@@ -277,8 +282,12 @@ func PinnedRoot(cs *tls.ConnectionState, token Token) (*x509.Certificate, error)
 		return root, nil
 	}
 	if _, err := CertificateIdentity(cs.PeerCertificates[0]); err != nil {
-		return nil, fmt.Errorf("what answers there is no node of a swarm, its certificate is for %q: check address and port; in a network with a login page (captive portal), log in first: %w",
+		return nil, fmt.Errorf("the server at that address is not a swarm node (its certificate is for %q): "+
+			"check the address and port; in a network with a login page (captive portal), log in first: %w",
 			cs.PeerCertificates[0].Subject.CommonName, errdefs.ErrPermissionDenied)
 	}
-	return nil, fmt.Errorf(`remote CA does not match fingerprint: join token is for another cluster, or from before this cluster's root certificate was rotated: get the current one with "shoal swarm join-token" on a manager: %w`, errdefs.ErrPermissionDenied)
+	return nil, fmt.Errorf(
+		`remote CA does not match fingerprint: join token is for another cluster, or from before this cluster's root certificate was rotated: get the current token with "shoal swarm join-token" on a manager: %w`,
+		errdefs.ErrPermissionDenied,
+	)
 }

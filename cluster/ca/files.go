@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
-	"shoal/internal/atomicfile"
-	"shoal/internal/secret"
 )
 
 // The files in a node's tls directory.
@@ -21,26 +21,25 @@ const (
 	certFile = "node.crt"
 	keyFile  = "node.key"
 
-	// nextKeyFile has the key of a renewed certificate until that certificate is in
-	// place. See Save.
+	// nextKeyFile holds the private key of a renewed certificate until that certificate has been written. See Save.
 	nextKeyFile = "node.key.next"
 )
 
-// Save writes a bundle so that a crash at any time leaves a usable pair: it writes
-// the new key under a temporary name, replaces the certificate, and then renames
-// the key. Load finishes an interrupted Save.
+// Save writes a certificate bundle so that a crash at any point leaves a matching key and certificate. It
+// writes the new key under a temporary name, replaces the certificate, and then renames the key. Load
+// completes an interrupted Save.
 //
-// The key is sealed with the node's data key. A worker has none (nil), because
-// there would be no one to unlock it.
+// The private key is encrypted with the node's data key. On a worker the data key is nil, because no operator
+// would be there to unlock a worker.
 func Save(dir string, b Bundle, key *seal.Key) error {
 	if _, err := parseBundle(b); err != nil {
-		return fmt.Errorf("save key material in %s: %w", dir, err)
+		return fmt.Errorf("save the node's certificates and key in %s: %w", dir, err)
 	}
 	if key != nil {
 		b.KeyPEM = secret.NewBytes(pem.EncodeToMemory(&pem.Block{Type: sealedKeyBlock, Bytes: key.Seal(keyPlace, b.KeyPEM.Reveal())}))
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make tls directory: %w", err)
+		return fmt.Errorf("create the tls directory: %w", err)
 	}
 	for _, f := range []struct {
 		name string
@@ -53,17 +52,17 @@ func Save(dir string, b Bundle, key *seal.Key) error {
 	return adoptNextKey(dir)
 }
 
-// sealedKeyBlock is the PEM type of a sealed node key.
+// sealedKeyBlock is the PEM block type of an encrypted node key.
 const sealedKeyBlock = "SHOAL SEALED PRIVATE KEY"
 
-// keyPlace is the same for both key files, because the next key is renamed without
-// sealing it again.
+// keyPlace is the encryption context of the node key. Both key files use the same context, because the new
+// key file is renamed without being encrypted again.
 var keyPlace = seal.Place{Kind: seal.KindNodeKey}
 
-// ErrKeySealed means that loading a node's key needs the data key.
-var ErrKeySealed = errdefs.ErrFailedPrecondition.WithMessage("the node key is sealed")
+// ErrKeySealed means that the node's private key is encrypted and cannot be loaded without the data key.
+var ErrKeySealed = errdefs.ErrFailedPrecondition.WithMessage("the node's private key is encrypted and cannot be read without the data key")
 
-// openKey returns the PEM of a key file, unsealed if necessary.
+// openKey returns the PEM content of a key file, decrypting it if necessary.
 func openKey(data []byte, key *seal.Key) ([]byte, error) {
 	block, _ := pem.Decode(data)
 	if block == nil || block.Type != sealedKeyBlock {
@@ -74,22 +73,21 @@ func openKey(data []byte, key *seal.Key) ([]byte, error) {
 	}
 	plain, err := key.Open(keyPlace, block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("open the node key: %w", err)
+		return nil, fmt.Errorf("decrypt the node key: %w", err)
 	}
 	return plain, nil
 }
 
 func adoptNextKey(dir string) error {
 	if err := os.Rename(filepath.Join(dir, nextKeyFile), filepath.Join(dir, keyFile)); err != nil {
-		return fmt.Errorf("put the new node key in place: %w", err)
+		return fmt.Errorf("rename the new node key file: %w", err)
 	}
 	return atomicfile.SyncDir(dir)
 }
 
-// Load reads what Save wrote. If files are missing, the error is
-// errdefs.ErrNotFound: the node has not joined a cluster. If the key is sealed and
-// the data key is nil, the error is ErrKeySealed. Other errors name the directory
-// and the remedy.
+// Load reads the certificates and key that Save wrote. If files are missing, which means that the node has
+// not joined a cluster, the error is errdefs.ErrNotFound. If the private key is encrypted and the data key is
+// nil, the error is ErrKeySealed. Other errors name the directory and say how to recover.
 func Load(dir string, key *seal.Key) (*Credentials, error) {
 	var b Bundle
 	for _, f := range []struct {
@@ -101,13 +99,13 @@ func Load(dir string, key *seal.Key) (*Credentials, error) {
 			return nil, fmt.Errorf("no %s in %s: %w", f.name, dir, errdefs.ErrNotFound)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("load key material: %w", err)
+			return nil, fmt.Errorf("load the node's certificates and key: %w", err)
 		}
 		*f.data = data
 	}
 
-	// If a crash came between the two renames, the certificate's key is still in
-	// nextKeyFile.
+	// If Save crashed after replacing the certificate but before renaming the key, the certificate's key is
+	// still in nextKeyFile.
 	var firstErr error
 	for _, name := range []string{keyFile, nextKeyFile} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
@@ -115,7 +113,7 @@ func Load(dir string, key *seal.Key) (*Credentials, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("load key material: %w", err)
+			return nil, fmt.Errorf("load the node's certificates and key: %w", err)
 		}
 		keyPEM, err := openKey(data, key)
 		b.KeyPEM = secret.NewBytes(keyPEM)
@@ -141,18 +139,19 @@ func Load(dir string, key *seal.Key) (*Credentials, error) {
 	if errors.Is(firstErr, ErrKeySealed) {
 		return nil, firstErr
 	}
-	return nil, fmt.Errorf("key material in %s is damaged (%w); move the data directory away and join again, or restore a backup (shoal backup restore)", dir, firstErr)
+	return nil, fmt.Errorf("the certificate or key material in %s is damaged (%w); "+
+		"move the data directory away and join again, or restore a backup (shoal backup restore)", dir, firstErr)
 }
 
-// ReadIdentity returns the identity in a directory's certificate, which is never
-// sealed.
+// ReadIdentity returns the node identity from the certificate in a directory. The certificate is never
+// encrypted, so no data key is needed.
 func ReadIdentity(dir string) (Identity, error) {
 	data, err := os.ReadFile(filepath.Join(dir, certFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, fmt.Errorf("no %s in %s: %w", certFile, dir, errdefs.ErrNotFound)
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("load key material: %w", err)
+		return Identity{}, fmt.Errorf("load the node's certificate: %w", err)
 	}
 	chain, err := ParseCertificates(data)
 	var id Identity
@@ -160,7 +159,8 @@ func ReadIdentity(dir string) (Identity, error) {
 		id, err = CertificateIdentity(chain[0])
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("key material in %s is damaged (%w); move the data directory away and join again, or restore a backup (shoal backup restore)", dir, err)
+		return Identity{}, fmt.Errorf("the certificate or key material in %s is damaged (%w); "+
+			"move the data directory away and join again, or restore a backup (shoal backup restore)", dir, err)
 	}
 	return id, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Role is a node's role in its certificate. The values are Swarm's.
+// Role is a node's role as recorded in its certificate. The values are the same as in Docker Swarm.
 type Role string
 
 const (
@@ -24,9 +24,9 @@ type Identity struct {
 	NodeID    string
 	Role      Role
 	ClusterID string
-	// Since is the last index of the managers' log when the certificate was issued.
-	// Only a manager whose own log goes beyond that can know whether the node was
-	// removed or demoted since.
+	// Since is the last index of the managers' raft log at the time the certificate was issued. Only a
+	// manager whose own log extends beyond that index can know whether the node has been removed or demoted
+	// since then.
 	Since uint64
 }
 
@@ -52,9 +52,9 @@ func (id Identity) validate() error {
 	return nil
 }
 
-// CertificateIdentity returns the identity in a certificate. It does not check the
-// signature. It refuses repeated fields: two readers that choose differently would
-// see different roles.
+// CertificateIdentity returns the node identity in a certificate, without checking the signature. It rejects
+// certificates with repeated subject fields, because two parsers that pick different values would see
+// different roles.
 func CertificateIdentity(cert *x509.Certificate) (Identity, error) {
 	s := cert.Subject
 	if len(s.OrganizationalUnit) != 1 || len(s.Organization) != 1 {
@@ -71,8 +71,8 @@ func CertificateIdentity(cert *x509.Certificate) (Identity, error) {
 	return id, nil
 }
 
-// ErrNoCertificate means that the peer presented no certificate. Only a joining
-// node, or one whose certificate has expired, has a reason for that.
+// ErrNoCertificate means that the peer presented no certificate. That is legitimate only for a node that is
+// joining or whose certificate has expired.
 var ErrNoCertificate = fmt.Errorf("no client certificate: %w", errdefs.ErrUnauthenticated)
 
 // PeerIdentity returns the identity of the peer of an incoming connection. It
@@ -88,8 +88,7 @@ func PeerIdentity(cs *tls.ConnectionState) (Identity, error) {
 	return CertificateIdentity(cs.PeerCertificates[0])
 }
 
-// Peer is the identity that the caller expects of a server. An empty field allows
-// any.
+// Peer is the identity that the caller expects a server to have. An empty field matches any value.
 type Peer struct {
 	NodeID string
 	Role   Role
@@ -108,6 +107,5 @@ func (p Peer) check(id Identity, clusterID string) error {
 	return nil
 }
 
-// errNoPeerCertificate cannot happen in TLS, where a server always presents a
-// certificate.
-var errNoPeerCertificate = errors.New("peer showed no certificate")
+// errNoPeerCertificate should never occur, because a TLS server always presents a certificate.
+var errNoPeerCertificate = errors.New("peer presented no certificate")

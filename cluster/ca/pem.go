@@ -41,8 +41,8 @@ func encodeCertificates(certs ...*x509.Certificate) []byte {
 	return out
 }
 
-// parseKey parses a private key: PKCS #8, which shoal writes, or an older format
-// that a user's root may have.
+// parseKey parses a private key in PKCS #8, which is the format that shoal writes, or in an older format that
+// a user-provided root CA key may use.
 func parseKey(data []byte) (crypto.Signer, error) {
 	var key any
 	var err error
@@ -56,14 +56,14 @@ func parseKey(data []byte) (crypto.Signer, error) {
 	case block.Type == "RSA PRIVATE KEY":
 		key, err = x509.ParsePKCS1PrivateKey(block.Bytes)
 	default:
-		return nil, fmt.Errorf("expected a PEM private key, not encrypted, found a %q block: %w", block.Type, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("expected an unencrypted PEM private key, found a %q block: %w", block.Type, errdefs.ErrInvalidArgument)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("parse private key: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("private key cannot sign: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("the private key cannot be used for signing: %w", errdefs.ErrInvalidArgument)
 	}
 	return signer, nil
 }

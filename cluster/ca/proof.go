@@ -13,27 +13,28 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Proof replaces the client certificate of a node whose certificate has expired: it
-// has that certificate, and a signature by its key that is valid only for one TLS
-// connection and one signing request.
+// Proof authenticates a node whose certificate has expired, in place of a TLS client certificate. It contains
+// the expired certificate and a signature made with the certificate's key. The signature is valid for only
+// one TLS connection and one signing request.
 type Proof struct {
 	Chain     []byte // PEM: the expired certificate, then any intermediates
-	Request   []byte // PEM: the signing request for the new one
+	Request   []byte // the signing request for the new certificate, in PEM format
 	Signature []byte // ASN.1, ECDSA over SHA-256
 }
 
 const (
-	// proofContext separates this signature from all others made with the key;
-	// those of TLS itself begin with 64 spaces.
+	// proofContext is a prefix that distinguishes proof signatures from all other signatures made with the
+	// node's key. The data that TLS itself signs begins with 64 spaces.
 	proofContext = "shoal: renew an expired node certificate\x00"
 	proofLabel   = "EXPORTER-shoal-renew-expired"
 
-	// maxChain is more than a chain needs: there is one intermediate during a root
-	// rotation.
+	// maxChain is the maximum length of a certificate chain. The limit is generous: a chain has only one
+	// intermediate certificate, during a root CA rotation.
 	maxChain = 4
 )
 
-// Prove creates the proof for one connection.
+// Prove creates a proof that this node holds the key of its expired certificate. The proof is valid only on
+// the given TLS connection.
 func (c *Credentials) Prove(cs *tls.ConnectionState, request []byte) (*Proof, error) {
 	m := c.current.Load()
 	digest, err := proofDigest(cs, request)
@@ -42,7 +43,7 @@ func (c *Credentials) Prove(cs *tls.ConnectionState, request []byte) (*Proof, er
 	}
 	signer, ok := m.cert.PrivateKey.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("node key cannot sign: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("the node key cannot be used for signing: %w", errdefs.ErrInvalidArgument)
 	}
 	signature, err := signer.Sign(rand.Reader, digest, crypto.SHA256)
 	if err != nil {
@@ -51,16 +52,16 @@ func (c *Credentials) Prove(cs *tls.ConnectionState, request []byte) (*Proof, er
 	return &Proof{Chain: m.bundle.CertPEM, Request: request, Signature: signature}, nil
 }
 
-// proofDigest returns the digest to sign. The exporter value is known only to the
-// two ends of the connection and differs on each, so an intercepted or forwarded
-// proof is worthless.
+// proofDigest returns the digest that a Proof signs. The digest includes a TLS exporter value, which is
+// unique to the connection and known only to its two endpoints, so an intercepted or forwarded proof is
+// useless.
 func proofDigest(cs *tls.ConnectionState, request []byte) ([]byte, error) {
 	if cs == nil || !cs.HandshakeComplete || cs.Version < tls.VersionTLS13 {
-		return nil, fmt.Errorf("a proof needs a TLS 1.3 connection: %w", errdefs.ErrUnauthenticated)
+		return nil, fmt.Errorf("proving possession of the node key requires a TLS 1.3 connection: %w", errdefs.ErrUnauthenticated)
 	}
 	binding, err := cs.ExportKeyingMaterial(proofLabel, nil, sha256.Size)
 	if err != nil {
-		return nil, fmt.Errorf("bind the proof to the connection: %w", err)
+		return nil, fmt.Errorf("bind the proof of key possession to the TLS connection: %w", err)
 	}
 	h := sha256.New()
 	h.Write([]byte(proofContext))
@@ -70,20 +71,20 @@ func proofDigest(cs *tls.ConnectionState, request []byte) ([]byte, error) {
 	return h.Sum(nil), nil
 }
 
-// Verify returns the node and the key that made the proof. Everything but the date
-// must be valid: the certificate is signed by one of the roots, for this cluster,
-// and expired, and the key is proven on this connection. The caller must check that
-// the node is still a member, and that this is still its key.
+// Verify checks a proof and returns the identity of the node and the ID of the key that made it. The
+// certificate must be expired but otherwise valid: signed by one of the root CAs and issued for this cluster.
+// The signature must prove possession of the key on this connection. The caller must check that the node is
+// still a cluster member and that the key is still the node's key.
 func (p *Proof) Verify(cs *tls.ConnectionState, roots []*x509.Certificate, clusterID string, now time.Time) (id Identity, keyID string, err error) {
 	fail := func(kind error, format string, args ...any) (Identity, string, error) {
 		return Identity{}, "", fmt.Errorf("renew an expired certificate: %s: %w", fmt.Sprintf(format, args...), kind)
 	}
 	chain, err := ParseCertificates(p.Chain)
 	if err != nil {
-		return fail(err, "read it")
+		return fail(err, "parse the certificate")
 	}
 	if len(chain) > maxChain {
-		return fail(errdefs.ErrInvalidArgument, "%d certificates are too many", len(chain))
+		return fail(errdefs.ErrInvalidArgument, "the chain is too long: it has %d certificates", len(chain))
 	}
 	leaf := chain[0]
 	pool := x509.NewCertPool()
@@ -91,25 +92,27 @@ func (p *Proof) Verify(cs *tls.ConnectionState, roots []*x509.Certificate, clust
 		pool.AddCert(r)
 	}
 	if _, err := verifyChain(chain, pool, x509.ExtKeyUsageClientAuth, leaf.NotAfter); err != nil {
-		return fail(errdefs.ErrPermissionDenied, "it was not signed by this cluster's authority (%v)", err)
+		return fail(errdefs.ErrPermissionDenied, "the certificate was not signed by this cluster's certificate authority (%v)", err)
 	}
 	if id, err = CertificateIdentity(leaf); err != nil {
 		return fail(errdefs.ErrPermissionDenied, "%v", err)
 	}
 	switch pub, ok := leaf.PublicKey.(*ecdsa.PublicKey); {
 	case id.ClusterID != clusterID:
-		return fail(errdefs.ErrPermissionDenied, "node %s is of cluster %s", id.NodeID, id.ClusterID)
+		return fail(errdefs.ErrPermissionDenied, "node %s belongs to another cluster (%s)", id.NodeID, id.ClusterID)
 	case now.Before(leaf.NotBefore):
-		return fail(errdefs.ErrFailedPrecondition, "that of node %s is not valid before %s; are the clocks right?", id.NodeID, leaf.NotBefore.UTC().Format(time.RFC3339))
+		return fail(errdefs.ErrFailedPrecondition, "the certificate of node %s is not valid before %s; "+
+			"check that the clocks of the nodes are correct", id.NodeID, leaf.NotBefore.UTC().Format(time.RFC3339))
 	case !now.After(leaf.NotAfter):
-		return fail(errdefs.ErrFailedPrecondition, "that of node %s is valid until %s; are the clocks right?", id.NodeID, leaf.NotAfter.UTC().Format(time.RFC3339))
+		return fail(errdefs.ErrFailedPrecondition, "the certificate of node %s has not expired and is valid until %s; "+
+			"check that the clocks of the nodes are correct", id.NodeID, leaf.NotAfter.UTC().Format(time.RFC3339))
 	default:
 		digest, err := proofDigest(cs, p.Request)
 		if err != nil {
 			return fail(errdefs.ErrUnauthenticated, "%v", err)
 		}
 		if !ok || !ecdsa.VerifyASN1(pub, digest, p.Signature) {
-			return fail(errdefs.ErrPermissionDenied, "the key of node %s was not proven on this connection", id.NodeID)
+			return fail(errdefs.ErrPermissionDenied, "node %s did not prove possession of its private key on this connection", id.NodeID)
 		}
 	}
 	return id, KeyID(leaf), nil

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// ends are the two sides of one handshake.
+// ends holds the client's and the server's connection state after a TLS handshake.
 type ends struct {
 	client, server tls.ConnectionState
-	err            error // the client's
+	err            error // The client's handshake error.
 }
 
 func handshake(t testing.TB, server, client *tls.Config) ends {
@@ -115,17 +115,17 @@ func TestProof(t *testing.T) {
 	}{
 		{"not expired", proof, &conn.server, certs(root), "c1", now, "is valid until"},
 		{"not begun", proof, &conn.server, certs(root), "c1", now.Add(-2 * day), "is not valid before"},
-		{"another cluster's name", proof, &conn.server, certs(root), "c2", later, "of cluster c1"},
-		{"another authority", alien, &conn.server, certs(root), "c1", later, "not signed by this cluster's authority"},
-		{"a root that was rotated away", proof, &conn.server, certs(foreign), "c1", later, "not signed by this cluster's authority"},
-		{"overheard on another connection", proof, &elsewhere.server, certs(root), "c1", later, "was not proven"},
-		{"for another request", &Proof{proof.Chain, otherCSR, proof.Signature}, &conn.server, certs(root), "c1", later, "was not proven"},
-		{"signed by another key", stolen, &conn.server, certs(root), "c1", later, "was not proven"},
-		{"no signature", &Proof{proof.Chain, csr, nil}, &conn.server, certs(root), "c1", later, "was not proven"},
-		{"no connection", proof, nil, certs(root), "c1", later, "needs a TLS 1.3 connection"},
+		{"another cluster's name", proof, &conn.server, certs(root), "c2", later, "belongs to another cluster (c1)"},
+		{"another authority", alien, &conn.server, certs(root), "c1", later, "not signed by this cluster's certificate authority"},
+		{"a root that was rotated away", proof, &conn.server, certs(foreign), "c1", later, "not signed by this cluster's certificate authority"},
+		{"overheard on another connection", proof, &elsewhere.server, certs(root), "c1", later, "did not prove possession"},
+		{"for another request", &Proof{proof.Chain, otherCSR, proof.Signature}, &conn.server, certs(root), "c1", later, "did not prove possession"},
+		{"signed by another key", stolen, &conn.server, certs(root), "c1", later, "did not prove possession"},
+		{"no signature", &Proof{proof.Chain, csr, nil}, &conn.server, certs(root), "c1", later, "did not prove possession"},
+		{"no connection", proof, nil, certs(root), "c1", later, "requires a TLS 1.3 connection"},
 		{"no certificate", &Proof{nil, csr, proof.Signature}, &conn.server, certs(root), "c1", later, "no PEM certificate"},
 		{"the root itself", &authority, &conn.server, certs(root), "c1", later.AddDate(30, 0, 0), "not a node certificate"},
-		{"many certificates", &Proof{[]byte(strings.Repeat(string(proof.Chain), 9)), csr, proof.Signature}, &conn.server, certs(root), "c1", later, "too many"},
+		{"many certificates", &Proof{[]byte(strings.Repeat(string(proof.Chain), 9)), csr, proof.Signature}, &conn.server, certs(root), "c1", later, "the chain is too long"},
 	} {
 		if _, _, err := c.proof.Verify(c.cs, c.roots, c.cluster, c.at); err == nil || !strings.Contains(err.Error(), c.why) {
 			t.Errorf("%s: %v", c.name, err)
@@ -133,7 +133,8 @@ func TestProof(t *testing.T) {
 	}
 }
 
-// FuzzProof: proofs come from unauthenticated connections.
+// FuzzProof fuzzes the proofs with which nodes show that they own a key, because these proofs arrive on
+// unauthenticated connections.
 func FuzzProof(f *testing.F) {
 	root := newRoot(f, "c1")
 	now := time.Now()

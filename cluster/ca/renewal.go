@@ -12,30 +12,30 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Desired is the key material that the managers want a node to have.
+// Desired describes the trusted roots and the certificate that the managers want a node to have.
 type Desired struct {
 	Roots    []byte        // PEM: the roots to trust, the current one first
 	Issuer   []byte        // PEM: the root that signs new certificates
 	Validity time.Duration // how long a certificate is valid
 }
 
-// Action is what a node should do about its key material.
+// Action says what a node must do to bring its certificate and trusted roots up to date.
 type Action struct {
-	Trust bool      // adopt Desired.Roots
+	Trust bool      // start trusting the root certificates in Desired.Roots
 	Renew bool      // request a new certificate
-	At    time.Time // when renewal is due, if nothing changes
+	At    time.Time // when the certificate is due for renewal, unless the desired settings change before then
 }
 
-// A certificate is renewed between these fractions of its life, each at its own
-// time, so that nodes that joined together do not renew together. The last fifth is
-// a reserve for when managers are down.
+// A certificate is renewed at a point between these two fractions of its lifetime. The point differs for each
+// certificate, so that nodes that joined at the same time do not all renew at the same time. The last fifth
+// of the lifetime is a reserve in case the managers are down.
 const (
 	renewFrom = 0.50
 	renewTo   = 0.80
 )
 
-// Next compares the node's key material with the desired one. w is zero until the
-// node has received the managers' state.
+// Next compares the node's certificate and trusted roots with the desired state w, and returns the action to
+// take. w is the zero value until the node has received the desired state from the managers.
 func (c *Credentials) Next(w Desired, now time.Time) Action {
 	m := c.current.Load()
 	leaf := m.cert.Leaf
@@ -48,16 +48,16 @@ func (c *Credentials) Next(w Desired, now time.Time) Action {
 	return a
 }
 
-// renewAt returns when to renew: between renewFrom and renewTo of the certificate's
-// life, or of the desired one if that is shorter. The exact time depends on the
-// serial number, so it is always the same for one certificate.
+// renewAt returns when to renew a certificate: between the fractions renewFrom and renewTo of its lifetime,
+// or of the desired lifetime if that is shorter. The exact time is derived from the serial number, so it is
+// always the same for a given certificate.
 func renewAt(leaf *x509.Certificate, wanted time.Duration) time.Time {
 	issued := leaf.NotBefore.Add(backdate)
 	life := leaf.NotAfter.Sub(issued)
 	if wanted > 0 {
 		life = min(life, wanted)
 	}
-	var draw float64 // in [0, 1)
+	var draw float64 // a pseudo-random fraction in the range [0, 1)
 	for _, b := range sha256.Sum256(leaf.SerialNumber.Bytes()) {
 		draw = (draw + float64(b)) / 256
 	}
@@ -77,16 +77,16 @@ func (c *Credentials) Trusts(root *x509.Certificate) bool {
 	return false
 }
 
-// SelfRenew signs this node's certificate again, with the same key, name and role
-// but a new expiry. It is for managers, which have the root's key, if no other
-// manager can renew it.
+// SelfRenew signs this node's certificate again with the same key, name and role but a new expiry. Only
+// managers can do this, because they have the root CA key. It is used when no other manager can renew the
+// certificate.
 //
-// The new certificate begins when the old one did. So if a manager starts with its
-// clock years ahead, its certificate is still valid after the clock is corrected.
+// The new certificate keeps the start time of the old certificate. So if a manager starts with its clock set
+// years ahead, its certificate is still valid after the clock is corrected.
 func (c *Credentials) SelfRenew(root *Root, validity time.Duration, now time.Time) (Bundle, error) {
 	m := c.current.Load()
 	if !c.Trusts(root.Cert) {
-		return Bundle{}, fmt.Errorf("this node does not trust that root: %w", errdefs.ErrFailedPrecondition)
+		return Bundle{}, fmt.Errorf("this node does not trust the given root certificate: %w", errdefs.ErrFailedPrecondition)
 	}
 	pub, ok := m.cert.Leaf.PublicKey.(*ecdsa.PublicKey)
 	if !ok || m.identity.Role != RoleManager {

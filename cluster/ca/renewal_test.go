@@ -18,7 +18,7 @@ import (
 	"github.com/containerd/errdefs"
 	"pgregory.net/rapid"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 var worker = Identity{NodeID: "w1", Role: RoleWorker, ClusterID: "c1"}
@@ -88,9 +88,8 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// TestRenewalIsInTime: whatever its life, a certificate is renewed between 50% and
-// 80% of it, at a time that is fixed for the certificate but differs between
-// certificates.
+// TestRenewalIsInTime checks that a certificate of any lifetime is renewed after 50% to 80% of that lifetime.
+// The renewal time must be fixed for each certificate but differ between certificates.
 func TestRenewalIsInTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		life := time.Duration(rapid.Int64Range(int64(time.Hour), int64(10*365*24*time.Hour)).Draw(t, "life"))
@@ -123,8 +122,8 @@ func TestRenewalIsInTime(t *testing.T) {
 	}
 }
 
-// TestCrossSigning: at each stage of a rotation all nodes trust each other, and a
-// machine can join with a token for either root.
+// TestCrossSigning checks that at each stage of a root CA rotation, all nodes trust each other and a machine
+// can join with a token for either the old or the new root.
 func TestCrossSigning(t *testing.T) {
 	old, next := newRoot(t, "c1"), newRoot(t, "c1")
 	now := time.Now()
@@ -175,7 +174,7 @@ func TestCrossSigning(t *testing.T) {
 	if cs := handshake(t, server, JoinConfig("h2", Token{Digest: Digest(newRoot(t, "c1").Cert), Secret: NewSecret()})); !errdefs.IsPermissionDenied(cs.err) || !strings.Contains(cs.err.Error(), "rotated") {
 		t.Errorf("join by a token of an older root: %v", cs.err)
 	}
-	// A cross-signature is valid for the next root only.
+	// A cross-signed certificate is valid only for the new root CA.
 	certs, err := ParseCertificates(crossSigned)
 	if err != nil || !certs[0].MaxPathLenZero || string(certs[0].RawSubject) != string(next.Cert.RawSubject) {
 		t.Errorf("%+v, %v", certs[0], err)
@@ -204,8 +203,8 @@ func TestOwnRoot(t *testing.T) {
 		why    string
 	}{
 		{"good", func(*x509.Certificate) {}, false, ""},
-		{"no authority", func(c *x509.Certificate) { c.IsCA = false }, false, "not an authority"},
-		{"may not sign", func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageCRLSign }, false, "may not sign"},
+		{"no authority", func(c *x509.Certificate) { c.IsCA = false }, false, "not a CA certificate"},
+		{"may not sign", func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageCRLSign }, false, "is not allowed to sign"},
 		{"path length 0", func(c *x509.Certificate) { c.MaxPathLenZero = true }, false, "path length 0"},
 		{"not yet", func(c *x509.Certificate) { c.NotBefore = now.Add(time.Hour) }, false, "not valid before"},
 		{"too short", func(c *x509.Certificate) { c.NotAfter = now.Add(time.Hour) }, false, "expires at"},
@@ -241,19 +240,19 @@ func TestOwnRoot(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
-		credentials(t, root, worker, time.Hour, now) // it can sign, and the certificate is valid
+		// Check that the root CA can sign a certificate and that the signed certificate is valid.
+		credentials(t, root, worker, time.Hour, now)
 		if _, err := ParseUserRoot(append(certPEM, certPEM...), key, time.Hour, now); err == nil {
 			t.Error("two certificates were taken for one root")
 		}
 	}
 }
 
-// FuzzOwnRoot: a root that is accepted must be able to do everything that a cluster
-// needs of it.
+// FuzzOwnRoot checks that any user-supplied root CA that passes validation supports every operation that a
+// cluster needs.
 func FuzzOwnRoot(f *testing.F) {
 	now := time.Now()
-	// One key for all processes: the process that runs the seeds is not the one
-	// that created them.
+	// Use a fixed key for all fuzzing processes, because the seeds are created by one process and run by another.
 	key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), bytes.Repeat([]byte{1}, 32))
 	if err != nil {
 		f.Fatal(err)

@@ -10,64 +10,65 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
-	"shoal/internal/api"
-	"shoal/internal/notify"
-	"shoal/internal/secret"
 )
 
 const (
-	// checkEvery bounds how long the renewer waits for a timer, because timers stop
-	// while the machine sleeps.
+	// checkEvery is the longest time that the certificate renewer waits between checks. A single long timer
+	// is not enough, because timers stop while the machine is suspended.
 	checkEvery = time.Minute
 	// The backoff after a failed renewal.
 	minRenewPause = time.Second
 	maxRenewPause = time.Minute
-	// askTimeout bounds one attempt to renew. After that, a manager whose
-	// certificate has expired signs its own.
+	// askTimeout limits one attempt to renew the certificate through the managers. After the timeout, a
+	// manager whose certificate has expired signs a new certificate itself.
 	askTimeout = 10 * time.Second
 )
 
 // RenewerConfig configures a Renewer.
 type RenewerConfig struct {
-	Dir         string // directory of the key material
+	Dir         string // the directory that holds the node's certificates and key
 	Credentials *Credentials
-	Key         *seal.Key // seals a manager's key on disk; nil on a worker
+	Key         *seal.Key // encrypts a manager's private key on disk; nil on a worker
 
-	// Renew requests a certificate from the managers with the current certificate,
-	// Prove with a proof of the key if that has expired. Both return roots and
-	// certificate.
+	// Renew and Prove both request a new certificate from the managers, and return the root certificates and
+	// the new certificate. Renew authenticates with the current certificate. Prove is for an expired
+	// certificate, and authenticates by proving possession of the key.
 	Renew, Prove func(ctx context.Context, request []byte) (Bundle, error)
-	// Own returns the cluster's state on a manager, which can sign its own
-	// certificate if no other manager answers; nil on a worker.
+	// Own returns this manager's local copy of the cluster object, which contains the root CA, so that the
+	// manager can sign its own certificate if no other manager responds. Own is nil on a worker.
 	Own func() (*api.Cluster, error)
 
 	Log *zap.Logger
 }
 
-// Renewer keeps this node's certificate valid, and its trusted roots as the
-// managers want them. Open connections stay open: they were verified when they were
-// made.
+// Renewer keeps this node's certificate valid and keeps its trusted root certificates in sync with the
+// managers. Existing connections stay open after a change, because they were verified when they were
+// established.
 type Renewer struct {
 	cfg   RenewerConfig
 	creds *Credentials
 	log   *zap.Logger
 
-	changed notify.Chan
-	news    notify.Chan
-	mu      sync.Mutex
-	wanted  Desired
+	changed        notify.Chan
+	desiredChanged notify.Chan
+	mu             sync.Mutex
+	wanted         Desired
 }
 
 // NewRenewer returns a Renewer; Run starts it.
 func NewRenewer(cfg RenewerConfig) *Renewer {
-	return &Renewer{cfg: cfg, creds: cfg.Credentials, log: cfg.Log.Named("certificate"), changed: notify.NewChan(), news: notify.NewChan()}
+	return &Renewer{cfg: cfg, creds: cfg.Credentials, log: cfg.Log.Named("certificate"), changed: notify.NewChan(), desiredChanged: notify.NewChan()}
 }
 
-// Changed returns a channel that receives after the key material was replaced.
+// Changed returns a channel that receives a value after the node's certificate or trusted roots have been replaced.
 func (k *Renewer) Changed() <-chan struct{} { return k.changed }
 
-// Set stores the key material that the managers want.
+// Set records the trusted roots, issuer and certificate lifetime that the managers want this node to use.
 func (k *Renewer) Set(t *api.Trust) {
 	if t == nil {
 		return
@@ -75,34 +76,35 @@ func (k *Renewer) Set(t *api.Trust) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.wanted = Desired{Roots: t.Roots, Issuer: t.Issuer, Validity: t.Validity}
-	k.news.Notify()
+	k.desiredChanged.Notify()
 }
 
-// Run renews certificate and roots when due, until ctx ends.
+// Run renews the certificate and updates the trusted roots when needed, until ctx is canceled.
 func (k *Renewer) Run(ctx context.Context) error {
-	pause := minRenewPause
+	backoff := reconcile.Backoff{Min: minRenewPause, Max: maxRenewPause}
 	for {
 		wait, err := k.step(ctx)
 		if err != nil && ctx.Err() == nil {
-			expiry := k.creds.Expiry()
-			k.log.Warn("cannot renew this node's certificate; retrying", zap.Error(err), zap.Time("expires", expiry), zap.Duration("pause", pause))
-			wait, pause = pause, min(2*pause, maxRenewPause)
+			wait = backoff.Next()
+			k.log.Warn("cannot renew this node's certificate; retrying",
+				zap.Error(err), zap.Time("expires", k.creds.Expiry()), zap.Duration("pause", wait))
 		} else {
-			pause = minRenewPause
+			backoff.Reset()
 		}
 		again := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 			again.Stop()
 			return ctx.Err()
-		case <-k.news:
+		case <-k.desiredChanged:
 		case <-again.C:
 		}
 		again.Stop()
 	}
 }
 
-// step does what is due and returns when to check again.
+// step updates the trusted roots and renews the certificate if needed. It returns how long to wait before
+// checking again.
 func (k *Renewer) step(ctx context.Context) (time.Duration, error) {
 	k.mu.Lock()
 	wanted := k.wanted
@@ -113,8 +115,8 @@ func (k *Renewer) step(ctx context.Context) (time.Duration, error) {
 		b := k.creds.Bundle()
 		b.CAPEM = wanted.Roots
 		if err := k.use(b); err != nil {
-			// The current certificate is not signed by the new roots. A new
-			// certificate comes with its matching roots.
+			// The current certificate is not signed by the new root CAs. Request a new certificate, which is
+			// delivered together with the matching root certificates.
 			k.log.Warn("cannot use the cluster's new root certificates with the current node certificate", zap.Error(err))
 			a.Renew = true
 		} else {
@@ -130,15 +132,15 @@ func (k *Renewer) step(ctx context.Context) (time.Duration, error) {
 	return max(min(a.At.Sub(now), checkEvery), minRenewPause), nil
 }
 
-// replace gets a new certificate from the managers, or signs it if this is a
-// manager, its certificate has expired, and no other manager answers.
+// replace gets a new node certificate from the managers. If this node is a manager, its certificate has
+// expired and no other manager responds, the node signs the certificate itself.
 func (k *Renewer) replace(ctx context.Context) error {
 	request, key, err := NewRequest()
 	if err != nil {
 		return err
 	}
 	expired := k.creds.Expired(time.Now())
-	b, err := k.ask(ctx, request, expired)
+	b, err := k.requestCertificate(ctx, request, expired)
 	if err != nil {
 		if expired && k.cfg.Own != nil && ctx.Err() == nil {
 			cl, own := k.cfg.Own()
@@ -161,9 +163,9 @@ func (k *Renewer) replace(ctx context.Context) error {
 		return err
 	}
 	if have := k.creds.Identity().Role; id.Role != have {
-		// The state with the new role leads to a role change, and that to a new
-		// certificate.
-		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("this node is a %s, and is to become a %s first", have, id.Role))
+		// The certificate is for a role that this node does not have yet. When the node receives the cluster
+		// state with its new role, it changes roles and gets a new certificate as part of that change.
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("this node is still a %s and must finish changing its role to %s first", have, id.Role))
 	}
 	b.KeyPEM = secret.NewBytes(key)
 	if err := k.use(b); err != nil {
@@ -173,9 +175,10 @@ func (k *Renewer) replace(ctx context.Context) error {
 	return nil
 }
 
-// ask tries both ways if needed, because this node's clock and the managers' may
-// disagree on whether the certificate has expired.
-func (k *Renewer) ask(ctx context.Context, request []byte, expired bool) (Bundle, error) {
+// requestCertificate requests a new certificate from the managers. If necessary, it tries both the normal renewal and the
+// renewal of an expired certificate, because this node's clock and the managers' clocks may disagree on
+// whether the certificate has expired.
+func (k *Renewer) requestCertificate(ctx context.Context, request []byte, expired bool) (Bundle, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	first, second := k.cfg.Renew, k.cfg.Prove
@@ -193,10 +196,10 @@ func (k *Renewer) ask(ctx context.Context, request []byte, expired bool) (Bundle
 	return b, nil
 }
 
-// signOwn is the last resort of a manager whose certificate has expired, when those
-// of all others may have too, after months in which no manager ran. Like every
-// manager it has the root's key, and signs for itself with the same key and role.
-// The other managers still check whether the cluster knows this node.
+// signOwn is the last resort for a manager whose certificate has expired. After months in which no manager
+// ran, the certificates of all other managers may have expired too. Every manager has the root CA key, so
+// this manager signs a new certificate for itself with the same key and role. The other managers still check
+// that this node is a cluster member.
 func (k *Renewer) signOwn(cl *api.Cluster) error {
 	held := []api.RootCA{cl.RootCA}
 	if r := cl.RootCA.Rotation; r != nil {
@@ -205,7 +208,7 @@ func (k *Renewer) signOwn(cl *api.Cluster) error {
 	for _, h := range held {
 		root, err := ParseRoot(h.Cert, h.Key.Reveal())
 		if err != nil {
-			return fmt.Errorf("read the cluster's root: %w", err)
+			return fmt.Errorf("read the cluster's root CA: %w", err)
 		}
 		if !k.creds.Trusts(root.Cert) {
 			continue
@@ -217,13 +220,14 @@ func (k *Renewer) signOwn(cl *api.Cluster) error {
 		if err := k.use(b); err != nil {
 			return err
 		}
-		k.log.Warn("certificate had expired and no manager could renew it; signed by this manager itself", zap.Time("expires", k.creds.Expiry()))
+		k.log.Warn("this manager signed its own certificate because the certificate had expired and no manager could renew it", zap.Time("expires", k.creds.Expiry()))
 		return nil
 	}
-	return errdefs.ErrFailedPrecondition.WithMessage("this manager's certificate has expired, and it does not hold the key of a root that it trusts: move the data directory away and join again")
+	return errdefs.ErrFailedPrecondition.WithMessage("this manager's certificate has expired, and the manager does not have the " +
+		"private key of a root CA that it trusts: move the data directory away and join again")
 }
 
-// use saves new key material and switches to it.
+// use saves a new certificate bundle to disk and starts using it.
 func (k *Renewer) use(b Bundle) error {
 	if err := Save(k.cfg.Dir, b, k.cfg.Key); err != nil {
 		return err
@@ -243,10 +247,10 @@ func (k *Renewer) Due() time.Time {
 	return k.creds.Next(wanted, time.Now()).At
 }
 
-// SignOwnIfExpired lets a manager with an expired certificate sign for itself at
-// start, with the state on its own disk: the managers can agree on nothing before
-// they can connect to each other. If the disk has no state yet, the others may
-// still know this node.
+// SignOwnIfExpired lets a manager whose certificate has expired sign a new certificate for itself at startup.
+// It uses the cluster state on the manager's own disk, because the managers cannot reach consensus until they
+// can connect to each other. If the disk has no state yet, nothing is signed, since the other managers may
+// still recognize this node.
 func (k *Renewer) SignOwnIfExpired(disk func() (*api.Cluster, error)) error {
 	if !k.creds.Expired(time.Now()) {
 		return nil

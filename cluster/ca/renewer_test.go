@@ -13,23 +13,23 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
-// office plays the managers: it signs, or does not answer.
+// office is a mock of the managers. It either signs certificate requests or fails them.
 type office struct {
 	t       *testing.T
-	mu      sync.Mutex // guards what a test changes while the renewer runs
+	mu      sync.Mutex // mu guards the fields that a test changes while the certificate renewer is running.
 	root    *Root
-	next    *Root // signs, if there is one
+	next    *Root // If set, this new root CA signs the certificates.
 	life    time.Duration
 	role    Role
-	err     error // of a renewal by certificate
-	proof   error // of one by proof of the key
+	err     error // The error to return for a renewal that is authenticated with the node's certificate.
+	proof   error // The error to return for a renewal that is authenticated by proving ownership of the node's key.
 	renewed int
 	proven  int
-	own     func() (*api.Cluster, error) // the state, on a manager
+	own     func() (*api.Cluster, error) // Returns the cluster state when the node under test is a manager.
 }
 
 func newOffice(t *testing.T) *office {
@@ -100,7 +100,7 @@ func (o *office) renewer() *Renewer {
 	return k
 }
 
-// life runs a test, and the renewer in it, with simulated time.
+// life runs a test with simulated time, while a certificate renewer runs in the background.
 func life(t *testing.T, test func(t *testing.T, o *office, k *Renewer)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t)
@@ -119,8 +119,8 @@ func life(t *testing.T, test func(t *testing.T, o *office, k *Renewer)) {
 	})
 }
 
-// day is short, because the renewer checks the clock every minute and certificates
-// here are valid for 90 days.
+// day is the length of a day in these tests. It is shortened because the certificate renewer checks the clock
+// every minute and the test certificates are valid for 90 days.
 const day = 20 * time.Minute
 
 // pass advances the simulated time.
@@ -141,12 +141,13 @@ func TestRenewerRenewsInTime(t *testing.T) {
 			if o.count(&o.renewed) != before+1 || time.Until(k.creds.Expiry()) < 60*day {
 				t.Fatalf("%d renewals, expires %s", o.count(&o.renewed), k.creds.Expiry())
 			}
-			// Continue with the new root, so that each round begins with a new
-			// certificate.
+			// Switch to a new root CA so that each iteration starts with a new certificate.
 			next := newRoot(t, "c1")
 			o.set(func() { o.root, o.next = next, nil })
 			before = o.count(&o.renewed)
-			k.Set(o.trust()) // rotation complete: the certificate matches no root, and its replacement brings the new ones
+			// The root CA rotation is complete. The node's certificate matches no trusted root, so the node
+			// renews it and receives the new roots with the new certificate.
+			k.Set(o.trust())
 			synctest.Wait()
 			if o.count(&o.renewed) != before+1 || !k.creds.Trusts(next.Cert) {
 				t.Fatal("did not follow to another root")
@@ -155,7 +156,7 @@ func TestRenewerRenewsInTime(t *testing.T) {
 		if o.count(&o.proven) != 0 {
 			t.Errorf("%d proofs, and nothing had expired", o.count(&o.proven))
 		}
-		// The disk has what is in use.
+		// The credentials saved on disk must match the credentials in use.
 		saved, err := Load(k.cfg.Dir, nil)
 		if err != nil || !saved.Expiry().Equal(k.creds.Expiry()) {
 			t.Errorf("%v, %v", saved, err)
@@ -228,7 +229,8 @@ func TestRenewerTriesUntilItHears(t *testing.T) {
 	})
 }
 
-// TestRenewerAsksTheOtherWayToo: the clocks of node and managers may disagree on
+// TestRenewerAsksTheOtherWayToo checks that the certificate renewer falls back to proving ownership of its
+// key when the managers reject its certificate. The clocks of the node and the managers can disagree on
 // whether a certificate has expired.
 func TestRenewerAsksTheOtherWayToo(t *testing.T) {
 	life(t, func(t *testing.T, o *office, k *Renewer) {
@@ -240,8 +242,8 @@ func TestRenewerAsksTheOtherWayToo(t *testing.T) {
 	})
 }
 
-// TestRenewerLeavesRolesAlone: the renewer does not adopt a certificate for another
-// role; the node must change its role first.
+// TestRenewerLeavesRolesAlone checks that the certificate renewer does not start using a certificate for a
+// different node role. The node must change its role first.
 func TestRenewerLeavesRolesAlone(t *testing.T) {
 	life(t, func(t *testing.T, o *office, k *Renewer) {
 		o.set(func() { o.role = RoleManager })
@@ -278,7 +280,7 @@ func TestAManagerSignsForItselfOnlyAtTheEnd(t *testing.T) {
 		if _, err := k.step(t.Context()); err != nil || k.creds.Expired(time.Now()) {
 			t.Fatalf("%v, expires %s", err, k.creds.Expiry())
 		}
-		// It cannot sign with a root that it does not trust.
+		// A manager cannot sign its own certificate with a root CA that the manager does not trust.
 		o.root = newRoot(t, "c1")
 		if key, err = o.root.KeyPEM(); err != nil {
 			t.Fatal(err)

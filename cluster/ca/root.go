@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// DefaultNodeValidity is the same as Swarm's: 90 days.
+	// DefaultNodeValidity is the default lifetime of a node certificate: 90 days, as in Docker Swarm.
 	DefaultNodeValidity = 90 * 24 * time.Hour
 
 	rootValidity = 20 * 365 * 24 * time.Hour
 
-	// backdate lets nodes with a slow clock accept a certificate that was just
-	// signed.
+	// backdate is how far in the past a new certificate's validity starts, so that nodes whose clocks are
+	// behind accept a certificate that was just signed.
 	backdate = time.Hour
 
-	// minRSABits is the minimum for a user's RSA root.
+	// minRSABits is the minimum key size of a user-provided RSA root CA.
 	minRSABits = 2048
 )
 
@@ -37,14 +37,14 @@ type Root struct {
 	key  crypto.Signer
 }
 
-// NewRoot creates the root of a new cluster.
+// NewRoot creates the root CA of a new cluster.
 func NewRoot(clusterID string, now time.Time) (*Root, error) {
 	if clusterID == "" {
-		return nil, fmt.Errorf("a root needs a cluster ID: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("creating a root CA requires a cluster ID: %w", errdefs.ErrInvalidArgument)
 	}
 	key, err := newKey()
 	if err != nil {
-		return nil, fmt.Errorf("make root key: %w", err)
+		return nil, fmt.Errorf("generate the root CA key: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber:          newSerial(),
@@ -54,7 +54,7 @@ func NewRoot(clusterID string, now time.Time) (*Root, error) {
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign | x509.KeyUsageDigitalSignature,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
-		MaxPathLen:            1, // signs nodes and the next root: see CrossSign
+		MaxPathLen:            1, // The root CA signs node certificates and also cross-signs the next root CA; see CrossSign.
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -62,18 +62,18 @@ func NewRoot(clusterID string, now time.Time) (*Root, error) {
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read back root certificate: %w", err)
+		return nil, fmt.Errorf("parse the newly signed root certificate: %w", err)
 	}
 	return &Root{Cert: cert, key: key}, nil
 }
 
-// CrossSign signs the next root's key, so that nodes that trust only r can verify
-// certificates signed by next. The returned PEM must follow the node certificate in
-// the chain.
+// CrossSign signs the public key of the next root CA, so that nodes that trust only the current root CA can
+// verify certificates signed by the next one. The returned PEM certificate must follow the node certificate
+// in the chain.
 func (r *Root) CrossSign(next *x509.Certificate) ([]byte, error) {
 	template := &x509.Certificate{
 		SerialNumber:          newSerial(),
-		RawSubject:            next.RawSubject, // byte for byte, as names are compared
+		RawSubject:            next.RawSubject, // Copy the subject exactly, because certificate names are compared byte for byte.
 		SubjectKeyId:          next.SubjectKeyId,
 		NotBefore:             latest(r.Cert.NotBefore, next.NotBefore),
 		NotAfter:              earliest(r.Cert.NotAfter, next.NotAfter),
@@ -84,20 +84,20 @@ func (r *Root) CrossSign(next *x509.Certificate) ([]byte, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, r.Cert, next.PublicKey, r.key)
 	if err != nil {
-		return nil, fmt.Errorf("cross-sign the next root: %w", err)
+		return nil, fmt.Errorf("cross-sign the next root CA: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), nil
 }
 
-// ParseUserRoot parses a root provided by the user. It refuses a root that cannot
-// sign node certificates of the given validity, or cannot cross-sign its successor.
+// ParseUserRoot parses a root CA that the user provided. It rejects a root CA that cannot sign node
+// certificates with the given lifetime, or that cannot cross-sign the next root CA in a rotation.
 func ParseUserRoot(certPEM, keyPEM []byte, validity time.Duration, now time.Time) (*Root, error) {
 	certs, err := ParseCertificates(certPEM)
 	if err != nil {
 		return nil, fmt.Errorf("read root certificate: %w", err)
 	}
 	if len(certs) != 1 {
-		return nil, fmt.Errorf("a root is one certificate, found %d: %w", len(certs), errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("the root CA must be exactly one certificate, found %d: %w", len(certs), errdefs.ErrInvalidArgument)
 	}
 	root, err := ParseRoot(certPEM, keyPEM)
 	if err != nil {
@@ -109,27 +109,27 @@ func ParseUserRoot(certPEM, keyPEM []byte, validity time.Duration, now time.Time
 	key, isRSA := root.Cert.PublicKey.(*rsa.PublicKey)
 	switch {
 	case root.Cert.KeyUsage != 0 && root.Cert.KeyUsage&x509.KeyUsageCertSign == 0:
-		return bad("may not sign certificates (key usage)")
+		return bad("is not allowed to sign certificates (key usage)")
 	case root.Cert.MaxPathLenZero && root.Cert.MaxPathLen == 0:
-		return bad("allows no authority below it (path length 0), which it needs to vouch for its successor in a later rotation")
+		return bad("does not allow an intermediate CA (path length 0), which is required to cross-sign the next root CA in a later rotation")
 	case isRSA && key.N.BitLen() < minRSABits:
-		return bad("has a key of %d bits; %d is the least", key.N.BitLen(), minRSABits)
+		return bad("has a key of %d bits; the minimum is %d", key.N.BitLen(), minRSABits)
 	case now.Before(root.Cert.NotBefore):
 		return bad("is not valid before %s", root.Cert.NotBefore.UTC().Format(time.RFC3339))
 	case root.Cert.NotAfter.Before(now.Add(validity)):
-		return bad("expires at %s, before the first certificates of nodes do, which live for %s", root.Cert.NotAfter.UTC().Format(time.RFC3339), validity)
+		return bad("expires at %s, before the first node certificates would expire (their lifetime is %s)", root.Cert.NotAfter.UTC().Format(time.RFC3339), validity)
 	}
-	if err := root.try(validity, now); err != nil {
-		return bad("cannot be the root of a cluster (%v)", err)
+	if err := root.testSigning(validity, now); err != nil {
+		return bad("cannot be used as the root CA of a cluster (%v)", err)
 	}
 	return root, nil
 }
 
-// try signs a certificate for a trial node, cross-signs a trial root that does the
-// same, and verifies both chains. A certificate can restrict its authority in too
-// many ways to check each; and nodes that reject each other's certificates could
-// not be moved to another root either.
-func (r *Root) try(validity time.Duration, now time.Time) error {
+// testSigning tests whether a root CA is usable. It signs a certificate for a test node, cross-signs a test root CA
+// that signs another such certificate, and verifies both chains. A CA certificate can be restricted in too
+// many ways to check each one individually. The test matters because nodes that reject each other's
+// certificates could not be rotated to another root CA either.
+func (r *Root) testSigning(validity time.Duration, now time.Time) error {
 	next, err := NewRoot("trial", now)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (r *Root) try(validity time.Duration, now time.Time) error {
 	return nil
 }
 
-// ParseRoot parses the output of CertPEM and KeyPEM.
+// ParseRoot parses a root CA from its PEM certificate and PEM private key, as returned by CertPEM and KeyPEM.
 func ParseRoot(certPEM, keyPEM []byte) (*Root, error) {
 	certs, err := ParseCertificates(certPEM)
 	if err != nil {
@@ -176,7 +176,7 @@ func ParseRoot(certPEM, keyPEM []byte) (*Root, error) {
 		return nil, fmt.Errorf("read root key: %w", err)
 	}
 	if !certs[0].IsCA {
-		return nil, fmt.Errorf("certificate of %q is not an authority: %w", certs[0].Subject.CommonName, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("certificate of %q is not a CA certificate: %w", certs[0].Subject.CommonName, errdefs.ErrInvalidArgument)
 	}
 	if !samePublicKey(certs[0].PublicKey, key.Public()) {
 		return nil, fmt.Errorf("root key does not belong to the root certificate: %w", errdefs.ErrInvalidArgument)
@@ -190,8 +190,8 @@ func (r *Root) CertPEM() []byte { return encodeCertificates(r.Cert) }
 // KeyPEM returns the root key, which must never leave the managers.
 func (r *Root) KeyPEM() ([]byte, error) { return encodeKey(r.key) }
 
-// Sign issues a node certificate for the public key in a signing request. The
-// subject comes only from the caller; what the request asks for is ignored.
+// Sign issues a node certificate for the public key in a signing request. The subject is taken only from the
+// caller's arguments. Any subject or extensions in the request are ignored.
 func (r *Root) Sign(csrPEM []byte, id Identity, validity time.Duration, now time.Time) (certPEM []byte, err error) {
 	if err := id.validate(); err != nil {
 		return nil, err
@@ -214,8 +214,8 @@ func (r *Root) signNode(pub crypto.PublicKey, id Identity, notBefore, notAfter t
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), nil
 }
 
-// issue signs a certificate for a public key. cert has what differs between the
-// kinds of certificates: validity, usage, and host names.
+// issue signs a certificate for a public key. The cert template holds the fields that differ between kinds of
+// certificates: validity period, key usage and host names.
 func (r *Root) issue(pub crypto.PublicKey, id Identity, cert *x509.Certificate) (der []byte, err error) {
 	cert.SerialNumber = newSerial()
 	cert.Subject = id.subject()
@@ -225,12 +225,11 @@ func (r *Root) issue(pub crypto.PublicKey, id Identity, cert *x509.Certificate) 
 	return x509.CreateCertificate(rand.Reader, cert, r.Cert, pub, r.key)
 }
 
-// requestKey returns the public key of a signing request; nothing else in it is
-// used.
+// requestKey returns the public key in a certificate signing request. All other content of the request is ignored.
 func requestKey(csrPEM []byte) (*ecdsa.PublicKey, error) {
 	block, rest := pem.Decode(csrPEM)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" || len(rest) != 0 {
-		return nil, fmt.Errorf("not one PEM certificate request: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("expected exactly one PEM certificate request: %w", errdefs.ErrInvalidArgument)
 	}
 	csr, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
@@ -246,16 +245,16 @@ func requestKey(csrPEM []byte) (*ecdsa.PublicKey, error) {
 	return pub, nil
 }
 
-// NewRequest creates a key and a signing request for it. The request has no name:
-// the authority decides on that.
+// NewRequest creates a private key and a certificate signing request for it. The request has no subject,
+// because the certificate authority sets the subject.
 func NewRequest() (csrPEM, keyPEM []byte, err error) {
 	key, err := newKey()
 	if err != nil {
-		return nil, nil, fmt.Errorf("make node key: %w", err)
+		return nil, nil, fmt.Errorf("generate the node key: %w", err)
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make certificate request: %w", err)
+		return nil, nil, fmt.Errorf("create the certificate request: %w", err)
 	}
 	if keyPEM, err = encodeKey(key); err != nil {
 		return nil, nil, err
@@ -268,8 +267,8 @@ func newKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P25
 func newSerial() *big.Int {
 	var b [16]byte
 	rand.Read(b[:])
-	b[0] &= 0x7f // serial numbers are positive
-	b[0] |= 0x40 // and have the same length
+	b[0] &= 0x7f // Clear the top bit so that the serial number is positive.
+	b[0] |= 0x40 // Set the second bit so that all serial numbers have the same length.
 	return new(big.Int).SetBytes(b[:])
 }
 

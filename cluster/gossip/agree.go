@@ -5,23 +5,24 @@ import (
 	"time"
 )
 
-// Nodes tell each other which ones they cannot reach. So all of them probe a lost host at
-// once, and the leader knows whether only its own path is broken.
+// Nodes tell each other which nodes they cannot reach. All nodes therefore probe a failed host at the same
+// time, and the leader can tell whether only its own network path to the host is broken.
 
 const (
-	// probeHelpers is how many other nodes are asked to probe an unreachable node too.
-	// Every node that finds it unreachable asks others, so the suspicion reaches all at
-	// once, even while packet loss keeps memberlist's queues full.
+	// probeHelpers is how many other nodes are asked to also probe an unreachable node. Every node that finds
+	// the node unreachable asks further nodes, so the suspicion spreads to all nodes immediately, even while
+	// packet loss keeps memberlist's queues full.
 	probeHelpers = 8
-	// askAfter is the number of unanswered rounds after which others are asked to probe a
-	// node: in a large cluster, memberlist's news reaches the leader late.
+	// askAfter is the number of unanswered probe rounds after which other nodes are asked to probe the same
+	// node. This is needed because in a large cluster, memberlist's updates reach the leader late.
 	askAfter = 4
-	// enoughAgree is how many other nodes have to find a host unreachable to be sure.
+	// enoughAgree is how many other nodes must also find a host unreachable to confirm its failure.
 	enoughAgree = 2
 )
 
-// Lost returns since when a host has not answered this node, or zero if other nodes could
-// reach it: then only the path from here is broken. sure is set if several nodes agree.
+// Lost returns the time since which a host has not answered this node. It returns zero if other nodes could
+// still reach the host, because then only the network path from this node is broken. sure is true if several
+// nodes agree that the host is unreachable.
 func (g *Gossip) Lost(nodeID string) (since time.Time, sure bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -29,7 +30,7 @@ func (g *Gossip) Lost(nodeID string) (since time.Time, sure bool) {
 	if !ok || p.Reachability != Unreachable {
 		return time.Time{}, false
 	}
-	others := len(g.some(enoughAgree, func(o *peer) bool { return o != p }))
+	others := len(g.pickAlivePeers(enoughAgree, func(o *peer) bool { return o != p }))
 	switch agree := len(p.agree); {
 	case others == 0:
 		return p.since, false
@@ -40,9 +41,9 @@ func (g *Gossip) Lost(nodeID string) (since time.Time, sure bool) {
 	}
 }
 
-// pingMissed starts a probe if a message of memberlist says that a ping got no answer.
-// memberlist's own suspicion comes later. Nodes that are far away never answer the pings
-// of earlier releases in time.
+// pingMissed starts a probe if a memberlist message shows that a ping got no answer, which is earlier than
+// memberlist itself would suspect the node. It skips nodes with a long round-trip time, because they never
+// answer in time for the pings of nodes that run earlier releases.
 func (g *Gossip) pingMissed(msg []byte) {
 	id := missedPing(msg)
 	if id == "" {
@@ -50,28 +51,28 @@ func (g *Gossip) pingMissed(msg []byte) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p, ok := g.peers[id]; ok && p.trips.shortest() <= probeTimeout && !g.spared(p) {
+	if p, ok := g.peers[id]; ok && p.trips.shortest() <= probeTimeout && !g.isMeteredPath(p) {
 		p.pinged = true
 		g.suspect(p)
 	}
 }
 
-// askEarly asks others, managers first, to probe a node that has not answered this one so
-// far. Only the few nodes that know of a missed ping do: otherwise packet loss would make
-// all nodes ask each other.
+// askEarly asks other nodes, managers first, to probe a node that has not yet answered this node's probe.
+// Only the few nodes that know of a missed memberlist ping send this request. Otherwise packet loss would
+// make all nodes send requests to each other.
 func (g *Gossip) askEarly(p *peer) {
 	g.mu.Lock()
 	var to []netip.AddrPort
 	if p.pinged {
-		to = g.some(probeHelpers, func(o *peer) bool { return o != p && o.manager })
-		to = append(to, g.some(probeHelpers-len(to), func(o *peer) bool { return o != p && !o.manager })...)
+		to = g.pickAlivePeers(probeHelpers, func(o *peer) bool { return o != p && o.manager })
+		to = append(to, g.pickAlivePeers(probeHelpers-len(to), func(o *peer) bool { return o != p && !o.manager })...)
 	}
 	g.mu.Unlock()
-	g.tell(kindProbe, p.NodeID, to)
+	g.sendNodeID(kindProbe, p.NodeID, to)
 }
 
-// asked handles another node's request to probe a node.
-func (g *Gossip) asked(id string) {
+// handleProbeRequest handles another node's request to probe a node.
+func (g *Gossip) handleProbeRequest(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p, ok := g.peers[id]; ok {
@@ -79,35 +80,35 @@ func (g *Gossip) asked(id string) {
 	}
 }
 
-// requestProbes tells other nodes that this one finds a node unreachable: those that have
-// said so themselves, and some that may not know it yet.
+// requestProbes tells other nodes that this node cannot reach a peer. It notifies the nodes that have already
+// reported the same, and some other nodes that may not know yet.
 func (g *Gossip) requestProbes(p *peer) {
 	g.mu.Lock()
-	agree := g.some(len(p.agree), func(o *peer) bool { return p.agree[o.NodeID] })
-	others := g.some(probeHelpers, func(o *peer) bool { return o != p })
+	agree := g.pickAlivePeers(len(p.agree), func(o *peer) bool { return p.agree[o.NodeID] })
+	others := g.pickAlivePeers(probeHelpers, func(o *peer) bool { return o != p })
 	g.mu.Unlock()
-	g.tell(kindAgree, p.NodeID, agree)
-	g.tell(kindSuspect, p.NodeID, others)
+	g.sendNodeID(kindAgree, p.NodeID, agree)
+	g.sendNodeID(kindSuspect, p.NodeID, others)
 }
 
-// accused handles another node's message that it cannot reach a node.
-func (g *Gossip) accused(sender, id string) {
-	g.asked(id)
-	g.agreed(sender, id)
+// handleUnreachableReport handles a report from another node that it cannot reach the node with the given ID.
+func (g *Gossip) handleUnreachableReport(sender, id string) {
+	g.handleProbeRequest(id)
+	g.recordAgreement(sender, id)
 	if g.Unreachable(id) {
 		g.mu.Lock()
-		to := g.some(1, func(o *peer) bool { return o.NodeID == sender })
+		to := g.pickAlivePeers(1, func(o *peer) bool { return o.NodeID == sender })
 		g.mu.Unlock()
-		g.tell(kindAgree, id, to)
+		g.sendNodeID(kindAgree, id, to)
 	}
 }
 
-// agreed records that another node finds a node unreachable, too.
-func (g *Gossip) agreed(sender, id string) {
+// recordAgreement records that the sender also finds the node with the given ID unreachable.
+func (g *Gossip) recordAgreement(sender, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p, ok := g.peers[id]
-	if !ok || !p.examined || p.agree[sender] {
+	if !ok || !p.probing || p.agree[sender] {
 		return
 	}
 	if p.agree == nil {
@@ -119,22 +120,22 @@ func (g *Gossip) agreed(sender, id string) {
 	}
 }
 
-// some returns the addresses of some nodes that are alive and not metered, in random order. The
-// caller holds g.mu.
-func (g *Gossip) some(most int, which func(*peer) bool) (to []netip.AddrPort) {
+// pickAlivePeers returns, in random order, the addresses of a limited number of nodes that match the filter, are alive,
+// and are not behind a metered link. The caller must hold g.mu.
+func (g *Gossip) pickAlivePeers(most int, which func(*peer) bool) (to []netip.AddrPort) {
 	for _, p := range g.peers {
 		if len(to) == most {
 			break
 		}
-		if p.Reachability == Alive && !g.spared(p) && which(p) {
+		if p.Reachability == Alive && !g.isMeteredPath(p) && which(p) {
 			to = append(to, p.Addr)
 		}
 	}
 	return to
 }
 
-// tell sends other nodes the ID of one.
-func (g *Gossip) tell(k kind, id string, to []netip.AddrPort) {
+// sendNodeID sends other nodes a packet of the given kind that contains a node ID.
+func (g *Gossip) sendNodeID(k kind, id string, to []netip.AddrPort) {
 	if len(to) == 0 {
 		return
 	}

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// lost returns the running nodes for which a host is lost, and those that are sure.
+// lost returns the number of running nodes that consider the victim host failed, and the number of nodes for
+// which several other nodes have confirmed the failure.
 func (w *world) lost(victim *simHost) (lost, sure int) {
 	for _, h := range w.hosts {
 		if h.cancel == nil || h == victim {
@@ -23,8 +24,8 @@ func (w *world) lost(victim *simHost) (lost, sure int) {
 	return lost, sure
 }
 
-// TestOneBrokenPathIsNoLoss: a host that others reach is not lost, however long one node
-// does not reach it.
+// TestOneBrokenPathIsNoLoss checks that a host is not considered failed while other nodes can reach it, no
+// matter how long a single node cannot reach it.
 func TestOneBrokenPathIsNoLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -38,12 +39,12 @@ func TestOneBrokenPathIsNoLoss(t *testing.T) {
 				t.Fatal("the node is lost")
 			}
 		}
-		w.hosts[1].kill() // the others agree now
+		w.hosts[1].kill() // Once the host is really down, the other nodes confirm the failure.
 		w.await(3*time.Second, "all are sure", func() bool { _, sure := w.lost(w.hosts[1]); return sure == 5 })
 	})
 }
 
-// TestNodesFarAway: a round trip of 200 ms, and packet loss besides, is no failure.
+// TestNodesFarAway checks that a round-trip time of 200 ms, even with packet loss, is not treated as a node failure.
 func TestNodesFarAway(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const nodes = 8
@@ -52,7 +53,7 @@ func TestNodesFarAway(t *testing.T) {
 		defer w.stopAll()
 		w.forget()
 		w.mu.Lock()
-		w.delay = 67 * time.Millisecond // to 134 ms, in each direction
+		w.delay = 67 * time.Millisecond // The simulated delay varies between 67 ms and 134 ms in each direction.
 		w.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		w.mu.Lock()
@@ -75,8 +76,8 @@ func TestNodesFarAway(t *testing.T) {
 	})
 }
 
-// TestWithEarlierReleases: nodes that do not know kindProbe and kindAgree agree, too, and
-// find lost hosts.
+// TestWithEarlierReleases checks that nodes of earlier releases, which do not support the kindProbe and
+// kindAgree packets, still confirm failures and detect failed hosts.
 func TestWithEarlierReleases(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const nodes = 8
@@ -84,7 +85,7 @@ func TestWithEarlierReleases(t *testing.T) {
 		r := ring(t, "c", w.keys...)
 		w.drop = func(from, to int, packet []byte) bool {
 			k, _, _, _ := r.open(packet)
-			return k > kindSuspect && (from > 0 || to > 0) // only the first node is new
+			return k > kindSuspect && (from > 0 || to > 0) // Only the first node runs the new release.
 		}
 		w.startAll()
 		defer w.stopAll()

@@ -13,7 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// distribution logs the figures that DESIGN.md quotes.
+// distribution logs the median, the percentiles and the maximum of the measured durations. DESIGN.md quotes
+// these results.
 func distribution(t *testing.T, what string, all []time.Duration) {
 	t.Helper()
 	slices.Sort(all)
@@ -78,7 +79,7 @@ func TestLossConvictsNobody(t *testing.T) {
 				if g, d := w.convicted(Unreachable), w.convicted(DaemonDown); g+d > 0 {
 					t.Errorf("under 30%% loss %d nodes were held for gone and %d daemons for down", g, d)
 				}
-				// A node that fails meanwhile must still be detected.
+				// A node that really fails during the packet loss must still be detected.
 				victim := w.hosts[0]
 				began := time.Now()
 				victim.kill()
@@ -129,8 +130,8 @@ func TestRestartedDaemonIsNeverGone(t *testing.T) {
 	})
 }
 
-// TestHostDiesAfterItsDaemon: a host that fails after its daemon must be detected
-// although memberlist does not probe it any more.
+// TestHostDiesAfterItsDaemon checks that a host failure is detected after the host's daemon has already
+// stopped, even though memberlist no longer probes that host.
 func TestHostDiesAfterItsDaemon(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 5)
@@ -162,9 +163,8 @@ func TestPartitionAndHeal(t *testing.T) {
 				w.startAll()
 				defer w.stopAll()
 				w.setCut(cut)
-				// If a path is cut in one direction, both ends find each other
-				// unreachable: either the ping gets lost, or its answer. No other
-				// node is affected.
+				// If the network path between two nodes is cut in one direction, each node considers the
+				// other unreachable, because either the ping or its reply is lost. No other node is affected.
 				apart := func(a, b int) bool { return cut(a, b) || cut(b, a) }
 				right := func() bool {
 					for _, a := range w.hosts {
@@ -177,7 +177,7 @@ func TestPartitionAndHeal(t *testing.T) {
 					return true
 				}
 				t.Logf("seen by all after %s", w.await(10*time.Second, "everybody is right about everybody", right))
-				for range 300 { // nothing may change for half a minute
+				for range 300 { // The reachability of the nodes must not change for 30 seconds.
 					time.Sleep(100 * time.Millisecond)
 					if !right() {
 						t.Fatal("a verdict did not last as long as the partition")
@@ -198,7 +198,7 @@ func TestMovedNodesAreFollowed(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		moved int
-		live  bool // with the daemon running
+		live  bool // Whether the daemon keeps running while the node's IP address changes.
 	}{{"one, restarted", 1, false}, {"one, running", 1, true}, {"all but one", nodes - 1, false}, {"all", nodes, false}, {"all, running", nodes, true}} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestKeysRotateWithoutGap(t *testing.T) {
 		w.forget()
 		old, fresh := testKey(1), testKey(2)
 		for _, step := range [][]Key{{old, fresh}, {fresh, old}, {fresh}} {
-			for _, h := range w.hosts { // one after the other, with time between
+			for _, h := range w.hosts { // Update the keys on one host at a time, with a delay between hosts.
 				if err := h.g.SetKeys(step); err != nil {
 					t.Fatal(err)
 				}
@@ -254,7 +254,7 @@ func TestKeysRotateWithoutGap(t *testing.T) {
 		if n := w.convicted(Unreachable) + w.convicted(DaemonDown); n > 0 {
 			t.Errorf("%d verdicts during the rotation", n)
 		}
-		// The old key must not open anything any more.
+		// The old gossip key must no longer decrypt any packet.
 		if err := w.hosts[5].g.SetKeys([]Key{old}); err != nil {
 			t.Fatal(err)
 		}
@@ -262,7 +262,8 @@ func TestKeysRotateWithoutGap(t *testing.T) {
 	})
 }
 
-// TestHintIsNotBelieved: an address counts only after the node has answered there.
+// TestHintIsNotBelieved checks that a reported IP address for a node is used only after the node has
+// responded at that address.
 func TestHintIsNotBelieved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 3)
@@ -277,7 +278,7 @@ func TestHintIsNotBelieved(t *testing.T) {
 	})
 }
 
-// TestTrafficAtRest logs the figures that DESIGN.md quotes for an idle cluster.
+// TestTrafficAtRest logs the gossip traffic of an idle cluster. DESIGN.md quotes these results.
 func TestTrafficAtRest(t *testing.T) {
 	for _, nodes := range []int{3, 50} {
 		bubble(t, func(t *testing.T) {
@@ -300,8 +301,8 @@ func TestTrafficAtRest(t *testing.T) {
 	}
 }
 
-// TestOnlyMembersTakePart: packets of a removed node are dropped, and a new node is
-// accepted as soon as the managers know it.
+// TestOnlyMembersTakePart checks that gossip packets from a removed node are dropped, and that a new node is
+// accepted as soon as the managers know about it.
 func TestOnlyMembersTakePart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 5)
@@ -344,14 +345,14 @@ func TestOnlyMembersTakePart(t *testing.T) {
 		if !known("node001", 0)() {
 			t.Error("it came back")
 		}
-		if !known("node004", 3)() { // all but the removed one, which gets no answers
+		if !known("node004", 3)() { // The count excludes the removed node, which gets no replies.
 			t.Error("the others lost each other")
 		}
 	})
 }
 
-// TestLeave: all nodes receive that a node leaves, and only its daemon is down for
-// them.
+// TestLeave checks that all nodes are notified when a node leaves the gossip pool. They must report only that
+// the node's daemon is down, not that its host is unreachable.
 func TestLeave(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 5)
@@ -372,7 +373,7 @@ func TestLeave(t *testing.T) {
 	})
 }
 
-// TestMeta: a node's metadata reaches the others.
+// TestMeta checks that gossip delivers a node's metadata to the other nodes.
 func TestMeta(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 3)
@@ -385,7 +386,8 @@ func TestMeta(t *testing.T) {
 	})
 }
 
-// After a restart, a node knows only the managers' addresses, and not that these are in the WireGuard network.
+// After a restart, a node knows only the managers' IP addresses. The node does not know that these addresses
+// are inside the WireGuard network.
 func TestNoBroadcastOutsideWireGuard(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 3)

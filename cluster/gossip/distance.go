@@ -9,24 +9,25 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
-	"shoal/internal/link"
+	"shoal/cluster/lib/link"
 )
 
-// memberlist has one timeout for all nodes, which is that of a LAN. Its pings to nodes that are
-// far away are therefore answered here, at once, and the real answer is awaited here, for as long
-// as that node needs. All answers, however late, measure the round trip.
+// memberlist uses the same ping timeout for all nodes, and that timeout is tuned for a LAN. For nodes with a
+// long round-trip time, this package therefore gives memberlist a synthetic answer immediately, and itself
+// waits for the real answer for as long as the node needs. Every real answer, even a late one, is used to
+// measure the round-trip time.
 
 const (
-	// maxRoundTrip is the age from which an answer does not count.
+	// maxRoundTrip is the maximum round-trip time of a ping. Later answers are ignored.
 	maxRoundTrip = 5 * time.Second
-	// farFrom is the round trip from which memberlist's pings would often time out.
+	// farFrom is the round-trip time above which memberlist's pings would often time out.
 	farFrom = probeTimeout * 3 / 5
 )
 
-// roundTrips are the last ones to a node.
+// roundTrips holds the most recently measured round-trip times to a node.
 type roundTrips struct {
 	last [8]time.Duration
-	n    int // measured so far
+	n    int // the total number of measurements so far
 }
 
 func (r *roundTrips) add(d time.Duration) {
@@ -34,7 +35,8 @@ func (r *roundTrips) add(d time.Duration) {
 	r.n++
 }
 
-// shortest returns that of the path, without what a lack of CPU has added to some; 0 if there is none.
+// shortest returns the minimum of the recent round-trip times, which excludes delays caused by CPU
+// starvation. It returns 0 if there are no measurements.
 func (r *roundTrips) shortest() time.Duration {
 	if r.n == 0 {
 		return 0
@@ -42,7 +44,7 @@ func (r *roundTrips) shortest() time.Duration {
 	return slices.Min(r.last[:min(r.n, len(r.last))])
 }
 
-// Link returns what is known of the path to a node.
+// Link returns the known properties of the network path to a node, such as its round-trip time.
 func (g *Gossip) Link(nodeID string) link.Link {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -62,26 +64,27 @@ func (g *Gossip) measured(p *peer, sent time.Time) {
 	p.direct = time.Now()
 	p.trips.add(p.direct.Sub(sent))
 	if !wasFar && p.link().Far() && usable(p.Addr) && !g.over {
-		// A daemon that was paused answers many pings late, and the next one at once.
+		// Ping again to confirm the long round-trip time. A daemon that was only paused answers many old
+		// pings late, but answers the next ping immediately.
 		addr, nonce := p.Addr, p.stamps.next()
-		g.wg.Go(func() { g.send(kindPing, call{nonce, g.advertised()}, addr) })
+		g.wg.Go(func() { g.send(kindPing, pingBody{nonce, g.advertised()}, addr) })
 	}
 }
 
-// stamps are the nonces of the pings to one node. Each is the time of its ping plus a random
-// number, so that an answer tells its round trip also after its probe has ended.
-type stamps struct {
+// pingNonces generates the nonces for the pings to one node. Each nonce is the ping's send time plus a random
+// offset, so the round-trip time can be computed from an answer even after its probe has finished.
+type pingNonces struct {
 	began    time.Time
 	offset   uint64
-	answered time.Time // when the last ping was sent that has an answer
+	answered time.Time // the send time of the most recent ping that was answered
 }
 
-func newStamps() stamps { return stamps{began: time.Now().Add(-1), offset: rand.Uint64()} }
+func newStamps() pingNonces { return pingNonces{began: time.Now().Add(-1), offset: rand.Uint64()} }
 
-func (s *stamps) next() uint64 { return s.offset + uint64(time.Since(s.began)) }
+func (s *pingNonces) next() uint64 { return s.offset + uint64(time.Since(s.began)) }
 
-// accept returns when the ping with a nonce was sent. ok is false for a replayed answer.
-func (s *stamps) accept(nonce uint64) (sent time.Time, ok bool) {
+// accept returns when the ping with the given nonce was sent. ok is false for a replayed answer.
+func (s *pingNonces) accept(nonce uint64) (sent time.Time, ok bool) {
 	sent = s.began.Add(time.Duration(nonce - s.offset))
 	if age := time.Since(sent); age < 0 || age > maxRoundTrip || !sent.After(s.answered) {
 		return sent, false
@@ -90,44 +93,45 @@ func (s *stamps) accept(nonce uint64) (sent time.Time, ok bool) {
 	return sent, true
 }
 
-// listPing is a ping of memberlist without an answer.
+// listPing is a memberlist ping that has not been answered yet.
 type listPing struct {
 	to   *peer
 	sent time.Time
 }
 
-// numbered is the part of memberlist's pings and answers that matters here.
-type numbered struct {
+// sequencedMessage holds the fields of memberlist's ping and ack messages that this package needs.
+type sequencedMessage struct {
 	SeqNo uint32
 	Node  string `codec:",omitempty"`
 }
 
 var msgpack codec.MsgpackHandle
 
-func decodeNumbered(msg []byte) (n numbered, ok bool) {
+func decodeNumbered(msg []byte) (n sequencedMessage, ok bool) {
 	return n, codec.NewDecoderBytes(msg[1:], &msgpack).Decode(&n) == nil
 }
 
-// ackOf returns memberlist's answer to a ping.
+// ackOf builds the memberlist ack message for the ping with the given sequence number.
 func ackOf(seq uint32) []byte {
 	b := bytes.NewBuffer([]byte{msgAck})
-	_ = codec.NewEncoder(b, &msgpack).Encode(numbered{SeqNo: seq}) // a buffer takes everything
+	_ = codec.NewEncoder(b, &msgpack).Encode(sequencedMessage{SeqNo: seq}) // Writing to a bytes.Buffer cannot fail.
 	return b.Bytes()
 }
 
-// standsIn reports whether memberlist's pings to a node are answered here. The caller holds g.mu.
-func (g *Gossip) standsIn(p *peer) bool {
-	return g.spared(p) || p.Reachability == Alive && p.trips.shortest() > farFrom
+// answersPingsLocally reports whether this package answers memberlist's pings to a node locally, on behalf of that node.
+// The caller must hold g.mu.
+func (g *Gossip) answersPingsLocally(p *peer) bool {
+	return g.isMeteredPath(p) || p.Reachability == Alive && p.trips.shortest() > farFrom
 }
 
-// outgoing handles the first message of a packet that memberlist sends to a node. It returns
-// whether to send the packet, and an answer that memberlist is to get at once, if any.
+// outgoing inspects the first message of a packet that memberlist wants to send to a node. It reports whether
+// to send the packet, and may return a synthetic answer to pass back to memberlist immediately.
 func (g *Gossip) outgoing(msg []byte, to string) (send bool, answer []byte) {
 	if len(msg) == 0 || msg[0] == msgAck || msg[0] == msgNack {
-		return true, nil // the other node has asked
+		return true, nil // Always send replies, because the other node requested them.
 	}
 	g.pingMissed(msg)
-	var ping numbered
+	var ping sequencedMessage
 	isPing := false
 	if msg[0] == msgPing {
 		ping, isPing = decodeNumbered(msg)
@@ -138,13 +142,13 @@ func (g *Gossip) outgoing(msg []byte, to string) (send bool, answer []byte) {
 	if !known {
 		return !g.metered, nil
 	}
-	if send = !g.spared(p); !isPing {
+	if send = !g.isMeteredPath(p); !isPing {
 		return send, nil
 	}
 	if send {
 		g.listPings[ping.SeqNo] = listPing{p, time.Now()}
 	}
-	if !g.standsIn(p) {
+	if !g.answersPingsLocally(p) {
 		return send, nil
 	}
 	if send {
@@ -153,7 +157,7 @@ func (g *Gossip) outgoing(msg []byte, to string) (send bool, answer []byte) {
 	return send, ackOf(ping.SeqNo)
 }
 
-// overdue starts a probe if a ping of memberlist still has no answer.
+// overdue starts a probe of a node if a memberlist ping to that node is still unanswered.
 func (g *Gossip) overdue(seq uint32) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -163,15 +167,17 @@ func (g *Gossip) overdue(seq uint32) {
 	}
 }
 
-// incoming handles the first message of a packet for memberlist, and returns whether memberlist
-// is to get the packet.
+// incoming inspects the first message of a received memberlist packet, and reports whether to pass the packet
+// on to memberlist.
 func (g *Gossip) incoming(msg []byte, sender string) bool {
 	if id := missedPing(msg); id != "" {
 		g.pingMissed(msg)
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		p, ok := g.peers[id]
-		return !ok || !g.standsIn(p) // the sender must not get an answer that was made up here
+		// Drop an indirect ping for a node whose pings are answered locally, because the sender must not
+		// receive a synthetic answer.
+		return !ok || !g.answersPingsLocally(p)
 	}
 	if len(msg) == 0 || msg[0] != msgAck {
 		return true
@@ -186,39 +192,42 @@ func (g *Gossip) incoming(msg []byte, sender string) bool {
 	return true
 }
 
-// pace is the timing of a probe.
+// pace holds the number of rounds and the timeouts of a probe.
 type pace struct {
 	rounds             int
-	first, round, last time.Duration // lengths of the rounds
-	knock              time.Duration // timeout of a TCP probe
+	first, round, last time.Duration // durations of the first round, each middle round and the last round
+	tcpTimeout         time.Duration // timeout of a TCP probe
 }
 
-// unknownRoundTrip is how long a probe waits for the answers of a node that has never sent one,
-// or whose link is metered: a mobile link needs that long to wake up.
+// unknownRoundTrip is how long a probe waits for an answer from a node that has never answered before, or
+// whose link is metered. A mobile link needs this long to wake up.
 const unknownRoundTrip = 1500 * time.Millisecond
 
 // paceOf returns the timing of a full probe. In a LAN it has 20 rounds of 25 ms.
 func paceOf(l link.Link, unknown bool) pace {
 	p := pace{rounds: rounds, round: max(round, l.RoundTrip/5)}
-	if outage := l.Outage(); outage > 0 { // the usual rounds follow it
+	// Add enough rounds to cover the link's expected outage, so that the usual number of rounds still follows
+	// the outage.
+	if outage := l.Outage(); outage > 0 {
 		p.rounds += int((outage + p.round - 1) / p.round)
 	}
-	p.first = max(round, l.RoundTrip*5/4) // most probes end with the first answer
+	// The first round allows for a full round trip, because most probes finish with the first answer.
+	p.first = max(round, l.RoundTrip*5/4)
 	p.last = p.round + l.Trips(1)
 	if unknown {
 		p.last = max(p.last, unknownRoundTrip)
 	}
-	p.knock = rounds*round + p.last - p.round
+	p.tcpTimeout = rounds*round + p.last - p.round
 	return p
 }
 
-// recheck returns the timing of the single round for a node that is known to be down.
+// recheck returns the timing of the single-round probe that is used for a node that is already known to be down.
 func (p pace) recheck(l link.Link) pace {
 	wait := recheckTimeout + l.Trips(2)
-	return pace{rounds: 1, first: wait, round: wait, last: wait, knock: max(p.knock, wait)}
+	return pace{rounds: 1, first: wait, round: wait, last: wait, tcpTimeout: max(p.tcpTimeout, wait)}
 }
 
-// wait returns the length of a round.
+// wait returns the duration of the given probe round.
 func (p pace) wait(round int) time.Duration {
 	switch round {
 	case 0:
@@ -231,5 +240,5 @@ func (p pace) wait(round int) time.Duration {
 
 // ping sends a ping to a node at one address.
 func (g *Gossip) ping(p *peer, addr netip.AddrPort) {
-	g.send(kindPing, call{p.stamps.next(), g.advertised()}, addr)
+	g.send(kindPing, pingBody{p.stamps.next(), g.advertised()}, addr)
 }

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// change changes the network while it runs.
+// change calls f with the lock held, so that f can modify the simulated network while the simulation is running.
 func (w *world) change(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-// traffic returns the bytes per second that a host sends and receives during some time.
+// traffic returns the number of bytes per second that a host sends and receives during the given period.
 func (w *world) traffic(host int, during time.Duration) (perSecond int) {
 	w.change(func() { clear(w.link) })
 	time.Sleep(during)
@@ -28,14 +28,16 @@ func (w *world) noFalseResults() {
 	}
 }
 
-// lose cuts a host's power, and returns how long a node needs to be sure of that.
+// lose simulates a power failure of the victim host, and returns how long the observer node takes to confirm
+// the failure.
 func (w *world) lose(victim, observer int) time.Duration {
 	w.t.Helper()
 	w.hosts[victim].kill()
 	return w.await(20*time.Second, "the host is lost", func() bool { _, sure := w.hosts[observer].g.Lost(w.hosts[victim].id); return sure })
 }
 
-// TestSlowLinks: no result is wrong, from the start on, and the traffic is about that of a LAN.
+// TestSlowLinks checks that on high-latency links no node is ever wrongly reported as failed, even right
+// after startup, and that gossip traffic is about the same as on a LAN.
 func TestSlowLinks(t *testing.T) {
 	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, time.Second} {
 		t.Run(fmt.Sprint(roundTrip), func(t *testing.T) {
@@ -66,7 +68,7 @@ func TestSlowLinks(t *testing.T) {
 	}
 }
 
-// TestNearNodesStayFast: nodes far away do not slow down the others.
+// TestNearNodesStayFast checks that distant nodes do not slow down failure detection between nearby nodes.
 func TestNearNodesStayFast(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 8)
@@ -95,7 +97,8 @@ func TestNearNodesStayFast(t *testing.T) {
 	})
 }
 
-// TestLinkBecomesSlow: late answers teach a node the new round trip.
+// TestLinkBecomesSlow checks that a node updates its round-trip time estimate from late replies when a link
+// becomes slow.
 func TestLinkBecomesSlow(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 4)
@@ -115,7 +118,8 @@ func TestLinkBecomesSlow(t *testing.T) {
 	})
 }
 
-// TestPathIsReplaced: the time that the WireGuard network needs to find a relay is no failure.
+// TestPathIsReplaced checks that the interruption while the WireGuard network looks for a relay is not
+// treated as a node failure.
 func TestPathIsReplaced(t *testing.T) {
 	for _, roundTrip := range []time.Duration{0, 500 * time.Millisecond} {
 		bubble(t, func(t *testing.T) {

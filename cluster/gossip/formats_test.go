@@ -9,11 +9,11 @@ import (
 	"shoal/internal/test/golden"
 )
 
-// released is a packet of b284747.
+// released is a gossip packet that was recorded from the code at commit b284747.
 const released = "AVDwZVSGbrFeiWSINQYENZjdXXJMAaqeg8AZUJT3NseEGbWdCaAoIZ9HdeoGWzlrSEroaiw="
 
 func TestFormats(t *testing.T) {
-	body := call{1<<40 + 5, netip.MustParseAddrPort("10.0.0.7:2377")}.encode()
+	body := pingBody{1<<40 + 5, netip.MustParseAddrPort("10.0.0.7:2377")}.encode()
 	golden.Check(t, map[string]any{"gossip.keys": new([]Key), "call": body, "kinds": []kind{kindMember, kindPing, kindPong, kindSuspect}, "agreement.kinds": []kind{kindProbe, kindAgree}})
 
 	ring := keyring{cluster: "cluster"}

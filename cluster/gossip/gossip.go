@@ -1,6 +1,6 @@
-// Package gossip determines which nodes this one can reach. memberlist distributes
-// the list of nodes and suspects silent ones; each node then probes the suspect and
-// its kernel itself. See DESIGN.md.
+// Package gossip determines which other nodes this node can reach. The memberlist library distributes the
+// list of nodes and marks unresponsive nodes as suspects. Each node then directly probes the suspect's daemon
+// and its kernel. See DESIGN.md.
 package gossip
 
 import (
@@ -18,25 +18,24 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Reachability is how far this node can reach another one.
+// Reachability says whether another node's daemon and host answer this node.
 type Reachability int
 
 const (
-	// Unknown means that nothing was received from the node yet, and it was not
-	// probed.
+	// Unknown means that nothing has been received from the node yet, and that the node has not been probed.
 	Unknown Reachability = iota
 	// Alive means that the node's daemon answers.
 	Alive
-	// DaemonDown means that the host answers but its daemon does not: it is
-	// stopped, restarting, or gets no CPU. Its containers work and its kernel
-	// forwards.
+	// DaemonDown means that the host answers but its daemon does not, because the daemon is stopped,
+	// restarting or starved of CPU. The host's containers keep running, and its kernel still forwards
+	// traffic.
 	DaemonDown
-	// Unreachable means that the host does not answer at all. Only such nodes are
-	// muted.
+	// Unreachable means that the host does not answer at all. Only such nodes are muted, which means that
+	// their tasks get no new connections from this node.
 	Unreachable
 )
 
@@ -52,19 +51,20 @@ func (v Reachability) String() string {
 	return "unknown"
 }
 
-// Peer is a node as the managers know it.
+// Peer describes a node according to the managers' state.
 type Peer struct {
 	NodeID  string
 	Addr    netip.AddrPort // may be out of date
 	Manager bool
 
-	Underlay bool // it is reached through the WireGuard network between nodes
-	Metered  bool // its traffic costs money
+	Underlay bool // true if the node is reached through the WireGuard network between nodes
+	Metered  bool // true if the node's network traffic is billed by volume
 	Down     bool
 }
 
-// PeersOf returns the nodes in the managers' last state, this one only if it is metered, or,
-// if there is no state yet, the managers of the last run.
+// PeersOf returns the nodes in the last state received from the managers. The local node is included only if
+// its link is metered. If no state has been received yet, PeersOf returns the managers that are known from
+// the daemon's previous run.
 func PeersOf(s *api.NodeState, managers []swarm.Peer) (out []Peer) {
 	add := func(p Peer, at string) {
 		if addr, err := netip.ParseAddrPort(at); err == nil {
@@ -87,10 +87,10 @@ func PeersOf(s *api.NodeState, managers []swarm.Peer) (out []Peer) {
 	return out
 }
 
-// Member is a node as gossip knows it.
+// Member describes a node according to the gossip protocol.
 type Member struct {
 	NodeID       string
-	Addr         netip.AddrPort // its current or last address
+	Addr         netip.AddrPort // the node's current or last known address
 	Reachability Reachability
 	Since        time.Time // when Reachability last changed
 	Meta         string    // the node's own data, from its Config.Meta
@@ -100,64 +100,67 @@ type Member struct {
 type Config struct {
 	NodeID    string
 	ClusterID string
-	KeyFile   KeyFile // stores the keys for the next run
+	KeyFile   KeyFile // stores the gossip keys on disk for the daemon's next run
 
-	// Advertise returns the address where other nodes reach this one. It is called
-	// regularly, and a change is distributed.
+	// Advertise returns the address at which other nodes can reach this node. It is called regularly, and a
+	// changed address is announced to the other nodes.
 	Advertise func() netip.AddrPort
-	// Peers returns the members that the managers know, with or without this node.
-	// It is called regularly, and must be fast.
+	// Peers returns the nodes that the managers know about. The result may include this node. Peers is called
+	// regularly and must be fast.
 	Peers func() []Peer
-	// Admit reports whether a node belongs to the cluster; packets from others are
-	// dropped. It must be fast, and must not call Gossip.
+	// Admit reports whether a node belongs to the cluster. Packets from nodes that do not belong are dropped.
+	// Admit must be fast, and must not call methods of Gossip.
 	Admit func(nodeID string) bool
-	// Reach replaces the address of a node if this one lacks its IP version. It applies to all that gossip is
-	// told, so Member.Addr is the address that works from here. It must be fast, and must not call Gossip.
+	// Reach returns an alternative address for a node if this node does not support the IP version of the
+	// given address. It is applied to every address that gossip learns, so Member.Addr is always an address
+	// that this node can use. Reach must be fast, and must not call methods of Gossip.
 	Reach func(nodeID string, addr netip.AddrPort) netip.AddrPort
 	// Underlay says that this node's own address is in the WireGuard network between nodes.
 	Underlay bool
-	// Meta is sent to all other nodes, for example this node's version. At most 256
-	// bytes.
+	// Meta is metadata that is sent to all other nodes, for example this node's version. It can be at most
+	// 256 bytes long.
 	Meta string
 
 	Logger *zap.Logger
 }
 
-// maxMeta ensures that a message fits into a packet.
+// maxMeta limits the size of a node's metadata, so that a gossip message fits into one packet.
 const maxMeta = 256
 
-// Gossip is one node's part in gossip.
+// Gossip is the gossip client of one node.
 type Gossip struct {
 	cfg  Config
 	log  *zap.Logger
 	keys keyring
 
-	keysMu sync.Mutex // orders changes of the keys
-	kept   []Key      // keys on disk
+	keysMu sync.Mutex // serializes changes to the gossip keys
+	kept   []Key      // the gossip keys that are saved on disk
 
 	open func(context.Context, Port) (network, error)
 
-	keyed chan struct{} // closed with the first keys
+	keyed chan struct{} // closed when the first gossip keys are set
 
-	ctx  context.Context // of Run
+	ctx  context.Context // the context of the Run method
 	net  network
 	wake notify.Chan // wakes maintainPeers
 	wg   sync.WaitGroup
 
 	mu    sync.Mutex
-	over  bool                     // no new goroutines may start
+	over  bool                     // true during shutdown, when no new goroutines may be started
 	list  *memberlistInstance      // the current memberlist
-	peers map[string]*peer         // all except this node
-	feeds map[notify.Chan]struct{} // of the callers of Watch
+	peers map[string]*peer         // all known nodes except this node, by node ID
+	feeds map[notify.Chan]struct{} // the notification channels of the callers of Watch
 
-	listPings map[uint32]listPing // by their numbers
-	metered   bool                // this node's link
-	online    bool                // it has a session with the leader
-	checked   time.Time           // when it last probed the managers for that reason
+	listPings map[uint32]listPing // unanswered memberlist pings, by sequence number
+	metered   bool                // true if this node's network link is metered
+	online    bool                // true if this node has a session with the leader
+	checked   time.Time           // checked is when this node last probed the managers because a manager had pinged it.
 
-	joining chan struct{} // joins in progress: a few are enough, because one node knows all others
+	joining chan struct{} // limits concurrent memberlist joins; a few are enough, because any one node knows all other nodes
 
-	moved, lost, called time.Time // when this node last moved, when a node last became unreachable, and the last broadcast
+	// when this node's address last changed, when a node last became unreachable, and when the last broadcast
+	// ping was sent
+	moved, lost, called time.Time
 }
 
 // New returns a Gossip; Run starts it.
@@ -188,9 +191,9 @@ func New(cfg Config) *Gossip {
 	}
 }
 
-// SetKeys replaces the keys: the first seals packets, all of them open. To rotate
-// without a gap, give every node old and new, then new and old, then only new, each
-// step after the previous one has reached all nodes.
+// SetKeys replaces the gossip keys. The first key encrypts outgoing packets, and all keys can decrypt
+// incoming packets. To rotate keys without interruption, set [old, new] on every node, then [new, old], then
+// [new]. Start each step only after the previous step has reached all nodes.
 func (g *Gossip) SetKeys(keys []Key) error {
 	g.keysMu.Lock()
 	defer g.keysMu.Unlock()
@@ -201,14 +204,14 @@ func (g *Gossip) SetKeys(keys []Key) error {
 		return err
 	}
 	if err := g.cfg.KeyFile.save(keys); err != nil {
-		g.log.Warn("cannot save the gossip keys; after a restart at another address, other nodes may not find this one", zap.Error(err))
+		g.log.Warn("cannot save the gossip keys; after a restart with a different IP address, other nodes may not find this node", zap.Error(err))
 		return nil
 	}
 	g.kept = slices.Clone(keys)
 	return nil
 }
 
-// useKeys activates keys. The caller holds g.keysMu.
+// useKeys activates the given gossip keys. The caller must hold g.keysMu.
 func (g *Gossip) useKeys(keys []Key) error {
 	if err := g.keys.set(keys); err != nil {
 		return err
@@ -221,7 +224,7 @@ func (g *Gossip) useKeys(keys []Key) error {
 	return nil
 }
 
-// loadKeys activates the keys of the last run, unless there are newer ones.
+// loadKeys activates the gossip keys that the daemon's previous run saved, unless newer keys were already set.
 func (g *Gossip) loadKeys() {
 	g.keysMu.Lock()
 	defer g.keysMu.Unlock()
@@ -237,17 +240,16 @@ func (g *Gossip) loadKeys() {
 	}
 }
 
-// Run takes part in gossip until ctx ends. It starts as soon as there are keys:
-// those of the last run, or the first from SetKeys. When it ends it does not tell
-// the others: the containers continue, and the other nodes find out that only the
-// daemon is down. See Leave. Gossip's UDP port has the same number as port, and
-// opens after that.
+// Run takes part in gossip until ctx is canceled. It starts as soon as keys are available, either saved by
+// the previous run or passed to SetKeys. Run does not notify the other nodes when it returns, because this
+// node's containers keep running, and the other nodes will detect that only the daemon is down. See Leave for
+// leaving permanently. Gossip's UDP port has the same number as the given TCP port, and is opened after it.
 func (g *Gossip) Run(ctx context.Context, port Port) error {
 	switch {
 	case g.cfg.NodeID == "" || len(g.cfg.NodeID) > maxSender:
 		return fmt.Errorf("gossip: node ID %q: %w", g.cfg.NodeID, errdefs.ErrInvalidArgument)
 	case len(g.cfg.Meta) > maxMeta:
-		return fmt.Errorf("gossip: metadata has %d bytes, %d are allowed: %w", len(g.cfg.Meta), maxMeta, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("gossip: metadata has %d bytes, but at most %d are allowed: %w", len(g.cfg.Meta), maxMeta, errdefs.ErrInvalidArgument)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -282,8 +284,7 @@ func (g *Gossip) Run(ctx context.Context, port Port) error {
 	return err
 }
 
-// Leave tells the others that this node is leaving the cluster for good. It works
-// only while Run is running.
+// Leave tells the other nodes that this node is leaving the cluster permanently. It works only while Run is running.
 func (g *Gossip) Leave(ctx context.Context) error {
 	list := g.current()
 	if list == nil {
@@ -310,7 +311,7 @@ func (g *Gossip) Members() map[string]Member {
 	return all
 }
 
-// Lookup returns one other node.
+// Lookup returns what gossip knows about another node, and reports whether the node is known.
 func (g *Gossip) Lookup(nodeID string) (Member, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -327,22 +328,22 @@ func (g *Gossip) Reachability(nodeID string) Reachability {
 	return m.Reachability
 }
 
-// Unreachable reports whether a node's host cannot be reached from here.
+// Unreachable reports whether a node's host cannot be reached from this node.
 func (g *Gossip) Unreachable(nodeID string) bool { return g.Reachability(nodeID) == Unreachable }
 
 // DaemonDown reports whether a node's host answers although its daemon does not.
 func (g *Gossip) DaemonDown(nodeID string) bool { return g.Reachability(nodeID) == DaemonDown }
 
-// Addr returns a node's address if it answers there: gossip learns of a new address
-// before the managers can agree on it. For a node that does not answer, the
-// managers may know a better one.
+// Addr returns a node's address and reports whether the node answers at that address. Gossip learns of a new
+// address before the managers can commit it. For a node that does not answer, the managers may know a better
+// address.
 func (g *Gossip) Addr(nodeID string) (string, bool) {
 	m, _ := g.Lookup(nodeID)
 	return m.Addr.String(), m.Reachability == Alive && m.Addr.IsValid()
 }
 
-// Isolated reports whether there are other nodes and all of them are unreachable.
-// Then this node is probably the one that is cut off.
+// Isolated reports whether the cluster has other nodes and all of them are unreachable. In that case, this
+// node has probably lost its own network connection.
 func (g *Gossip) Isolated() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -354,7 +355,7 @@ func (g *Gossip) Isolated() bool {
 	return len(g.peers) > 0
 }
 
-// Refresh makes a change of Advertise, Peers or Admit take effect at once.
+// Refresh makes a change in the results of Config.Advertise, Config.Peers or Config.Admit take effect immediately.
 func (g *Gossip) Refresh() {
 	g.wake.Notify()
 }
@@ -369,8 +370,8 @@ func (g *Gossip) receive() {
 			return
 		case err == nil:
 			g.packet(buf[:n], from)
-		default: // an ICMP error, or no memory
-			g.log.Debug("read packet", zap.Error(err))
+		default: // The read failed because of an ICMP error or a lack of memory.
+			g.log.Debug("cannot read gossip packet", zap.Error(err))
 		}
 	}
 }
@@ -388,23 +389,23 @@ func (g *Gossip) packet(b []byte, from netip.AddrPort) {
 			list.transport.packet(body, from)
 		}
 	case kindPing:
-		if c, ok := decodeCall(body); ok {
-			g.send(kindPong, call{c.nonce, g.advertised()}, from)
+		if c, ok := decodePingBody(body); ok {
+			g.send(kindPong, pingBody{c.nonce, g.advertised()}, from)
 			g.hint(sender, g.reach(sender, c.addr))
 			g.pingedBy(sender)
 		}
 	case kindPong:
-		if c, ok := decodeCall(body); ok {
+		if c, ok := decodePingBody(body); ok {
 			c.addr = g.reach(sender, c.addr)
 			g.answered(sender, c)
-			g.hint(sender, c.addr) // it may answer a broadcast ping
+			g.hint(sender, c.addr) // The received ping reply (pong) may be the answer to a broadcast ping.
 		}
 	case kindSuspect:
-		g.accused(sender, string(body))
+		g.handleUnreachableReport(sender, string(body))
 	case kindProbe:
-		g.asked(string(body))
+		g.handleProbeRequest(string(body))
 	case kindAgree:
-		g.agreed(sender, string(body))
+		g.recordAgreement(sender, string(body))
 	}
 }
 
@@ -412,13 +413,13 @@ func (g *Gossip) reach(nodeID string, addr netip.AddrPort) netip.AddrPort {
 	return g.cfg.Reach(nodeID, addr)
 }
 
-func (g *Gossip) send(k kind, c call, to netip.AddrPort) {
+func (g *Gossip) send(k kind, c pingBody, to netip.AddrPort) {
 	if packet, err := g.keys.seal(k, g.cfg.NodeID, c.encode()); err == nil {
-		_ = g.net.Write(packet, to) // may be lost, like any packet
+		_ = g.net.Write(packet, to) // The error is ignored, because any UDP packet may be lost anyway.
 	}
 }
 
-// accept passes streams to the current memberlist.
+// accept passes incoming gossip connections to the current memberlist instance.
 func (g *Gossip) accept() {
 	for {
 		conn, err := g.net.Accept()
@@ -433,8 +434,8 @@ func (g *Gossip) accept() {
 	}
 }
 
-// Watch returns a channel that receives when something about a node has changed,
-// until stop is called. Several changes may cause one notification.
+// Watch returns a channel that receives a value whenever the gossip state of a node changes, until stop is
+// called. Several changes may be combined into one notification.
 func (g *Gossip) Watch() (news <-chan struct{}, stop func()) {
 	feed := notify.NewChan()
 	g.mu.Lock()

@@ -23,12 +23,13 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 var trials = flag.Int("trials", 3, "how often a real host dies, and half the seconds it starves")
 
-// The test binary is also the daemon of a test host.
+// These environment variables make the test binary run as the daemon of a test host, or as a process that
+// consumes CPU.
 const (
 	nodeEnv = "SHOAL_GOSSIP_TEST_NODE"
 	hogEnv  = "SHOAL_GOSSIP_TEST_HOG"
@@ -50,18 +51,18 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// hogTime ends a hog process that outlives its test.
+// hogTime is the time after which a CPU-consuming helper process exits, in case the process outlives its test.
 const hogTime = 2 * time.Minute
 
 // nodeSettings configures the daemon of a test host.
 type nodeSettings struct {
-	Dir  string // has its certificate
+	Dir  string // The directory that contains the node's certificate.
 	Addr netip.AddrPort
 	// Known are the nodes' addresses as the managers know them.
 	Known []Peer
 }
 
-// runNode runs a daemon that only does gossip, and prints what it learns.
+// runNode runs a daemon that only takes part in gossip, and prints the state of the other nodes.
 func runNode(settings string) error {
 	var s nodeSettings
 	if err := json.Unmarshal([]byte(settings), &s); err != nil {
@@ -91,7 +92,7 @@ func runNode(settings string) error {
 	return g.Run(ctx, port)
 }
 
-// hosts are network namespaces connected by a bridge in another one.
+// hosts is a set of test hosts. Each host is a network namespace, and a bridge in a separate namespace connects them.
 type hosts struct {
 	t    *testing.T
 	tag  string
@@ -168,7 +169,7 @@ func (hs *hosts) certify(root *ca.Root, h *host) {
 	}
 }
 
-// plug creates the host and connects it.
+// plug creates the network namespace of the test host and connects it to the bridge.
 func (h *host) plug() {
 	h.ns = fmt.Sprintf("%sh%d", h.hosts.tag, h.n)
 	ip := h.hosts.ip
@@ -237,7 +238,7 @@ func (hs *hosts) restart(t *testing.T) {
 	hs.forget()
 }
 
-// end stops the daemon, whatever state it is in.
+// end stops the daemon of the test host with the given signal, whatever state the daemon is in.
 func (h *host) end(sig syscall.Signal) {
 	if h.cmd == nil {
 		return
@@ -260,7 +261,7 @@ func (h *host) of(o *host) Member {
 	return h.view[o.id]
 }
 
-// others reports whether all other hosts have this result for the host.
+// others reports whether all other hosts see this host with the reachability v.
 func (h *host) others(v Reachability) bool {
 	for _, o := range h.hosts.all {
 		if o != h && o.of(h).Reachability != v {
@@ -320,7 +321,7 @@ func (hs *hosts) await(within time.Duration, what string, cond func() bool) time
 	return time.Since(began)
 }
 
-// TestOnRealHosts tests the failures of hosts over a real port.
+// TestOnRealHosts tests the detection of host failures with real network connections instead of a simulated network.
 func TestOnRealHosts(t *testing.T) {
 	hs := newHosts(t, 4)
 	for _, h := range hs.all {
@@ -328,7 +329,7 @@ func TestOnRealHosts(t *testing.T) {
 	}
 	t.Logf("all found each other after %s", hs.await(15*time.Second, "all know each other", hs.well))
 	victim := hs.all[1]
-	// whole runs one failure. Afterwards everything must be as before.
+	// whole runs one failure scenario as a subtest. Afterwards all hosts must be healthy and know each other again.
 	whole := func(name string, f func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			outer := hs.t
@@ -411,8 +412,8 @@ func TestOnRealHosts(t *testing.T) {
 		neverGone(t)
 		t.Logf("daemons held for down: %d", hs.convicted(DaemonDown))
 	})
-	// The daemons run at the lowest priority beside eight processes that use all
-	// the CPU they can get. That leaves them 0.4% of a CPU.
+	// The daemons run at the lowest priority alongside eight processes that use all available CPU time. This
+	// leaves the daemons 0.4% of a CPU.
 	whole("starvation", func(t *testing.T) {
 		hs.nice = 19
 		hs.restart(t)
@@ -429,8 +430,8 @@ func TestOnRealHosts(t *testing.T) {
 		hs.ip("-n", hs.tag, "link", "set", victim.id, "down")
 		defer hs.ip("-n", hs.tag, "link", "set", victim.id, "up")
 		gone := func() bool { return victim.others(Unreachable) }
-		// While a daemon gets no CPU, its rounds do not count. So this may take as
-		// long as that lasts, but no longer.
+		// Probe rounds do not count while a daemon gets no CPU time. Detecting the failure may therefore take
+		// as long as the CPU starvation lasts, but no longer.
 		for end := time.After(30 * time.Second); !gone(); {
 			select {
 			case <-end:
@@ -460,7 +461,7 @@ func TestOnRealHosts(t *testing.T) {
 	})
 }
 
-// starve runs processes that use all the CPU they can get, until feed is called.
+// starve starts processes that use all available CPU time, and returns a function that stops them.
 func starve(t *testing.T, hogs int) (feed func()) {
 	t.Helper()
 	var all []*exec.Cmd
@@ -483,10 +484,10 @@ func starve(t *testing.T, hogs int) (feed func()) {
 	return feed
 }
 
-// pass waits while nothing may happen.
+// pass waits for the duration d, during which the test expects no state changes.
 func (hs *hosts) pass(d time.Duration) { <-time.After(d) }
 
-// since returns how long each of the other hosts took for its result.
+// since returns how long each of the other hosts took to detect the current reachability of the victim host.
 func (hs *hosts) since(victim *host, began time.Time) (each []time.Duration) {
 	for _, h := range hs.all {
 		if h != victim {

@@ -11,19 +11,18 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/seal"
-	"shoal/internal/atomicfile"
 )
 
-// KeyFile stores the gossip keys on disk. With them, nodes that all restart at new
-// addresses can find each other before there is a leader to tell them the
-// addresses. A manager seals the file like its own key. On a worker, where there
-// would be no one to unlock it, it is in the clear, like the worker's own key: an
-// attacker who can read the disk can impersonate the worker anyway, and these keys
-// allow less.
+// KeyFile stores the gossip keys on disk. With the saved keys, nodes that all restart with new IP addresses
+// can find each other before there is a leader to distribute the addresses. A manager encrypts the file in
+// the same way as its own private key. On a worker the file is unencrypted, like the worker's own private
+// key, because no operator unlocks a worker. An attacker who can read the worker's disk can impersonate the
+// worker anyway, and the gossip keys grant less access than that.
 type KeyFile struct {
-	DataDir string    // the node's data directory; "" stores nothing
-	Key     *seal.Key // seals a manager's file; nil on a worker
+	DataDir string    // the node's data directory; if it is "", the keys are not stored
+	Key     *seal.Key // encrypts the file on a manager; nil on a worker
 }
 
 func (f KeyFile) path() string {
@@ -32,7 +31,7 @@ func (f KeyFile) path() string {
 
 var keyFilePlace = seal.Place{Kind: seal.KindGossipKeys}
 
-// save writes the keys, sealed if there is a data key.
+// save writes the gossip keys to disk. The file is encrypted if the node has a data key.
 func (f KeyFile) save(keys []Key) error {
 	if f.DataDir == "" {
 		return nil
@@ -45,12 +44,12 @@ func (f KeyFile) save(keys []Key) error {
 		raw = f.Key.Seal(keyFilePlace, raw)
 	}
 	if err := atomicfile.Write(f.path(), raw, 0o600); err != nil {
-		return fmt.Errorf("keep the gossip keys: %w", err)
+		return fmt.Errorf("save the gossip keys: %w", err)
 	}
 	return nil
 }
 
-// Load returns the saved keys, none if there is no file.
+// Load returns the saved gossip keys. It returns no keys if the file does not exist.
 func (f KeyFile) Load() ([]Key, error) {
 	if f.DataDir == "" {
 		return nil, nil
@@ -72,16 +71,16 @@ func (f KeyFile) Load() ([]Key, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the gossip keys that were kept: %w", err)
+		return nil, fmt.Errorf("read the saved gossip keys: %w", err)
 	}
 	return keys, nil
 }
 
-// Forget removes the file. It is needed when a node changes between sealed and
-// unsealed keys.
+// Forget removes the gossip key file. This is needed when a node switches between storing the keys encrypted
+// and unencrypted.
 func (f KeyFile) Forget() error {
 	if err := os.Remove(f.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the gossip keys that were kept: %w", err)
+		return fmt.Errorf("remove the saved gossip keys: %w", err)
 	}
 	return nil
 }

@@ -12,35 +12,37 @@ import (
 	"go.uber.org/zap"
 )
 
-// memberlist's settings. It only has to suspect nodes quickly: a false suspicion
-// costs one packet from each node, and has no consequence. So these values are much
-// more aggressive than memberlist could bear alone. DESIGN.md has the calculation
-// and measurements.
+// These constants configure memberlist. Its only job here is to suspect nodes quickly. A false suspicion
+// costs one packet from each node and has no other effect, so these values are much more aggressive than
+// would be safe if memberlist alone decided that a node has failed. DESIGN.md has the calculation and the
+// measurements.
 const (
-	// probeInterval: with n nodes, n-1 others probe each node once in n-1
-	// intervals, so a node is probed about once per interval whatever n is.
+	// probeInterval is the time between a node's memberlist probes. In a cluster of n nodes, each of the n-1
+	// other nodes probes a given node once every n-1 intervals. Every node is therefore probed about once per
+	// interval, regardless of n.
 	probeInterval = 100 * time.Millisecond
-	// probeTimeout leaves the other half of the interval to indirect probes.
+	// probeTimeout is half of the probe interval, which leaves the other half for indirect probes.
 	probeTimeout   = 50 * time.Millisecond
 	indirectChecks = 3
-	// suspicionMult times the interval (and times log10 of n from 10 nodes on) is
-	// how long a suspected node has to refute.
+	// suspicionMult determines how long a suspected node has to refute the suspicion. That time is
+	// suspicionMult times the probe interval, and is also multiplied by log10(n) in a cluster of n >= 10
+	// nodes.
 	suspicionMult = 1
-	// maxAwareness bounds the factor by which a node that has problems itself
-	// extends its probes.
+	// maxAwareness is the maximum factor by which memberlist slows down its probes when the local node itself
+	// seems unhealthy.
 	maxAwareness   = 4
 	gossipInterval = 50 * time.Millisecond
-	// pushPullInterval is how often the full state is exchanged with one other
-	// node, over a stream. memberlist extends it from 32 nodes on.
+	// pushPullInterval is how often memberlist exchanges its full state with one other node over a TCP
+	// stream. memberlist lengthens the interval in clusters of 32 or more nodes.
 	pushPullInterval = 10 * time.Second
-	// deadInterval is how long memberlist still sends to dead nodes, which may only
-	// be cut off.
+	// deadInterval is how long memberlist keeps sending gossip to nodes that it considers dead, because they
+	// may only be cut off by a network partition.
 	deadInterval  = 10 * time.Second
 	streamTimeout = 3 * time.Second
 )
 
-// memberlistInstance is one memberlist with its transport. Each new address needs a
-// new one.
+// memberlistInstance is one memberlist with its transport. A new instance is needed whenever this node's
+// address changes.
 type memberlistInstance struct {
 	*memberlist.Memberlist
 	transport *transport
@@ -65,12 +67,12 @@ func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance
 	cfg.GossipToTheDeadTime = deadInterval
 	cfg.PushPullInterval = pushPullInterval
 	cfg.TCPTimeout = streamTimeout
-	cfg.DisableTcpPings = true    // probe.go does that better
-	cfg.EnableCompression = false // see wellFormed
-	cfg.DeadNodeReclaimTime = 1   // a dead node may come back at another address
+	cfg.DisableTcpPings = true    // The TCP probes in probe.go replace memberlist's TCP pings.
+	cfg.EnableCompression = false // Compression is off so that packets can be validated; see wellFormed.
+	cfg.DeadNodeReclaimTime = 1   // This lets a dead node rejoin immediately with a different address.
 	cfg.UDPBufferSize = maxPacket - sealedCost - maxSender
 	cfg.Events, cfg.Alive, cfg.Delegate = events, events, events
-	cfg.Logger = log.New(io.Discard, "", 0) // formats nothing
+	cfg.Logger = log.New(io.Discard, "", 0) // With io.Discard, the logger does not even format its messages.
 	if g.log.Core().Enabled(zap.DebugLevel) {
 		cfg.Logger = log.New(memberlistLog{g.log.Named("memberlist")}, "", 0)
 	}
@@ -81,15 +83,15 @@ func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance
 	return &memberlistInstance{list, t}, nil
 }
 
-// stop ends the memberlist without telling the others. l may be nil.
+// stop shuts down the memberlist without notifying the other nodes. l may be nil.
 func (l *memberlistInstance) stop() {
 	if l != nil {
-		_ = l.Shutdown() // returns only the transport's error, which is always nil
+		_ = l.Shutdown() // Shutdown returns only the transport's error, which is always nil.
 	}
 }
 
-// memberlistLog writes memberlist's log lines at debug level. What an operator
-// should see, this package logs itself.
+// memberlistLog writes memberlist's log lines at debug level. This package logs the events that matter to an
+// operator itself.
 type memberlistLog struct{ log *zap.Logger }
 
 func (l memberlistLog) Write(line []byte) (int, error) {
@@ -97,8 +99,8 @@ func (l memberlistLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// events has memberlist's callbacks. memberlist mostly holds its own lock when it
-// calls them, so they must not call it back.
+// events implements memberlist's callbacks. memberlist usually holds its own lock while it calls them, so the
+// callbacks must not call back into memberlist.
 type events struct {
 	g         *Gossip
 	transport *transport
@@ -112,10 +114,10 @@ func (e *events) NotifyAlive(n *memberlist.Node) error {
 		return nil
 	}
 	if len(n.Name) > maxSender || !e.g.cfg.Admit(n.Name) {
-		return fmt.Errorf("node %q is not of this cluster", n.Name)
+		return fmt.Errorf("node %q does not belong to this cluster", n.Name)
 	}
 	if addr := nodeAddr(n); !usable(addr) {
-		return fmt.Errorf("node %s is at no usable address: %s", n.Name, addr)
+		return fmt.Errorf("node %s has an unusable address: %s", n.Name, addr)
 	}
 	return nil
 }

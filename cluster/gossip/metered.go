@@ -2,22 +2,25 @@ package gossip
 
 import "time"
 
-// A node with a metered link takes no part in routine probing: memberlist's packets from it and
-// to it are not sent, and its pings are answered here (see outgoing). Its memberlist still
-// answers nodes of earlier releases. It is probed, and probes, only for a reason: at the
-// start, when the managers change their mind about a node, and when the leader misses it.
+// A node with a metered network link does not take part in routine probing. memberlist's packets to and from
+// that node are not sent, and memberlist's pings are answered locally (see outgoing). The metered node still
+// answers nodes that run earlier releases. Probes to and from a metered node are sent only for a specific
+// reason: at startup, when the managers report a change in a node's state, and when the leader misses the
+// metered node's heartbeats.
 
 const (
-	// meteredPause is the pause between rechecks over a metered link, after the first ones.
+	// meteredPause is the interval between repeated probes of a node that does not answer over a metered
+	// link. The first few probes are more frequent.
 	meteredPause = time.Minute
-	// checkManagersEvery bounds how often pings make a metered node probe the managers.
+	// checkManagersEvery is the minimum interval at which a manager's ping can make a metered node probe the
+	// other managers.
 	checkManagersEvery = 10 * time.Second
 )
 
-// spared reports whether the path to a node is metered, at either end. The caller holds g.mu.
-func (g *Gossip) spared(p *peer) bool { return g.metered || p.metered }
+// isMeteredPath reports whether the network link is metered at either end of the path to a node. The caller must hold g.mu.
+func (g *Gossip) isMeteredPath(p *peer) bool { return g.metered || p.metered }
 
-// spares is like spared, by node ID.
+// spares reports whether the network link is metered at either end of the path to the node with the given ID.
 func (g *Gossip) spares(nodeID string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -25,7 +28,8 @@ func (g *Gossip) spares(nodeID string) bool {
 	return g.metered || ok && p.metered
 }
 
-// Check probes a node now. Without that, the loss of a metered node is not noticed.
+// Check probes a node immediately. Without this call, the failure of a node with a metered link would not be
+// detected.
 func (g *Gossip) Check(nodeID string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -35,15 +39,17 @@ func (g *Gossip) Check(nodeID string) {
 	}
 }
 
-// Online is told when a session with the leader begins and ends. A metered node then probes all
-// others: it may be cut off from some, which no manager can tell it, or have them back.
+// Online must be called when a session with the leader begins or ends. A node with a metered link then probes
+// the other nodes, because it may have lost or regained its connection to some of them, and no manager can
+// tell it that.
 func (g *Gossip) Online(yes bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.online == yes {
 		return
 	}
-	if g.online = yes; !g.metered {
+	g.online = yes
+	if !g.metered {
 		return
 	}
 	for _, p := range g.peers {
@@ -54,8 +60,8 @@ func (g *Gossip) Online(yes bool) {
 	}
 }
 
-// pingedBy handles a ping. A manager sends one to a metered node if it misses the node's
-// heartbeats: perhaps the node's session is with a leader that is lost.
+// pingedBy handles a received ping. A manager pings a metered node when it misses that node's heartbeats. The
+// metered node then probes the other managers, because its session may be with a leader that has failed.
 func (g *Gossip) pingedBy(sender string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -71,12 +77,14 @@ func (g *Gossip) pingedBy(sender string) {
 	}
 }
 
-// sparedPause returns when to probe again over a metered link, or done. The caller holds g.mu.
-func (g *Gossip) sparedPause(p *peer) (pause time.Duration, done bool) {
+// meteredProbeDelay returns the delay before the next probe of a node over a metered link, or done if no further
+// probe is needed. The caller must hold g.mu.
+func (g *Gossip) meteredProbeDelay(p *peer) (pause time.Duration, done bool) {
 	silent := time.Since(p.Since)
 	switch {
-	case p.Reachability == Alive, g.metered && p.down: // the managers will say when it is back
-		p.examined = false
+	// A metered node stops probing a DOWN node, because the managers will report when that node is back.
+	case p.Reachability == Alive, g.metered && p.down:
+		p.probing = false
 		return 0, true
 	case silent < 15*time.Second:
 		return 2 * time.Second, false

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestMeteredNode: gossip costs it nothing, also while others fail, and the managers' word
-// makes it and others probe.
+// TestMeteredNode checks that a node on a metered connection has no gossip traffic while idle, even while
+// other nodes are down. It also checks that notifications from the managers make the metered node and the
+// other nodes send probes.
 func TestMeteredNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const metered = 5
@@ -55,7 +56,9 @@ func TestMeteredNode(t *testing.T) {
 	})
 }
 
-// TestMeteredNodeBesideEarlierRelease: a node that probes it as ever finds it alive, and lost.
+// TestMeteredNodeBesideEarlierRelease covers a node of an earlier release, which probes a metered node like
+// any other node. The older node must see the metered node as alive, and must detect when the metered node
+// fails.
 func TestMeteredNodeBesideEarlierRelease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 4)
@@ -76,8 +79,9 @@ func TestMeteredNodeBesideEarlierRelease(t *testing.T) {
 	})
 }
 
-// TestMeteredNodeIsCutOff: the end of its session shows it which nodes it still reaches, and the next session
-// that the others are back.
+// TestMeteredNodeIsCutOff covers a node on a metered connection during a network partition. When its session
+// with the managers ends, the node finds out which nodes it can still reach. When the next session starts,
+// the node finds out that the other nodes are reachable again.
 func TestMeteredNodeIsCutOff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 4)

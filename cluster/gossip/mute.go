@@ -5,13 +5,13 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Muter stops new connections to the tasks of nodes that this one cannot reach. A
-// node that returns stays muted until the managers declare it READY: only then is
-// their information about its tasks correct again.
+// Muter stops new connections to the tasks on nodes that this node cannot reach. Such nodes are called muted.
+// A node that comes back stays muted until the managers mark it READY, because only then is the managers'
+// information about its tasks correct again.
 type Muter struct {
 	hosts  *Gossip
 	mute   func(nodeID string, yes bool)
@@ -19,24 +19,25 @@ type Muter struct {
 	served notify.Chan
 }
 
-// NewMuter returns a Muter. mute changes whether this node sends new connections to
-// another node's tasks; only Run calls it.
+// NewMuter returns a Muter. The mute function controls whether this node sends new connections to another
+// node's tasks. Only Run calls that function.
 func NewMuter(hosts *Gossip, mute func(nodeID string, yes bool)) *Muter {
 	return &Muter{hosts: hosts, mute: mute, served: notify.NewChan()}
 }
 
-// Set tells the Muter which state new connections follow.
+// Set gives the Muter the state from the managers that is currently used to route new connections.
 func (m *Muter) Set(s *api.NodeState) {
 	m.state.Store(s)
 	m.served.Notify()
 }
 
-// Run mutes nodes until ctx ends. Muted nodes then stay muted: the next run
-// determines itself which nodes are reachable.
+// Run stops and resumes new connections to other nodes' tasks as the reachability of those nodes changes,
+// until ctx is canceled. Muted nodes stay muted when Run returns. The daemon's next run determines again
+// which nodes are reachable.
 func (m *Muter) Run(ctx context.Context) error {
 	news, stop := m.hosts.Watch()
 	defer stop()
-	muted := map[string]bool{} // all nodes whose reachability was determined
+	muted := map[string]bool{} // has an entry for every node whose reachability has been determined
 	for {
 		select {
 		case <-ctx.Done():
@@ -48,8 +49,8 @@ func (m *Muter) Run(ctx context.Context) error {
 	}
 }
 
-// update calls mute for every node whose setting changes. muted has the current
-// settings.
+// update calls the mute function for every node whose tasks must stop receiving new connections (muted) or
+// may receive them again (unmuted). The muted map holds the current setting of each node.
 func (m *Muter) update(muted map[string]bool, hosts map[string]Member) {
 	set := func(id string, yes bool) {
 		if was, told := muted[id]; !told || was != yes {
@@ -62,7 +63,8 @@ func (m *Muter) update(muted map[string]bool, hosts map[string]Member) {
 		switch {
 		case h.Reachability == Unreachable, s != nil && s.Peers[id].Down && hasStayingBackend(s, id):
 			set(id, true)
-		case h.Reachability == Unknown, s != nil && s.Peers[id].Down: // no change
+		// Do not change whether this node sends new connections to the other node's tasks.
+		case h.Reachability == Unknown, s != nil && s.Peers[id].Down:
 		default:
 			set(id, false)
 		}
@@ -75,8 +77,9 @@ func (m *Muter) update(muted map[string]bool, hosts map[string]Member) {
 	}
 }
 
-// hasStayingBackend reports whether a node has backends that the managers leave in place while it is
-// DOWN. Its host may answer although they do not run, as without its engine.
+// hasStayingBackend reports whether a node has tasks that the managers keep as load balancer backends even
+// while the node is DOWN. The node's host may answer even though these tasks are not running, for example
+// when its container engine is unavailable.
 func hasStayingBackend(s *api.NodeState, nodeID string) bool {
 	for _, e := range s.Endpoints {
 		if slices.ContainsFunc(e.Backends, func(b api.Backend) bool { return b.Stay && b.NodeID == nodeID }) {

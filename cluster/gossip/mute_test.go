@@ -5,11 +5,11 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestMuter: an unreachable node gets no new connections. After it returns, it gets
-// some again once the managers have declared it READY and that state is applied.
+// TestMuter checks that an unreachable node gets no new connections. After the node comes back, it gets
+// connections again once the managers have marked it READY and that state has been applied.
 func TestMuter(t *testing.T) {
 	var told []string
 	m := NewMuter(nil, func(id string, yes bool) { told = append(told, fmt.Sprint(id, " ", yes)) })
@@ -40,7 +40,8 @@ func TestMuter(t *testing.T) {
 	}
 }
 
-// TestMuterStaying: the backends that stay on a node that is DOWN get no new connections, even if its host answers.
+// TestMuterStaying checks that load balancer backends which stay assigned to a DOWN node get no new
+// connections, even if the node's host still responds.
 func TestMuterStaying(t *testing.T) {
 	m, muted := NewMuter(nil, func(string, bool) {}), map[string]bool{}
 	for _, c := range []struct{ down, stay, want bool }{{false, true, false}, {true, false, false}, {true, true, true}, {false, true, false}} {

@@ -22,7 +22,8 @@ type Port interface {
 	Dial(ctx context.Context, addr, protocol string, expect ca.Peer) (*tls.Conn, error)
 }
 
-// network sends and receives. Tests replace it with a simulated network.
+// network is the interface through which gossip sends and receives packets and streams. Tests replace it with
+// a simulated network.
 type network interface {
 	// Read waits for a packet.
 	Read(buf []byte) (int, netip.AddrPort, error)
@@ -34,15 +35,15 @@ type network interface {
 	Accept() (net.Conn, error)
 	// Dial opens a stream to the node with this ID.
 	Dial(ctx context.Context, addr netip.AddrPort, nodeID string) (net.Conn, error)
-	// ProbeTCP reports whether a host's kernel answers at an address, with or
-	// without a running daemon.
+	// ProbeTCP reports whether a host's kernel answers a TCP connection attempt at an address, whether or not
+	// the daemon is running.
 	ProbeTCP(ctx context.Context, addr netip.AddrPort) bool
-	// Close ends Read and Accept.
+	// Close makes pending Read and Accept calls return.
 	Close() error
 }
 
-// socketBuffer must hold the packets that arrive while the daemon gets no CPU, so
-// that this does not look like packet loss.
+// socketBuffer is the size of the UDP receive buffer. It must hold the packets that arrive while the daemon
+// is starved of CPU, so that CPU starvation does not look like packet loss.
 const socketBuffer = 2 << 20
 
 // portNetwork uses UDP for packets, with the same port number as the cluster's TCP
@@ -63,14 +64,14 @@ func openPort(ctx context.Context, port Port) (network, error) {
 	}
 	tcp, err := netip.ParseAddrPort(port.Addr().String())
 	if err != nil {
-		return nil, fmt.Errorf("find the number of the cluster's port: %w", err)
+		return nil, fmt.Errorf("determine the cluster port number: %w", err)
 	}
 	conn, err := new(net.ListenConfig).ListenPacket(ctx, "udp", tcp.String())
 	if err != nil {
 		return nil, fmt.Errorf("listen for gossip: %w", err)
 	}
 	udp := conn.(*net.UDPConn)
-	_ = udp.SetReadBuffer(socketBuffer) // the kernel's limit may be lower, which is fine
+	_ = udp.SetReadBuffer(socketBuffer) // The kernel may limit the buffer to a smaller size, which is acceptable.
 	return &portNetwork{port: port, listener: port.Listener(cluster.ProtocolGossip), udp: udp, number: tcp.Port()}, nil
 }
 
@@ -84,9 +85,9 @@ func (n *portNetwork) Write(packet []byte, to netip.AddrPort) error {
 	return err
 }
 
-// Broadcast uses every broadcast address of this host and, for IPv6, the all-nodes
-// group of each link. A daemon bound to one address does not receive broadcasts;
-// but then its address is configured and does not change by itself.
+// Broadcast sends a packet to every IPv4 broadcast address of this host, and to the IPv6 all-nodes multicast
+// group of each link. A daemon that is bound to a single IP address does not receive broadcasts. That is
+// acceptable, because its address is then configured explicitly and does not change automatically.
 func (n *portNetwork) Broadcast(packet []byte) {
 	links, err := net.Interfaces()
 	if err != nil {
@@ -108,7 +109,8 @@ func (n *portNetwork) Broadcast(packet []byte) {
 	}
 }
 
-// broadcastAddr returns the address of all hosts in the same network as a.
+// broadcastAddr returns the broadcast or multicast address that reaches all hosts in the subnet of the given
+// interface address.
 func broadcastAddr(a net.Addr, link string) (netip.Addr, bool) {
 	ipnet, ok := a.(*net.IPNet)
 	if !ok {
@@ -136,13 +138,13 @@ func (n *portNetwork) Dial(ctx context.Context, addr netip.AddrPort, nodeID stri
 	return n.port.Dial(ctx, addr.String(), cluster.ProtocolGossip, ca.Peer{NodeID: nodeID})
 }
 
-// ProbeTCP starts a TCP connection. Whether that is accepted or refused, the kernel
-// has answered: it accepts for a daemon that is stopped or gets no CPU, and refuses
-// if there is none. Unlike ICMP errors for UDP, these answers are not rate-limited.
+// ProbeTCP opens a TCP connection. Both an accepted and a refused connection prove that the host's kernel is
+// alive. The kernel accepts the connection for a daemon that is paused or starved of CPU, and refuses it if
+// no daemon is running. Unlike ICMP errors for UDP, these answers are not rate-limited.
 func (n *portNetwork) ProbeTCP(ctx context.Context, addr netip.AddrPort) bool {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr.String())
 	if err == nil {
-		_ = conn.(*net.TCPConn).SetLinger(0) // reset the connection
+		_ = conn.(*net.TCPConn).SetLinger(0) // A linger time of 0 makes Close send a TCP reset.
 		_ = conn.Close()
 		return true
 	}

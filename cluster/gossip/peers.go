@@ -10,54 +10,52 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
-// peer is another node. Gossip.mu guards it.
+// peer holds the gossip state of another node. It is guarded by Gossip.mu.
 type peer struct {
 	Member
-	seed netip.AddrPort // the address that the managers know
-	hint netip.AddrPort // the last address that the node itself gave
+	seed netip.AddrPort // the peer's address according to the managers
+	hint netip.AddrPort // the last address that the peer announced for itself
 
-	manager, underlay, metered, down bool // as the managers say
+	manager, underlay, metered, down bool // These flags come from the managers' state.
 
-	listed   bool      // alive for memberlist
-	tried    bool      // listed, or joined by us, since the current memberlist started
-	missed   bool      // answered while it was not listed
-	direct   time.Time // when its daemon last answered this node directly
-	trips    roundTrips
-	stamps   stamps
-	pongs    chan pong // for the probe in progress
-	silent   bool      // it has not answered in the time that a node in a LAN needs
-	examined bool      // a goroutine is probing it
-	wake     notify.Chan
-	moved    notify.Chan // it may have another address
+	listed  bool      // true if memberlist considers the peer alive
+	tried   bool      // true if the current memberlist instance has listed the peer or has tried to join it
+	missed  bool      // true if the peer answered a probe while memberlist did not consider it alive
+	direct  time.Time // when the peer's daemon last answered this node directly
+	trips   roundTrips
+	stamps  pingNonces
+	pongs   chan pong // delivers ping answers to the probe in progress
+	silent  bool      // true if the peer did not answer within the time that a node in a LAN needs
+	probing bool      // true while a goroutine is probing the peer
+	wake    notify.Chan
+	moved   notify.Chan // notified when the peer's address may have changed
 
-	pinged bool            // memberlist's ping of it got no answer, here or elsewhere
-	since  time.Time       // when the probe began that found it unreachable
-	agree  map[string]bool // other nodes that find it unreachable
+	pinged bool            // true if a memberlist ping to the peer, from this or another node, got no answer
+	since  time.Time       // the start time of the probe that found the peer unreachable
+	agree  map[string]bool // IDs of the other nodes that also find the peer unreachable
 }
 
-func (p *peer) is(g *Gossip) Reachability {
+func (p *peer) currentReachability(g *Gossip) Reachability {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return p.Reachability
 }
 
 const (
-	// maintainInterval is how often the peers are checked; wake triggers a check at
-	// once.
+	// maintainInterval is how often the list of peers is checked. Gossip.wake triggers an immediate check.
 	maintainInterval = 250 * time.Millisecond
-	// A node that only others reach is probed after this time without an answer to
-	// this node: then several memberlist probes from here must have failed.
-	// memberlist considers a node alive if any node reaches it, but our traffic
-	// uses our own path.
+	// quietBase and quietRounds determine how long a peer may go without answering this node directly before
+	// it is probed, even if other nodes can reach it. By then, several memberlist probes from this node must
+	// have failed. memberlist considers a node alive if any node can reach it, but this node's traffic
+	// depends on the direct path.
 	quietBase   = 2 * time.Second
 	quietRounds = 3
 )
 
-// maintainPeers keeps the list of peers up to date until Run ends, and probes
-// suspected ones.
+// maintainPeers keeps the list of peers up to date and probes suspected peers, until Run returns.
 func (g *Gossip) maintainPeers() error {
 	tick := time.NewTicker(maintainInterval)
 	defer tick.Stop()
@@ -65,7 +63,7 @@ func (g *Gossip) maintainPeers() error {
 		if err := g.restartMemberlist(g.cfg.Advertise()); err != nil {
 			return err
 		}
-		g.review(g.cfg.Peers(), time.Now())
+		g.reconcilePeers(g.cfg.Peers(), time.Now())
 		g.broadcastPing(time.Now())
 		select {
 		case <-tick.C:
@@ -76,18 +74,17 @@ func (g *Gossip) maintainPeers() error {
 	}
 }
 
-// restartMemberlist starts memberlist with the node's address, and again when that
-// changes.
+// restartMemberlist starts memberlist with this node's address, and restarts it when the address changes.
 func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
 	old := g.current()
 	if !usable(addr) || old != nil && old.transport.addr == addr {
-		return nil // an interface that briefly has no address is not a move
+		return nil // An interface that briefly has no IP address does not count as an address change.
 	}
 	if old != nil {
 		g.log.Info("this node's address changed", zap.Stringer("from", old.transport.addr), zap.Stringer("to", addr))
 		old.stop()
 		g.mu.Lock()
-		clear(g.listPings) // the next memberlist uses the same numbers
+		clear(g.listPings) // The new memberlist instance reuses the same ping sequence numbers.
 		for _, p := range g.peers {
 			p.listed, p.tried = false, false
 		}
@@ -95,7 +92,7 @@ func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
 	}
 	list, err := g.newMemberlistInstance(addr)
 	if err != nil {
-		return fmt.Errorf("gossip at %s: %w", addr, err)
+		return fmt.Errorf("start gossip on %s: %w", addr, err)
 	}
 	g.mu.Lock()
 	g.list, g.moved = list, time.Now()
@@ -103,8 +100,8 @@ func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
 	return nil
 }
 
-// review compares the managers' list of nodes with ours.
-func (g *Gossip) review(wanted []Peer, now time.Time) {
+// reconcilePeers reconciles the local list of peers with the managers' list of nodes, and starts probes where needed.
+func (g *Gossip) reconcilePeers(wanted []Peer, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.metered = slices.ContainsFunc(wanted, func(w Peer) bool { return w.NodeID == g.cfg.NodeID && w.Metered })
@@ -120,7 +117,7 @@ func (g *Gossip) review(wanted []Peer, now time.Time) {
 		}
 		news := p.down != w.Down || p.seed != w.Addr
 		p.seed, p.manager, p.underlay, p.metered, p.down = w.Addr, w.Manager, w.Underlay, w.Metered, w.Down
-		if news && g.spared(p) {
+		if news && g.isMeteredPath(p) {
 			g.suspect(p)
 			p.recheckNow()
 		}
@@ -132,7 +129,7 @@ func (g *Gossip) review(wanted []Peer, now time.Time) {
 			delete(g.peers, id)
 			g.changed()
 			p.recheckNow()
-		case g.spared(p):
+		case g.isMeteredPath(p):
 		case !p.listed || now.Sub(p.direct) > quiet:
 			g.suspect(p)
 		}
@@ -151,15 +148,15 @@ func (g *Gossip) peer(id string) *peer {
 
 // suspect starts probing a node. The caller holds g.mu.
 func (g *Gossip) suspect(p *peer) {
-	if p.examined || g.over {
+	if p.probing || g.over {
 		return
 	}
-	p.examined = true
+	p.probing = true
 	g.log.Debug("probing node", zap.String("node", p.NodeID))
 	g.wg.Go(func() { g.probeUntilAlive(p) })
 }
 
-// recheckNow ends the pause before the next recheck.
+// recheckNow cuts short the delay before the next probe of the peer.
 func (p *peer) recheckNow() {
 	p.wake.Notify()
 }
@@ -186,8 +183,8 @@ func (g *Gossip) setReachability(p *peer, v Reachability, addr netip.AddrPort) {
 	g.changed()
 }
 
-// joined handles memberlist's report that a node is alive. It is accepted for an
-// unknown node; a node that was found down must answer us first.
+// joined handles memberlist's report that a node is alive. The report is trusted if the node's reachability
+// is still unknown. A node that was found to be down must first answer a probe from this node.
 func (g *Gossip) joined(id string, addr netip.AddrPort, meta string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -215,14 +212,14 @@ func (g *Gossip) unlisted(id string) {
 	defer g.mu.Unlock()
 	if p, ok := g.peers[id]; ok {
 		p.listed = false
-		if !g.spared(p) {
+		if !g.isMeteredPath(p) {
 			g.suspect(p)
 		}
 	}
 }
 
-// hint handles the address that a node gives for itself. It counts only after the
-// node has answered there.
+// hint handles the address that a node announces for itself. The address is used only after the node has
+// answered a probe at that address.
 func (g *Gossip) hint(id string, addr netip.AddrPort) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -236,12 +233,14 @@ func (g *Gossip) hint(id string, addr netip.AddrPort) {
 	p.recheckNow()
 }
 
-// broadcastPing sends a ping to this node's network segments while any node is
-// unreachable, so that nodes that moved at the same time find each other. Every
-// receiver answers, so the interval grows with time. Addresses in the WireGuard
-// network never change.
+// broadcastPing broadcasts a ping on this node's network segments while any node is unreachable, so that
+// nodes whose IP addresses changed at the same time can find each other. Every receiver answers, so the
+// interval between broadcasts grows over time. No broadcast is needed for nodes in the WireGuard network,
+// because their addresses never change.
 func (g *Gossip) broadcastPing(now time.Time) {
-	if g.cfg.Underlay { // until the managers' state has arrived, this node's peers are not known to be in that network
+	// Check this node's own setting, because the peers are not known to be in the WireGuard network until the
+	// managers' state has arrived.
+	if g.cfg.Underlay {
 		return
 	}
 	g.mu.Lock()
@@ -261,7 +260,7 @@ func (g *Gossip) broadcastPing(now time.Time) {
 	if !due {
 		return
 	}
-	packet, err := g.keys.seal(kindPing, g.cfg.NodeID, call{rand.Uint64(), list.transport.addr}.encode())
+	packet, err := g.keys.seal(kindPing, g.cfg.NodeID, pingBody{rand.Uint64(), list.transport.addr}.encode())
 	if err == nil {
 		g.net.Broadcast(packet)
 	}

@@ -10,34 +10,33 @@ import (
 	"go.uber.org/zap"
 )
 
-// A full probe asks a suspected node and its kernel, in several rounds.
+// A full probe tests a suspected node's daemon with pings and its kernel with TCP connections, in several rounds.
 //
-// At 30% loss, one ping or one TCP probe goes unanswered with probability 1-0.7² =
-// 0.51. For 20 pings and 9 TCP probes that makes 0.51^29, one in 300 million: half
-// a second without any answer is not packet loss. The 20 pings alone all fail once in
-// 700,000 probes, which 50 nodes run in minutes. So each round has two pings after
-// the kernel has answered, and a false DaemonDown is one in 150 million.
+// At 30% packet loss, one ping or one TCP probe goes unanswered with probability 1-0.7² = 0.51. For 20 pings
+// and 9 TCP probes, the probability of no answer is 0.51^29, or one in 300 million. Half a second without any
+// answer is therefore not caused by packet loss. However, all 20 pings fail in one of 700,000 probes, and 50
+// nodes run that many probes within minutes. Each round therefore sends two pings once the kernel has
+// answered, which reduces the probability of a false DaemonDown result to one in 150 million.
 const (
-	round      = 25 * time.Millisecond
-	rounds     = 20
-	knockFrom  = 3 // TCP probes begin after the first rounds, which are enough for nearly all nodes
-	knockEvery = 2
-	maxKnocks  = 3 * rounds / knockEvery // concurrently, for up to three addresses
-	// late is the delay from which a round does not count: this daemon was stopped
-	// or got no CPU, and so did not receive either.
+	round               = 25 * time.Millisecond
+	rounds              = 20
+	firstTCPProbeRound  = 3 // TCP probes begin only after this many rounds, because nearly all nodes answer a ping before then.
+	tcpProbeEveryRounds = 2
+	maxTCPProbes        = 3 * rounds / tcpProbeEveryRounds // the maximum number of concurrent TCP probes, enough for up to three addresses
+	// late is how much longer than planned a probe round may take before it is discarded. Such a delay means
+	// that this daemon was paused or starved of CPU, and so could not receive answers either.
 	late = 3 * round
-	// recheckTimeout is the length of the single round with which a node is checked
-	// again that is already known to be down.
+	// recheckTimeout is the duration of the single probe round that rechecks a node that is already known to be down.
 	recheckTimeout = 200 * time.Millisecond
 )
 
-// pong is an answer to one of our pings.
+// pong is an answer to a ping that this node sent.
 type pong struct {
 	addr netip.AddrPort
-	sent time.Time // of the ping
+	sent time.Time // when the ping was sent
 }
 
-// probeResult is the result of a probe.
+// probeResult records whether a node's daemon and kernel answered a probe.
 type probeResult struct {
 	daemon bool // the daemon answered
 	host   bool // the kernel answered
@@ -45,7 +44,7 @@ type probeResult struct {
 	began  time.Time
 }
 
-func (f probeResult) verdict() Reachability {
+func (f probeResult) reachability() Reachability {
 	switch {
 	case f.daemon:
 		return Alive
@@ -65,16 +64,18 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	doors := make(chan struct{}, 1)
-	standing := make(chan struct{}, maxKnocks)
+	standing := make(chan struct{}, maxTCPProbes)
 	knock := func(addr netip.AddrPort) {
 		select {
 		case standing <- struct{}{}:
-		default: // this daemon is always late, so the rounds do not end
+		// Too many TCP probes are in progress. This happens if this daemon is so slow that its probe rounds
+		// keep being discarded and repeated.
+		default:
 			return
 		}
 		knocks.Go(func() {
 			defer func() { <-standing }()
-			ctx, cancel := context.WithTimeout(ctx, pace.knock)
+			ctx, cancel := context.WithTimeout(ctx, pace.tcpTimeout)
 			defer cancel()
 			if g.net.ProbeTCP(ctx, addr) {
 				select {
@@ -93,7 +94,9 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 		for _, addr := range addrs {
 			g.ping(p, addr)
 			if f.host {
-				g.ping(p, addr) // only pings can still tell Alive from DaemonDown
+				// The host's kernel has already answered, so send a second ping. Only pings can tell whether
+				// the node's daemon is alive or down.
+				g.ping(p, addr)
 			} else if knocking {
 				knock(addr)
 			}
@@ -106,7 +109,7 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 		if silent == rounds-1 {
 			g.noteSilence(p)
 		}
-		ask(pace.rounds == 1 || silent >= knockFrom && silent%knockEvery == knockFrom%knockEvery)
+		ask(pace.rounds == 1 || silent >= firstTCPProbeRound && silent%tcpProbeEveryRounds == firstTCPProbeRound%tcpProbeEveryRounds)
 		wait, began := pace.wait(silent), time.Now()
 		timer.Reset(wait)
 		for waiting := true; waiting; {
@@ -117,7 +120,8 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 					return f
 				}
 			case <-p.moved:
-				if !slices.Equal(addrs, g.addresses(p)) { // it has moved, and this round may be long
+				// The peer's address has changed. Ping the new address now, because the current round may be long.
+				if !slices.Equal(addrs, g.addresses(p)) {
 					ask(false)
 				}
 			case <-doors:
@@ -135,27 +139,28 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 	return f
 }
 
-// pace returns the timing of a full probe of a node, or of a recheck.
+// pace returns the timing for probing a node: a full probe if thorough is set, and otherwise a single-round recheck.
 func (g *Gossip) pace(p *peer, thorough bool) pace {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	full := paceOf(p.link(), p.trips.n == 0 && p.Reachability != DaemonDown || g.spared(p))
+	full := paceOf(p.link(), p.trips.n == 0 && p.Reachability != DaemonDown || g.isMeteredPath(p))
 	if thorough {
 		return full
 	}
 	return full.recheck(p.link())
 }
 
-// noteSilence has this node look for nodes that moved, while it still waits for one that may
-// only be far away.
+// noteSilence marks a peer as unresponsive, so that this node starts searching for nodes whose address has
+// changed. The probe keeps waiting meanwhile, because the peer may only have a long round-trip time.
 func (g *Gossip) noteSilence(p *peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p.silent = true
 }
 
-// answered passes a pong to the node's probe. A replayed pong is dropped.
-func (g *Gossip) answered(sender string, c call) {
+// answered passes the answer to a ping (a pong) to the running probe of the node that sent the answer. A
+// replayed pong is dropped.
+func (g *Gossip) answered(sender string, c pingBody) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p, ok := g.peers[sender]
@@ -168,13 +173,13 @@ func (g *Gossip) answered(sender string, c call) {
 	}
 	g.measured(p, sent)
 	select {
-	case <-p.pongs: // the newest counts
+	case <-p.pongs: // Discard an older pong, because only the newest one matters.
 	default:
 	}
 	p.pongs <- pong{c.addr, sent}
 }
 
-// probeUntilAlive probes one node from the first suspicion until the node is alive.
+// probeUntilAlive probes a suspected node repeatedly until the node is found alive.
 func (g *Gossip) probeUntilAlive(p *peer) {
 	thorough := true
 	for {
@@ -182,19 +187,19 @@ func (g *Gossip) probeUntilAlive(p *peer) {
 		if g.ctx.Err() != nil {
 			return
 		}
-		v, was := f.verdict(), p.is(g)
+		v, was := f.reachability(), p.currentReachability(g)
 		if !thorough && v == Unreachable && was != Unreachable {
-			thorough = true // one unanswered recheck is no proof
+			thorough = true // A single unanswered recheck does not prove that the node is unreachable, so run a full probe.
 			continue
 		}
-		pause, done := g.judge(p, v, f)
+		pause, done := g.recordProbeResult(p, v, f)
 		if v == Unreachable && was != Unreachable {
 			g.requestProbes(p)
 		}
 		if done {
 			return
 		}
-		thorough = v == Alive // takes only one round if the node is still alive
+		thorough = v == Alive // A full probe takes only one round if the node is still alive.
 		select {
 		case <-time.After(pause):
 		case <-p.wake:
@@ -204,13 +209,13 @@ func (g *Gossip) probeUntilAlive(p *peer) {
 	}
 }
 
-// judge records the result of a probe. It returns when to probe again, or done if
-// that is not necessary.
-func (g *Gossip) judge(p *peer, v Reachability, f probeResult) (pause time.Duration, done bool) {
+// recordProbeResult records the result of a probe. It returns the delay before the next probe, or done if no further
+// probe is needed.
+func (g *Gossip) recordProbeResult(p *peer, v Reachability, f probeResult) (pause time.Duration, done bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.peers[p.NodeID] != p { // removed meanwhile
-		p.examined = false
+	if g.peers[p.NodeID] != p { // The peer was removed during the probe.
+		p.probing = false
 		return 0, true
 	}
 	if v == Unreachable && p.Reachability != Unreachable {
@@ -220,11 +225,11 @@ func (g *Gossip) judge(p *peer, v Reachability, f probeResult) (pause time.Durat
 		p.pinged, p.agree = false, nil
 	}
 	g.setReachability(p, v, f.addr)
-	if g.spared(p) {
+	if g.isMeteredPath(p) {
 		if v == Alive {
 			p.hint = netip.AddrPort{}
 		}
-		return g.sparedPause(p)
+		return g.meteredProbeDelay(p)
 	}
 	if v != Alive {
 		p.missed = false
@@ -232,12 +237,12 @@ func (g *Gossip) judge(p *peer, v Reachability, f probeResult) (pause time.Durat
 	}
 	p.hint = netip.AddrPort{}
 	if p.listed {
-		p.missed, p.examined = false, false
+		p.missed, p.probing = false, false
 		return 0, true
 	}
-	// If the suspicion was false, the node will receive it and refute it. If it has
-	// not done so by the next check, or memberlist has never listed the node,
-	// contact it.
+	// If the suspicion was false, the node will learn of it through gossip and refute it. Contact the node
+	// directly if it has not refuted the suspicion by the next check, or if memberlist has never listed the
+	// node.
 	if p.missed || !p.tried {
 		g.join(p)
 	}
@@ -245,12 +250,13 @@ func (g *Gossip) judge(p *peer, v Reachability, f probeResult) (pause time.Durat
 	return refuteTime + p.link().Trips(2), false
 }
 
-// refuteTime is how long a suspicion may take to reach the node, and its refutation
-// to come back.
+// refuteTime is the time allowed for a suspicion to reach the suspected node and for the node's refutation to
+// come back.
 const refuteTime = time.Second
 
-// pauseAfter returns the pause before the next recheck. A node that just failed may
-// return soon; one that has been down for an hour announces itself.
+// pauseAfter returns the delay before the next probe of a node that is down. The delay grows over time: a
+// node that just failed may return soon, while a node that has been down for an hour will announce itself
+// when it returns.
 func pauseAfter(silent time.Duration) time.Duration {
 	switch {
 	case silent < 15*time.Second:
@@ -262,13 +268,12 @@ func pauseAfter(silent time.Duration) time.Duration {
 	}
 }
 
-// join makes memberlist exchange its state with a node that it does not list. The
-// stream may hang if the node fails at this moment, so join does not wait for it.
-// The caller holds g.mu.
+// join makes memberlist exchange its state with a node that memberlist does not list as alive. The exchange
+// may hang if the node fails at that moment, so join does not wait for it. The caller must hold g.mu.
 func (g *Gossip) join(p *peer) {
 	select {
 	case g.joining <- struct{}{}:
-	default: // other joins are in progress, and will find this node too
+	default: // Enough other joins are in progress, and they will discover this node too.
 		return
 	}
 	if g.over || g.list == nil {
@@ -280,12 +285,12 @@ func (g *Gossip) join(p *peer) {
 	g.wg.Go(func() {
 		defer func() { <-g.joining }()
 		if _, err := list.Join([]string{id + "/" + addr.String()}); err != nil {
-			g.log.Debug("exchange addresses", zap.String("node", id), zap.Stringer("addr", addr), zap.Error(err))
+			g.log.Debug("cannot exchange the member list with a node", zap.String("node", id), zap.Stringer("addr", addr), zap.Error(err))
 		}
 	})
 }
 
-// addresses returns all addresses where a node may be, the most likely first.
+// addresses returns all addresses at which a node might be reachable, starting with the most likely address.
 func (g *Gossip) addresses(p *peer) []netip.AddrPort {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -5,32 +5,31 @@ import (
 	"crypto/rand"
 	"time"
 
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/notify"
-	"shoal/internal/secret"
 )
 
 const (
-	// keyLife is how long a key is used for sealing. Nonces are random: the packets
-	// of a large cluster in a day stay far below the number at which two nonces may
-	// be equal.
+	// keyLife is how long a gossip key is used to encrypt packets. Nonces are random, and the number of
+	// packets that a large cluster sends in a day is far too small for a nonce collision to be likely.
 	keyLife = 24 * time.Hour
-	// spreadTime is how long a change of the keys may take to reach every node
-	// before the next one. A node that is away for longer gets the current keys
-	// with its first state.
+	// spreadTime is the time allowed for a change of the gossip keys to reach every node before the next
+	// change is made. A node that is down for longer gets the current keys with the first state that it
+	// receives from the managers.
 	spreadTime = time.Minute
 )
 
 // NewKey returns a random key.
 func NewKey() Key {
 	k := make(Key, KeySize)
-	_, _ = rand.Read(k) // never fails: crypto/rand ends the program instead
+	_, _ = rand.Read(k) // Read never returns an error, because crypto/rand crashes the program instead.
 	return k
 }
 
-// NextKeys returns the keys of the next rotation step, or how long to wait for it.
-// A new key first only opens packets, then also seals them, and then the old key is
-// removed. step is the number of changes since the first key.
+// NextKeys returns the gossip keys for the next rotation step, or how long to wait until that step is due. A
+// new key is first used only to decrypt packets, then also to encrypt them, and finally the old key is
+// removed. step is the number of key changes since the first key was created.
 func NextKeys(keys []Key, step uint64, since, now time.Time) (next []Key, wait time.Duration) {
 	age := now.Sub(since)
 	switch {
@@ -47,9 +46,8 @@ func NextKeys(keys []Key, step uint64, since, now time.Time) (next []Key, wait t
 	}
 }
 
-// RotateKeys changes the cluster's keys when they are due, while this manager
-// leads. The time of the last change is in the state, so a new leader does not
-// restart the interval.
+// RotateKeys rotates the cluster's gossip keys when they are due, as long as this manager is the leader. The
+// time of the last change is stored in the cluster state, so a new leader does not restart the interval.
 func RotateKeys(ctx context.Context, s *store.Store) error {
 	for {
 		wait, err := rotate(ctx, s)
@@ -66,7 +64,7 @@ func rotate(ctx context.Context, s *store.Store) (wait time.Duration, err error)
 	err = s.Update(ctx, func(tx *store.Tx) error {
 		c := tx.Cluster()
 		if c == nil {
-			wait = time.Second // just initialized
+			wait = time.Second // The cluster was just initialized, and its cluster object does not exist yet.
 			return nil
 		}
 		var next []Key

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// TestRotation follows the keys for three days: at every step a node that still has
-// the keys of the previous step must open what is sealed, and vice versa, and every
-// day another key must seal.
+// TestRotation simulates three days of gossip key rotation. At every step, a node with the previous step's
+// keys and a node with the current keys must be able to decrypt each other's packets. A different key must be
+// used for encryption each day.
 func TestRotation(t *testing.T) {
 	now := time.Unix(0, 0)
 	keys, since := []Key{NewKey()}, now
@@ -45,7 +45,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestRotationKeepsItsTimeUnderAnotherLeader: the age of the keys is in the state.
+// TestRotationKeepsItsTimeUnderAnotherLeader checks that a leader change does not reset the gossip key
+// rotation schedule, because the age of the keys is stored in the cluster state.
 func TestRotationKeepsItsTimeUnderAnotherLeader(t *testing.T) {
 	for age, keys := range map[time.Duration]int{23 * time.Hour: 1, 25 * time.Hour: 2} {
 		s := store.New()

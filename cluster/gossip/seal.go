@@ -20,13 +20,13 @@ type Key = []byte
 // KeySize is the length of a Key.
 const KeySize = 32
 
-// A sealed packet is
+// An encrypted gossip packet has this layout:
 //
 //	format, key ID (4), nonce (12), AES-256-GCM of (kind, length of sender, sender, body)
 //
-// With the key ID, foreign packets can be dropped without any cryptography, and the
-// right one of several keys is found. Both the ID and the sealing key are derived
-// from the secret and the cluster's ID.
+// The key ID selects the right key among several, and lets the receiver drop packets from outside the cluster
+// without any cryptographic work. Both the key ID and the encryption key are derived from the secret gossip
+// key and the cluster's ID.
 const (
 	format     = 1
 	keyIDSize  = 4
@@ -34,7 +34,7 @@ const (
 	tagSize    = 16
 	headSize   = 1 + keyIDSize + nonceSize
 	maxSender  = 64
-	maxPacket  = 1400 // fits every path that matters, including tunnels
+	maxPacket  = 1400 // This size fits the MTU of every relevant network path, including tunnels.
 	sealedCost = headSize + tagSize + 2
 )
 
@@ -43,18 +43,18 @@ type kind byte
 
 const (
 	kindMember  kind = iota // a memberlist packet
-	kindPing                // asks one address or the whole network segment for an answer
+	kindPing                // requests an answer from one address or from all hosts on the network segment
 	kindPong                // the answer to a ping
 	kindSuspect             // names a node that the sender finds unreachable, and asks the receiver to probe it
 	kindProbe               // names a node that the receiver should probe, because it did not answer the sender
-	kindAgree               // names a node that the sender finds unreachable, too
+	kindAgree               // names a node that the sender also finds unreachable, to confirm the receiver's report
 )
 
-// keyring has the keys for packets. set replaces them atomically, so every packet
-// meets a complete ring.
+// keyring holds the keys that encrypt and decrypt gossip packets. The set method replaces the keys
+// atomically, so every packet is processed with a complete set of keys.
 type keyring struct {
 	cluster string
-	keys    atomic.Pointer[[]sealer] // the first one seals, all of them open
+	keys    atomic.Pointer[[]sealer] // The first key encrypts, and all keys can decrypt.
 }
 
 type sealer struct {
@@ -64,7 +64,7 @@ type sealer struct {
 
 func (r *keyring) set(keys []Key) error {
 	if len(keys) == 0 {
-		return fmt.Errorf("set gossip keys: there are none: %w", errdefs.ErrInvalidArgument)
+		return fmt.Errorf("set gossip keys: no keys were given: %w", errdefs.ErrInvalidArgument)
 	}
 	ring := make([]sealer, len(keys))
 	for i, key := range keys {
@@ -91,11 +91,11 @@ func (r *keyring) set(keys []Key) error {
 
 var errOversize = errors.New("gossip packet is too large")
 
-// seal returns a packet for the network.
+// seal builds an encrypted gossip packet that is ready to be sent.
 func (r *keyring) seal(k kind, sender string, body []byte) ([]byte, error) {
 	ring := r.keys.Load()
 	if ring == nil {
-		return nil, fmt.Errorf("seal gossip packet: no keys yet: %w", errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("encrypt gossip packet: no gossip keys are available yet: %w", errdefs.ErrUnavailable)
 	}
 	size := sealedCost + len(sender) + len(body)
 	if size > maxPacket {
@@ -106,7 +106,7 @@ func (r *keyring) seal(k kind, sender string, body []byte) ([]byte, error) {
 	packet[0] = format
 	copy(packet[1:], key.id[:])
 	nonce := packet[1+keyIDSize : headSize]
-	_, _ = rand.Read(nonce) // never fails
+	_, _ = rand.Read(nonce) // crypto/rand.Read never returns an error.
 	plain := make([]byte, 0, 2+len(sender)+len(body))
 	plain = append(plain, byte(k), byte(len(sender)))
 	plain = append(plain, sender...)
@@ -114,8 +114,8 @@ func (r *keyring) seal(k kind, sender string, body []byte) ([]byte, error) {
 	return key.aead.Seal(packet, nonce, plain, packet[:1+keyIDSize]), nil
 }
 
-// open is the inverse of seal. For foreign packets it returns false and no error,
-// which could otherwise be logged a million times.
+// open decrypts a packet that seal built. For a packet from outside the cluster it returns false instead of
+// an error, because such errors could flood the log.
 func (r *keyring) open(packet []byte) (k kind, sender string, body []byte, ok bool) {
 	if len(packet) < sealedCost || len(packet) > maxPacket || packet[0] != format {
 		return 0, "", nil, false

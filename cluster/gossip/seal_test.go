@@ -38,7 +38,7 @@ func TestSeal(t *testing.T) {
 			t.Errorf("%s: %v %q %q %v", name, k, sender, body, ok)
 		}
 	}
-	// It must detect every changed or missing byte.
+	// Decrypting the packet must fail if any byte is changed or missing.
 	r := ring(t, "c", a)
 	for i := range packet {
 		bad := bytes.Clone(packet)
@@ -68,7 +68,7 @@ func TestSealRefuses(t *testing.T) {
 	}
 }
 
-// BenchmarkStranger measures the cost of a packet sealed with an unknown key.
+// BenchmarkStranger measures the cost of rejecting a gossip packet that was encrypted with an unknown key.
 func BenchmarkStranger(b *testing.B) {
 	packet, _ := ring(b, "c", testKey(2)).seal(kindPing, "me", make([]byte, 1000))
 	r := ring(b, "c", testKey(1))

@@ -24,45 +24,48 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-// world is a simulated network that can delay, lose and cut off packets.
+// world is a simulated network that can delay and drop packets, and partition hosts.
 type world struct {
 	t     *testing.T
 	mu    sync.Mutex
 	loss  float64
 	delay time.Duration
-	far   func(from, to int) time.Duration       // added to the delay; nil: nothing
-	known func(p *Peer, n int)                   // completes what the managers say of a node; may be nil
-	link  map[int]int                            // bytes that each host has sent and received
-	cut   func(from, to int) bool                // nil: nothing is cut off
-	drop  func(from, to int, packet []byte) bool // nil: nothing is dropped
+	// far returns extra latency between two hosts, which is added to delay. It may be nil.
+	far func(from, to int) time.Duration
+	// known adds details to the peer entry that the managers report for a node. It may be nil.
+	known func(p *Peer, n int)
+	link  map[int]int // link counts the bytes that each host has sent and received.
+	// cut reports whether traffic between two hosts is blocked. If it is nil, there is no partition.
+	cut   func(from, to int) bool
+	drop  func(from, to int, packet []byte) bool // drop reports whether to drop a packet. If it is nil, it drops no packets.
 	hosts []*simHost
 	at    map[netip.AddrPort]*simHost
 	keys  []Key
-	tap   func(packet []byte) // called for every packet sent
+	tap   func(packet []byte) // tap is called for every packet that is sent.
 	admit func(id string) bool
-	sent  int // packets, for the figures
+	sent  int // sent counts the packets, for traffic statistics.
 	bytes int
 }
 
-// simHost is one host with its daemon.
+// simHost is a simulated host that runs a shoal daemon.
 type simHost struct {
 	w          *world
 	n          int
 	id         string
 	addr       netip.AddrPort
-	elsewhere  bool       // no broadcast reaches it
-	earlier    bool       // its release knows no metered nodes
-	underlay   bool       // its own address is in the WireGuard network
-	broadcasts int        // that it has sent
-	power      bool       // the kernel answers
-	sock       *simSocket // of the running daemon
+	elsewhere  bool       // The host is on another network segment, so broadcasts do not reach it.
+	earlier    bool       // The host runs an older release that does not support metered nodes.
+	underlay   bool       // The host's own IP address is inside the WireGuard network.
+	broadcasts int        // The number of broadcasts that the host has sent.
+	power      bool       // The host is powered on, so its kernel answers probes.
+	sock       *simSocket // The socket of the running daemon.
 
 	g      *Gossip
 	cancel context.CancelFunc
 	done   chan error
 
 	mu      sync.Mutex
-	history []Member // every change, as observed by this host
+	history []Member // history records every change of a gossip member that this host has observed.
 }
 
 type simPacket struct {
@@ -99,7 +102,8 @@ func testKey(b byte) Key {
 	return k
 }
 
-// start runs the daemon of a host. The managers' list has the original addresses.
+// start runs the daemon of a simulated host. The peer list from the managers contains the original IP
+// addresses, even for hosts that have moved.
 func (h *simHost) start() {
 	var peers []Peer
 	for i, o := range h.w.hosts {
@@ -153,7 +157,7 @@ func (h *simHost) start() {
 	}()
 }
 
-// follow calls tell for each node that changes, until stop.
+// follow calls tell whenever the gossip state of a node changes, until stop is called.
 func (g *Gossip) follow(tell func(Member)) (stop func()) {
 	news, unwatch := g.Watch()
 	quit, ended := make(chan struct{}), make(chan struct{})
@@ -177,7 +181,7 @@ func (g *Gossip) follow(tell func(Member)) (stop func()) {
 	return func() { close(quit); <-ended; unwatch() }
 }
 
-// stop ends the daemon; the host stays up.
+// stop stops the daemon of a simulated host. The host itself stays up.
 func (h *simHost) stop() {
 	h.w.mu.Lock()
 	h.sock = nil
@@ -189,8 +193,8 @@ func (h *simHost) stop() {
 	h.cancel = nil
 }
 
-// kill simulates a power failure. The daemon also stops, but no other host can
-// notice that.
+// kill simulates a power failure of a host. The power is cut before the daemon stops, so other hosts see no
+// graceful shutdown.
 func (h *simHost) kill() {
 	h.w.mu.Lock()
 	h.power = false
@@ -205,7 +209,7 @@ func (h *simHost) boot() {
 	h.start()
 }
 
-// move gives a host another address.
+// move gives a simulated host a new IP address and port.
 func (h *simHost) move(to netip.AddrPort) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -230,10 +234,11 @@ func (w *world) stopAll() {
 			h.stop()
 		}
 	}
-	time.Sleep(10 * time.Second) // memberlist does not wait for a probe in flight
+	time.Sleep(10 * time.Second) // memberlist does not wait for probes in flight when it shuts down, so give them time to finish.
 }
 
-// count returns how often a running node has this result for another.
+// count returns the number of node pairs in which a running node currently sees the other node with the given
+// reachability.
 func (w *world) count(v Reachability) (n int) {
 	for _, h := range w.hosts {
 		if h.cancel == nil {
@@ -248,7 +253,7 @@ func (w *world) count(v Reachability) (n int) {
 	return n
 }
 
-// of returns what a running node knows of another.
+// of returns the gossip state that the running host h has for the host o.
 func (h *simHost) of(o *simHost) Member {
 	m, _ := h.g.Lookup(o.id)
 	return m
@@ -261,12 +266,12 @@ func (w *world) await(within time.Duration, what string, cond func() bool) time.
 		if time.Since(began) > within {
 			w.t.Fatalf("after %s still not: %s (alive %d, daemon down %d, gone %d)", within, what, w.count(Alive), w.count(DaemonDown), w.count(Unreachable))
 		}
-		time.Sleep(5 * time.Millisecond) // in simulated time
+		time.Sleep(5 * time.Millisecond) // The sleep uses simulated time.
 	}
 	return time.Since(began)
 }
 
-// convicted returns how often any node had this result since the beginning.
+// convicted returns how many times any node has recorded the given reachability for a member since the test began.
 func (w *world) convicted(v Reachability) (n int) {
 	for _, h := range w.hosts {
 		h.mu.Lock()
@@ -288,12 +293,12 @@ func (w *world) forget() {
 	}
 }
 
-// passes decides whether one packet arrives. The caller holds w.mu.
+// passes decides whether a packet between two simulated hosts is delivered. The caller must hold w.mu.
 func (w *world) passes(from, to *simHost) bool {
 	return from.power && to.power && (w.cut == nil || !w.cut(from.n, to.n)) && rand.Float64() >= w.loss
 }
 
-// trip sends packets there and back, and reports whether all arrived.
+// trip simulates a number of packet round trips to an address, and reports whether all packets arrived.
 func (w *world) trip(from *simHost, addr netip.AddrPort, packets int) (*simHost, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -327,7 +332,7 @@ func (s *simSocket) Write(b []byte, to netip.AddrPort) error {
 	return nil
 }
 
-// oneWay returns the least delay between two hosts. The caller holds w.mu.
+// oneWay returns the minimum one-way latency between two hosts. The caller must hold w.mu.
 func (w *world) oneWay(from, to *simHost) time.Duration {
 	if w.far == nil {
 		return w.delay
@@ -380,7 +385,7 @@ func (s *simSocket) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial needs about eight packets, like TCP with TLS; if one is lost, it times out.
+// Dial simulates a TCP and TLS handshake of about eight packets. If any packet is lost, Dial times out.
 func (s *simSocket) Dial(ctx context.Context, addr netip.AddrPort, nodeID string) (net.Conn, error) {
 	w := s.h.w
 	to, ok := w.trip(s.h, addr, 4)

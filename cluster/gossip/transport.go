@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// transport is the network of one memberlist. It ends with its memberlist, while
-// the sockets stay open.
+// transport is the network transport of one memberlist instance. It shuts down together with that instance,
+// but the underlying sockets stay open.
 type transport struct {
 	net   network
 	keys  *keyring
@@ -28,10 +28,10 @@ type transport struct {
 	streams chan net.Conn
 
 	mu   sync.Mutex
-	open map[*stream]struct{} // nil once shut down
+	open map[*stream]struct{} // nil after Shutdown was called
 }
 
-// gate decides what memberlist may send.
+// gate decides which packets and connections memberlist may send or open, and to which addresses.
 type gate interface {
 	outgoing(first []byte, nodeID string) (send bool, answer []byte)
 	spares(nodeID string) bool
@@ -40,8 +40,8 @@ type gate interface {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// backlog is how many packets may wait for memberlist. It reads them at once; any
-// more are lost, as with UDP.
+// backlog is how many received packets can be queued for memberlist, which normally reads them immediately.
+// Further packets are dropped, as with UDP.
 const backlog = 256
 
 func newTransport(n network, keys *keyring, self string, addr netip.AddrPort, gate gate) *transport {
@@ -88,7 +88,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *transport) StreamCh() <-chan net.Conn           { return t.streams }
 
-// packet passes an opened packet to memberlist, or drops it.
+// packet passes a decrypted packet to memberlist, or drops the packet if the queue is full.
 func (t *transport) packet(body []byte, from netip.AddrPort) {
 	select {
 	case t.packets <- &memberlist.Packet{Buf: body, From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}:
@@ -96,7 +96,7 @@ func (t *transport) packet(body []byte, from netip.AddrPort) {
 	}
 }
 
-// stream passes an incoming stream to memberlist, or closes it.
+// stream passes an incoming connection to memberlist, or closes the connection if the transport has shut down.
 func (t *transport) stream(conn net.Conn) {
 	s, ok := t.guard(conn, msgPushPull, msgPing)
 	if !ok {
@@ -109,11 +109,11 @@ func (t *transport) stream(conn net.Conn) {
 	}
 }
 
-// DialAddressTimeout connects to the node that memberlist names; its certificate
-// must prove that ID.
+// DialAddressTimeout connects to the node that memberlist specifies by node ID. The node's certificate must
+// match that ID.
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if to.Name == "" {
-		return nil, errors.New("dial for gossip: no node is named")
+		return nil, errors.New("dial for gossip: the target has no node ID")
 	}
 	if t.gate.spares(to.Name) {
 		return nil, fmt.Errorf("dial %s for gossip: the link is metered", to.Name)
@@ -139,8 +139,8 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// Shutdown also closes the streams in use, because memberlist would wait for their
-// timeouts.
+// Shutdown stops the transport and closes its open connections, because memberlist would otherwise wait for
+// them to time out.
 func (t *transport) Shutdown() error {
 	t.close()
 	t.mu.Lock()
@@ -153,8 +153,8 @@ func (t *transport) Shutdown() error {
 	return nil
 }
 
-// maxStream bounds the data of one stream, in bytes. The state of 10,000 nodes
-// takes about 2 MB.
+// maxStream is the maximum number of bytes that are read from one gossip connection. The state of 10,000
+// nodes takes about 2 MB.
 const maxStream = 8 << 20
 
 // guard wraps a stream so that it accepts only the given types of messages, and at
@@ -171,19 +171,18 @@ func (t *transport) guard(conn net.Conn, kinds ...byte) (*stream, bool) {
 	return s, true
 }
 
-// stream is a connection with certificates at both ends. It carries memberlist's
-// messages unchanged.
+// stream is a mutually authenticated TLS connection that carries memberlist's messages unchanged.
 type stream struct {
 	net.Conn
 	owner *transport
 	kinds []byte
-	first bool // the first byte was checked
+	first bool // true once the first byte, which is the message type, has been checked
 	left  int
 }
 
 func (s *stream) Read(b []byte) (int, error) {
 	if s.left <= 0 {
-		return 0, fmt.Errorf("gossip stream: more than %d bytes: %w", maxStream, io.ErrUnexpectedEOF)
+		return 0, fmt.Errorf("gossip stream: received more than %d bytes: %w", maxStream, io.ErrUnexpectedEOF)
 	}
 	if len(b) > s.left {
 		b = b[:s.left]
@@ -197,7 +196,7 @@ func (s *stream) Read(b []byte) (int, error) {
 				return n, err
 			}
 		}
-		return 0, fmt.Errorf("gossip stream: begins with a message of type %d", b[0])
+		return 0, fmt.Errorf("gossip stream: the first message has unexpected type %d", b[0])
 	}
 	return n, err
 }

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// The types of memberlist's messages that this package accepts. They are part of
-// its wire protocol; TestGrammarFitsMemberlist checks them.
+// These are the memberlist message types that this package accepts. The values are part of memberlist's wire
+// protocol, and TestGrammarFitsMemberlist verifies them.
 const (
 	msgIndirectPing = 1
 	msgAck          = 2
@@ -19,18 +19,17 @@ const (
 	msgPing         = 0
 )
 
-// wellFormed reports whether a packet follows memberlist's grammar, as far as shoal
-// uses it: an optional checksum, then one message or a flat list of them.
-// Compression and user messages are off, and memberlist never sends a compound
-// inside a compound; unpacking those from a compromised member could cost without
-// limit.
+// wellFormed reports whether a packet matches the subset of memberlist's wire format that shoal uses: an
+// optional checksum, followed by one message or a flat list of messages. Compression and user messages are
+// disabled, and memberlist never nests compound messages. Such packets are rejected because unpacking them
+// could use unlimited resources if a compromised node sent them.
 func wellFormed(packet []byte) bool {
 	_, ok := split(packet)
 	return ok
 }
 
-// split returns the first message of a well-formed packet. The others are news that
-// memberlist adds where there is room.
+// split returns the first message of a well-formed packet. Any further messages are gossip updates that
+// memberlist appends when the packet has room.
 func split(packet []byte) (first []byte, ok bool) {
 	if len(packet) > 5 && packet[0] == msgCRC {
 		packet = packet[5:]
@@ -63,8 +62,8 @@ func split(packet []byte) (first []byte, ok bool) {
 	return first, len(rest) == 0
 }
 
-// missedPing returns the node that a message of memberlist asks the receiver to ping,
-// because the sender's own ping got no answer; "" for other messages.
+// missedPing returns the target node ID of a memberlist indirect ping request, which a node sends when its
+// own ping got no answer. It returns "" for other messages.
 func missedPing(msg []byte) string {
 	if len(msg) == 0 || msg[0] != msgIndirectPing {
 		return ""
@@ -81,30 +80,29 @@ func simple(msg []byte) bool {
 	return len(msg) > 0 && (msg[0] <= msgDead || msg[0] == msgNack)
 }
 
-// call is the body of a ping and of its answer: the number of the ping, and the
-// address where the sender can be reached. With that address nodes that moved are
-// found.
-type call struct {
+// pingBody is the body of a ping and of its answer. It holds the ping's nonce and the address at which the sender
+// can be reached. The address is used to find nodes whose IP address has changed.
+type pingBody struct {
 	nonce uint64
 	addr  netip.AddrPort
 }
 
-func (c call) encode() []byte {
+func (c pingBody) encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, c.nonce)
 	b = binary.BigEndian.AppendUint16(b, c.addr.Port())
 	return append(b, c.addr.Addr().AsSlice()...)
 }
 
-func decodeCall(b []byte) (call, bool) {
+func decodePingBody(b []byte) (pingBody, bool) {
 	if len(b) != 10+4 && len(b) != 10+16 {
-		return call{}, false
+		return pingBody{}, false
 	}
 	ip, _ := netip.AddrFromSlice(b[10:])
-	c := call{binary.BigEndian.Uint64(b), netip.AddrPortFrom(ip.Unmap(), binary.BigEndian.Uint16(b[8:]))}
+	c := pingBody{binary.BigEndian.Uint64(b), netip.AddrPortFrom(ip.Unmap(), binary.BigEndian.Uint16(b[8:]))}
 	return c, usable(c.addr)
 }
 
-// usable reports whether an address can be that of a node.
+// usable reports whether an IP address and port are valid as the address of a node.
 func usable(a netip.AddrPort) bool {
 	return a.Port() != 0 && a.Addr().IsValid() && !a.Addr().IsUnspecified() && !a.Addr().IsMulticast()
 }

@@ -39,8 +39,9 @@ func TestWellFormed(t *testing.T) {
 	}
 }
 
-// TestGrammarFitsMemberlist: wellFormed must accept everything that memberlist
-// really sends, also when there are failures, because its protocol may change.
+// TestGrammarFitsMemberlist checks that the packet validator wellFormed accepts every message that the
+// memberlist library really sends, including during node failures. This guards against changes in
+// memberlist's protocol.
 func TestGrammarFitsMemberlist(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 12)
@@ -86,13 +87,13 @@ func TestGrammarFitsMemberlist(t *testing.T) {
 
 func TestCall(t *testing.T) {
 	for _, addr := range []string{"10.0.0.1:2377", "[fd00::1]:1"} {
-		in := call{42, netip.MustParseAddrPort(addr)}
-		if out, ok := decodeCall(in.encode()); !ok || out != in {
+		in := pingBody{42, netip.MustParseAddrPort(addr)}
+		if out, ok := decodePingBody(in.encode()); !ok || out != in {
 			t.Errorf("%v became %v", in, out)
 		}
 	}
 	for _, bad := range []string{"0.0.0.0:1", "10.0.0.1:0", "224.0.0.1:5"} {
-		if _, ok := decodeCall(call{1, netip.MustParseAddrPort(bad)}.encode()); ok {
+		if _, ok := decodePingBody(pingBody{1, netip.MustParseAddrPort(bad)}.encode()); ok {
 			t.Errorf("%s was taken", bad)
 		}
 	}
@@ -123,7 +124,7 @@ func TestStreamIsGuarded(t *testing.T) {
 			_ = there.Close()
 		}()
 		got, err := io.ReadAll(s)
-		_ = tr.Shutdown() // also closes the stream
+		_ = tr.Shutdown() // Shutting down the transport also closes the stream.
 		<-sent
 		if len(got) != c.want || (err != nil) != (c.want < c.size) {
 			t.Errorf("%s: %d bytes and %v", name, len(got), err)
@@ -131,7 +132,7 @@ func TestStreamIsGuarded(t *testing.T) {
 	}
 }
 
-// live returns a node with a running memberlist, in real time.
+// live returns a gossip node with a running memberlist. It runs in real time, not simulated time.
 func live(t testing.TB) (*Gossip, *simSocket) {
 	w := newWorld(nil, 2)
 	s := &simSocket{h: w.hosts[0], addr: simAddr(1), packets: make(chan simPacket, 16), streams: make(chan net.Conn), closed: make(chan struct{})}
@@ -155,10 +156,11 @@ func live(t testing.TB) (*Gossip, *simSocket) {
 	return g, s
 }
 
-// FuzzPacket sends what an unauthenticated peer can send: no packet may be opened.
+// FuzzPacket sends gossip packets that an unauthenticated peer could send. None of these packets may be
+// decrypted successfully.
 func FuzzPacket(f *testing.F) {
 	g, s := live(f)
-	good, err := ring(f, "c", testKey(2)).seal(kindPing, "x", call{1, simAddr(2)}.encode())
+	good, err := ring(f, "c", testKey(2)).seal(kindPing, "x", pingBody{1, simAddr(2)}.encode())
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -172,7 +174,7 @@ func FuzzPacket(f *testing.F) {
 	})
 }
 
-// FuzzMember sends the packets that a compromised member can send.
+// FuzzMember sends the gossip packets that a compromised cluster member could send.
 func FuzzMember(f *testing.F) {
 	_, s := live(f)
 	r := ring(f, "c", testKey(1))
@@ -180,8 +182,8 @@ func FuzzMember(f *testing.F) {
 	f.Add(byte(kindMember), []byte{msgCompound, 2, 0, 1, 0, 1, msgPing, msgAck})
 	f.Add(byte(kindMember), append([]byte{4}, "\x86\xabIncarnation\x01\xa4Node\xa1x\xa4Addr\xc4\x04\x0a\x00\x00\x01\xa4Port\x01\xa4Meta\xc0\xa3Vsn\xc4\x06\x01\x05\x02\x00\x00\x00"...))
 	f.Add(byte(kindMember), append([]byte{3}, "\x83\xabIncarnation\x09\xa4Node\xa7node000\xa4From\xa1x"...))
-	f.Add(byte(kindPing), call{1, simAddr(2)}.encode())
-	f.Add(byte(kindPong), call{1, simAddr(2)}.encode())
+	f.Add(byte(kindPing), pingBody{1, simAddr(2)}.encode())
+	f.Add(byte(kindPong), pingBody{1, simAddr(2)}.encode())
 	f.Add(byte(kindSuspect), []byte("node001"))
 	f.Fuzz(func(t *testing.T, k byte, body []byte) {
 		packet, err := r.seal(kind(k), "node001", body)
@@ -192,7 +194,7 @@ func FuzzMember(f *testing.F) {
 	})
 }
 
-// FuzzStream sends what a compromised member can send over a stream.
+// FuzzStream sends the data that a compromised cluster member could send over a gossip stream.
 func FuzzStream(f *testing.F) {
 	g, _ := live(f)
 	f.Add([]byte{msgPushPull, 0x83})

@@ -13,18 +13,19 @@ import (
 	"shoal/cluster"
 )
 
-// AnyManager is a transport for requests that every manager can answer. It keeps the connection to one of
-// them, and asks the others when that fails.
+// AnyManager is an HTTP transport for requests that any manager can answer. It keeps a connection to one
+// manager, and tries the other managers when that connection fails.
 type AnyManager struct {
 	client *Client
-	// answers reports whether a manager knows such requests: those of an earlier release may not.
+	// answers reports from a response whether the manager supports this kind of request. Managers that run an
+	// earlier release may not.
 	answers func(*http.Response) bool
 
 	mu   sync.Mutex
-	kept *toOne
+	kept *managerTransport
 }
 
-type toOne struct {
+type managerTransport struct {
 	*cluster.Transport
 	addr string
 }
@@ -34,11 +35,11 @@ func NewAnyManager(c *Client, answers func(*http.Response) bool) *AnyManager {
 	return &AnyManager{client: c, answers: answers}
 }
 
-// errTooOld is why a manager is passed over.
+// errTooOld is the error for a manager that is skipped because it does not support the request.
 var errTooOld = errors.New("a manager runs an older version of shoal: upgrade it")
 
-// RoundTrip implements http.RoundTripper. The request's host does not matter. A request that changes something
-// is sent to another manager only if no manager can have got it.
+// RoundTrip implements http.RoundTripper. The host in the request's URL is ignored. A request that modifies
+// state is retried on another manager only if no manager can have received it.
 func (a *AnyManager) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := newResendable(r.Body)
 	if err != nil {
@@ -49,7 +50,8 @@ func (a *AnyManager) RoundTrip(r *http.Request) (*http.Response, error) {
 	case err != nil:
 		body.discard()
 		return nil, err
-	case resp.StatusCode == http.StatusSwitchingProtocols: // the body is the connection, and must stay writable
+	// After a protocol upgrade, the response body is the connection itself, and must stay writable.
+	case resp.StatusCode == http.StatusSwitchingProtocols:
 		body.discard()
 	default:
 		resp.Body = discardOnClose{resp.Body, body}
@@ -58,19 +60,19 @@ func (a *AnyManager) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (a *AnyManager) send(r *http.Request, body *resendable) (resp *http.Response, err error) {
-	spent := false // a part of the body is gone
+	spent := false // spent is true once part of the request body has been consumed and cannot be sent again.
 	var sent atomic.Bool
 	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
-	try := func(to *toOne) error {
+	try := func(to *managerTransport) error {
 		content, ok := body.next()
 		if !ok {
 			spent = true
-			return err // of the previous attempt
+			return err // Return the error of the previous attempt.
 		}
 		q := r.Clone(ctx)
 		q.URL.Host, q.Body = to.addr, content
 		send := to.RoundTrip
-		if q.Header.Get("Upgrade") != "" { // such as a WebSocket, which needs a connection of its own
+		if q.Header.Get("Upgrade") != "" { // An upgrade request, such as for a WebSocket, needs its own connection.
 			send = to.Upgrade
 		}
 		resp, err = send(q)
@@ -88,14 +90,14 @@ func (a *AnyManager) send(r *http.Request, body *resendable) (resp *http.Respons
 		a.keep(to, nil)
 	}
 	if asked := a.client.EachManager(ctx, func(p swarm.Peer) error {
-		to := &toOne{a.client.toManager(p.NodeID, p.Addr), p.Addr}
+		to := &managerTransport{a.client.toManager(p.NodeID, p.Addr), p.Addr}
 		if try(to) == nil {
 			a.keep(nil, to)
 			return nil
 		}
 		to.CloseIdleConnections()
 		if final() {
-			return nil // err says why
+			return nil // Stop trying other managers. The variable err holds the reason for the failure.
 		}
 		return err
 	}); asked != nil {
@@ -104,25 +106,25 @@ func (a *AnyManager) send(r *http.Request, body *resendable) (resp *http.Respons
 	return resp, err
 }
 
-func (a *AnyManager) last() *toOne {
+func (a *AnyManager) last() *managerTransport {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.kept
 }
 
-// keep replaces a connection, unless another request has done so.
-func (a *AnyManager) keep(was, is *toOne) {
+// keep replaces the cached manager connection, unless another request has already replaced it.
+func (a *AnyManager) keep(was, is *managerTransport) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.kept == was {
 		a.kept, is = is, was
 	}
 	if is != nil {
-		is.CloseIdleConnections() // after its last request
+		is.CloseIdleConnections() // The connection is closed after its last request has finished.
 	}
 }
 
-// Run closes the connection when ctx ends.
+// Run closes the connection when ctx is canceled.
 func (a *AnyManager) Run(ctx context.Context) {
 	<-ctx.Done()
 	a.keep(a.last(), nil)

@@ -15,7 +15,7 @@ import (
 	"shoal/cluster"
 )
 
-// connectedTo returns an AnyManager whose connection leads to a handler.
+// connectedTo returns an AnyManager that is connected to a test server with the given handler.
 func connectedTo(t *testing.T, h http.HandlerFunc) *AnyManager {
 	s := httptest.NewUnstartedServer(h)
 	s.EnableHTTP2 = true
@@ -27,7 +27,7 @@ func connectedTo(t *testing.T, h http.HandlerFunc) *AnyManager {
 	})
 	t.Cleanup(transport.CloseIdleConnections)
 	a := NewAnyManager(nil, func(*http.Response) bool { return true })
-	a.kept = &toOne{transport, addr}
+	a.kept = &managerTransport{transport, addr}
 	return a
 }
 
@@ -61,7 +61,8 @@ func TestBodyArrivesWhole(t *testing.T) {
 	}
 }
 
-// TestBodyIsStreamed: a manager can refuse a request whose body has not ended, so the node does not have to keep it.
+// TestBodyIsStreamed checks that a node streams a request body to the manager instead of buffering it. The
+// manager must be able to reject the request before the body has ended.
 func TestBodyIsStreamed(t *testing.T) {
 	a := connectedTo(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "log in", http.StatusUnauthorized) })
 	unfinished, w := io.Pipe()
@@ -99,7 +100,7 @@ func TestResendable(t *testing.T) {
 		if !ok {
 			continue
 		}
-		_, _ = io.Copy(io.Discard, first) // the transport of a failed attempt may still read
+		_, _ = io.Copy(io.Discard, first) // The HTTP transport of a failed attempt may still be reading the request body.
 		if got, err := io.ReadAll(second); err != nil || string(got) != content {
 			t.Errorf("%s: %d bytes, %v", name, len(got), err)
 		}

@@ -1,10 +1,10 @@
 package rpc
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,8 +19,8 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/link"
 	"shoal/cluster/session"
-	"shoal/internal/link"
 )
 
 // Hosts returns the current address of a node's host, if it is known.
@@ -34,21 +34,21 @@ type ClientConfig struct {
 	Cluster  *cluster.Node
 	Managers *Managers
 	Hosts    Hosts
-	Resolve  cluster.Resolver // returns where another manager listens
-	Reach    Reachability     // nil: unknown
-	Links    cluster.Links    // nil: all nodes are in one LAN
+	Resolve  cluster.Resolver // Resolve returns the address at which another manager listens.
+	Reach    Reachability     // Reach is nil if the reachability of other nodes is unknown.
+	Links    cluster.Links    // If Links is nil, all nodes are assumed to be in one LAN.
 }
 
 // Client sends requests to other nodes.
 type Client struct {
 	cfg   ClientConfig
-	asked atomic.Value // the manager of the last LeaderTransport, by node ID
+	asked atomic.Value // asked is the node ID of the manager that the last call to LeaderTransport chose.
 }
 
 func NewClient(cfg ClientConfig) *Client { return &Client{cfg: cfg} }
 
-// Leader returns the leader and its address, on a manager; ok is false if they are
-// unknown.
+// Leader returns the leader's node ID and address. It works only on a manager. ok is false if the leader or
+// its address is unknown.
 func (c *Client) Leader() (nodeID, addr string, ok bool) {
 	if c.cfg.Cluster.Raft == nil {
 		return "", "", false
@@ -64,8 +64,8 @@ func (c *Client) Leader() (nodeID, addr string, ok bool) {
 	return nodeID, addr, err == nil
 }
 
-// LeaderTransport returns a transport to the leader, or to the next manager to ask if the
-// leader is unknown, and its base URL.
+// LeaderTransport returns a transport to the leader, and the leader's base URL. If the leader is unknown, it
+// returns them for the next manager to try.
 func (c *Client) LeaderTransport(context.Context) (session.Transport, string, error) {
 	if id, addr, ok := c.Leader(); ok {
 		c.asked.Store(id)
@@ -90,8 +90,7 @@ func (c *Client) next() (swarm.Peer, bool) {
 	return p, ok
 }
 
-// transport returns a transport for HTTP/2 to one node, which must be the expected
-// one.
+// transport returns an HTTP/2 transport to one node. The node at addr must have the expected node ID.
 func (c *Client) transport(nodeID, addr string) *cluster.Transport {
 	return cluster.NewTransport(func(ctx context.Context, protocol string) (*tls.Conn, error) {
 		return c.cfg.Cluster.Port.Dial(ctx, addr, protocol, ca.Peer{NodeID: nodeID})
@@ -105,7 +104,7 @@ func (c *Client) link(nodeID string) link.Link {
 	return c.cfg.Links(nodeID)
 }
 
-// LeaderLink returns the path to the manager of the last LeaderTransport.
+// LeaderLink describes the network path to the manager that the last call to LeaderTransport chose.
 func (c *Client) LeaderLink() link.Link {
 	asked, _ := c.asked.Load().(string)
 	return c.link(asked)
@@ -114,48 +113,41 @@ func (c *Client) LeaderLink() link.Link {
 func (c *Client) toManager(nodeID, addr string) *cluster.Transport {
 	return cluster.NewTransport(func(ctx context.Context, protocol string) (*tls.Conn, error) {
 		conn, err := c.cfg.Cluster.Port.Dial(ctx, addr, protocol, ca.Peer{NodeID: nodeID, Role: ca.RoleManager})
-		if err != nil && ctx.Err() == nil { // not if the caller has given up
+		if err != nil && ctx.Err() == nil { // Do not record a failure if the caller canceled the request.
 			c.cfg.Managers.failed(nodeID, addr)
 		}
 		return conn, err
 	}).Over(func() link.Link { return c.link(nodeID) })
 }
 
-// Get requests something from a specific node.
-func (c *Client) Get(ctx context.Context, nodeID, addr, path string, out any) error {
-	return c.askNode(ctx, http.MethodGet, nodeID, addr, path, nil, out)
+// ToNode returns the target for requests to a specific node.
+func (c *Client) ToNode(nodeID, addr string) Target {
+	return func(ctx context.Context, r Request) error {
+		t := c.transport(nodeID, addr)
+		defer t.CloseIdleConnections()
+		return ToHost(t, addr)(ctx, r)
+	}
 }
 
-// Post sends something to a specific node.
-func (c *Client) Post(ctx context.Context, nodeID, addr, path string, in, out any) error {
-	return c.askNode(ctx, http.MethodPost, nodeID, addr, path, in, out)
-}
-
-func (c *Client) askNode(ctx context.Context, method, nodeID, addr, path string, in, out any) error {
-	t := c.transport(nodeID, addr)
-	defer t.CloseIdleConnections()
-	return Ask(ctx, t, method, "https://"+addr+path, in, out)
-}
-
-// AskLeader asks the managers in turn until the leader has answered.
-func (c *Client) AskLeader(ctx context.Context, path string, in, out any) error {
+// ToLeader is a Target. It asks the managers in turn until the leader has answered.
+func (c *Client) ToLeader(ctx context.Context, r Request) error {
 	return c.EachManager(ctx, func(p swarm.Peer) error {
 		t := c.toManager(p.NodeID, p.Addr)
 		defer t.CloseIdleConnections()
-		return Ask(ctx, t, http.MethodPost, "https://"+p.Addr+path, in, out)
+		return ToHost(t, p.Addr)(ctx, r)
 	})
 }
 
-// refused reports whether an error is the leader's refusal of a request, and not a
-// failure to ask it.
+// refused reports whether an error means that the leader rejected a request, as opposed to a failure to reach
+// the leader.
 func refused(err error) bool {
 	return errdefs.IsPermissionDenied(err) || errdefs.IsInvalidArgument(err) || errdefs.IsNotFound(err) ||
 		errdefs.IsConflict(err) || errdefs.IsFailedPrecondition(err)
 }
 
-// EachManager calls the managers in turn until one succeeds. If a manager names the
-// leader, that comes next. If all fail, it returns a leader's refusal rather than
-// another manager's connection error.
+// EachManager calls each manager in turn until a call succeeds. If a manager names the leader, the leader is
+// tried next. If all calls fail, EachManager prefers to return the leader's rejection rather than a
+// connection error for another manager.
 func (c *Client) EachManager(ctx context.Context, call func(p swarm.Peer) error) error {
 	err := errors.New("no manager is known")
 	var answer error // the last error other than NotLeaderError
@@ -180,17 +172,17 @@ func (c *Client) EachManager(ctx context.Context, call func(p swarm.Peer) error)
 			answer = err
 		}
 	}
-	return fmt.Errorf("ask the managers: %w", cmp.Or(answer, err))
+	return fmt.Errorf("send a request to the managers: %w", cmp.Or(answer, err))
 }
 
 // NotLeaderError names the leader to ask instead.
 type NotLeaderError struct{ NodeID, Addr string }
 
-func (e *NotLeaderError) Error() string { return "node " + e.NodeID + " leads, at " + e.Addr }
+func (e *NotLeaderError) Error() string { return "node " + e.NodeID + " is the leader, at " + e.Addr }
 
-// AnswerError is the error that another node has answered with.
+// AnswerError is an error response from another node.
 type AnswerError struct {
-	Kind error // of package errdefs
+	Kind error // Kind is an error from package errdefs.
 	Text string
 }
 
@@ -198,21 +190,14 @@ func (e *AnswerError) Error() string { return e.Kind.Error() + "\n" + e.Text }
 
 func (e *AnswerError) Unwrap() error { return e.Kind }
 
-// Ask sends one request to another node and decodes the response into out.
-func Ask(ctx context.Context, t http.RoundTripper, method, url string, in, out any) error {
-	var body io.Reader
-	switch v := in.(type) {
-	case nil:
-	case []byte:
-		body = strings.NewReader(string(v))
-	default:
-		raw, err := json.Marshal(v)
-		if err != nil {
-			return err
-		}
-		body = strings.NewReader(string(raw))
-	}
-	req, err := http.NewRequestWithContext(ctx, method, url, body)
+// ToHost returns the target for requests to a host over a transport that the caller provides.
+func ToHost(t http.RoundTripper, host string) Target {
+	return func(ctx context.Context, r Request) error { return send(ctx, t, "https://"+host+r.Path, r) }
+}
+
+// send sends one request to another node and decodes the response.
+func send(ctx context.Context, t http.RoundTripper, url string, r Request) error {
+	req, err := http.NewRequestWithContext(ctx, r.Method, url, bytes.NewReader(r.Body))
 	if err != nil {
 		return err
 	}
@@ -231,13 +216,14 @@ func Ask(ctx context.Context, t http.RoundTripper, method, url string, in, out a
 		}
 		return &AnswerError{errhttp.ToNative(resp.StatusCode), strings.TrimSpace(string(raw))}
 	}
-	if err := json.Unmarshal(raw, out); err != nil {
-		return fmt.Errorf("unreadable answer of %s: %w", strconv.Quote(url), err)
+	if err := r.Decode(raw); err != nil {
+		return fmt.Errorf("cannot decode the response from %s: %w", strconv.Quote(url), err)
 	}
 	return nil
 }
 
-// Over returns a transport for HTTP/2 over an existing connection, which may be slow.
+// Over returns an HTTP/2 transport that uses an existing connection. The transport allows for the connection
+// being slow.
 func Over(conn *tls.Conn) *cluster.Transport {
 	once := make(chan *tls.Conn, 1)
 	once <- conn
@@ -246,7 +232,11 @@ func Over(conn *tls.Conn) *cluster.Transport {
 		case c := <-once:
 			return c, nil
 		default:
-			return nil, fmt.Errorf("the connection to %s is gone", conn.RemoteAddr())
+			return nil, fmt.Errorf("the connection to %s is closed", conn.RemoteAddr())
 		}
 	}).Over(link.Unknown)
 }
+
+// Announce sends the next request for the leader to the manager at this address, overriding all other sources
+// of the leader's address.
+func (c *Client) Announce(nodeID, addr string) { c.cfg.Managers.Announced(nodeID, addr) }

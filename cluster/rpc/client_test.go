@@ -10,13 +10,13 @@ import (
 	"shoal/cluster"
 )
 
-// nowhere knows no host's address.
+// nowhere is a fake host address lookup that never finds an address.
 type nowhere struct{}
 
 func (nowhere) Addr(string) (string, bool) { return "", false }
 
-// TestLeadersRefusalIsTold: EachManager returns the leader's refusal, in whatever
-// order the managers are asked.
+// TestLeadersRefusalIsTold checks that EachManager returns the error from the leader, regardless of the order
+// in which the managers are asked.
 func TestLeadersRefusalIsTold(t *testing.T) {
 	managers := []swarm.Peer{{NodeID: "a", Addr: "192.0.2.1:2377"}, {NodeID: "b", Addr: "192.0.2.2:2377"}, {NodeID: "c", Addr: "192.0.2.3:2377"}}
 	removed := errdefs.ErrPermissionDenied.WithMessage("node w was removed")

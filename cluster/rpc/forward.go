@@ -10,8 +10,8 @@ import (
 // PathAPI is where a manager serves API requests that other managers forward.
 const PathAPI = "/shoal/api"
 
-// Forwarder keeps one connection to the leader for forwarded requests, while the
-// leader stays the same.
+// Forwarder maintains one connection to the leader for forwarded API requests, and replaces the connection
+// when the leader changes.
 type Forwarder struct {
 	client *Client
 
@@ -24,8 +24,8 @@ type Forwarder struct {
 // NewForwarder returns a Forwarder without a connection.
 func NewForwarder(c *Client) *Forwarder { return &Forwarder{client: c} }
 
-// Leader returns a transport to the leader's API, and its base URL. ok is false if
-// there is no leader, or this node leads.
+// Leader returns a transport to the leader's API, and its base URL. ok is false if there is no leader or if
+// this node is the leader.
 func (f *Forwarder) Leader() (way http.RoundTripper, base string, ok bool) {
 	nodeID, addr, ok := f.client.Leader()
 	if !ok || nodeID == f.client.cfg.Self.NodeID {

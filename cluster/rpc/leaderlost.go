@@ -8,16 +8,17 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Reachability is what gossip finds out about other nodes' hosts.
+// Reachability reports whether the hosts of other nodes are reachable, as determined by gossip.
 type Reachability interface {
 	Unreachable(nodeID string) bool
-	// Watch returns a channel that receives when that may have changed, until stop is called.
+	// Watch returns a channel that is notified whenever a node's reachability may have changed, until stop is called.
 	Watch() (news <-chan struct{}, stop func())
 }
 
-// LeaderLost returns an error when the manager of the last LeaderTransport is known to be lost: on a manager, when
-// raft has another leader; on a worker, when its host cannot be reached any more. A connection to a lost host would
-// only time out, and meanwhile the next leader cannot tell this node from those that failed, too.
+// LeaderLost blocks until the manager that LeaderTransport last chose is known to be lost, and then returns
+// an error. On a manager, this happens when raft has a different leader. On a worker, it happens when the
+// leader's host becomes unreachable. Otherwise the connection to the lost host would stay open until it times
+// out, and meanwhile the new leader could not distinguish this node from nodes that have also failed.
 func (c *Client) LeaderLost(ctx context.Context) error {
 	asked, _ := c.asked.Load().(string)
 	if raft := c.cfg.Cluster.Raft; raft != nil {
@@ -25,7 +26,7 @@ func (c *Client) LeaderLost(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return fmt.Errorf("manager %s leads now", next)
+		return fmt.Errorf("manager %s is now the leader", next)
 	}
 	if c.cfg.Reach == nil {
 		<-ctx.Done()
@@ -39,7 +40,9 @@ func (c *Client) LeaderLost(ctx context.Context) error {
 		if lost && reached {
 			return errors.New("the leader's host cannot be reached")
 		}
-		reached = !lost // the session may work although gossip does not
+		// React only to a change from reachable to unreachable, because the session with the leader may work
+		// even if gossip does not.
+		reached = !lost
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -48,7 +51,8 @@ func (c *Client) LeaderLost(ctx context.Context) error {
 	}
 }
 
-// nextReachable returns the next manager to ask, without those whose host is lost as long as there are others.
+// nextReachable returns the next manager to try. It skips managers whose host is unreachable, unless all
+// managers are unreachable.
 func (c *Client) nextReachable() (p swarm.Peer, announced, ok bool) {
 	for range max(1, len(c.cfg.Managers.List())) {
 		p, announced, ok = c.cfg.Managers.next()

@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
-// reach is gossip that a test controls.
+// reach is a fake gossip layer in which the test controls which hosts are unreachable.
 type reach struct {
 	news notify.Chan
 	mu   sync.Mutex
@@ -35,7 +35,7 @@ func (r *reach) set(id string, lost bool) {
 	r.news.Notify()
 }
 
-// TestLeaderLost: a worker gives up a leader whose host is lost, and asks another manager.
+// TestLeaderLost checks that a worker stops using a leader whose host is unreachable, and asks another manager.
 func TestLeaderLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reach{news: notify.NewChan(), lost: map[string]bool{"m1": true}}
@@ -69,7 +69,7 @@ func TestLeaderLost(t *testing.T) {
 			t.Errorf("the leader is lost: %v", err)
 		}
 
-		// A session that works although gossip does not reach the leader goes on.
+		// A working session with the leader continues even though gossip reports the leader as unreachable.
 		go func() { ended <- c.LeaderLost(ctx) }()
 		lasts("it was lost before")
 		cancel()

@@ -11,20 +11,20 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Managers is a node's list of managers: their addresses, and the last known
-// leader. A worker finds the leader with it.
+// Managers is a node's list of managers, with their addresses and the last known leader. A worker uses this
+// list to find the leader.
 type Managers struct {
-	own api.NodeAddrs // of this node
+	own api.NodeAddrs // own holds this node's addresses.
 
 	mu        sync.Mutex
 	addrs     map[string]string // by node ID
-	announced map[string]string // where managers have said themselves that they are, since the last Update
+	announced map[string]string // announced holds the addresses that managers have announced for themselves since the last Update.
 	leader    string
-	turn      int // the next to ask while the leader is unknown
+	turn      int // turn is the position in the list of the next manager to try while the leader is unknown.
 }
 
 // NewManagers returns a list with the managers that were saved last.
@@ -36,19 +36,20 @@ func NewManagers(managers []swarm.Peer) *Managers {
 	return b
 }
 
-// For makes a new list that of a node with these addresses: it keeps those of managers in the same IP version.
+// For sets this node's own addresses on a new manager list, so that the list stores manager addresses in the
+// same IP version as this node's.
 func (b *Managers) For(own api.NodeAddrs) *Managers {
 	b.own = own
 	return b
 }
 
-// avoids reports whether this node may lack the IP version of an address.
+// avoids reports whether an address uses an IP version that this node may not have.
 func (b *Managers) avoids(addr string) bool {
 	at, _ := netip.ParseAddrPort(addr)
 	return b.own.Avoids(at)
 }
 
-// Update replaces the list by the managers of a state.
+// Update replaces the list with the managers in a node state from the leader.
 func (b *Managers) Update(self *api.Node, peers map[string]api.Peer) {
 	next := map[string]string{}
 	for id, p := range peers {
@@ -87,12 +88,12 @@ func (b *Managers) Addr(nodeID string) (string, bool) {
 	return b.peer(nodeID).Addr, ok
 }
 
-// peer returns a manager with the address that counts.
+// peer returns a manager with its effective address. An address that the manager announced itself takes precedence.
 func (b *Managers) peer(id string) swarm.Peer {
 	return swarm.Peer{NodeID: id, Addr: cmp.Or(b.announced[id], b.addrs[id])}
 }
 
-// Moved records the leader and its address, as another manager knows them.
+// Moved records the leader and its address, as reported by another manager.
 func (b *Managers) Moved(nodeID, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,9 +103,10 @@ func (b *Managers) Moved(nodeID, addr string) {
 	}
 }
 
-// Announced records the leader and its address, as it says itself. Until it has sent a state, or
-// cannot be reached there, no other source counts: gossip and other managers may still know the
-// manager that this one has replaced, and whose node ID it has.
+// Announced records the leader and its address, as reported by the leader itself. All other sources are
+// ignored until the leader has sent a state or cannot be reached at that address. The reason is that gossip
+// and other managers may still have the address of an old manager that the leader has replaced and whose node
+// ID it has taken over.
 func (b *Managers) Announced(nodeID, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -114,9 +116,9 @@ func (b *Managers) Announced(nodeID, addr string) {
 	}
 }
 
-// failed records that no connection to a manager's address was possible. If only the manager
-// itself has named it, the other sources count again. A manager that still works there says so
-// again.
+// failed records that a connection to a manager's address failed. If the manager had announced that address
+// itself, the announcement is dropped and the other address sources apply again. A manager that is still
+// running at that address will announce it again.
 func (b *Managers) failed(nodeID, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -125,9 +127,9 @@ func (b *Managers) failed(nodeID, addr string) {
 	}
 }
 
-// next returns the next manager to ask: the known leader once, then one after the
-// other until one names the leader again. announced reports whether the manager has said itself
-// where it is.
+// next returns the next manager to try. It returns the known leader once, and then each manager in turn until
+// a manager names the leader again. The result announced reports whether the manager announced its address
+// itself.
 func (b *Managers) next() (p swarm.Peer, announced, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -144,9 +146,9 @@ func (b *Managers) next() (p swarm.Peer, announced, ok bool) {
 	return b.peer(id), b.announced[id] != "", true
 }
 
-// Resolver returns where another manager listens: from gossip, which learns of a
-// move first, then from the state, which a worker does not have, then from the
-// list.
+// Resolver returns a function that looks up the address of another manager. The function first checks gossip,
+// which is the first to learn of an address change, then the store, which a worker does not have, and then
+// the manager list.
 func Resolver(hosts Hosts, s *store.Store, managers *Managers) cluster.Resolver {
 	return func(nodeID string) (string, error) {
 		if addr, ok := hosts.Addr(nodeID); ok {

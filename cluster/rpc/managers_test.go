@@ -10,16 +10,16 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// gossiped knows the addresses of hosts.
+// gossiped is a fake gossip layer that maps node IDs to addresses.
 type gossiped map[string]string
 
 func (g gossiped) Addr(nodeID string) (string, bool) { addr, ok := g[nodeID]; return addr, ok }
 
-// TestToldAddressFails: what a manager says of itself outranks gossip and other managers until
-// a connection there fails.
+// TestToldAddressFails checks that the address that a manager announces for itself takes precedence over
+// addresses from gossip and other managers, until a connection to that address fails.
 func TestToldAddressFails(t *testing.T) {
 	dead, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -64,7 +64,8 @@ func TestToldAddressFails(t *testing.T) {
 	}
 }
 
-// TestOnlyManagerOfTheList: a manager that nobody else has named stays in the list.
+// TestOnlyManagerOfTheList checks that a manager known only from its own announcement stays in the manager
+// list after a failed connection.
 func TestOnlyManagerOfTheList(t *testing.T) {
 	const addr = "192.0.2.1:2377"
 	list := NewManagers(nil)
@@ -75,7 +76,7 @@ func TestOnlyManagerOfTheList(t *testing.T) {
 	}
 }
 
-// worker returns the credentials of a node.
+// worker returns the TLS credentials of a test worker node.
 func worker(t *testing.T) *ca.Credentials {
 	t.Helper()
 	root, err := ca.NewRoot("c1", time.Now())

@@ -4,13 +4,14 @@ import (
 	"net/netip"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Reach returns what replaces a node's address by its second one, if this node may lack the IP version of the
-// first. It looks in the store, which a worker does not have, then in the last state, and before the first one
-// in the list of managers, which has the addresses that this node uses.
+// Reach returns a function that replaces a node's address with the node's address in the other IP version, if
+// this node may not have the IP version of the original address. The function looks in the store, which a
+// worker does not have, and then in the last state from the leader. Before the first state has arrived, it
+// looks in the manager list, which has the addresses that this node uses.
 func Reach(s *store.Store, state func() *api.NodeState, managers *Managers) cluster.Reach {
 	return func(nodeID string, addr netip.AddrPort) netip.AddrPort {
 		own := managers.own
@@ -26,7 +27,8 @@ func Reach(s *store.Store, state func() *api.NodeState, managers *Managers) clus
 		} else if at, ok := managers.Addr(nodeID); ok {
 			other.Addr, _ = netip.ParseAddrPort(at)
 		}
-		// A node at a new address, such as a restored manager, may have none of the known ones any more.
+		// A node at a new address, such as a restored manager, may no longer have any of its previously known
+		// addresses.
 		moved := addr != other.Addr && addr != other.Second.Addr
 		known := own.PortOf(other)
 		if !known.IsValid() || own.Avoids(known) || moved && hasVersion(last, addr) {
@@ -36,7 +38,8 @@ func Reach(s *store.Store, state func() *api.NodeState, managers *Managers) clus
 	}
 }
 
-// hasVersion reports whether the node of a state has reported an address of the same IP version as addr.
+// hasVersion reports whether the node that a NodeState describes has reported an address of the same IP
+// version as addr.
 func hasVersion(s *api.NodeState, addr netip.AddrPort) (has bool) {
 	if s != nil {
 		_, has = s.Node.Addrs().PortIn(addr.Addr())

@@ -4,10 +4,11 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestReach: a worker with IPv6 alone finds a manager that advertises IPv4, also before its first state.
+// TestReach checks that an IPv6-only worker can reach a manager that advertises an IPv4 address, even before
+// the worker has received its first state from the leader.
 func TestReach(t *testing.T) {
 	four, six := netip.MustParseAddrPort("192.0.2.1:2377"), netip.MustParseAddrPort("[fd00::1]:2377")
 	self := &api.Node{Addr: "[fd00::3]:2377", DataPath: "fd00::3"}
@@ -22,14 +23,14 @@ func TestReach(t *testing.T) {
 		t.Errorf("from a node with both versions: %s", got)
 	}
 	list.Update(self, state.Peers)
-	state, list = nil, NewManagers(list.List()).For(self.Addrs()) // a restart
+	state, list = nil, NewManagers(list.List()).For(self.Addrs()) // Simulate a restart of the daemon.
 	list.Moved("m", four.String())
 	if got := Reach(nil, current, list)("m", four); got != six {
 		t.Errorf("by the saved list: %s", got)
 	}
 }
 
-// TestReachRestored: a worker with both versions follows a manager that was restored on a host with IPv6 alone.
+// TestReachRestored checks that a dual-stack worker connects to a manager that was restored on an IPv6-only host.
 func TestReachRestored(t *testing.T) {
 	four, six := netip.MustParseAddrPort("192.0.2.1:2377"), netip.MustParseAddrPort("[fd00::1]:2377")
 	restored := netip.MustParseAddrPort("[fd00::9]:2377")

@@ -8,21 +8,23 @@ import (
 	"sync"
 )
 
-// maxResent is how much of a body is kept to send it to another manager. The rest is streamed: the sender may be
-// anonymous, and only a manager can tell.
+// maxResent is how many bytes of a request body are buffered so that the request can be retried on another
+// manager. The rest of the body is streamed, because the sender may be unauthenticated and only a manager can
+// check that.
 const maxResent = 16 << 10
 
-// resendable is the body of a request. It can be sent again until an attempt has read more than maxResent bytes.
+// resendable is a request body that can be sent again, until an attempt has read more than maxResent bytes.
 type resendable struct {
 	head []byte
-	rest *io.PipeReader // nil if head is the whole body
+	rest *io.PipeReader // rest is nil if head contains the whole body.
 
 	mu    sync.Mutex
-	owner *attemptBody // the attempt that has begun to read rest
+	owner *attemptBody // owner is the attempt that has started to read from the rest field.
 	last  *attemptBody
 }
 
-// newResendable reads the beginning of a body, which may be nil, and closes the body at its end or after discard.
+// newResendable buffers the beginning of a request body, which may be nil. The body is closed when it has
+// been read to the end, or after discard is called.
 func newResendable(body io.ReadCloser) (*resendable, error) {
 	if body == nil {
 		return &resendable{}, nil
@@ -31,8 +33,9 @@ func newResendable(body io.ReadCloser) (*resendable, error) {
 	if err != nil || len(head) < maxResent {
 		return &resendable{head: head}, errors.Join(err, body.Close())
 	}
-	// The HTTP/2 transport finishes a response only after its read of the request's body has returned. A read from
-	// a pipe can be interrupted. The goroutine ends with the body, at the latest when the server closes that.
+	// The HTTP/2 transport finishes a response only after its read of the request body has returned, so the
+	// body is passed through a pipe, whose reads can be interrupted. The goroutine exits at the end of the
+	// body, at the latest when the server closes the body.
 	rest, to := io.Pipe()
 	go func() {
 		_, err := io.Copy(to, body)
@@ -41,7 +44,9 @@ func newResendable(body io.ReadCloser) (*resendable, error) {
 	return &resendable{head: head, rest: rest}, nil
 }
 
-// next returns the body for a new attempt, and takes it away from the previous one. ok is false if it is too late for that.
+// next returns the request body for a new attempt, and stops the previous attempt from reading further. ok is
+// false if an earlier attempt has already read beyond the buffered part, so that the body cannot be sent
+// again.
 func (b *resendable) next() (body io.ReadCloser, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -62,7 +67,7 @@ func (b *resendable) discard() {
 	}
 }
 
-// attemptBody is the body as one attempt reads it.
+// attemptBody is the request body for one attempt to send the request.
 type attemptBody struct {
 	of     *resendable
 	head   *bytes.Reader
@@ -90,7 +95,7 @@ func (a *attemptBody) claimRest() bool {
 	return true
 }
 
-// Close implements io.Closer. It interrupts a read.
+// Close implements io.Closer. It interrupts a read that is in progress.
 func (a *attemptBody) Close() error {
 	a.of.mu.Lock()
 	defer a.of.mu.Unlock()
@@ -101,7 +106,8 @@ func (a *attemptBody) Close() error {
 	return nil
 }
 
-// discardOnClose is the body of a response. A manager may answer before the request's body was read.
+// discardOnClose wraps a response body, and discards the rest of the request body when it is closed. This is
+// needed because a manager may respond before it has read the whole request body.
 type discardOnClose struct {
 	io.ReadCloser
 	request *resendable

@@ -8,13 +8,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// managerRules are the Rules of a manager.
+// managerRules implements the access Rules on a manager.
 type managerRules struct {
 	node    *cluster.Node
 	store   *store.Store
@@ -22,15 +22,15 @@ type managerRules struct {
 	leading func() bool
 }
 
-// ManagerRules checks requests against the cluster's state. leading reports whether
-// this manager leads and has applied all of that.
+// ManagerRules returns Rules that check requests against the cluster's state. The leading function reports
+// whether this manager is the leader and has applied the whole cluster state.
 func ManagerRules(node *cluster.Node, s *store.Store, c *Client, leading func() bool) Rules {
 	return &managerRules{node, s, c, leading}
 }
 
-// mayCall checks the peer of a request against a rule. Only the connection's
-// certificate identifies the peer. The connection may be older than the current
-// state, so every request is checked.
+// mayCall checks the sender of a request against an access rule. The sender is identified only by the
+// connection's certificate. Every request is checked, because the cluster state may have changed since the
+// connection was opened.
 func (m *managerRules) mayCall(r *http.Request, rule Who) error {
 	if rule == Anyone {
 		return nil
@@ -52,8 +52,9 @@ func (m *managerRules) mayCall(r *http.Request, rule Who) error {
 	return nil
 }
 
-// isLeader names another leader in the IP version of the request: the peer may have no other, and not know
-// that manager yet.
+// isLeader reports whether this manager is the leader. If another manager is the leader, the response names
+// the leader's address in the IP version of the request, because the peer may support only that IP version
+// and may not know the leader yet.
 func (m *managerRules) isLeader(r *http.Request, answer http.Header) bool {
 	if m.leading() {
 		return true
@@ -61,7 +62,9 @@ func (m *managerRules) isLeader(r *http.Request, answer http.Header) bool {
 	if id, addr, ok := m.client.Leader(); ok && id != m.client.cfg.Self.NodeID {
 		if n, ok := m.store.View().Nodes.Get(id); ok {
 			from, _ := netip.ParseAddrPort(r.RemoteAddr)
-			at, _ := netip.ParseAddrPort(addr) // as this manager uses it, which may be the second one
+			// addr is the address that this manager uses for the leader, which may be the leader's address in
+			// the other IP version.
+			at, _ := netip.ParseAddrPort(addr)
 			if other, ok := n.Addrs().PortIn(from.Addr()); ok && at.Addr().Is4() != other.Addr().Is4() {
 				addr = other.String()
 			}
@@ -71,13 +74,14 @@ func (m *managerRules) isLeader(r *http.Request, answer http.Header) bool {
 	return false
 }
 
-// workerRules are the Rules of a worker: it knows only the members of its cluster.
+// workerRules implements the access Rules on a worker, which only knows which nodes are members of its cluster.
 type workerRules func() *api.NodeState
 
-// WorkerRules checks requests against the last state that the managers sent.
+// WorkerRules returns Rules that check requests against the last state that the managers sent.
 func WorkerRules(state func() *api.NodeState) Rules { return workerRules(state) }
 
-// mayCall admits no one to endpoints for managers or joining machines: workers have none.
+// mayCall rejects all requests to endpoints that are meant for managers or for joining machines, because
+// workers do not serve such endpoints.
 func (state workerRules) mayCall(r *http.Request, rule Who) error {
 	id, err := ca.PeerIdentity(r.TLS)
 	if err != nil {

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -16,66 +15,65 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/routes"
 	"shoal/cluster/session"
-	"shoal/internal/routes"
 )
 
 const (
 	// MaxBody bounds the body of a request or response, in bytes. The largest is a
-	// node's description with its plugins and labels.
+	// node's description with its plugins and labels, or a request for an image with many manifests.
 	MaxBody = 256 << 10
-	// maxHeader bounds the headers of a request, in bytes. The largest are those of
-	// forwarded API requests, which may contain a registry password.
+	// maxHeader is the maximum size in bytes of a request's headers. Forwarded API requests have the largest
+	// headers, because they may contain a registry password.
 	maxHeader = 64 << 10
-	// maxFrame bounds the frames of HTTP/2, in bytes. Both ends allocate a buffer of this size: the server for each
-	// connection, also of an unauthenticated peer, and the client for each request with a large body.
+	// maxFrame is the maximum size in bytes of an HTTP/2 frame. Both ends allocate a buffer of this size: the
+	// server for each connection, even an unauthenticated one, and the client for each request with a large
+	// body.
 	maxFrame = 64 << 10
-	// headerTime bounds how long a peer may take to send the headers.
-	headerTime = 10 * time.Second
+	// readHeaderTimeout bounds how long a peer may take to send the headers.
+	readHeaderTimeout = 10 * time.Second
 	// idleTimeout is how long an unused connection of another node stays open.
 	idleTimeout = 2 * time.Minute
 )
 
-// Who says which peers may call an endpoint. The zero value allows none.
+// Who specifies which peers may call an endpoint. The zero value allows no peer.
 type Who int
 
 const (
-	// Anyone includes unauthenticated peers: the endpoint verifies a join token or
-	// a proof of an expired certificate's key itself.
+	// Anyone allows all peers, including unauthenticated ones. The handler must itself verify a join token,
+	// or a proof that the peer owns the key of an expired certificate.
 	Anyone Who = iota + 1
-	// Certified includes nodes that were removed, on workers: the port of managers refuses
-	// them. The endpoint verifies what they say itself.
+	// Certified allows all peers with a cluster certificate. On workers this includes nodes that were removed
+	// from the cluster; the managers' port rejects such nodes. The handler must itself verify the content of
+	// the request.
 	Certified
-	Nodes        // members of this cluster, by certificate and current state
-	OnlyManagers // managers, by certificate and current state
+	Nodes        // members of this cluster, checked against both the certificate and the current cluster state
+	OnlyManagers // managers, checked against both the certificate and the current cluster state
 )
 
-// Where says on which nodes an endpoint works. The zero value means none.
+// Where specifies which nodes serve an endpoint. The zero value means that no node serves it.
 type Where int
 
 const (
-	Leader  Where = iota + 1 // other managers answer with the leader's address
-	AnyNode                  // the handler checks itself if it needs the leader
+	Leader  Where = iota + 1 // Only the leader serves the endpoint; other managers respond with the leader's address.
+	AnyNode                  // Every node serves the endpoint; a handler that needs the leader must check that itself.
 )
 
-// Endpoint is a route that a node serves to other nodes.
+// Endpoint is an HTTP route that a node serves to other nodes: a declared call together with its handler. The
+// Handle methods of the declaration types, such as Call and Stream, return an Endpoint. Each feature package
+// exports its calls as a slice of endpoints.
 type Endpoint = routes.Route[Who, Where, http.Handler]
 
-// On returns an Endpoint. Its signature requires a rule.
-func On(method, pattern string, who Who, where Where, h http.Handler) Endpoint {
-	return routes.On(method, pattern, who, where, h)
-}
-
-// Rules check requests against the rules of endpoints.
+// Rules checks requests against the access rules of endpoints.
 type Rules interface {
 	// mayCall returns an error if the peer of a request does not satisfy a rule.
 	mayCall(r *http.Request, rule Who) error
-	// isLeader reports whether this node leads. If not, it may add the leader's
-	// address to the response headers.
+	// isLeader reports whether this node is the leader. If it is not, isLeader may add the leader's address
+	// to the response headers.
 	isLeader(r *http.Request, answer http.Header) bool
 }
 
-// Serve serves other nodes on the port until ctx ends.
+// Serve handles requests from other nodes on the cluster port until ctx is canceled.
 func Serve(ctx context.Context, port *cluster.Port, by Rules, endpoints []Endpoint, log *zap.Logger) error {
 	srv, err := NewServer(by, endpoints, log)
 	if err != nil {
@@ -85,16 +83,16 @@ func Serve(ctx context.Context, port *cluster.Port, by Rules, endpoints []Endpoi
 	defer stop()
 	err = srv.Serve(port.Listener(cluster.ProtocolHTTP))
 	if errors.Is(err, net.ErrClosed) {
-		<-ctx.Done() // the port stopped with the cluster node, which returns the cause
+		<-ctx.Done() // The port was closed because the cluster node is stopping, and the cluster node returns the cause.
 	}
 	if ctx.Err() == nil {
-		return fmt.Errorf("answer other nodes: %w", err)
+		return fmt.Errorf("serve requests from other nodes: %w", err)
 	}
 	return ctx.Err()
 }
 
-// NewServer returns a server that checks each endpoint's rule, with limits on what
-// a peer can cost.
+// NewServer returns an HTTP server that checks each endpoint's access rule and limits the resources that a
+// peer can consume.
 func NewServer(by Rules, endpoints []Endpoint, log *zap.Logger) (*http.Server, error) {
 	h, err := guarded(by, endpoints)
 	if err != nil {
@@ -102,8 +100,8 @@ func NewServer(by Rules, endpoints []Endpoint, log *zap.Logger) (*http.Server, e
 	}
 	return &http.Server{
 		Handler:           oneAtATime(h),
-		ConnContext:       withVisit,
-		ReadHeaderTimeout: headerTime,
+		ConnContext:       withConnRequestState,
+		ReadHeaderTimeout: readHeaderTimeout,
 		MaxHeaderBytes:    maxHeader,
 		IdleTimeout:       idleTimeout,
 		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: maxFrame},
@@ -117,20 +115,19 @@ type visit struct {
 	busy atomic.Bool
 }
 
-type visitKey struct{}
+type connRequestStateKey struct{}
 
-func withVisit(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, visitKey{}, &visit{conn: c})
+func withConnRequestState(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connRequestStateKey{}, &visit{conn: c})
 }
 
-// oneAtATime closes the connection of an unauthenticated peer that sends two
-// requests at once. HTTP/2 allows hundreds of concurrent requests, each with
-// headers and a body. The port limits the number of unauthenticated connections,
-// and this limits the cost of each.
+// oneAtATime closes the connection of an unauthenticated peer that sends two requests at once. HTTP/2 allows
+// hundreds of concurrent requests, each with headers and a body. The cluster port limits the number of
+// unauthenticated connections, and this handler limits the resources that each connection can use.
 func oneAtATime(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-			v, _ := r.Context().Value(visitKey{}).(*visit)
+			v, _ := r.Context().Value(connRequestStateKey{}).(*visit)
 			if v == nil || !v.busy.CompareAndSwap(false, true) {
 				if v != nil {
 					_ = v.conn.Close()
@@ -143,7 +140,7 @@ func oneAtATime(h http.Handler) http.Handler {
 	})
 }
 
-// guarded returns a handler that checks each endpoint's rule.
+// guarded returns a handler that routes requests to endpoints and checks each endpoint's access rule.
 func guarded(by Rules, endpoints []Endpoint) (http.Handler, error) {
 	table := routes.Table[Who, Where, http.Handler](endpoints)
 	if err := table.Check(); err != nil {
@@ -160,10 +157,9 @@ func guarded(by Rules, endpoints []Endpoint) (http.Handler, error) {
 			return
 		}
 		if e.Where == Leader && !by.isLeader(r, w.Header()) {
-			err := errdefs.ErrUnavailable.WithMessage("this manager does not lead")
+			err := errdefs.ErrUnavailable.WithMessage("this manager is not the leader")
 			if s, ok := e.Handler.(screened); ok {
-				r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
-				if refusal := s.screen(r); refusal != nil {
+				if refusal := s.screen(w, r); refusal != nil {
 					w.Header().Del(session.LeaderHeader)
 					err = refusal
 				}
@@ -178,35 +174,10 @@ func guarded(by Rules, endpoints []Endpoint) (http.Handler, error) {
 	}), nil
 }
 
-// Screened returns a handler for the leader. On other managers, screen may refuse a request instead of naming
-// the leader to a peer that could not reach it.
-func Screened(h http.Handler, screen func(*http.Request) error) http.Handler {
-	return screened{h, screen}
-}
-
-type screened struct {
-	http.Handler
-	screen func(*http.Request) error
-}
-
 // Identify returns the ID of the node that sent a request.
 func Identify(r *http.Request) (string, error) {
 	id, err := ca.PeerIdentity(r.TLS)
 	return id.NodeID, err
-}
-
-// Answer makes a handler of a function that returns a JSON response.
-func Answer(f func(r *http.Request) (any, error)) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
-		out, err := f(r)
-		if err != nil {
-			writeError(w, err)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(out) // the peer detects an incomplete response
-	})
 }
 
 func writeError(w http.ResponseWriter, err error) {

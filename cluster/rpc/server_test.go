@@ -7,13 +7,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestAnEndpointNeedsARule: no server accepts an endpoint without a rule for
-// callers and nodes.
+// TestAnEndpointNeedsARule checks that a server rejects an endpoint unless the endpoint specifies who may
+// call it and which nodes serve it.
 func TestAnEndpointNeedsARule(t *testing.T) {
 	for _, e := range []Endpoint{
-		On("GET", "/x", 0, Leader, http.NotFoundHandler()),
-		On("GET", "/x", Nodes, 0, http.NotFoundHandler()),
-		On("GET", "/x", Nodes, Leader, nil),
+		Stream{Method: "GET", Path: "/x", Who: 0, Where: Leader}.Handle(http.NotFoundHandler()),
+		Stream{Method: "GET", Path: "/x", Who: Nodes, Where: 0}.Handle(http.NotFoundHandler()),
+		Stream{Method: "GET", Path: "/x", Who: Nodes, Where: Leader}.Handle(nil),
 	} {
 		for name, rules := range map[string]Rules{"manager": ManagerRules(nil, nil, nil, nil), "worker": WorkerRules(nil)} {
 			if _, err := NewServer(rules, []Endpoint{e}, zap.NewNop()); err == nil {

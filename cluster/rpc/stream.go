@@ -2,8 +2,8 @@ package rpc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -14,19 +14,19 @@ import (
 	"shoal/cluster"
 )
 
-// Open posts a request to a specific node, and returns the body of its response, which may
-// have any length. The caller must close it.
-func (c *Client) Open(ctx context.Context, nodeID, addr, path string, in any) (io.ReadCloser, error) {
-	raw, err := json.Marshal(in)
+// Open posts a request to a specific node and returns the response body, whose length is not limited. The
+// caller must close the body.
+func (d Download[In]) Open(ctx context.Context, c *Client, nodeID, addr string, in In) (io.ReadCloser, error) {
+	raw, err := encode(in)
 	if err != nil {
 		return nil, err
 	}
-	return c.Exchange(ctx, nodeID, addr, path, bytes.NewReader(raw))
+	return d.stream().Exchange(ctx, c, nodeID, addr, bytes.NewReader(raw))
 }
 
-// Exchange is like Open for a request of any length, which goes on while the response is read.
-func (c *Client) Exchange(ctx context.Context, nodeID, addr, path string, in io.Reader) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+addr+path, in)
+// Exchange is like Open, but streams a request body of any length while the response is being read.
+func (s Stream) Exchange(ctx context.Context, c *Client, nodeID, addr string, in io.Reader) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(s.Method, http.MethodPost), "https://"+addr+s.Path, in)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (c *Client) Exchange(ctx context.Context, nodeID, addr, path string, in io.
 	return body, nil
 }
 
-// streamed is the body of a response that has a connection of its own.
+// streamed is a response body with a dedicated connection, which is closed together with the body.
 type streamed struct {
 	io.ReadCloser
 	transport *cluster.Transport

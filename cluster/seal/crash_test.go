@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// lockAt returns the lock of an epoch: every third epoch has none.
+// lockAt returns the autolock setting for an epoch in this test. Every third epoch has no unlock key.
 func lockAt(epoch uint64) Lock {
 	if epoch%3 == 0 {
 		return Lock{Epoch: epoch}
@@ -28,8 +28,8 @@ func lockAt(epoch uint64) Lock {
 	return Lock{Epoch: epoch, Key: &UnlockKey{byte(epoch), byte(epoch >> 8), byte(epoch >> 16)}}
 }
 
-// changeLocksUntilKilled runs in the child process: it reports each lock after
-// applying it, and continues at once with the next.
+// changeLocksUntilKilled runs in the child process. It changes the lock of the key file in a tight loop, and
+// reports each lock to the parent after applying it.
 func changeLocksUntilKilled(path string) error {
 	for {
 		f, err := Load(path, own)
@@ -49,9 +49,9 @@ func changeLocksUntilKilled(path string) error {
 	}
 }
 
-// TestKilledWhileChangingLocks kills a process that locks, changes the key and
-// unlocks. Afterwards the data key must have the last reported lock or the next
-// one.
+// TestKilledWhileChangingLocks kills a process that repeatedly enables autolock, changes the unlock key and
+// disables autolock. Afterwards, the data key must be protected by the last lock that the process reported or
+// by the following lock.
 func TestKilledWhileChangingLocks(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	k := NewKey(own)

@@ -1,8 +1,7 @@
-// Package seal encrypts what a manager writes to its disk.
+// Package seal encrypts the data that a manager writes to its disk.
 //
-// Everything is sealed with the manager's own data key from the first byte on. The
-// data key is in a small file beside the data: in the clear, or, if autolock is on,
-// sealed with the unlock key, which all managers share and no disk has. So locking,
-// unlocking and changing the unlock key each replace that one file atomically, and
-// never touch the data.
+// All data is always encrypted (sealed) with the manager's own data key. The data key is stored in a small
+// file next to the data. It is stored unencrypted, unless autolock is on: then it is encrypted with the
+// unlock key, which all managers share and which is not stored on any disk. Locking, unlocking and rotating
+// the unlock key therefore only replace that one file atomically, and never rewrite the data.
 package seal

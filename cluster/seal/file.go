@@ -12,31 +12,31 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/atomicfile"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/secret"
 )
 
-// formatVersion must be raised when the previous release could not read the new
-// file.
+// formatVersion is the version of the data key file format. Increase it when the previous release could not
+// read the new file.
 const formatVersion = 1
 
 // Lock says how the managers' data keys are protected on disk.
 type Lock struct {
-	// Epoch counts the changes of the lock, so that a manager that replays its log
-	// does not go back to an old lock.
+	// Epoch counts the changes to the autolock setting and the unlock key, so that a manager that replays its
+	// raft log does not revert to an older setting.
 	Epoch uint64
-	// Key seals the data key; nil leaves it in the clear.
+	// Key is the unlock key that encrypts the data key. If it is nil, the data key is stored unencrypted.
 	Key *UnlockKey
 }
 
-// File is the file with a manager's data key.
+// File is the file that stores a manager's data key.
 type File struct {
 	path   string
 	owner  Owner
 	epoch  uint64
 	keyID  string
 	locked bool
-	data   []byte // the data key, sealed if locked
+	data   []byte // the data key, encrypted with the unlock key if locked is true
 }
 
 // content is the JSON content of the file.
@@ -50,9 +50,9 @@ type content struct {
 	Key       secret.Bytes
 }
 
-// guarded is content with its checksum, so that a damaged file is not mistaken for
+// checksummedContent wraps the content of the data key file with a checksum, so that a damaged file is not mistaken for
 // a wrong unlock key.
-type guarded struct {
+type checksummedContent struct {
 	Content json.RawMessage
 	Sum     string
 }
@@ -61,15 +61,15 @@ type guarded struct {
 func Create(path string, k *Key, lock Lock) (*File, error) {
 	f := &File{path: path, owner: k.owner}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return nil, fmt.Errorf("make directory for the data key: %w", err)
+		return nil, fmt.Errorf("create directory for the data key: %w", err)
 	}
 	return f, f.Rewrap(k, lock)
 }
 
-// Load reads a node's file. If it is missing, the error is errdefs.ErrNotFound.
+// Load reads a node's data key file. If the file is missing, the error is errdefs.ErrNotFound.
 func Load(path string, owner Owner) (*File, error) {
 	if err := discard(path + suffixNew); err != nil {
-		return nil, fmt.Errorf("remove unfinished data key: %w", err)
+		return nil, fmt.Errorf("remove partially written data key file: %w", err)
 	}
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,13 +80,25 @@ func Load(path string, owner Owner) (*File, error) {
 	}
 	c, err := decode(raw)
 	if err != nil {
-		return nil, fmt.Errorf("data key %s is damaged (%w); move the data directory away and join again, or restore a backup (shoal backup restore): %w", path, err, errdefs.ErrDataLoss)
+		return nil, fmt.Errorf(
+			"data key %s is damaged (%w); move the data directory away and join again, or restore a backup (shoal backup restore): %w",
+			path,
+			err,
+			errdefs.ErrDataLoss,
+		)
 	}
 	switch {
 	case c.Format != formatVersion:
-		return nil, fmt.Errorf("data key %s has format %d, this release reads format %d; run the release that wrote it: %w", path, c.Format, formatVersion, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf(
+			"data key %s has format %d, this release reads format %d; run the release that wrote it: %w",
+			path,
+			c.Format,
+			formatVersion,
+			errdefs.ErrFailedPrecondition,
+		)
 	case c.ClusterID != owner.ClusterID || c.NodeID != owner.NodeID:
-		return nil, fmt.Errorf("data key %s is of node %s in cluster %s, this is node %s in cluster %s; move the data directory away and join again, or restore all of it from one backup: %w",
+		return nil, fmt.Errorf("data key %s belongs to node %s in cluster %s, but this is node %s in cluster %s; "+
+			"move the data directory away and join again, or restore the whole directory from one backup: %w",
 			path, c.NodeID, c.ClusterID, owner.NodeID, owner.ClusterID, errdefs.ErrFailedPrecondition)
 	}
 	return &File{path: path, owner: owner, epoch: c.Epoch, keyID: c.KeyID, locked: c.Locked, data: c.Key.Reveal()}, nil
@@ -94,7 +106,7 @@ func Load(path string, owner Owner) (*File, error) {
 
 func decode(raw []byte) (content, error) {
 	var (
-		g guarded
+		g checksummedContent
 		c content
 	)
 	if err := json.Unmarshal(raw, &g); err != nil {
@@ -111,7 +123,7 @@ func decode(raw []byte) (content, error) {
 		size += Overhead
 	}
 	if c.Format == formatVersion && len(c.Key.Reveal()) != size {
-		return c, errors.New("the key has a wrong length")
+		return c, errors.New("the key has the wrong length")
 	}
 	return c, nil
 }
@@ -124,13 +136,13 @@ func checksum(b []byte) string {
 // Locked reports whether opening the data key needs the unlock key.
 func (f *File) Locked() bool { return f.locked }
 
-// Epoch returns the epoch of the lock on disk.
+// Epoch returns the Lock.Epoch with which the data key file was written.
 func (f *File) Epoch() uint64 { return f.epoch }
 
 // errWrongKey is returned by Open for a wrong unlock key.
 var errWrongKey = errdefs.ErrUnauthenticated.WithMessage("invalid key provided")
 
-// Open returns the data key. unlock is needed only if that is locked. If it is
+// Open returns the data key. The unlock key is only needed if the data key is locked. If the unlock key is
 // wrong, the error is errdefs.ErrUnauthenticated.
 func (f *File) Open(unlock *UnlockKey) (*Key, error) {
 	var raw [KeySize]byte
@@ -148,15 +160,16 @@ func (f *File) Open(unlock *UnlockKey) (*Key, error) {
 	}
 	k := keyOf(raw, f.owner)
 	if k.id != f.keyID {
-		return nil, fmt.Errorf("data key %s is damaged (it is another key); move the data directory away and join again, or restore a backup (shoal backup restore): %w", f.path, errdefs.ErrDataLoss)
+		return nil, fmt.Errorf("data key %s is damaged (the key does not match its stored ID); "+
+			"move the data directory away and join again, or restore a backup (shoal backup restore): %w", f.path, errdefs.ErrDataLoss)
 	}
 	return k, nil
 }
 
 func (f *File) place() Place { return Place{Kind: kindDataKey, Name: f.keyID, Index: f.epoch} }
 
-// Rewrap writes the data key with another lock. After a crash at any time the file
-// has the old lock or the new one.
+// Rewrap rewrites the data key file with a different unlock key, or with none. The write is atomic: after a
+// crash, the file has either the old or the new protection.
 func (f *File) Rewrap(k *Key, lock Lock) error {
 	next := File{path: f.path, owner: k.owner, epoch: lock.Epoch, keyID: k.id, locked: lock.Key != nil}
 	next.data = k.raw[:]
@@ -170,7 +183,7 @@ func (f *File) Rewrap(k *Key, lock Lock) error {
 	if err != nil {
 		return fmt.Errorf("encode data key: %w", err)
 	}
-	raw, err := json.Marshal(guarded{Content: body, Sum: checksum(body)})
+	raw, err := json.Marshal(checksummedContent{Content: body, Sum: checksum(body)})
 	if err != nil {
 		return fmt.Errorf("encode data key: %w", err)
 	}
@@ -181,9 +194,8 @@ func (f *File) Rewrap(k *Key, lock Lock) error {
 	return nil
 }
 
-// suffixNew marks a file that is being written. The name is always the same,
-// because a crash may leave a key in the clear there, and Load must find and wipe
-// it.
+// suffixNew is the suffix of the temporary file used to write the data key. The name is fixed, because a
+// crash may leave an unencrypted key in that file, and Load must be able to find and wipe it.
 const suffixNew = ".new"
 
 func discard(path string) error {
@@ -198,9 +210,8 @@ func discard(path string) error {
 	return errors.Join(f.Close(), os.Remove(path))
 }
 
-// replace replaces a file atomically and then overwrites the old content, which may
-// be the key in the clear. That does not help if the disk or filesystem does not
-// write in place.
+// replace replaces a file atomically and then overwrites the old content, which may be an unencrypted key.
+// The overwrite has no effect if the disk or filesystem does not write in place.
 func replace(path string, data []byte) (err error) {
 	old, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -232,8 +243,8 @@ func replace(path string, data []byte) (err error) {
 	return nil
 }
 
-// wipe overwrites a file that was replaced or is about to be removed. It ignores
-// errors, because nothing depends on it.
+// wipe overwrites a file that was replaced or is about to be removed with zeros. It ignores errors, because
+// wiping is only a best effort.
 func wipe(f *os.File) {
 	info, err := f.Stat()
 	if err != nil {

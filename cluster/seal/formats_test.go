@@ -9,7 +9,7 @@ import (
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"data-key": new(content),
-		"guarded":  new(guarded),
+		"guarded":  new(checksummedContent),
 		"places":   []string{KindEntry, KindValue, KindSnapshotHead, KindSnapshot, KindNodeKey, KindGossipKeys},
 	})
 }

@@ -5,16 +5,20 @@ import (
 	"crypto/cipher"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
 )
 
 // KeySize is the size of every key: AES-256.
 const KeySize = 32
 
-// Overhead is the difference in length between sealed and plain data.
+// Overhead is the number of bytes that encryption adds to the plaintext.
 const Overhead = nonceSize + tagSize
 
 const (
@@ -23,10 +27,11 @@ const (
 	gcmNonce  = 12
 )
 
-// Kinds of sealed data, so that one kind cannot replace another.
+// These are the kinds of encrypted data. The kind is authenticated, so that data of one kind cannot be
+// substituted for another kind.
 const (
 	KindLog          = "raft log"
-	KindEntry        = "raft entry" // of data format 1, as the next one
+	KindEntry        = "raft entry" // KindEntry and KindValue are only used by data format 1.
 	KindValue        = "raft value"
 	KindSnapshotHead = "snapshot head"
 	KindSnapshot     = "snapshot"
@@ -43,31 +48,31 @@ type Owner struct {
 	NodeID    string
 }
 
-// Place is where sealed data belongs. It cannot be opened for another place.
+// Place identifies where encrypted data is stored. Data that was encrypted for one place cannot be decrypted
+// for another place.
 type Place struct {
 	Kind  string
-	Index uint64 // of an entry, or of a piece of a file
-	Name  string // of a value, or of the file
+	Index uint64 // index of a log entry, or of a chunk of a file
+	Name  string // name of a stored value, or of the file
 }
 
-// Key seals the data of one node. It is safe for concurrent use.
+// Key encrypts the data of one node. It is safe for concurrent use.
 //
-// The cipher is XAES-256-GCM (C2SP): AES-256-GCM with a key derived for each
-// message from the first half of a nonce of 24 random bytes. So random nonces are
-// safe for any number of messages, and no counter is needed: a counter goes back
-// when an older copy of the disk is restored, and a reused nonce reveals the
-// plaintext.
+// The cipher is XAES-256-GCM (C2SP): AES-256-GCM with a key that is derived for each message from the first
+// half of a 24-byte random nonce. This makes random nonces safe for any number of messages, so no counter is
+// needed. A counter would go backward when an older copy of the disk is restored, and a reused nonce reveals
+// the plaintext.
 type Key struct {
 	id     string
 	raw    [KeySize]byte
 	owner  Owner
 	block  cipher.Block
-	subkey [aes.BlockSize]byte // K1 of CMAC
+	subkey [aes.BlockSize]byte // subkey K1 of the CMAC algorithm
 }
 
-// ErrSealed means that data was not sealed with this key for this place, or was
-// changed since.
-var ErrSealed = errors.New("it was changed, or sealed with another key or for another place")
+// ErrSealed means that decryption failed: the data was modified, or was encrypted with a different key or for
+// a different Place.
+var ErrSealed = errors.New("the data was modified, or was encrypted with a different key or for a different location")
 
 // NewKey returns a random data key for a new manager.
 func NewKey(owner Owner) *Key {
@@ -97,12 +102,12 @@ func (k *Key) ID() string { return k.id }
 // Owner returns the node that owns the key.
 func (k *Key) Owner() Owner { return k.owner }
 
-// Seal encrypts and authenticates plain for a place.
+// Seal encrypts and authenticates plain, and binds the result to the given Place.
 func (k *Key) Seal(at Place, plain []byte) []byte {
 	return k.AppendSeal(make([]byte, 0, len(plain)+Overhead), at, plain)
 }
 
-// AppendSeal appends what Seal returns to out.
+// AppendSeal is like Seal, but appends the encrypted data to out.
 func (k *Key) AppendSeal(out []byte, at Place, plain []byte) []byte {
 	out = slices.Grow(out, len(plain)+Overhead)
 	nonce := out[len(out) : len(out)+nonceSize]
@@ -110,7 +115,7 @@ func (k *Key) AppendSeal(out []byte, at Place, plain []byte) []byte {
 	return k.derive(nonce).Seal(out[:len(out)+nonceSize], nonce[gcmNonce:], plain, k.bind(at))
 }
 
-// Open decrypts what was sealed for a place, or returns ErrSealed.
+// Open decrypts data that was encrypted for the given Place. It returns ErrSealed if decryption fails.
 func (k *Key) Open(at Place, sealed []byte) ([]byte, error) {
 	if len(sealed) < Overhead {
 		return nil, ErrSealed
@@ -122,8 +127,8 @@ func (k *Key) Open(at Place, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// bind returns the additional authenticated data of a message. Each part is
-// preceded by its length, so that no two places have the same data.
+// bind returns the additional authenticated data (AAD) for a message. Each part is prefixed with its length,
+// so that different Place values never produce the same AAD.
 func (k *Key) bind(at Place) []byte {
 	var b []byte
 	for _, part := range []string{at.Kind, k.owner.ClusterID, k.owner.NodeID, at.Name} {
@@ -148,7 +153,7 @@ func (k *Key) derive(nonce []byte) cipher.AEAD {
 	}
 	aead, err := cipher.NewGCM(newBlock(derived[:]))
 	if err != nil {
-		panic(err) // only for block sizes other than AES's
+		panic(err) // NewGCM only fails for block sizes other than the AES block size.
 	}
 	return aead
 }
@@ -156,7 +161,41 @@ func (k *Key) derive(nonce []byte) cipher.AEAD {
 func newBlock(key []byte) cipher.Block {
 	b, err := aes.NewCipher(key)
 	if err != nil {
-		panic(err) // only for key sizes other than AES's
+		panic(err) // NewCipher only fails for invalid AES key sizes.
 	}
 	return b
+}
+
+// unlockPrefix is the prefix of an unlock key in text form. Docker Swarm uses the same prefix.
+const unlockPrefix = "SWMKEY-1-"
+
+// UnlockKey encrypts the data keys of all managers. Operators store it in its text form.
+type UnlockKey [KeySize]byte
+
+// NewUnlockKey returns a random unlock key.
+func NewUnlockKey() UnlockKey {
+	var k UnlockKey
+	_, _ = rand.Read(k[:]) // never fails
+	return k
+}
+
+// String returns SWMKEY-1- and the key in base64.
+func (k UnlockKey) String() string {
+	return unlockPrefix + base64.RawStdEncoding.EncodeToString(k[:])
+}
+
+// ParseUnlockKey parses an unlock key in the format that String returns. The error never contains the input,
+// because the input may be a secret.
+func ParseUnlockKey(text string) (UnlockKey, error) {
+	var k UnlockKey
+	body, ok := strings.CutPrefix(text, unlockPrefix)
+	raw, err := base64.RawStdEncoding.Strict().DecodeString(body)
+	// Check the length of the text too: the decoder skips line breaks.
+	if !ok || err != nil || len(raw) != KeySize || len(body) != base64.RawStdEncoding.EncodedLen(KeySize) {
+		return UnlockKey{}, errdefs.ErrInvalidArgument.WithMessage(
+			"invalid unlock key: invalid key provided: it must begin with " + unlockPrefix + " and be complete",
+		)
+	}
+	copy(k[:], raw)
+	return k, nil
 }

@@ -50,8 +50,8 @@ func drawOwner(t *rapid.T, label string) Owner {
 	}
 }
 
-// TestOpensOnlyWhereItBelongs modifies sealed data, and tries to open it for other
-// places, nodes and keys.
+// TestOpensOnlyWhereItBelongs checks that decryption fails if the encrypted data was modified, or if it is
+// decrypted for a different storage location, for a different node or with a different key.
 func TestOpensOnlyWhereItBelongs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		plain := rapid.SliceOf(rapid.Byte()).Draw(t, "plain")
@@ -86,8 +86,7 @@ func TestOpensOnlyWhereItBelongs(t *testing.T) {
 	})
 }
 
-// fuzzKey is the same in all processes: the process that runs the seeds is not the
-// one that created them.
+// fuzzKey is a fixed key, because the process that runs the fuzz seeds is not the process that created them.
 var fuzzKey = keyOf([KeySize]byte{1}, own)
 
 func FuzzOpen(f *testing.F) {
@@ -105,7 +104,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// FuzzFile: the file with the data key is read before it can be authenticated.
+// FuzzFile fuzzes the file that holds the data key, because that file is parsed before it can be authenticated.
 func FuzzFile(f *testing.F) {
 	unlock := UnlockKey{2}
 	path := filepath.Join(f.TempDir(), "key")
@@ -117,7 +116,7 @@ func FuzzFile(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		var g guarded
+		var g checksummedContent
 		if err := json.Unmarshal(raw, &g); err != nil {
 			f.Fatal(err)
 		}
@@ -126,9 +125,9 @@ func FuzzFile(f *testing.F) {
 	}
 	f.Add([]byte(`{"Format":2}`), true)
 	f.Fuzz(func(t *testing.T, data []byte, whole bool) {
-		if whole { // any content, with a valid checksum
+		if whole { // Wrap the arbitrary content in a file with a valid checksum.
 			var err error
-			if data, err = json.Marshal(guarded{Content: data, Sum: checksum(data)}); err != nil {
+			if data, err = json.Marshal(checksummedContent{Content: data, Sum: checksum(data)}); err != nil {
 				return
 			}
 		}
@@ -258,7 +257,8 @@ func other(not, a, b UnlockKey) *UnlockKey {
 	return &a
 }
 
-// TestDamagedFileIsNotAWrongKey flips each bit of the file.
+// TestDamagedFileIsNotAWrongKey flips each bit of the key file, and checks that the damage is reported as
+// data loss, not as a wrong unlock key.
 func TestDamagedFileIsNotAWrongKey(t *testing.T) {
 	for name, unlock := range map[string]*UnlockKey{"clear": nil, "locked": {1, 2, 3}} {
 		t.Run(name, func(t *testing.T) {
@@ -279,8 +279,8 @@ func TestDamagedFileIsNotAWrongKey(t *testing.T) {
 				}
 				f, err := Load(path, own)
 				if err == nil {
-					// JSON accepts another blank at the end, or a name in another
-					// letter case: then nothing is lost.
+					// Some flipped bits only change trailing whitespace or the letter case of a field name.
+					// JSON accepts both, so the key must still be intact.
 					got, err := f.Open(unlock)
 					if err != nil || got.raw != k.raw {
 						t.Fatalf("bit %d: %v", bit, err)

@@ -12,16 +12,16 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 )
 
-// inlineTimeout bounds a method whose output is sent in the stream: its caller has waited for
-// a few seconds at most, and cannot end it.
+// inlineTimeout is the timeout for a method whose output is sent inside the session stream. The caller on the
+// leader waits only a few seconds, and has no way to cancel the method.
 const inlineTimeout = 10 * time.Second
 
-// answerInline runs a method and sends its output in the stream.
+// answerInline runs a method that the leader called, and sends its output inside the session stream.
 func (c *Client) answerInline(ctx context.Context, call *call) {
 	ctx, cancel := context.WithTimeout(ctx, inlineTimeout)
 	defer cancel()
 	a := nodeAnswer{ID: call.ID}
-	out := &bounded{left: maxAnswer}
+	out := &limitedBuffer{left: maxAnswer}
 	err := fmt.Errorf("this node does not know the method %q", call.Method)
 	if method := c.cfg.Methods[call.Method]; method != nil {
 		err = method(ctx, call.Args, out)
@@ -30,29 +30,29 @@ func (c *Client) answerInline(ctx context.Context, call *call) {
 		err = fmt.Errorf("%s: the answer is not JSON", call.Method)
 	}
 	if err != nil {
-		a.callStatus = verdictOf(err)
+		a.callStatus = callStatusOf(err)
 	} else {
 		a.Value = out.data
 	}
 	c.answered(a)
 }
 
-// bounded is a buffer of limited size.
-type bounded struct {
+// limitedBuffer is a buffer of limited size.
+type limitedBuffer struct {
 	data []byte
 	left int
 }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.left -= len(p); b.left < 0 {
-		return 0, fmt.Errorf("answer of more than %d bytes", maxAnswer)
+		return 0, fmt.Errorf("the response is larger than %d bytes", maxAnswer)
 	}
 	b.data = append(b.data, p...)
 	return len(p), nil
 }
 
-// answer runs a method and sends its output. If the caller goes away, the request
-// ends, and with it the method.
+// answer runs a method that the leader called, and sends its output in a separate HTTP request. If the caller
+// disconnects, the request ends and the method is canceled.
 func (c *Client) answer(ctx context.Context, transport http.RoundTripper, base string, call *call) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -83,7 +83,7 @@ func (c *Client) answer(ctx context.Context, transport http.RoundTripper, base s
 			}
 			_ = out.begin(callStatus{})
 		} else {
-			_ = out.begin(verdictOf(err))
+			_ = out.begin(callStatusOf(err))
 		}
 		_ = w.Close()
 	}()
@@ -92,8 +92,8 @@ func (c *Client) answer(ctx context.Context, transport http.RoundTripper, base s
 		if resp.StatusCode == http.StatusOK && c.cfg.StreamMethods[call.Method] != nil {
 			_, err := io.Copy(said, resp.Body)
 			_ = said.CloseWithError(err)
-			// The response ends when the caller has everything. Ending the request
-			// earlier would cut off the end of the output.
+			// The response ends when the caller has received all output. Ending the request earlier would
+			// truncate the output.
 			_, _ = io.Copy(io.Discard, resp.Body)
 		}
 		_ = resp.Body.Close()
@@ -104,11 +104,11 @@ func (c *Client) answer(ctx context.Context, transport http.RoundTripper, base s
 	<-done
 }
 
-func verdictOf(err error) callStatus {
+func callStatusOf(err error) callStatus {
 	return callStatus{Error: err.Error(), Status: errhttp.ToHTTP(err)}
 }
 
-// output writes the call's status before the first byte.
+// output is a writer that sends the call's status line before the first byte of the method's output.
 type output struct {
 	w     io.Writer
 	begun bool

@@ -7,22 +7,22 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/link"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
 )
 
-// A question goes to all nodes at once, and they answer in the stream. Creating a service
-// asks every node about its ports and its images: a call for each of them, answered by a
-// request, would cost the leader several times more.
+// A question is a method call that the leader sends to all nodes at once, and that the nodes answer inside
+// their session streams. For example, creating a service asks every node about its ports and images. Separate
+// calls, each answered with an HTTP request, would put several times more load on the leader.
 
-// Questions wait a moment for others, as each message costs the leader more than what is in
-// it. The more nodes there are, the longer.
+// The leader delays a question briefly so that it can be batched with other questions, because the overhead
+// of each message is higher than the cost of its content. The delay grows with the number of nodes.
 const (
 	askPerNode  = 2500 * time.Nanosecond
 	maxAskDelay = 5 * time.Millisecond
 )
 
-// maxAnswer bounds the answer to a question, in bytes.
+// maxAnswer is the maximum size in bytes of a node's answer to a question from the leader.
 const maxAnswer = 512 << 10
 
 // nodeAnswer is a node's answer to a question.
@@ -38,16 +38,19 @@ type Answer struct {
 	Err   error
 }
 
-// Ask runs a method, which must write one JSON value, on all connected nodes, or only on
-// some. Those that have not answered when ctx ends have an error.
-func (s *Server) Ask(ctx context.Context, method string, args any, only ...string) (map[string]Answer, error) {
+// ask runs a remote method on all connected nodes, or only on the nodes listed in the parameter "only". The
+// method must write one JSON value. The result has an error for each node that has not answered when ctx is
+// canceled.
+func (s *Server) ask(ctx context.Context, method string, args any, only ...string) (map[string]Answer, error) {
 	raw, err := json.Marshal(args)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", method, err)
 	}
 	id, q := api.NewID(), &question{answers: map[string]Answer{}, waiting: map[string]*conn{}, done: make(chan struct{})}
 	m := message{encoded: [][]byte{encode(leaderFrame{Call: &call{ID: id, Method: method, Args: raw, Inline: true}})}}
-	s.questions.add(id, q) // before the sessions are read: one that ends then answers
+	// Register the question before listing the sessions, so that a session that ends in between is recorded
+	// as an error.
+	s.questions.add(id, q)
 	defer s.questions.remove(id)
 	asked := map[string]bool{}
 	for _, nodeID := range only {
@@ -79,8 +82,8 @@ func (s *Server) Ask(ctx context.Context, method string, args any, only ...strin
 	return q.end(ctx), nil
 }
 
-// Delay returns how much longer than in a LAN it may take until all connected nodes, or only
-// some, have answered a question.
+// Delay returns how much extra time, compared with a LAN, all connected nodes or the listed nodes may need to
+// answer a question from the leader.
 func (s *Server) Delay(only ...string) time.Duration {
 	if len(only) == 0 {
 		only = s.Connected()
@@ -95,12 +98,13 @@ func (s *Server) Delay(only ...string) time.Duration {
 // question collects the answers to a question.
 type question struct {
 	mu      sync.Mutex
-	answers map[string]Answer // by node
-	waiting map[string]*conn  // of nodes that have not answered
-	done    chan struct{}     // closed when there are none
+	answers map[string]Answer // keyed by node ID
+	waiting map[string]*conn  // sessions of the nodes that have not answered yet
+	done    chan struct{}     // closed when all nodes have answered
 }
 
-// expect waits for sessions, and answers for nodes that have none.
+// expect registers the sessions whose answers are awaited, and records an error for each requested node that
+// has no session.
 func (q *question) expect(open []*conn, nodeIDs []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,7 +118,7 @@ func (q *question) expect(open []*conn, nodeIDs []string) {
 	}
 }
 
-// put records the answer of a session, which counts once.
+// put records the answer from a node's session. Only the first answer of each session is used.
 func (q *question) put(c *conn, a Answer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,7 +131,7 @@ func (q *question) put(c *conn, a Answer) {
 	}
 }
 
-// end returns the answers. Later ones are ignored.
+// end stops waiting and returns the answers received so far. Answers that arrive later are ignored.
 func (q *question) end(ctx context.Context) map[string]Answer {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -138,7 +142,7 @@ func (q *question) end(ctx context.Context) map[string]Answer {
 	return q.answers
 }
 
-// questions are those that wait for answers, by ID.
+// questions holds the leader's questions that are still waiting for answers from nodes, keyed by ID.
 type questions struct {
 	mu   sync.Mutex
 	open map[string]*question
@@ -164,7 +168,7 @@ func (qs *questions) answer(c *conn, a *nodeAnswer) {
 	q := qs.open[a.ID]
 	qs.mu.Unlock()
 	if q == nil {
-		return // too late
+		return // The answer arrived after the question had ended.
 	}
 	answer := Answer{Value: a.Value}
 	if a.Error != "" {
@@ -173,7 +177,7 @@ func (qs *questions) answer(c *conn, a *nodeAnswer) {
 	q.put(c, answer)
 }
 
-// drop answers for a node whose session has ended.
+// drop records an error in all open questions for a node whose session has ended.
 func (qs *questions) drop(c *conn) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

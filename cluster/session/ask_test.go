@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestAsk asks two nodes at once, of which one answers in the stream and the other, of
-// the first release, by a request.
+// TestAsk sends a query to two nodes at once. One node answers in its session stream. The other node behaves
+// like the first release and answers with a separate HTTP request.
 func TestAsk(t *testing.T) {
 	hanging := make(chan struct{})
 	methods := map[string]Method{
@@ -35,14 +35,14 @@ func TestAsk(t *testing.T) {
 	}
 	r := newRig(t, methods)
 	background(t, r.server.Run)
-	if got, err := r.server.Ask(t.Context(), "echo", 1); len(got) != 0 || err != nil {
+	if got, err := r.server.ask(t.Context(), "echo", 1); len(got) != 0 || err != nil {
 		t.Errorf("without nodes: %v, %v", got, err)
 	}
 	r.client.Hello(Hello{Addr: "192.0.2.1:1"})
 	background(t, r.client.Run)
 	r.state(t, "connected", func(*api.NodeState) bool { return true })
-	for method, want := range map[string]string{"echo": "", "fail": "no such thing", "long": "more than", "none": `does not know the method "none"`} {
-		got, err := r.server.Ask(t.Context(), method, []int{1, 2})
+	for method, want := range map[string]string{"echo": "", "fail": "no such thing", "long": "larger than", "none": `does not know the method "none"`} {
+		got, err := r.server.ask(t.Context(), method, []int{1, 2})
 		if err != nil || len(got) != 1 {
 			t.Fatalf("%s: %v, %v", method, got, err)
 		}
@@ -56,7 +56,7 @@ func TestAsk(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if got, _ := r.server.Ask(ctx, "hang", nil); !errors.Is(got["n1"].Err, context.DeadlineExceeded) {
+	if got, _ := r.server.ask(ctx, "hang", nil); !errors.Is(got["n1"].Err, context.DeadlineExceeded) {
 		t.Errorf("a node that does not answer: %v", got)
 	}
 	close(hanging)
@@ -74,8 +74,8 @@ func TestSlowdown(t *testing.T) {
 	}
 }
 
-// TestAnswersTogether: the answers to questions that came together leave together, but none
-// waits long for a slow one.
+// TestAnswersTogether checks that a node batches the answers to queries that arrived together, but does not
+// delay fast answers for long to wait for a slow answer.
 func TestAnswersTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := NewOutbox()
@@ -102,7 +102,8 @@ func TestAnswersTogether(t *testing.T) {
 	})
 }
 
-// TestQuestionsTogether: whoever asks next while a question waits adds to its message.
+// TestQuestionsTogether checks that a query to a node is added to the same message as an earlier query that
+// has not been sent yet.
 func TestQuestionsTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d delivery
@@ -113,7 +114,7 @@ func TestQuestionsTogether(t *testing.T) {
 		if got := <-node; got != "ports\nimage\n" {
 			t.Errorf("the message has %q", got)
 		}
-		d.flush() // by the second that asked
+		d.flush() // This is the flush by the sender of the second query, which must send nothing more.
 		synctest.Wait()
 		if len(node) > 0 {
 			t.Errorf("the node is sent %q", <-node)

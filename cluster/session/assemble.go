@@ -3,40 +3,34 @@ package session
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
 )
 
-// assembly rebuilds the state from its frames.
+// assembly rebuilds a node's desired state from the frames that the leader sends.
 type assembly struct {
-	cluster    welcome
-	node       *api.Node
-	trust      *api.Trust
-	revisions  map[string]*api.Revision
-	gossipKeys []secret.Bytes
-	wireGuard  time.Time
-	proxies    []netip.Prefix
-	imageGC    int
-	imageLimit uint64
-	console    string
-	addresses  []netip.Prefix
-	underlay   api.Underlay
-	tasks      map[string]*task
-	networks   map[string]*api.Network
-	heads      map[string]*api.Endpoint
-	backends   map[string]map[string]api.Backend // by service, by task
-	endpoints  map[string]*api.Endpoint          // of these, as of the last state: what differs is missing
-	remotes    map[string]*api.Remote
-	routes     map[string]*api.Remote // to the tasks in backends
-	peers      map[string]api.Peer
-	files      map[string]*api.File
-	pieces     map[string]*api.Chunk
-	allowFrom  map[string]string // the last label of each service with tasks here, by ID
+	cluster welcome
+	node    *api.Node
+	// settings holds the single-valued fields of the node's desired state that the leader has sent. Only the
+	// fields listed in settings.go are set.
+	settings  api.NodeState
+	revisions map[string]*api.Revision
+	tasks     map[string]*task
+	networks  map[string]*api.Network
+	heads     map[string]*api.Endpoint
+	backends  map[string]map[string]api.Backend // keyed by service ID, then by task ID
+	// endpoints caches the load balancer endpoints of services that were built for the last state, each from
+	// the service's own data (heads) and its backends. An entry is deleted when the service's data or
+	// backends change.
+	endpoints map[string]*api.Endpoint
+	remotes   map[string]*api.Remote
+	routes    map[string]*api.Remote // routes to the tasks in backends
+	peers     map[string]api.Peer
+	files     map[string]*api.File
+	pieces    map[string]*api.Chunk
+	allowFrom map[string]string // last known allow-from label of each service with tasks on this node, keyed by service ID
 }
 
 func newAssembly(cluster welcome) *assembly {
@@ -56,29 +50,11 @@ func newAssembly(cluster welcome) *assembly {
 	}
 }
 
-// add applies one frame.
+// add applies one frame from the leader to the state being assembled.
 func (a *assembly) add(f *leaderFrame) {
 	switch {
 	case f.Node != nil:
 		a.node = f.Node
-	case f.GossipKeys != nil:
-		a.gossipKeys = f.GossipKeys
-	case !f.WireGuard.IsZero():
-		a.wireGuard = f.WireGuard
-	case f.Proxies != nil:
-		a.proxies = f.Proxies.Subnets
-	case f.ImageGC != nil:
-		a.imageGC = f.ImageGC.Mark
-	case f.ImageLimit != nil:
-		a.imageLimit = *f.ImageLimit
-	case f.Console != nil:
-		a.console = *f.Console
-	case f.Addresses != nil:
-		a.addresses = f.Addresses.Held
-	case f.Underlay != nil:
-		a.underlay = *f.Underlay
-	case f.Trust != nil:
-		a.trust = f.Trust
 	case f.Revision != nil:
 		a.revisions[f.Revision.ID] = f.Revision
 	case f.RevisionGone != "":
@@ -131,39 +107,35 @@ func (a *assembly) add(f *leaderFrame) {
 		a.pieces[f.Piece.ID] = f.Piece
 	case f.PieceGone != "":
 		delete(a.pieces, f.PieceGone)
+	default:
+		applySetting(f, &a.settings)
 	}
 }
 
-// state returns the complete state at a commit. Later frames do not change it, and later
-// states share the endpoints that stay the same: package lb compares pointers.
+// state returns the node's complete desired state at a commit. Later frames do not modify the result.
+// Unchanged endpoints are shared with later states, because package lb detects changes by comparing pointers.
 func (a *assembly) state(index uint64) (*api.NodeState, error) {
 	if a.node == nil {
-		return nil, fmt.Errorf("state %d says nothing of the node itself", index)
+		return nil, fmt.Errorf("state %d from the leader does not include this node's own record", index)
 	}
-	s := &api.NodeState{
-		Index: index, ClusterID: a.cluster.ClusterID, DataPathPort: a.cluster.DataPathPort, AddrPools: a.cluster.AddrPools,
-		Node:       a.node,
-		Trust:      a.trust,
-		GossipKeys: a.gossipKeys,
-
-		WireGuardFrom:  a.wireGuard,
-		TrustedProxies: a.proxies,
-		ImageGC:        a.imageGC,
-		ImageLimit:     a.imageLimit,
-		Console:        a.console,
-		Addresses:      a.addresses,
-		Underlay:       a.underlay,
-
-		Tasks:    make(map[string]*api.Assignment, len(a.tasks)),
-		Networks: maps.Clone(a.networks),
-		Remotes:  maps.Clone(a.remotes),
-		Peers:    maps.Clone(a.peers),
-		Files:    maps.Clone(a.files),
-		Pieces:   maps.Clone(a.pieces),
-	}
-	delete(s.Peers, a.node.ID) // packs have the node itself, too, and its tasks
+	s := new(a.settings)
+	s.Index = index
+	s.ClusterID = a.cluster.ClusterID
+	s.DataPathPort = a.cluster.DataPathPort
+	s.AddrPools = a.cluster.AddrPools
+	s.Node = a.node
+	s.Tasks = make(map[string]*api.Assignment, len(a.tasks))
+	s.Networks = maps.Clone(a.networks)
+	s.Remotes = maps.Clone(a.remotes)
+	s.Peers = maps.Clone(a.peers)
+	s.Files = maps.Clone(a.files)
+	s.Pieces = maps.Clone(a.pieces)
+	// Remove this node from its own list of peers. The leader sends the same batch of updates (pack) to many
+	// nodes, so the batch also describes the receiving node and its tasks.
+	delete(s.Peers, a.node.ID)
 	here := func(at api.Attachment) bool { return a.networks[at.NetworkID] != nil }
-	for id, r := range a.routes { // of tasks on the ingress network alone, there is nothing else
+	// For tasks that are only on the ingress network, the backend entry is the only source of a route.
+	for id, r := range a.routes {
 		if s.Remotes[id] == nil && r.NodeID != a.node.ID && slices.ContainsFunc(r.Networks, here) {
 			s.Remotes[id] = r
 		}

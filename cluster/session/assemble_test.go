@@ -3,11 +3,11 @@ package session
 import (
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestStatesShareEndpoints: the mesh compiles only services whose endpoint is another
-// object than before.
+// TestStatesShareEndpoints checks that consecutive node states share the objects of unchanged endpoints. The
+// routing mesh recompiles only services whose endpoint pointer has changed.
 func TestStatesShareEndpoints(t *testing.T) {
 	a := newAssembly(welcome{})
 	add := func(frames ...leaderFrame) *api.NodeState {

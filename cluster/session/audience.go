@@ -5,21 +5,27 @@ import (
 	"strings"
 	"unique"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// reader is a node that reads the journal, or all nodes that share a pack.
+// reader describes a recipient of the journal of state changes: either one node, or all nodes that share a
+// pack of frames.
 type reader struct {
-	self     string          // the node, whose own objects are left out; "" for a pack, which has them
-	home     string          // the node, which knows all backends that it runs; "" for a pack
-	networks networkSet      // that the node has
-	group    uint32          // see subset.go
-	clients  map[string]bool // services that clients reach through the node, by ID
+	// self is the ID of the receiving node, whose own objects are left out of the updates. It is "" for a
+	// batch of updates (pack) that several nodes share, which includes these objects.
+	self string
+	// home is the ID of the receiving node, which is told about all load balancer backends that run on it. It
+	// is "" for a batch of updates (pack) that several nodes share.
+	home     string
+	networks networkSet      // networks that the node is attached to
+	group    uint32          // the node's group, which selects its subset of backends; see subset.go
+	clients  map[string]bool // IDs of the services that clients connect to through this node
 }
 
-// networkSet has the IDs of networks. Each change is compared with that of every node, so it is small.
+// networkSet holds the IDs of a node's networks. It is kept compact because every change is compared with the
+// set of every node.
 type networkSet struct {
-	ingress string   // "" if there is none
+	ingress string   // ID of the ingress network, or "" if there is none
 	others  []string // sorted
 	key     unique.Handle[string]
 }
@@ -42,38 +48,40 @@ func (s *networkSet) hasOther(id string) bool {
 	return ok
 }
 
-// audience selects the nodes that need an object. The zero audience is none.
+// audience selects the nodes that need to be told about an object. The zero value selects no node.
 type audience struct {
 	everywhere bool
-	networks   []string // or the nodes on any of these
-	except     string   // a node that does not need it, as the object is its own
+	networks   []string // If everywhere is false, the nodes on any of these networks are selected.
+	except     string   // ID of a node that is excluded because the object is its own
 }
 
-// includes reports whether a node needs the object. r may be nil: a node that has nothing.
+// includes reports whether the node that r describes must be told about the object. A nil r stands for a node
+// that has not received any state, and the result is then false.
 func (a *audience) includes(r *reader) bool {
 	return r != nil && (a.everywhere || a.on(r)) && (a.except != r.self || a.except == "")
 }
 
-// on reports whether a node is on one of the networks.
+// on reports whether a node is attached to one of the audience's networks.
 func (a *audience) on(r *reader) bool {
 	return slices.Contains(a.networks, r.networks.ingress) || a.near(r)
 }
 
-// near reports whether a node is on one of the networks besides ingress, which all have.
+// near reports whether a node is attached to one of the audience's networks other than the ingress network,
+// which all nodes have.
 func (a *audience) near(r *reader) bool {
 	return len(r.networks.others) > 0 && slices.ContainsFunc(a.networks, r.networks.hasOther)
 }
 
-// item is a peer, a remote task or a backend.
+// item is an encoded journal entry that describes a peer node, a task on another node, or a service backend.
 type item struct {
 	to   audience
 	data []byte
 	subset
 }
 
-// needs reports whether a node needs a peer or a remote. Nodes answer clients on the ingress
-// network by the node that these came in by. So they need no route there, except to tasks
-// that they have sent clients to.
+// needs reports whether a node needs to know about a peer node or a remote task. On the ingress network,
+// replies to a client go back through the node that the client connected to. A node therefore only needs
+// ingress routes to the tasks that it has forwarded clients to.
 func (r *reader) needs(i *item) bool {
 	switch {
 	case i == nil || !i.to.includes(r) || len(i.to.networks) > 0 && !i.to.on(r):
@@ -84,30 +92,33 @@ func (r *reader) needs(i *item) bool {
 	return i.to.everywhere && r.knows(i)
 }
 
-// section is a part of the journal that nodes read in one go.
+// section is a part of the journal of state changes that is read for a node in one pass.
 type section struct {
-	// few selects what only some nodes need to know of all that could: backends of large
-	// services. Other objects are the same for all nodes on the same networks.
+	// few selects the section with the backends of large services, each of which only a subset of the nodes
+	// is told about. All other objects are the same for all nodes on the same networks.
 	few bool
 }
 
-// change is one object of a round.
+// change is the change to one object in a round of the journal.
 type change interface {
-	// read sends what a node needs of one section.
+	// read calls the send function with each frame (update message) that a node needs for this change. Only
+	// frames in the given section of the journal of state changes are included.
 	read(r *reader, s section, send func([]byte))
-	// urgent reports whether the change has something for a node that cannot wait for the
-	// next heartbeat.
+	// urgent reports whether a node must receive the change immediately instead of with the next heartbeat.
 	urgent(r *reader) bool
-	// size is about what the change keeps in memory.
+	// size returns the approximate memory use of the change in bytes.
 	size() uint64
 }
 
-// itemChange replaces a peer, a remote or a backend: nil is none.
+// itemChange replaces the entry for a peer node, a remote task or a backend. A nil was or is means that the
+// entry did not exist before or does not exist afterward.
 type itemChange struct {
 	was, is *item
-	gone    []byte // for nodes that do not need it any more
-	// few is the smaller subset of both, and section. A round has many changes, and many nodes
-	// look for those of their subset.
+	gone    []byte // removal frame for nodes that no longer need the entry
+	// few, hash and level cache which nodes must be told about this change. few is true for a backend of a
+	// large service, which only a subset of the nodes knows. hash and level select that subset, and come from
+	// the old or the new entry, whichever has the lower subset level. The values are cached because one
+	// journal round has many changes, and many nodes search these changes for their own subset.
 	few   bool
 	hash  uint32
 	level uint8
@@ -119,7 +130,8 @@ func newItemChange(was, is *item) itemChange {
 		if i == nil {
 			continue
 		}
-		if c.few = c.few || i.level > 0; c.hash == 0 || i.level < c.level {
+		c.few = c.few || i.level > 0
+		if c.hash == 0 || i.level < c.level {
 			c.hash, c.level = i.hash, i.level
 		}
 	}
@@ -146,7 +158,7 @@ func (c *itemChange) sameData() bool { return &c.was.data[0] == &c.is.data[0] }
 func (c *itemChange) urgent(r *reader) bool {
 	had, has := r.needs(c.was), r.needs(c.is)
 	if had && !has && c.is == nil && c.was.finishing {
-		return c.was.to.near(r) // the route of a task that has ended
+		return c.was.to.near(r) // The change removes the route to a task that has exited.
 	}
 	return had != has || had && !c.sameData()
 }
@@ -159,14 +171,14 @@ func (c *itemChange) size() uint64 {
 	return uint64(n)
 }
 
-// near reports whether nodes on another network than ingress may need the object.
+// near reports whether nodes may need the changed object because of a network other than the ingress network.
 func (c *itemChange) near(ingress func(networkID string) bool) bool {
 	return c.any(func(i *item) bool {
 		return slices.ContainsFunc(i.to.networks, func(id string) bool { return !ingress(id) })
 	})
 }
 
-// everywhere reports whether nodes may need the object whatever their networks.
+// everywhere reports whether nodes may need the changed object regardless of the networks they are on.
 func (c *itemChange) everywhere() bool { return c.any(func(i *item) bool { return i.to.everywhere }) }
 
 func (c *itemChange) any(is func(*item) bool) bool {

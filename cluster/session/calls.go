@@ -13,15 +13,14 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errhttp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A call goes in the opposite direction of the connection: the leader sends its
-// name in the stream, and the node sends the output as the body of a new request.
-// So a node needs no open port for calls. Input for the method is the body of the
-// response to that request.
+// A call runs in the opposite direction of the session's connection: the leader sends the method name in the
+// session stream, and the node sends the output as the body of a new HTTP request. A node therefore needs no
+// open port to receive calls. The leader sends the method's input as the response body of that request.
 
-// errorTrailer is the trailer with an error that occurred after output had begun.
+// errorTrailer is the HTTP trailer that carries an error that occurred after the method had started to write output.
 const errorTrailer = "Shoal-Error"
 
 // callStatus is the first line of a call's output. It says whether the method
@@ -40,7 +39,7 @@ type remoteError struct {
 func (e *remoteError) Error() string { return e.text }
 func (e *remoteError) Unwrap() error { return e.kind }
 
-// calls are the calls that wait for their node.
+// calls holds the leader's method calls that are waiting for a node to respond.
 type calls struct {
 	mu   sync.Mutex
 	open map[string]*pending
@@ -49,12 +48,12 @@ type calls struct {
 type pending struct {
 	conn   *conn
 	input  *io.PipeReader  // the caller's input; nil for a call without input
-	answer chan *answer    // receives once, or is closed when the session ends
-	ctx    context.Context // ends with the session, or when the caller stops waiting
+	answer chan *answer    // receives the node's response once, or is closed when the session ends
+	ctx    context.Context // canceled when the session ends, or when the caller stops waiting
 	cancel context.CancelFunc
 }
 
-// answer is the output of a call. Closing it lets the node's request end.
+// answer is the output of a method call on a node. Closing it lets the node's HTTP request finish.
 type answer struct {
 	io.Reader
 	verdict callStatus
@@ -81,24 +80,24 @@ func (cs *calls) do(ctx context.Context, c *conn, method string, args json.RawMe
 	a, err := p.await(ctx, leaderFrame{Call: &call{ID: id, Method: method, Args: args}})
 	if err != nil {
 		cs.take(id)
-		p.cancel() // also ends a response that is just arriving
+		p.cancel() // This also cancels a response that is arriving at this moment.
 		return nil, err
 	}
 	return a, nil
 }
 
-// startTime is how long a node may take until its answer starts. How long the answer takes is
-// not limited: a log may be followed for days.
-const startTime = 30 * time.Second
+// callStartTimeout is the timeout for a node to start responding to a call. The duration of the response is not
+// limited, because a log may be followed for days.
+const callStartTimeout = 30 * time.Second
 
 // await sends the call to the node and waits until its answer starts.
 func (p *pending) await(ctx context.Context, f leaderFrame) (*answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, callStartTimeout)
 	defer cancel()
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if p.conn.ctx.Err() != nil { // its calls may have been dropped already
+	if p.conn.ctx.Err() != nil { // The session has ended, and its pending calls may already have been failed.
 		return nil, p.conn.lost()
 	}
 	p.conn.send(f)
@@ -141,12 +140,12 @@ func (cs *calls) drop(c *conn) {
 	}
 }
 
-// answer serves the node's request. It passes the body to the caller and returns
-// when that has closed it.
+// answer handles the HTTP request with which a node responds to a call. It passes the request body to the
+// caller, and returns when the caller has closed the body.
 func (cs *calls) answer(w http.ResponseWriter, r *http.Request, nodeID, id string) {
 	cs.mu.Lock()
 	p := cs.open[id]
-	if p == nil || p.conn.nodeID != nodeID { // a node may only answer its own calls
+	if p == nil || p.conn.nodeID != nodeID { // A node may only respond to calls that were sent to that node.
 		cs.mu.Unlock()
 		http.Error(w, "no such call", http.StatusGone)
 		return
@@ -155,21 +154,21 @@ func (cs *calls) answer(w http.ResponseWriter, r *http.Request, nodeID, id strin
 	cs.mu.Unlock()
 
 	rc := http.NewResponseController(w)
-	defer atEnd(p.ctx, func() { _ = rc.SetReadDeadline(past) })()
+	defer atEnd(p.ctx, func() { _ = rc.SetReadDeadline(expiredDeadline) })()
 
 	line, rest, err := firstLine(r.Body)
 	a := &answer{closed: make(chan struct{})}
 	if err == nil {
 		err = json.Unmarshal(line, &a.verdict)
 	}
-	if err != nil && p.ctx.Err() != nil { // the session has ended and with it the read
+	if err != nil && p.ctx.Err() != nil { // The read failed because the session has ended.
 		close(p.answer)
 		return
 	}
 	if err != nil {
-		a.verdict.Error = "unreadable answer: " + err.Error()
+		a.verdict.Error = "cannot read the node's response: " + err.Error()
 	}
-	a.Reader = &trailed{Reader: rest, request: r}
+	a.Reader = &trailerErrorReader{Reader: rest, request: r}
 	if p.input != nil {
 		defer feed(w, rc, p.input)()
 	}
@@ -182,11 +181,13 @@ func (cs *calls) answer(w http.ResponseWriter, r *http.Request, nodeID, id strin
 	p.cancel()
 }
 
-// feed sends the caller's input as the response body, and flushes every write. The
-// function that it returns ends that.
+// feed sends the caller's input as the response body, and flushes after every write. Call the returned
+// function to stop sending.
 func feed(w io.Writer, rc *http.ResponseController, input *io.PipeReader) (end func()) {
 	done := make(chan struct{})
-	_ = rc.Flush() // the node waits for the headers before it reads; if it is gone, the call ends anyway
+	// The node waits for the headers before it reads. The error is ignored, because the call ends anyway if
+	// the node has disconnected.
+	_ = rc.Flush()
 	go func() {
 		defer close(done)
 		buf := make([]byte, 32<<10)
@@ -205,18 +206,18 @@ func feed(w io.Writer, rc *http.ResponseController, input *io.PipeReader) (end f
 	}()
 	return func() {
 		_ = input.CloseWithError(io.ErrClosedPipe)
-		_ = rc.SetWriteDeadline(past) // ends a write that the node does not read
+		_ = rc.SetWriteDeadline(expiredDeadline) // Interrupt a write that is blocked because the node is not reading.
 		<-done
 		_ = rc.SetWriteDeadline(time.Time{})
 	}
 }
 
-// maxVerdict bounds the first line of a call's output.
-const maxVerdict = 64 << 10
+// maxStatusLine is the maximum length in bytes of the status line at the start of a call's output.
+const maxStatusLine = 64 << 10
 
 func firstLine(r io.Reader) (line []byte, rest io.Reader, err error) {
 	var b [1]byte
-	for len(line) < maxVerdict {
+	for len(line) < maxStatusLine {
 		if _, err := io.ReadFull(r, b[:]); err != nil {
 			return nil, nil, err
 		}
@@ -225,16 +226,17 @@ func firstLine(r io.Reader) (line []byte, rest io.Reader, err error) {
 		}
 		line = append(line, b[0])
 	}
-	return nil, nil, errors.New("first line too long")
+	return nil, nil, errors.New("the status line is too long")
 }
 
-// trailed returns an error that the node reports in the trailer as a read error.
-type trailed struct {
+// trailerErrorReader reads a call's output. If the node reports an error in the HTTP trailer, Read returns that error
+// instead of io.EOF.
+type trailerErrorReader struct {
 	io.Reader
 	request *http.Request
 }
 
-func (t *trailed) Read(p []byte) (int, error) {
+func (t *trailerErrorReader) Read(p []byte) (int, error) {
 	n, err := t.Reader.Read(p)
 	if errors.Is(err, io.EOF) {
 		if msg := t.request.Trailer.Get(errorTrailer); msg != "" {

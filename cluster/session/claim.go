@@ -5,14 +5,14 @@ import (
 	"context"
 	"time"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
-// claimEvery is how often the leader looks whether its claim has changed, as it does with its
-// certificate: a session may last for months.
+// claimEvery is how often the leader checks whether its leadership claim has changed. The claim changes
+// together with the leader's certificate, and a session may last for months.
 const claimEvery = 10 * time.Second
 
-// watchClaim sends nodes the leader's new claims until ctx ends.
+// watchClaim sends the leader's leadership claim to all nodes whenever the claim changes, until ctx is canceled.
 func (s *Server) watchClaim(ctx context.Context) error {
 	_, last := s.cfg.Claim()
 	for range notify.Every(ctx, claimEvery) {
@@ -21,7 +21,8 @@ func (s *Server) watchClaim(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// renewClaim sends all nodes the leader's claim if it differs from the last one, and returns it.
+// renewClaim sends the leader's proof that it is the leader (its claim) to all nodes if the proof differs
+// from the previously sent proof in last. It returns the proof that was sent most recently.
 func (s *Server) renewClaim(last []byte) []byte {
 	_, now := s.cfg.Claim()
 	if len(now) == 0 || bytes.Equal(now, last) {

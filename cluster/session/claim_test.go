@@ -6,10 +6,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestClaimIsRenewed: a node hears of the leader's new claim during its session.
+// TestClaimIsRenewed checks that a node receives the leader's renewed leadership claim without opening a new session.
 func TestClaimIsRenewed(t *testing.T) {
 	r := newRig(t, nil)
 	var claim atomic.Value
@@ -37,7 +37,7 @@ func TestClaimIsRenewed(t *testing.T) {
 	if last := r.server.renewClaim([]byte("first")); string(last) != "second" {
 		t.Errorf("sent %q", last)
 	}
-	for <-heard != "second" { // until the test's time is over
+	for <-heard != "second" { // If the claim never arrives, this loop blocks until the test times out.
 	}
 	if n := sessions.Load(); n != 1 {
 		t.Errorf("%d sessions", n)

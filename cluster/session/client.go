@@ -14,75 +14,78 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/api"
-	"shoal/internal/link"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
+	"shoal/cluster/lib/reconcile"
 )
 
-// Bounds of the backoff between attempts to connect. It starts short, because a
-// manager that restarts is back within a second.
+// These are the limits of the backoff between attempts to connect to the leader. The first delay is short,
+// because a manager that restarts is back within a second.
 const (
 	minPause = 50 * time.Millisecond
-	// steady is how long a session must last for the next pause to be short again: an error
-	// may come back after each welcome.
-	steady   = 10 * time.Second
-	maxPause = 2 * time.Second
+	// stableSessionTime is how long a session must last before the reconnect backoff is reset. Resetting on every
+	// successful connection is not enough, because an error may recur right after each welcome frame.
+	stableSessionTime = 10 * time.Second
+	maxPause          = 2 * time.Second
 )
 
-// Method handles a call and writes its output to w. If it returns an error before
-// it has written anything, the caller gets that error. So a method whose output may
-// take long writes an empty slice as soon as it has succeeded in starting.
+// Method handles a call from the leader and writes its output to w. If the method returns an error before it
+// has written anything, the caller gets that error. A method whose first output may be slow should write an
+// empty slice as soon as it has started successfully.
 type Method func(ctx context.Context, args json.RawMessage, w io.Writer) error
 
-// StreamMethod is a method that also reads input. It may read from in only after it
-// has begun to write.
+// StreamMethod is a Method that also reads input from the caller. It may read its input only after it has
+// started to write output.
 type StreamMethod func(ctx context.Context, args json.RawMessage, in io.ReadCloser, w io.Writer) error
 
 // ClientConfig configures a Client.
 type ClientConfig struct {
-	// Leader returns a transport to the manager that probably leads, and its base
-	// URL.
+	// Leader returns a transport to the manager that is believed to be the leader, and that manager's base URL.
 	Leader func(ctx context.Context) (Transport, string, error)
-	// Moved is called when a manager names another one as the leader.
+	// Moved is called when a manager reports that another manager is the leader.
 	Moved func(nodeID, addr string)
-	// Apply receives complete states in order. While it runs, newer states replace
-	// each other, so it then gets only the newest. It may block. If it returns nil,
-	// this node sends new connections only to tasks in that state, and the client
-	// acknowledges this to the leader.
+	// Apply receives the node's complete desired states in order, and may block. If several states arrive
+	// while Apply is running, the next call gets only the newest state. Returning nil means that this node
+	// now sends new connections only to tasks in that state, and the client acknowledges this to the leader.
 	Apply   func(ctx context.Context, s *api.NodeState) error
 	Methods map[string]Method
-	// StreamMethods are more methods, with other names.
+	// StreamMethods are additional methods that also read input. Their names must differ from the names in Methods.
 	StreamMethods map[string]StreamMethod
-	// Outbox has what the node sends; NewClient creates one if it is nil.
+	// Outbox queues the messages that the node sends to the leader. NewClient creates an Outbox if the field is nil.
 	Outbox *Outbox
 	// Online, if set, is called when a session with the leader begins and ends.
 	Online func(bool)
-	// Follow, if set, reports whether the node may follow a leader with this term and claim.
-	// If other managers have replaced that leader, it returns their claim. It is asked for
-	// every frame, as the node may hear of them at any time.
+	// Follow, if set, reports whether the node may accept a leader with this raft term and leadership claim.
+	// If other managers have replaced that leader, Follow returns their claim. It is called for every frame,
+	// because the node may learn about the new managers at any time.
 	Follow func(term uint64, claim []byte) (ok bool, instead []byte)
-	// Lost, if set, returns an error when the manager that Leader returned last is known to be lost,
-	// which ends the session before it times out.
+	// Lost, if set, blocks until the manager that Leader returned last is known to have failed, and then
+	// returns an error. This ends the session without waiting for a timeout.
 	Lost func(ctx context.Context) error
-	// Link, if set, returns the path to that manager.
+	// Link, if set, returns the properties of the network link to the manager that Leader returned last.
 	Link func() link.Link
 	Log  *zap.Logger
 }
 
-// Client is the node's end of the session. When the connection ends, it connects to
-// the current leader and sends everything again.
+// Client is a node's end of its session with the leader. When the connection ends, the client connects to the
+// current leader and sends all its reports again.
 type Client struct {
 	*Outbox
 	cfg     ClientConfig
 	log     *zap.Logger
-	last    *assembly // with the last complete state; nil before that
-	metered bool      // the last session was
-	newest  newestTerm
-	reads   atomic.Uint64 // counts those that have received something from a leader
+	last    *assembly // holds the last complete state; nil until the first state has been received
+	metered bool      // whether the last session used a metered link
+	// ticket identifies the node's last session with the leader. The node presents the ticket when it
+	// requests its next session.
+	ticket string
+	newest newestTerm
+	reads  atomic.Uint64 // number of reads that received data from a leader
 
-	refused  atomic.Pointer[replacedError] // the leader that the node does not follow; nil during a session
-	removed  atomic.Bool                   // see Removed
-	refusals refusals                      // only Run uses it
+	refused atomic.Pointer[replacedError] // why the node rejected the last leader; nil while a session is open
+	// removed is true if the managers reject this node because it was removed from the cluster.
+	removed atomic.Bool
+	// refusals tracks rejections from managers that do not recognize this node. Only the Run method uses this field.
+	refusals refusals
 }
 
 func NewClient(cfg ClientConfig) *Client {
@@ -104,16 +107,24 @@ func NewClient(cfg ClientConfig) *Client {
 	return &Client{Outbox: cfg.Outbox, cfg: cfg, log: cfg.Log.Named("session")}
 }
 
-// Run keeps a session open until ctx ends.
+// Run keeps a session with the leader open until ctx is canceled. It returns a DuplicateError if another
+// machine with the same node identity holds the session.
 func (c *Client) Run(ctx context.Context) error {
-	pause := minPause
+	backoff := reconcile.Backoff{
+		Min: minPause,
+		// This maximum reconnection delay is for nodes on metered links. The longestPause method lowers the
+		// maximum for other nodes.
+		Max: meteredPause,
+		// Jitter keeps a thousand nodes from connecting to a new leader at once.
+		Jitter: func(pause time.Duration) time.Duration { return pause/2 + rand.N(pause) },
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-c.ready:
 		}
-		if !c.again() {
+		if !c.resendAll() {
 			continue
 		}
 		var connected time.Time
@@ -122,17 +133,18 @@ func (c *Client) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !connected.IsZero() && time.Since(connected) > steady {
-			pause = minPause
+		if _, duplicate := errors.AsType[*DuplicateError](err); duplicate {
+			return err
 		}
-		pause = min(pause, c.longestPause(err))
+		if !connected.IsZero() && time.Since(connected) > stableSessionTime {
+			backoff.Reset()
+		}
+		backoff.Limit(c.longestPause(err))
 		c.noteRemoval(err, time.Now())
-		c.log.Info("session lost; reconnecting", zap.Error(err), zap.Duration("pause", pause))
-		// Jitter keeps a thousand nodes from connecting to a new leader at once.
-		if !notify.Sleep(ctx, pause/2+rand.N(pause)) {
+		c.log.Info("session lost; reconnecting", zap.Error(err), zap.Duration("pause", backoff.Peek()))
+		if !backoff.Wait(ctx) {
 			return ctx.Err()
 		}
-		pause *= 2
 		c.ready.Notify()
 	}
 }
@@ -156,14 +168,16 @@ func (c *Client) session(ctx context.Context, connected func()) error {
 	defer context.AfterFunc(ctx, func() { _ = stream.Close() })()
 	defer stream.Close()
 	beats, replacement := make(chan timing, 1), make(chan []byte)
-	has := c.last.digest() // read replaces it
+	// Compute the hash (digest) of the last received state now, because the goroutine that reads from the
+	// leader replaces that state (c.last).
+	has := c.last.digest()
 	g.Go(func() error { return c.cfg.Lost(ctx) })
 	g.Go(func() error { return c.write(ctx, stream, has, beats, replacement) })
 	g.Go(func() error { return c.read(ctx, g, transport, base, stream, connected, beats, replacement) })
 	return g.Wait()
 }
 
-// write sends the node's frames.
+// write sends the node's frames to the leader.
 func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-chan timing, replacement <-chan []byte) error {
 	out := bufio.NewWriter(w)
 	enc := json.NewEncoder(out)
@@ -195,7 +209,7 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 		}
 		for i := range frames {
 			if r.metered && frames[i].Renew != nil {
-				answer.within(timing{period: r.period}.patience() + c.cfg.Link().Stall(sessionLosses))
+				answer.within(timing{period: r.period}.leaderTimeout() + c.cfg.Link().Stall(sessionLosses))
 			}
 			if err := enc.Encode(&frames[i]); err != nil {
 				return err
@@ -208,14 +222,23 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 }
 
 // read processes the leader's frames.
-func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.RoundTripper, base string, stream io.ReadCloser, connected func(), beats chan<- timing, replacement chan<- []byte) error {
+func (c *Client) read(
+	ctx context.Context,
+	g *errgroup.Group,
+	transport http.RoundTripper,
+	base string,
+	stream io.ReadCloser,
+	connected func(),
+	beats chan<- timing,
+	replacement chan<- []byte,
+) error {
 	silence := time.AfterFunc(helloTimeout+c.cfg.Link().Stall(sessionLosses), func() { _ = stream.Close() })
 	defer silence.Stop()
-	var r timing // not known before the welcome
-	alive := func() { silence.Reset(r.patience() + c.cfg.Link().Stall(sessionLosses)) }
-	frames := newFrameReader(heard{stream, func() {
+	var r timing // The session's heartbeat timing is unknown until the leader's first message (the welcome frame) arrives.
+	alive := func() { silence.Reset(r.leaderTimeout() + c.cfg.Link().Stall(sessionLosses)) }
+	frames := newFrameReader(notifyingReader{stream, func() {
 		c.reads.Add(1)
-		if r.period > 0 { // a large frame may take longer than that to arrive
+		if r.period > 0 { // Reset the timeout on every read, because a large frame may take longer than the timeout to arrive.
 			alive()
 		}
 	}})
@@ -224,26 +247,28 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 		return err
 	}
 	if f.Welcome == nil || f.Welcome.Heartbeat <= 0 {
-		return errors.New("the first frame of the leader must be a welcome")
+		return errors.New("the first frame from the leader must be a welcome frame")
 	}
 	term, claim := f.Welcome.Term, f.Welcome.Claim
 	if ok, instead := c.cfg.Follow(term, claim); !ok {
-		return c.part(ctx, base, instead, replacement, stream, frames)
+		return c.leaveReplacedLeader(ctx, base, instead, replacement, stream, frames)
 	}
 	if !c.newest.admits(term, time.Now()) {
 		return errDeposed
 	}
+	c.ticket = f.Welcome.Ticket
 	c.refused.Store(nil)
-	c.removed.Store(false) // a manager that was behind may not have known the node yet
+	// An earlier "removed" response may have come from a manager with outdated state that did not know this node yet.
+	c.removed.Store(false)
 	connected()
 	r = timing{f.Welcome.Heartbeat, f.Welcome.Interval, f.Welcome.Metered}
 	c.metered = r.metered
 	beats <- r
 	alive()
 
-	// Apply states concurrently: heartbeats must be read meanwhile.
+	// Apply states in a separate goroutine, because heartbeats must still be read while a state is being applied.
 	states := make(chan complete, 1)
-	var due uint64 // the last commit to acknowledge
+	var due uint64 // number of the latest commit that must be acknowledged
 	g.Go(func() error { return c.apply(ctx, states) })
 	a := newAssembly(*f.Welcome)
 	a.remember(c.last)
@@ -256,7 +281,7 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 			claim = f.Claim
 		}
 		if ok, instead := c.cfg.Follow(term, claim); !ok {
-			return c.part(ctx, base, instead, replacement, stream, frames)
+			return c.leaveReplacedLeader(ctx, base, instead, replacement, stream, frames)
 		}
 		if f.Heartbeat > 0 {
 			r = timing{f.Heartbeat, f.Interval, f.Metered}
@@ -288,7 +313,7 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 				return err
 			}
 			select {
-			case <-states: // only the newest state counts
+			case <-states: // Discard a state that has not been applied yet, because only the newest state matters.
 			default:
 			}
 			if !f.Commit.Quiet {
@@ -310,13 +335,13 @@ func (c *Client) read(ctx context.Context, g *errgroup.Group, transport http.Rou
 	}
 }
 
-// heard is a reader that calls a function whenever it has received something.
-type heard struct {
+// notifyingReader is a reader that calls a function whenever it has read data.
+type notifyingReader struct {
 	io.Reader
 	received func()
 }
 
-func (h heard) Read(p []byte) (int, error) {
+func (h notifyingReader) Read(p []byte) (int, error) {
 	n, err := h.Reader.Read(p)
 	if n > 0 {
 		h.received()
@@ -324,13 +349,14 @@ func (h heard) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// complete is a state at a commit, with the last number to acknowledge once it is applied.
+// complete is a node's complete state at a commit, together with the commit number to acknowledge after the
+// state is applied.
 type complete struct {
 	state  *api.NodeState
 	number uint64
 }
 
-// apply applies one state after the other, until ctx ends.
+// apply applies the states received from the leader one at a time, until ctx is canceled.
 func (c *Client) apply(ctx context.Context, states <-chan complete) error {
 	var last uint64
 	for {

@@ -6,13 +6,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// names returns the networks on which a service has its name, with its aliases
-// there.
+// names returns the networks on which a service's name can be resolved, with the service's aliases on each network.
 func names(s *api.Service, v *store.View) (out []api.ServiceNames) {
 	for _, c := range s.Spec.TaskTemplate.Networks {
 		n, ok := v.Networks.Get(c.Target)
@@ -28,14 +27,14 @@ func names(s *api.Service, v *store.View) (out []api.ServiceNames) {
 	return out
 }
 
-// ownPorts returns the ports that a task publishes only on its own node. bound are those that are open
-// only on some addresses there.
+// ownPorts returns the ports that a task publishes in host mode, only on its own node. Ports that are
+// restricted to specific host IP addresses are returned in bound, and the other ports in open.
 func ownPorts(t *api.Task, v *store.View) (open, bound []api.Port) {
 	var addrs api.HostIPs
 	if len(t.Status.PortStatus.Ports) > 0 {
 		rev, ok := v.Revisions.Get(t.Revision)
 		if !ok {
-			return nil, nil // it is unknown to whom they may be open
+			return nil, nil // Without the task's revision, it is unknown on which host IP addresses the ports may be exposed.
 		}
 		addrs = api.HostIPsOf(rev.Spec.Labels)
 	}
@@ -44,7 +43,8 @@ func ownPorts(t *api.Task, v *store.View) (open, bound []api.Port) {
 			continue
 		}
 		port := api.Port{Protocol: string(p.Protocol), Target: uint16(p.TargetPort), Published: uint16(p.PublishedPort)}
-		if port.HostIPs = addrs.Of(port.Protocol, port.Published); len(port.HostIPs) > 0 {
+		port.HostIPs = addrs.Of(port.Protocol, port.Published)
+		if len(port.HostIPs) > 0 {
 			bound = append(bound, port)
 		} else {
 			open = append(open, port)
@@ -67,7 +67,7 @@ func hosts(t *api.Task, v *store.View) (out []string) {
 		return out
 	}
 	node, _ := v.Nodes.Get(t.NodeID)
-	// An invalid template also keeps the task from starting.
+	// The error can be ignored, because an invalid hostname template also prevents the task from starting.
 	name, err := api.PlaceholdersOf(&rev.Spec, t, node).Hostname(rev.Spec.TaskTemplate.ContainerSpec.Hostname)
 	if err == nil && name != "" {
 		out = append(out, name)
@@ -81,15 +81,15 @@ func serves(t *api.Task) bool {
 		t.DesiredState == swarm.TaskStateRunning && len(t.Networks) > 0 && t.OneOff == nil
 }
 
-// mayHaveTraffic reports whether a task may send or receive. That begins before it
-// is reported RUNNING, because its first packet is faster than the report, and
-// lasts until it has ended.
+// mayHaveTraffic reports whether a task may send or receive network traffic. This is true until the task has
+// exited, and already before it is reported as RUNNING, because its first packet can arrive before that
+// status report.
 func mayHaveTraffic(t *api.Task) bool {
 	return t.NodeID != "" && !api.Terminal(t.Status.State)
 }
 
-// ownState returns the desired state of one node without what it shares with others,
-// which the journal has; nil if there is no such node.
+// ownState returns the part of a node's desired state that is specific to that node, or nil if the node does
+// not exist. State that is shared between nodes comes from the journal.
 func ownState(v *store.View, nodeID string, now tables) *api.NodeState {
 	node, ok := v.Nodes.Get(nodeID)
 	if !ok {
@@ -110,7 +110,7 @@ func ownState(v *store.View, nodeID string, now tables) *api.NodeState {
 		s.Addresses, s.Underlay = c.HeldAddresses(nodeID), c.Underlay
 	}
 	for n := range v.Networks.All() {
-		// Attachable networks are on every node: any container may be connected to
+		// Attachable networks are sent to every node, because any standalone container may be connected to
 		// them at any time.
 		if n.Spec.Ingress || n.Spec.Attachable && mayAttach(v, node, n, s.AddrPools) {
 			s.Networks[n.ID] = n
@@ -119,10 +119,10 @@ func ownState(v *store.View, nodeID string, now tables) *api.NodeState {
 	for t := range v.Tasks.By(store.ByNode, nodeID) {
 		a := assignment(v, t, now)
 		if a == nil {
-			continue // without its revision it is unknown what to run
+			continue // Skip the task, because without its revision the node would not know what to run.
 		}
 		s.Tasks[t.ID] = a
-		addFiles(s, v, t, a.Revision)
+		addFiles(s, v, a.Task, a.Revision)
 		for _, at := range t.Networks {
 			if n, ok := v.Networks.Get(at.NetworkID); ok {
 				s.Networks[n.ID] = n
@@ -135,24 +135,28 @@ func ownState(v *store.View, nodeID string, now tables) *api.NodeState {
 	return s
 }
 
-// anybody is what most tasks accept. They share it, as a cluster may have a million.
-var anybody = new("")
+// allowFromAnyClient is the empty allow-from value, which accepts all clients. Most tasks have this value, and they
+// share one pointer because a cluster may have a million tasks.
+var allowFromAnyClient = new("")
 
-// assignment returns a task as its node needs it; nil if its revision is missing.
+// assignment returns a task with all data that its node needs to run it, or nil if the task's revision is missing.
 func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 	rev, ok := v.Revisions.Get(t.Revision)
 	if !ok {
 		return nil
 	}
+	t = t.ForNode()
 	a := &api.Assignment{Task: t, Revision: rev, Draining: now.draining(t), Stay: v.Stays(t)}
 	c := rev.Spec.TaskTemplate.ContainerSpec
 	svc, ok := v.Services.Get(t.ServiceID)
 	if ok {
 		a.Scope = svc.Scope()
 		if c != nil {
-			a.RegistryAuth = secret.New(svc.RegistryAuthFor(c.Image)) // the revision may be older than the service's spec
+			// Look up the credentials for the revision's image, because the revision may be older than the
+			// service's spec.
+			a.RegistryAuth = secret.New(svc.RegistryAuthFor(c.Image))
 		}
-		a.AllowFrom = anybody
+		a.AllowFrom = allowFromAnyClient
 		if from := svc.Spec.Labels[api.AllowFromLabel]; from != "" {
 			a.AllowFrom = &from
 		}
@@ -185,14 +189,14 @@ func mountAuths(v *store.View, svc *api.Service, c *swarm.ContainerSpec) (out ma
 	return out
 }
 
-// mayAttach reports whether a node can have containers on a network, or has some.
-// If other networks of its engine use the same addresses, the node must have no
-// route to the network.
+// mayAttach reports whether a node can attach containers to a network, or already has containers attached to
+// it. If another Docker network on the node uses the same IP addresses, the node must not get a route to this
+// network.
 func mayAttach(v *store.View, node *api.Node, n *api.Network, pools []netip.Prefix) bool {
 	if n.NodeLocal() {
 		return true
 	}
-	if _, out := node.KeepsOut(n, pools); !out {
+	if _, out := node.ConflictingRange(n, pools); !out {
 		return true
 	}
 	for g := range v.ContainerAttachments.By(store.ByNetwork, n.ID) {

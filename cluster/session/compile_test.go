@@ -11,13 +11,13 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// TestTasksGetTheirRegistrysLogin: during an update, tasks of the earlier revision still run an image
-// of another registry.
+// TestTasksGetTheirRegistrysLogin checks that each task gets the credentials for the registry of its own
+// image. During an update, tasks of the previous revision may still use an image from a different registry.
 func TestTasksGetTheirRegistrysLogin(t *testing.T) {
 	for name, tt := range map[string]struct {
 		auth     string
@@ -52,7 +52,8 @@ func TestTasksGetTheirRegistrysLogin(t *testing.T) {
 	}
 }
 
-// TestTasksGetLoginsOfMountedImages: the cluster's credentials come first, as for the container's image.
+// TestTasksGetLoginsOfMountedImages checks that tasks get registry credentials for the images that they
+// mount. The cluster's credentials take precedence, as they do for the container's main image.
 func TestTasksGetLoginsOfMountedImages(t *testing.T) {
 	s := store.New()
 	svc := &api.Service{Meta: api.Meta{ID: "s"}}
@@ -73,13 +74,13 @@ func TestTasksGetLoginsOfMountedImages(t *testing.T) {
 	}
 }
 
-// TestHostPortsKeepTheirAddresses: during an update, ports in host mode of earlier tasks stay open only on
-// the addresses that their own revision names. Nodes of earlier releases, which would open them on all,
-// do not get them.
+// TestHostPortsKeepTheirAddresses checks that during an update, the host-mode ports of old tasks stay bound
+// only to the IP addresses in their own revision. Nodes with earlier releases are not told about these ports,
+// because they would open the ports on all addresses.
 func TestHostPortsKeepTheirAddresses(t *testing.T) {
 	for name, tt := range map[string]struct {
-		was, now   string // the label, in the task's revision and at present
-		sent, want string // as earlier releases read it, and as the mesh gets it
+		was, now   string // The value of the host IP label in the task's revision (was) and in the current service spec (now).
+		sent, want string // The ports as earlier releases read them (sent) and as the routing mesh receives them (want).
 	}{
 		"label removed":        {"127.0.0.1", "", "", "127.0.0.1:5432/tcp"},
 		"label of another":     {"127.0.0.1:5432", "127.0.0.1:5433", "", "127.0.0.1:5432/tcp"},

@@ -11,14 +11,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Peers know a node's tunnels by identifiers: its data path addresses and its WireGuard keys. If two nodes had
-// the same, peers would send the packets of one to the other, or drop its key. So of the nodes that are up, the
-// one that reported an identifier first has it.
+// Other nodes identify a node's tunnels by its data path addresses and WireGuard keys, called identifiers
+// here. If two nodes had the same identifier, other nodes would send one node's packets to the other node, or
+// would drop its key. Therefore, among the nodes that are up, the node that reported an identifier first owns
+// it.
 
-// addressIdentifier returns none for an address at which no tunnel ends.
+// addressIdentifier returns the tunnel identifier for a data path address. It returns nil for an address that
+// cannot be a tunnel endpoint, such as a loopback address.
 func addressIdentifier(a netip.Addr) []string {
 	if a = a.Unmap().WithZone(""); !a.IsValid() || a.IsLoopback() || a.IsUnspecified() {
 		return nil
@@ -27,13 +29,14 @@ func addressIdentifier(a netip.Addr) []string {
 }
 
 func firstIdentifier(t api.Tunnels) []string {
-	a, _ := netip.ParseAddr(t.DataPath) // peers ignore an invalid one
+	a, _ := netip.ParseAddr(t.DataPath) // Other nodes ignore an invalid address, so the error can be ignored.
 	return addressIdentifier(a)
 }
 
 func keyIdentifiers(w api.WireGuard) (ids []string) {
 	for _, key := range w.All() {
-		if raw, err := base64.StdEncoding.DecodeString(key); err == nil { // peers read several texts as the same key
+		// Normalize the key, because several base64 strings decode to the same key.
+		if raw, err := base64.StdEncoding.DecodeString(key); err == nil {
 			key = base64.StdEncoding.EncodeToString(raw)
 		}
 		ids = append(ids, "WireGuard key "+key)
@@ -45,7 +48,8 @@ func identifiersIn(t api.Tunnels) []string {
 	return slices.Concat(firstIdentifier(t), addressIdentifier(t.Second.DataPath), keyIdentifiers(t.WireGuard))
 }
 
-// identifiers returns those that a node has or waits for, sorted; none if it is nil.
+// identifiers returns the sorted tunnel addresses and keys that a node owns or has reported but not been
+// granted. It returns nil for a nil node.
 func identifiers(n *api.Node) []string {
 	if n == nil {
 		return nil
@@ -55,13 +59,15 @@ func identifiers(n *api.Node) []string {
 	return slices.Compact(ids)
 }
 
-// holds reports whether a node keeps others from its identifiers. One that is DOWN may have been replaced by a
-// machine with its address. But in a WireGuard network, it needs its address and key to come back.
+// holds reports whether a node's tunnel addresses and keys are reserved, so that other nodes cannot use them.
+// A DOWN node normally loses them, because it may have been replaced by a machine with the same address. In a
+// WireGuard network, a DOWN node keeps them, because it needs its address and key to reconnect.
 func holds(n *api.Node) bool {
 	return n.Status.State == swarm.NodeStateReady || n.Underlay.Addr.IsValid()
 }
 
-// reportedAt returns since when a node reports an identifier, as far as that decides between nodes.
+// reportedAt returns the time at which a node first reported a tunnel address or key, which decides conflicts
+// between nodes. It defaults to the node's creation time.
 func reportedAt(n *api.Node, id string) time.Time {
 	if at, ok := n.Conflicts.Since[id]; ok {
 		return at
@@ -69,7 +75,8 @@ func reportedAt(n *api.Node, id string) time.Time {
 	return n.CreatedAt
 }
 
-// reportTimes returns a node's Conflicts.Since after a report.
+// reportTimes returns the new value of a node's Conflicts.Since after the node has reported its tunnel
+// addresses and keys.
 func reportTimes(n *api.Node, reported api.Tunnels, others func(id string) []*api.Node, now time.Time) map[string]time.Time {
 	had, since := identifiers(n), map[string]time.Time{}
 	for _, id := range identifiersIn(reported) {
@@ -80,7 +87,8 @@ func reportTimes(n *api.Node, reported api.Tunnels, others func(id string) []*ap
 			continue
 		}
 		for _, o := range others(id) {
-			// Later than the other's in any case, which may be by another leader's clock.
+			// Make the time later than the other node's time, which may have been recorded by another leader
+			// with a different clock.
 			since[id] = slices.MaxFunc([]time.Time{since[id], now.UTC(), reportedAt(o, id).Add(time.Nanosecond)}, time.Time.Compare)
 		}
 	}
@@ -90,7 +98,8 @@ func reportTimes(n *api.Node, reported api.Tunnels, others func(id string) []*ap
 	return since
 }
 
-// holder returns the node that has an identifier which n reports: n, or one of the others that report it.
+// holder returns the node that owns a tunnel address or key reported by n. The owner is either n or one of
+// the other nodes that report the same identifier.
 func holder(id string, n *api.Node, others []*api.Node) *api.Node {
 	first := n
 	for _, o := range others {
@@ -101,28 +110,31 @@ func holder(id string, n *api.Node, others []*api.Node) *api.Node {
 	return first
 }
 
-// setTunnels stores in n, whose status is set, as much of its report as it may have. others returns the other
-// nodes that have an identifier or wait for it. The result says what was refused and why; "" if nothing was.
+// setTunnels stores the reported tunnel addresses and keys in node n, except for those that another node
+// owns. The status of n must already be set. others returns the other nodes that own or have reported an
+// identifier. The result describes what was rejected and why, or is "" if nothing was rejected.
 func setTunnels(n *api.Node, reported api.Tunnels, others func(id string) []*api.Node, now time.Time) (conflict string) {
 	n.Conflicts.Since = reportTimes(n, reported, others, now)
 	refuse := func(ids []string, remedy string) string {
 		for _, id := range ids {
 			if o := holder(id, n, others(id)); o != n {
-				return fmt.Sprintf(`%s is that of node %s, too: %s; if that node was replaced, run "shoal node rm --force %s"`,
+				return fmt.Sprintf(`%s is also used by node %s: %s; if that node was replaced, run "shoal node rm --force %s"`,
 					id, cmp.Or(o.Description.Hostname, o.ID), remedy, o.ID)
 			}
 		}
 		return ""
 	}
-	// The node that came first may be the one that is wrong.
-	address := refuse(firstIdentifier(reported), `on the host where it is wrong, run "shoal swarm leave", and join with the right --data-path-addr`)
-	second := refuse(addressIdentifier(reported.Second.DataPath), "change it on the host where it is wrong")
+	// The advice does not name a host, because the node that reported the address first may be the misconfigured one.
+	address := refuse(firstIdentifier(reported), `on the host that has the wrong address, run "shoal swarm leave", and join with the right --data-path-addr`)
+	second := refuse(addressIdentifier(reported.Second.DataPath), "change the address on the host where it is wrong")
 	key := refuse(keyIdentifiers(reported.WireGuard), "restart one of the two hosts, which gives it a new key")
 
 	t := reported
 	n.Conflicts.SharesAddress = address != "" && !n.Underlay.Addr.IsValid()
 	if address != "" && n.Underlay.Addr.IsValid() {
-		t.DataPath = "" // peers need its keys for its session
+		// Clear only the address and keep the WireGuard keys, because other nodes need the keys to carry this
+		// node's session.
+		t.DataPath = ""
 	}
 	if second != "" {
 		t.Second.DataPath = netip.Addr{}
@@ -130,7 +142,7 @@ func setTunnels(n *api.Node, reported api.Tunnels, others func(id string) []*api
 	switch {
 	case key == "":
 	case n.Underlay.Addr.IsValid():
-		t.WireGuard = n.WireGuard // its session needs them
+		t.WireGuard = n.WireGuard // Keep the node's previous WireGuard keys, because its session depends on them.
 	default:
 		t.WireGuard = api.WireGuard{Error: key}
 	}
@@ -142,17 +154,19 @@ func setTunnels(n *api.Node, reported api.Tunnels, others func(id string) []*api
 	n.SetWireGuard(t.WireGuard, now)
 	if n.Status.State == swarm.NodeStateReady && !n.NoEngine {
 		n.Status.Message = conflict
+		n.SetReason(api.ReasonConflict)
 	}
 	return conflict
 }
 
-// decideAgain returns a READY node after setTunnels with its last report; nil if that changes nothing. Other
-// nodes keep what they have: peers prefer a node that is up.
-func decideAgain(n *api.Node, others func(id string) []*api.Node, now time.Time) (next *api.Node, conflict string) {
+// recheckTunnelConflicts checks a READY node's last reported tunnel addresses and keys for conflicts again. It returns
+// the updated node, or nil if nothing changes. Nodes that are not READY are left unchanged, because other
+// nodes prefer a node that is up anyway.
+func recheckTunnelConflicts(n *api.Node, others func(id string) []*api.Node, now time.Time) (next *api.Node, conflict string) {
 	if n == nil || n.Status.State != swarm.NodeStateReady {
 		return nil, ""
 	}
-	next = new(*n) // setTunnels writes into no map or slice
+	next = new(*n) // A shallow copy is enough, because setTunnels does not modify any map or slice.
 	conflict = setTunnels(next, cmp.Or(n.Conflicts.Reported, n.Tunnels()), others, now)
 	if reflect.DeepEqual(n, next) {
 		return nil, ""

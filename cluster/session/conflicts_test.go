@@ -15,11 +15,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// says sends a node's Hello, and waits for all that follows from it.
+// says sends a node's Hello message with the given tunnel addresses and keys, and waits until the leader has
+// finished processing it.
 func (w *ward) says(id string, t api.Tunnels) {
 	w.t.Helper()
 	if err := w.hello(w.t.Context(), id, usual, &Hello{DataPath: t.DataPath, Second: t.Second, WireGuard: t.WireGuard}); err != nil {
@@ -28,7 +29,7 @@ func (w *ward) says(id string, t api.Tunnels) {
 	synctest.Wait()
 }
 
-// peer returns what other nodes are told of a node.
+// peer returns the peer entry that other nodes receive for a node.
 func (w *ward) peer(id string) api.Peer {
 	w.t.Helper()
 	n, _ := w.store.Node(id)
@@ -39,7 +40,8 @@ func (w *ward) peer(id string) api.Peer {
 	return *f.Peer
 }
 
-// has checks that a node's peers are told exactly what it reported.
+// has checks that other nodes receive exactly the tunnel addresses and keys that a node reported, with no
+// conflict recorded.
 func (w *ward) has(id string, want api.Tunnels) {
 	w.t.Helper()
 	synctest.Wait()
@@ -48,15 +50,19 @@ func (w *ward) has(id string, want api.Tunnels) {
 	}
 }
 
-// waitsFor checks that a node has nothing of the holder's, and that its status names that.
+// waitsFor checks that a node shares no IP address or key with the node holder, and that the node's status
+// message reports the conflict.
 func (w *ward) waitsFor(id, holder string) {
 	w.t.Helper()
 	synctest.Wait()
 	n, _ := w.store.Node(id)
 	o, _ := w.store.Node(holder)
 	told := n.Tunnels()
-	if told.WireGuard = w.peer(id).WireGuard; n.Conflicts.SharesAddress && len(told.WireGuard.All()) == 0 {
-		told.DataPath = "" // without keys, peers prefer the holder at that address
+	told.WireGuard = w.peer(id).WireGuard
+	if n.Conflicts.SharesAddress && len(told.WireGuard.All()) == 0 {
+		// Sharing the IP address is allowed here. If the node has no WireGuard keys, its peers prefer the
+		// holder of that address.
+		told.DataPath = ""
 	}
 	for _, own := range identifiersIn(told) {
 		for _, other := range identifiersIn(o.Tunnels()) {
@@ -65,7 +71,7 @@ func (w *ward) waitsFor(id, holder string) {
 			}
 		}
 	}
-	if !strings.Contains(n.Conflict(), "is that of node "+holder) {
+	if !strings.Contains(n.Conflict(), "is also used by node "+holder) {
 		w.t.Errorf("%s has status %+v, want a conflict with %s", id, n.Status, holder)
 	}
 	if n.WireGuard.Key == "" && n.Conflicts.Reported.WireGuard.Key != "" && n.WireGuard.Error == "" {
@@ -102,14 +108,14 @@ func TestIdentifierOfAnotherNode(t *testing.T) {
 					w.says(holder, own)
 					w.has(holder, own)
 					w.waitsFor(other, holder)
-					if w.logs.FilterMessageSnippet("of another node").Len() != 1 {
+					if w.logs.FilterMessageSnippet("belongs to another node").Len() != 1 {
 						t.Errorf("want one warning: %v", w.logs.All())
 					}
 
-					w.put(holder, swarm.NodeStateDown) // it may have been replaced
+					w.put(holder, swarm.NodeStateDown) // The holder is DOWN, so the other node may be its replacement.
 					w.has(other, same)
 
-					w.says(holder, own) // it was only restarted
+					w.says(holder, own) // The holder comes back, so it was only restarted.
 					w.has(holder, own)
 					w.waitsFor(other, holder)
 
@@ -121,7 +127,8 @@ func TestIdentifierOfAnotherNode(t *testing.T) {
 	}
 }
 
-// TestJoinAgain: a machine gets its address when its old entry has missed its heartbeats, and keeps it from a third.
+// TestJoinAgain checks that a machine that rejoins the cluster gets its IP address once its old node entry
+// has missed its heartbeats. A third node that reports the same address must not take it away.
 func TestJoinAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, addr := watch(t, 1), at("192.0.2.1")
@@ -130,7 +137,8 @@ func TestJoinAgain(t *testing.T) {
 		for _, id := range []string{"new", "a third"} {
 			time.Sleep(time.Second)
 			w.put(id, swarm.NodeStateUnknown)
-			w.change(id, func(n *api.Node) { n.DataPath = addr.DataPath }) // as joining does
+			// Joining the cluster stores the data path address in the same way.
+			w.change(id, func(n *api.Node) { n.DataPath = addr.DataPath })
 			w.says(id, addr)
 			w.waitsFor(id, "w1")
 			w.beating(id, 0)
@@ -154,7 +162,8 @@ func TestSwapAddresses(t *testing.T) {
 	})
 }
 
-// TestSameAddressAtOnce: Hellos that did not see each other end with one holder.
+// TestSameAddressAtOnce checks that if two nodes report the same IP address concurrently, exactly one node
+// ends up with the address.
 func TestSameAddressAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, addr := watch(t, 2), at("192.0.2.1")
@@ -168,7 +177,8 @@ func TestSameAddressAtOnce(t *testing.T) {
 	})
 }
 
-// TestConflictUnderANewLeader: the order is stored, and does not depend on the leaders' clocks.
+// TestConflictUnderANewLeader checks that the order in which nodes claimed an IP address is stored, so that
+// it does not depend on the clocks of successive leaders.
 func TestConflictUnderANewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, addr := watch(t, 2), at("192.0.2.1")
@@ -184,7 +194,8 @@ func TestConflictUnderANewLeader(t *testing.T) {
 	})
 }
 
-// TestConflictsInAWireGuardNetwork: sites may have the same private addresses, and a node that is DOWN keeps what it has.
+// TestConflictsInAWireGuardNetwork checks that in a WireGuard network, nodes at different sites may have the
+// same private IP address, and that a DOWN node keeps its address and keys.
 func TestConflictsInAWireGuardNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 2)
@@ -204,7 +215,8 @@ func TestConflictsInAWireGuardNetwork(t *testing.T) {
 	})
 }
 
-// TestKeysRotate: no step is a conflict, and the index forgets keys that are gone.
+// TestKeysRotate checks that no step of a WireGuard key rotation counts as a conflict, and that keys which
+// are no longer used are removed from the index.
 func TestKeysRotate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 1)
@@ -220,7 +232,8 @@ func TestKeysRotate(t *testing.T) {
 	})
 }
 
-// TestSitesWithOnePrivateAddress: workers behind different NATs run all tasks, and a partition moves none of them.
+// TestSitesWithOnePrivateAddress checks that workers with the same private IP address behind different NATs
+// can all run tasks, and that a network partition reschedules none of the tasks.
 func TestSitesWithOnePrivateAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, workers := watch(t, 4), []string{"w1", "w2", "w3", "w4"}
@@ -244,7 +257,8 @@ func TestSitesWithOnePrivateAddress(t *testing.T) {
 	})
 }
 
-// TestConflictIsWrittenOnce: a refused report that is repeated writes and logs nothing.
+// TestConflictIsWrittenOnce checks that a node that repeats a rejected address report causes no further store
+// writes or log lines.
 func TestConflictIsWrittenOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, same := watch(t, 2), api.Tunnels{DataPath: "192.0.2.1", WireGuard: api.WireGuard{Key: "a"}}
@@ -260,7 +274,8 @@ func TestConflictIsWrittenOnce(t *testing.T) {
 	})
 }
 
-// TestAllReportOneAddress: the cost of a node's change grows with the number of nodes, not with its square.
+// TestAllReportOneAddress checks that when all nodes report the same IP address, the cost of handling one
+// node's change is linear in the number of nodes, not quadratic.
 func TestAllReportOneAddress(t *testing.T) {
 	cost := func(nodes int) float64 {
 		s := store.New()
@@ -273,7 +288,7 @@ func TestAllReportOneAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := newConflictResolver(s, zap.NewNop())
-		return testing.AllocsPerRun(1, func() { // its first run resolves the conflicts, and is not counted
+		return testing.AllocsPerRun(1, func() { // The warm-up run of AllocsPerRun resolves the conflicts and is not counted.
 			for _, id := range r.outdated(r.affected([]store.Dirty{{ID: "w1"}})) {
 				if err := r.resolve(t.Context(), id); err != nil {
 					t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // conn is the leader's end of one node's session.
@@ -24,21 +24,33 @@ type conn struct {
 	onClose func()
 	done    chan struct{}
 
+	candidate candidate // the machine that has this session
+	ticket    string    // ticket identifies this session. The node presents the ticket when it requests its next session.
+	// fenced lists the tasks that may still run on the machine that had this node's identity before. It is
+	// read after the node's first Hello frame.
+	fenced []string
+
 	progress progress
-	held     atomic.Pointer[api.HeldPorts] // nil before the node has sent its list
-	renewing atomic.Bool                   // a request to renew leases has no answer yet
+	held     atomic.Pointer[api.HeldPorts] // nil until the node has sent its list of ports in use
+	renewing atomic.Bool                   // true while a request to renew leases has not been answered
 
-	turn    turn
-	writer  writer
-	own     ownNews                         // what has changed of the node's own part
-	reader  atomic.Pointer[reader]          // by which urgent changes are found; nil before the first state
-	judged  *reader                         // what reader was made from
-	clients atomic.Pointer[map[string]bool] // services that clients reach through the node; nil if none
-	at      atomic.Pointer[round]           // that the session has read last; nil before
+	turn   turn
+	writer writer
+	own    pendingOwnChanges // pending changes to the state that is specific to this node
+	// reader describes which cluster state this node needs, and is used to find the changes that must be sent
+	// immediately. It is nil before the first state is sent.
+	reader atomic.Pointer[reader]
+	// judged is the description of the node's needs from which the reader field was last copied. It is kept
+	// to detect when those needs change.
+	judged  *reader
+	clients atomic.Pointer[map[string]bool] // services that clients connect to through this node; nil if there are none
+	// at is the entry (round) of the leader's journal of state changes that this session read last. It is nil
+	// before the first read.
+	at atomic.Pointer[round]
 
-	told         atomic.Pointer[timing] // what the node was sent last; nil before the Welcome
-	lastSent     atomic.Int64           // by clock: when the node was last sent something that counts as a heartbeat
-	heartbeatDue atomic.Bool            // the next turn sends something in any case
+	told         atomic.Pointer[timing] // the heartbeat timing last sent to the node; nil before the Welcome frame
+	lastSent     atomic.Int64           // clock() value when the node was last sent a message that counts as a heartbeat
+	heartbeatDue atomic.Bool            // if true, the session's next turn sends a message even if nothing has changed
 	delivery     delivery
 }
 
@@ -46,36 +58,37 @@ func newConn(s *Server, ctx context.Context, nodeID string) *conn {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c := &conn{server: s, nodeID: nodeID, ctx: ctx, cancel: cancel, done: make(chan struct{}), turn: turn{woken: true, busy: true}}
 	c.writer = writer{conn: c, sent: subscription{nodeID: nodeID, packs: &s.packs}, done: func() { s.senders.done(c) }}
+	c.ticket = api.NewID()
 	c.own.all.all, c.delivery.fail = true, cancel
 	return c
 }
 
-// wake has the session look for changes, of which some may be the node's own.
+// wake schedules the session to check for changes to send. own lists the changes that are specific to this node.
 func (c *conn) wake(own ownChange) {
 	c.own.add(own)
 	c.server.senders.wake(c)
 }
 
-// ownNews collects changes until the session compiles.
-type ownNews struct {
+// pendingOwnChanges collects node-specific changes until the session builds the node's next state update.
+type pendingOwnChanges struct {
 	mu  sync.Mutex
 	all ownChange
 }
 
-func (n *ownNews) add(c ownChange) {
+func (n *pendingOwnChanges) add(c ownChange) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all.add(c)
 }
 
-// waiting reports whether the node may have to hear of something.
-func (n *ownNews) waiting() bool {
+// waiting reports whether there are pending changes that may have to be sent to the node.
+func (n *pendingOwnChanges) waiting() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.all.news()
+	return n.all.mustBeSent()
 }
 
-func (n *ownNews) take() ownChange {
+func (n *pendingOwnChanges) take() ownChange {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c := n.all
@@ -83,8 +96,8 @@ func (n *ownNews) take() ownChange {
 	return c
 }
 
-// needs reports whether a round has changes that the node has to hear of now. It gets the
-// others with the next heartbeat.
+// needs reports whether a journal round contains changes that must be sent to the node immediately. Other
+// changes are sent with the next heartbeat.
 func (c *conn) needs(at *round) bool {
 	r := c.reader.Load()
 	if r == nil {
@@ -100,7 +113,7 @@ func (c *conn) needs(at *round) bool {
 	return false
 }
 
-// setClients records the services that clients reach through the node.
+// setClients records the services that clients connect to through this node.
 func (c *conn) setClients(services []string) {
 	set := map[string]bool{}
 	for _, id := range services {
@@ -117,7 +130,10 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	}
 	defer s.Close()
 	defer atEnd(c.ctx, s.interrupt)()
-	hush := time.AfterFunc(helloTimeout+c.server.cfg.Hosts.Link(c.nodeID).Stall(sessionLosses), func() { c.cancel(errors.New("no Hello")) })
+	hush := time.AfterFunc(helloTimeout+c.server.cfg.Hosts.Link(c.nodeID).Stall(sessionLosses), func() {
+		c.cancel(errors.New("the node did not " +
+			"send its Hello frame in time"))
+	})
 	frames := newFrameReader(s)
 	var first nodeFrame
 	err = frames.next(&first)
@@ -128,10 +144,17 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	if first.Hello == nil {
 		return errors.New("the first frame of a session must be a Hello")
 	}
+	if first.Has == nil { // A daemon only has a state digest if it has had a session before, so this daemon has just started.
+		c.server.heartbeatMonitor.restarted(c.nodeID, c.timing())
+	}
 	if err := c.server.heartbeatMonitor.hello(c.ctx, c.nodeID, c.timing(), first.Hello); err != nil {
 		return err
 	}
-	if c.writer.sent.has = first.Has; first.Clients != nil {
+	if n, ok := c.server.cfg.Store.View().Nodes.Get(c.nodeID); ok {
+		c.fenced = n.Fenced
+	}
+	c.writer.sent.has = first.Has
+	if first.Clients != nil {
 		c.setClients(first.Clients.Services)
 	}
 	c.writer.begin(s)
@@ -141,8 +164,9 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	return c.cause(renewals.Wait())
 }
 
-// atEnd calls f when ctx ends. The function that it returns cancels that, or waits
-// for f: after a handler has returned, its connection must not be used.
+// atEnd calls f when ctx is done. The returned function cancels that call, or waits for f if f has already
+// started. The wait is needed because an HTTP handler's connection must not be used after the handler has
+// returned.
 func atEnd(ctx context.Context, f func()) (done func()) {
 	called := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -159,8 +183,8 @@ func atEnd(ctx context.Context, f func()) (done func()) {
 // helloTimeout bounds how long a node may take to send its first frame.
 const helloTimeout = 10 * time.Second
 
-// cause returns why the session was ended, if that is known, instead of the
-// resulting error.
+// cause returns the reason why the session was canceled, if there is one. Otherwise it returns err, which is
+// usually just a consequence of the cancellation.
 func (c *conn) cause(err error) error {
 	if cause := context.Cause(c.ctx); cause != nil {
 		return cause
@@ -181,13 +205,13 @@ func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameRead
 			beats = timing{f.Period, f.Interval, f.Metered}
 		}
 		c.server.heartbeatMonitor.recordHeartbeat(c.nodeID, beats)
-		if c.delivery.began.Load() != 0 { // otherwise it does not matter
+		if c.delivery.began.Load() != 0 { // The allowance for network stalls only matters while a write to the node is blocked.
 			stall = c.server.cfg.Hosts.Link(c.nodeID).Stall(sessionLosses)
 		}
 		if err := c.delivery.check(MaxMissedPeriods*beats.period+stall, c.behind); err != nil {
 			return err
 		}
-		if f.Clients != nil { // also with a Hello
+		if f.Clients != nil { // A Hello frame can carry this field too.
 			c.setClients(f.Clients.Services)
 			c.wake(ownChange{})
 		}
@@ -200,7 +224,7 @@ func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameRead
 			}
 		case f.Answer != nil:
 			c.server.questions.answer(c, f.Answer)
-		case f.Report != nil:
+		case f.Report != nil && !c.isFenced(f.Report.TaskID):
 			c.server.status.add(c.nodeID, *f.Report)
 		case f.Renew != nil:
 			c.renew(g, f.Renew)
@@ -215,17 +239,19 @@ func (c *conn) receive(ctx context.Context, g *errgroup.Group, frames *frameRead
 			c.held.Store(f.HeldPorts)
 		case f.Claim != nil:
 			c.server.cfg.Replaced(f.Claim)
-			return errors.New("the node follows managers that replaced this one")
+			return errors.New("the node has switched to other managers that replaced this manager")
 		case f.Usage != nil:
 			c.server.usage.add(c.server.cfg.Store.View(), c.nodeID, f.Usage, time.Now())
 		}
 	}
 }
 
-// compile returns what brings the node to the latest round, with the index of the log and
-// the generation of the endpoints there.
+// compile returns the frames that bring the node up to date with the latest journal round. It also returns
+// the raft log index and the generation of the endpoints at that round.
 func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byte, index, generation uint64, err error) {
-	changed := c.own.take() // before the round is read: a later one adds to it
+	// Take the pending changes before reading the round, so that changes from a later round are kept for the
+	// next call.
+	changed := c.own.take()
 	r, base, now := c.server.latest()
 	if r == nil {
 		c.own.add(changed)
@@ -245,14 +271,15 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 			return nil, nil, 0, 0, fmt.Errorf("node %s was removed from the cluster", c.nodeID)
 		}
 		frames = diff(own.state(), next)
-		own = keep(next)
+		own = newOwnPart(next)
 	}
 	var clients map[string]bool
 	if set := c.clients.Load(); set != nil {
 		clients = *set
 	}
 	if sent.at == nil {
-		// All that begin for a while begin with the same round, and go on from there.
+		// All sessions that start at about the same time first get the same snapshot of the cluster state,
+		// and then get the changes made since that snapshot.
 		shared = sent.catchUp(base, own, clients)
 	}
 	if more := sent.catchUp(r, own, clients); shared == nil {
@@ -264,14 +291,17 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 		own := *sent.reader
 		own.self = c.nodeID
 		c.reader.Store(&own)
-		if c.judged = sent.reader; r.next.Load() != nil {
-			c.server.senders.wake(c) // a later round may have been judged by what the node needed before
+		c.judged = sent.reader
+		if r.next.Load() != nil {
+			// Newer state changes may have been checked for urgency before this update of which state the
+			// node needs. Wake the session so that it checks those changes again.
+			c.server.senders.wake(c)
 		}
 	}
 	return frames, shared, r.view.Index, now.generation, nil
 }
 
-// send sends a frame between states.
+// send sends a single frame to the node between two state updates.
 func (c *conn) send(f leaderFrame) { c.delivery.send(message{frames: []leaderFrame{f}}) }
 
 func (c *conn) lost() error {

@@ -9,30 +9,31 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/leanjson"
-	"shoal/internal/spool"
+	"shoal/cluster/lib/leanjson"
+	"shoal/cluster/lib/spool"
 )
 
-// What a node has not taken yet stays in the leader's memory: what it is to be asked, and
-// the journal since what it has read. So a node that does not read, or that reads more
-// slowly than the cluster changes, loses its session. When it connects again, it gets the
-// complete state, which is less than all changes that led to it.
+// Data that a node has not read yet stays in the leader's memory: the calls queued for the node, and the
+// journal from the node's read position onward. The leader therefore closes the session of a node that does
+// not read, or that reads more slowly than the cluster changes. When the node reconnects, it gets the
+// complete state, which is smaller than all the changes that it missed.
 
-// maxBehind bounds the changes that come while a node reads what it was sent, in bytes.
+// maxBehind is the maximum size in bytes of the changes that may accumulate while a node is still reading
+// earlier data.
 var maxBehind uint64 = 64 << 20
 
-// message is frames that no others may come between: encoded ones, then the rest, then a commit
-// unless that is zero.
+// message is a group of frames that is sent without other frames in between: first the pre-encoded frames,
+// then the other frames, and then the commit unless it is zero.
 type message struct {
 	encoded [][]byte
 	frames  []leaderFrame
 	commit  commit
-	taken   func() // if set, it is called when the last frame is on its way
+	taken   func() // if set, called when the message's last frame is being sent
 }
 
-// delivery sends messages to a node in their order. It never blocks: the caller writes
-// what the socket takes at once, which is nearly always everything, and only otherwise
-// does a goroutine go on.
+// delivery sends messages to a node in order, without ever blocking the caller. The caller writes as much as
+// the socket accepts immediately, which is nearly always everything. Only if data remains does a goroutine
+// write the rest.
 type delivery struct {
 	fail func(error) // ends the session
 
@@ -42,18 +43,18 @@ type delivery struct {
 	writing bool
 	writers sync.WaitGroup
 
-	// Only the one that is writing uses these.
+	// Only the goroutine that is currently writing uses the following fields.
 	to      io.Writer
-	spool   *spool.Conn // below to
+	spool   *spool.Conn // the buffered connection underneath the writer d.to
 	current message
-	offset  int // in the first of its encoded frames
+	offset  int // write position in the first encoded frame of the current message
 
-	// By clock, or 0: since when the current message waits for the node, and when that last
-	// took a part of it.
+	// began is the time since which the current message has been waiting for the node to read, and took is
+	// when the node last read a part of the message. Both are clock() values, or 0.
 	began, took atomic.Int64
 }
 
-// begin sends a first message, and then those that have waited.
+// begin starts the delivery: it sends the first message, and then the messages that were queued before.
 func (d *delivery) begin(s *stream, first message) {
 	d.mu.Lock()
 	d.to, d.spool, d.current, d.open = s.spooled, s.spool, first, true
@@ -61,7 +62,7 @@ func (d *delivery) begin(s *stream, first message) {
 	d.flush()
 }
 
-// end returns when nothing uses the stream any more. That must have been interrupted.
+// end waits until no goroutine writes to the stream anymore. The caller must have interrupted the stream first.
 func (d *delivery) end() {
 	d.mu.Lock()
 	d.open = false
@@ -69,7 +70,7 @@ func (d *delivery) end() {
 	d.writers.Wait()
 }
 
-// add adds a message that goes with the next one, or with a flush.
+// add queues a message, which is sent together with the next message or at the next flush.
 func (d *delivery) add(m message) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -81,17 +82,18 @@ func (d *delivery) send(m message) {
 	d.flush()
 }
 
-// busy reports whether something is on its way, or the stream has not begun.
+// busy reports whether a write is in progress, or the stream has not started yet.
 func (d *delivery) busy() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.writing || !d.open
 }
 
-// buffers hold the next part for a node. Sessions have one only while they write.
+// buffers is a pool of buffers for the next chunk of data to send to a node. A session only holds a buffer
+// while it writes.
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// flush sends what was added.
+// flush sends the queued messages.
 func (d *delivery) flush() {
 	d.mu.Lock()
 	if d.writing || !d.open {
@@ -108,10 +110,11 @@ func (d *delivery) flush() {
 	}
 }
 
-// deliveryPart is what a node has to take in time: a TLS record.
+// deliveryPart is the size of the chunk that a node must read before the timeout. It equals one TLS record.
 const deliveryPart = 16 << 10
 
-// write writes part after part, by way of b. It returns false when flush does.
+// write sends the queued messages chunk by chunk, using b as the buffer. It returns false as soon as flush
+// returns false.
 func (d *delivery) write(b *bytes.Buffer, flush func() bool) bool {
 	for d.fill(b) {
 		if _, err := d.to.Write(b.Next(deliveryPart)); err != nil {
@@ -128,7 +131,7 @@ func (d *delivery) write(b *bytes.Buffer, flush func() bool) bool {
 	return true
 }
 
-// wait waits until the node has taken the last part, and reports whether it did.
+// wait blocks until the node has accepted the last chunk that was written, and reports whether that succeeded.
 func (d *delivery) wait() bool {
 	d.took.Store(clock())
 	d.began.CompareAndSwap(0, clock())
@@ -139,7 +142,7 @@ func (d *delivery) wait() bool {
 	return err == nil
 }
 
-// fill adds frames to b until it has a part. If it stays empty, the writing has ended.
+// fill appends frames to b until b holds a full chunk. If b stays empty, all messages have been written.
 func (d *delivery) fill(b *bytes.Buffer) (some bool) {
 	for m := &d.current; b.Len() < deliveryPart; {
 		switch {
@@ -165,8 +168,8 @@ func (d *delivery) fill(b *bytes.Buffer) (some bool) {
 	return true
 }
 
-// next makes the next message the current one. If there is none, and all is written, the
-// writing ends.
+// next takes the next message from the queue and makes it the current message. If the queue is empty and all
+// data has been written, it marks the writing as finished.
 func (d *delivery) next(written bool) bool {
 	d.began.Store(0)
 	d.mu.Lock()
@@ -184,7 +187,7 @@ func (d *delivery) next(written bool) bool {
 	return true
 }
 
-// encode returns frames as they are sent.
+// encode returns the wire encoding of the frames.
 func encode(frames ...leaderFrame) []byte {
 	var b bytes.Buffer
 	for i := range frames {
@@ -196,14 +199,14 @@ func encode(frames ...leaderFrame) []byte {
 func encodeTo(b *bytes.Buffer, f *leaderFrame) {
 	text, err := leanjson.Append(b.AvailableBuffer(), f)
 	if err != nil {
-		panic("session: " + err.Error()) // the types have no values that JSON lacks
+		panic("session: " + err.Error()) // This cannot happen, because all values of the frame types can be represented in JSON.
 	}
 	b.Write(append(text, '\n'))
 }
 
-// check returns an error if the node reads too little. behind returns how many bytes of
-// changes it has not been sent yet. Whoever receives the node's heartbeats asks: a node that
-// sends none loses its session anyway.
+// check returns an error if the node reads its session too slowly. behind returns the number of bytes of
+// changes that have not been sent to the node yet. It is enough to call check when a heartbeat arrives,
+// because a node that sends no heartbeats loses its session anyway.
 func (d *delivery) check(patience time.Duration, behind func() uint64) error {
 	began, took := d.began.Load(), d.took.Load()
 	late := clock() - int64(patience)
@@ -211,16 +214,17 @@ func (d *delivery) check(patience time.Duration, behind func() uint64) error {
 	case began == 0 || began > late:
 		return nil
 	case took <= late:
-		return fmt.Errorf("the node has not read what it was sent for %s", patience)
-	case behind() > maxBehind: // a slow leader is no reason
-		return errors.New("the node reads more slowly than the cluster changes")
+		return fmt.Errorf("the node has not read any data from the leader for %s", patience)
+	// This is only checked while a write is blocked, so a node does not lose its session because the leader is slow.
+	case behind() > maxBehind:
+		return errors.New("the node reads updates more slowly than the cluster changes")
 	}
 	return nil
 }
 
 var start = time.Now()
 
-// clock returns a time that does not jump when the host's is set. It is never 0.
+// clock returns a monotonic time, which does not jump when the host's clock is set. The result is never 0.
 func clock() int64 { return int64(time.Since(start)) + 1 }
 
 // behind returns how many bytes the journal has grown by since the session last read it.

@@ -22,12 +22,12 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/spool"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/spool"
 )
 
-// taken is a response whose connection becomes a stream without any buffer.
+// taken is an http.ResponseWriter that can be hijacked to get an unbuffered connection.
 type taken struct {
 	*httptest.ResponseRecorder
 	conn net.Conn
@@ -37,7 +37,7 @@ func (t taken) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return t.conn, bufio.NewReadWriter(bufio.NewReader(t.conn), bufio.NewWriter(t.conn)), nil
 }
 
-// slowNode is a node that only sends heartbeats, and reads as it is told.
+// slowNode is a fake node that sends only heartbeats, and reads from its session at the pace that the test chooses.
 type slowNode struct {
 	net.Conn
 	store *store.Store
@@ -112,7 +112,7 @@ func (r *slowNode) put(t *testing.T, objects ...api.Object) {
 	}
 }
 
-// steadily reads some bytes a second until the session ends or done returns true.
+// steadily reads the given number of bytes per second until the session ends or done returns true.
 func (r *slowNode) steadily(bytes int, done func(piece []byte) bool) {
 	piece := make([]byte, bytes)
 	for {
@@ -124,7 +124,7 @@ func (r *slowNode) steadily(bytes int, done func(piece []byte) bool) {
 	}
 }
 
-// loses waits for the end of the session, which the log must explain.
+// loses waits for the session to end, and checks that the leader logged the expected reason.
 func (r *slowNode) loses(t *testing.T, why string) {
 	t.Helper()
 	<-r.ended
@@ -139,14 +139,14 @@ func (r *slowNode) loses(t *testing.T, why string) {
 func TestNodeThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, began := newSlowNode(t, 100<<10), time.Now()
-		r.loses(t, "has not read what it was sent for 15s")
+		r.loses(t, "has not read any data from the leader for 15s")
 		if took := time.Since(began); took > 17*time.Second {
 			t.Errorf("it kept its session for %s", took)
 		}
 	})
 }
 
-// TestNodeThatReadsSlowly: whoever reads 2 KB a second gets 100 KB in the end.
+// TestNodeThatReadsSlowly checks that a node that reads only 2 KB per second eventually receives a state of 100 KB.
 func TestNodeThatReadsSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, began := newSlowNode(t, 100<<10), time.Now()
@@ -164,7 +164,8 @@ func TestNodeThatReadsSlowly(t *testing.T) {
 	})
 }
 
-// TestNodeThatFallsBehind: what a slow node has still to read does not grow for ever.
+// TestNodeThatFallsBehind checks that the leader's backlog of unsent data for a slow node does not grow
+// without limit.
 func TestNodeThatFallsBehind(t *testing.T) {
 	defer func(was uint64) { maxBehind = was }(maxBehind)
 	maxBehind = 200 << 10
@@ -183,7 +184,7 @@ func TestNodeThatFallsBehind(t *testing.T) {
 	})
 }
 
-// connectDelivery begins a delivery, and returns each of its writes.
+// connectDelivery connects a delivery to a pipe, and returns a channel that receives each write of the delivery.
 func connectDelivery(t *testing.T, d *delivery) <-chan string {
 	leader, node := net.Pipe()
 	s := &stream{Conn: leader}
@@ -194,7 +195,7 @@ func connectDelivery(t *testing.T, d *delivery) <-chan string {
 	return readWrites(node)
 }
 
-// readWrites returns each write to the other end of a pipe, until that is closed.
+// readWrites returns a channel that receives each write made to the other end of a pipe, until the pipe is closed.
 func readWrites(pipe net.Conn) <-chan string {
 	writes := make(chan string, 100)
 	go func() {
@@ -209,7 +210,8 @@ func readWrites(pipe net.Conn) <-chan string {
 	return writes
 }
 
-// TestMessagesStayWhole: parts of any size arrive in order, and no message comes into another.
+// TestMessagesStayWhole checks that message parts of any size arrive in order, and that messages are never
+// interleaved.
 func TestMessagesStayWhole(t *testing.T) {
 	var d delivery
 	node := connectDelivery(t, &d)

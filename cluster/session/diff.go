@@ -2,13 +2,15 @@ package session
 
 import (
 	"reflect"
-	"slices"
 
-	"shoal/internal/api"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
 )
 
-// diff returns the frames that change old into next. old is nil for a node that has
-// no state. New objects come before those that refer to them, removals come after.
+// diff returns the frames that change a node's state from old to next. old is nil for a node that has no
+// state yet. New objects are sent before the objects that refer to them, and removals are sent afterward.
 func diff(old, next *api.NodeState) []leaderFrame {
 	if old == nil {
 		old = &api.NodeState{}
@@ -17,33 +19,7 @@ func diff(old, next *api.NodeState) []leaderFrame {
 	if old.Node == nil || old.Node.Version != next.Node.Version {
 		out = append(out, leaderFrame{Node: next.Node})
 	}
-	if !slices.Equal(old.GossipKeys, next.GossipKeys) {
-		out = append(out, leaderFrame{GossipKeys: next.GossipKeys})
-	}
-	if !next.WireGuardFrom.Equal(old.WireGuardFrom) { // it only increases
-		out = append(out, leaderFrame{WireGuard: next.WireGuardFrom})
-	}
-	if !slices.Equal(old.TrustedProxies, next.TrustedProxies) {
-		out = append(out, leaderFrame{Proxies: &proxies{next.TrustedProxies}})
-	}
-	if old.ImageGC != next.ImageGC {
-		out = append(out, leaderFrame{ImageGC: &imageGC{next.ImageGC}})
-	}
-	if old.ImageLimit != next.ImageLimit {
-		out = append(out, leaderFrame{ImageLimit: &next.ImageLimit})
-	}
-	if old.Console != next.Console {
-		out = append(out, leaderFrame{Console: &next.Console})
-	}
-	if !slices.Equal(old.Addresses, next.Addresses) {
-		out = append(out, leaderFrame{Addresses: &addresses{next.Addresses}})
-	}
-	if old.Underlay != next.Underlay {
-		out = append(out, leaderFrame{Underlay: &next.Underlay})
-	}
-	if next.Trust != nil && !reflect.DeepEqual(old.Trust, next.Trust) {
-		out = append(out, leaderFrame{Trust: next.Trust})
-	}
+	out = diffSettings(out, old, next)
 	for id, n := range next.Networks {
 		if o := old.Networks[id]; o == nil || o.Version != n.Version {
 			out = append(out, leaderFrame{Network: n})
@@ -99,7 +75,69 @@ func sameCommon(a, b *api.Assignment) bool {
 		reflect.DeepEqual(a.PullLimit, b.PullLimit)
 }
 
-// sameTask ignores a task's status, because the node itself reported that.
+// sameTask reports whether two versions of a task are equal for the purpose of sending the task to its node.
+// It ignores the task's status, because the node itself reported the status. TestEveryFieldReachesTheNode
+// lists the other ignored fields with the reasons, and fails for a new field that is neither compared nor
+// listed.
 func sameTask(a, b *api.Task) bool {
-	return a == b || a.DesiredState == b.DesiredState && a.Revision == b.Revision && reflect.DeepEqual(a.Networks, b.Networks)
+	return a == b || a.DesiredState == b.DesiredState && a.Resumable == b.Resumable && a.Revision == b.Revision &&
+		reflect.DeepEqual(a.Networks, b.Networks)
+}
+
+// addFiles adds a task's secrets and configs to a node's state for as long as the task should run on that
+// node. A secret or config and its data chunks are separate objects, because each frame carries only one
+// object.
+func addFiles(s *api.NodeState, v *store.View, t *api.Task, r *api.Revision) {
+	if api.Terminal(t.Status.State) || !api.Before(t.DesiredState, swarm.TaskStateShutdown) {
+		return
+	}
+	secrets, configs := api.FileIDs(r.Spec.TaskTemplate.ContainerSpec)
+	add := func(table *store.Table[*api.File], ids []string) {
+		for _, id := range ids {
+			f, ok := table.Get(id)
+			if !ok {
+				continue // The node reports the missing secret or config as an error of the task.
+			}
+			s.Files[id] = f
+			for _, id := range f.Pieces {
+				if p, ok := v.Chunks.Get(id); ok {
+					s.Pieces[id] = p
+				}
+			}
+		}
+	}
+	add(&v.Secrets, secrets)
+	add(&v.Configs, configs)
+}
+
+// diffFiles appends frames for new or changed secrets and configs. These frames must be sent before the tasks
+// that use them.
+func diffFiles(out []leaderFrame, old, next *api.NodeState) []leaderFrame {
+	for id, p := range next.Pieces {
+		if old.Pieces[id] == nil {
+			out = append(out, leaderFrame{Piece: p})
+		}
+	}
+	for id, f := range next.Files {
+		if o := old.Files[id]; o == nil || o.Version != f.Version {
+			out = append(out, leaderFrame{File: f})
+		}
+	}
+	return out
+}
+
+// filesGone appends frames that remove secrets and configs that the node no longer needs. These frames must
+// be sent after the frames of the tasks that used them.
+func filesGone(out []leaderFrame, old, next *api.NodeState) []leaderFrame {
+	for id := range old.Files {
+		if next.Files[id] == nil {
+			out = append(out, leaderFrame{FileGone: id})
+		}
+	}
+	for id := range old.Pieces {
+		if next.Pieces[id] == nil {
+			out = append(out, leaderFrame{PieceGone: id})
+		}
+	}
+	return out
 }

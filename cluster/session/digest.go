@@ -6,12 +6,13 @@ import (
 	"encoding/binary"
 )
 
-// After a change of leaders, most nodes have all that the journal has for them: most of a
-// complete state. A node that connects again sends a digest of it, and a leader that would
-// send just that says so instead. Both encode the objects: if their releases differ in an
-// object's fields, so do the digests, and everything is sent.
+// After a leader change, most nodes already have all the shared state that the journal holds for them, which
+// is most of a complete state. A reconnecting node therefore sends a digest of its shared state. If the
+// leader would send exactly the same data, it tells the node to keep its state instead. Each side encodes the
+// objects itself, so if an object's fields differ between their versions, the digests differ and everything
+// is sent.
 
-// digest is the sum of the frames' hashes, whatever their order.
+// digest is the sum of the hashes of a set of frames, so it does not depend on their order.
 type digest [4]uint64
 
 func (d *digest) add(frames []byte) {
@@ -23,14 +24,14 @@ func (d *digest) add(frames []byte) {
 	}
 }
 
-// join adds what another digest is of.
+// join adds the frames covered by another digest to this digest.
 func (d *digest) join(o digest) {
 	for i := range d {
 		d[i] += o[i]
 	}
 }
 
-// digest returns that of what the node has of the journal.
+// digest returns the digest of the shared state that the node has received from the journal.
 func (a *assembly) digest() *digest {
 	if a == nil {
 		return nil
@@ -53,7 +54,7 @@ func (a *assembly) digest() *digest {
 	return d
 }
 
-// resume takes over what an earlier session's assembly has of the journal.
+// resume reuses the shared journal state that the node received in an earlier session.
 func (a *assembly) resume(from *assembly) {
 	if from != nil {
 		a.peers, a.remotes, a.routes, a.heads, a.backends, a.endpoints = from.peers, from.remotes, from.routes, from.heads, from.backends, from.endpoints

@@ -7,36 +7,38 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// A task that must stop gets its stop signal when no node sends it new connections
-// any more (connection draining). Nodes acknowledge what they have applied; until
-// all have, the task's own node sees it as draining. Only the leader's memory has
-// this state: a new leader treats every task that may be draining as such, and
-// waits for new acknowledgments. The task's own node limits how long it waits, so
-// that no failure of a leader can delay a stop for longer; see package task.
+// A task that must stop only gets its stop signal when no node sends new connections to it anymore
+// (connection draining). Nodes acknowledge the state that they have applied. Until all nodes have
+// acknowledged, the task's own node sees the task as draining. This information exists only in the leader's
+// memory, so a new leader assumes that every stopping task is still draining, and waits for new
+// acknowledgments. The task's own node limits how long it waits, so a leader failure cannot delay a stop
+// beyond that limit; see package task.
 
-// tables is the leader's view of what the nodes have in their tables. It is never
-// changed, only replaced, because sessions read it concurrently.
+// tables is the leader's view of the nodes' load balancing tables. A value is never modified, only replaced,
+// because sessions read it concurrently.
 type tables struct {
 	endpoints endpoints
 	// generation counts the changes that removed tasks from the endpoints.
 	generation uint64
-	// held has the tasks that some node may still send connections to, each with
-	// the first generation without it.
+	// held lists the tasks that some node may still send connections to. For each task, it stores the first
+	// version (generation) of the load balancing tables that no longer contains the task.
 	held map[string]uint64
-	// oldest is the lowest generation in held. Every acknowledgment is compared with it.
+	// oldest is the lowest generation in held. It is cached because every acknowledgment from a node is
+	// compared with it.
 	oldest uint64
 }
 
-// refresh returns the tables with other endpoints, which some tasks have left.
+// refresh returns a copy of the tables with new endpoints. left lists the tasks that were removed from the
+// endpoints and now start connection draining.
 func (t tables) refresh(v *store.View, now endpoints, left []string, all bool) tables {
 	next := tables{endpoints: now, generation: t.generation, held: t.held, oldest: t.oldest}
 	if all {
-		// A new leader does not know which nodes have applied the removal of a task
-		// that was stopping before.
+		// A new leader does not know which nodes have already removed a stopping task from their load
+		// balancers, so it drains all such tasks again.
 		for task := range v.Tasks.All() {
 			if stopping(task) && task.Status.State == swarm.TaskStateRunning && len(task.Networks) > 0 {
 				left = append(left, task.ID)
@@ -58,7 +60,7 @@ func (t tables) refresh(v *store.View, now endpoints, left []string, all bool) t
 	}
 	for id := range next.held {
 		if task, ok := v.Tasks.Get(id); !ok || api.Terminal(task.Status.State) {
-			delete(next.held, id) // nothing left to stop
+			delete(next.held, id) // The task has exited or was deleted, so it needs no connection draining.
 		}
 	}
 	return next.withOldest()
@@ -72,8 +74,8 @@ func (t tables) withOldest() tables {
 	return t
 }
 
-// release returns the tables without the tasks that every node has removed, where
-// each node has applied this generation.
+// release ends connection draining for the tasks that every node has removed from its load balancer. applied
+// is the generation that all nodes have applied. It returns the new tables and the IDs of the released tasks.
 func (t tables) release(applied uint64) (next tables, released []string) {
 	for id, g := range t.held {
 		if g <= applied {
@@ -91,9 +93,8 @@ func (t tables) release(applied uint64) (next tables, released []string) {
 	return next.withOldest(), released
 }
 
-// draining reports whether a task that must stop may still get new connections:
-// from nodes that have not applied its removal, or because it is still in the
-// endpoints.
+// draining reports whether a task that must stop may still get new connections, either because some nodes
+// have not applied its removal yet, or because the task is still in its service's endpoint.
 func (t tables) draining(task *api.Task) bool {
 	if !stopping(task) || api.Terminal(task.Status.State) {
 		return false
@@ -102,16 +103,18 @@ func (t tables) draining(task *api.Task) bool {
 	return held || t.endpoints.get(task.ServiceID).serves(task.ID)
 }
 
-// stopping reports whether the managers want a task to end.
+// stopping reports whether a task's desired state is shutdown or later.
 func stopping(t *api.Task) bool { return !api.Before(t.DesiredState, swarm.TaskStateShutdown) }
 
-// releaseDrained releases the tasks that no node sends connections to any more, and
-// wakes their nodes' sessions.
+// releaseDrained ends connection draining for the tasks that no node sends connections to anymore, and
+// notifies the sessions of the nodes that run these tasks.
 func (s *Server) releaseDrained(v *store.View) {
 	if now := s.now(); len(now.held) == 0 || s.stillBlocked(now.oldest) {
 		return
 	}
-	waited := s.nodesToWaitFor(v) // outside the lock: it calls gossip, which may be calling this server
+	// Call this outside the lock, because it calls the gossip layer, which may be calling this server at the
+	// same time.
+	waited := s.nodesToWaitFor(v)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	applied := s.tables.generation
@@ -133,9 +136,9 @@ func (s *Server) releaseDrained(v *store.View) {
 	}
 }
 
-// stillBlocked reports whether the node that was last found to be the furthest behind has
-// still not applied a generation. Most acknowledgments are of others, and asking all nodes
-// for each would cost by the square of their number.
+// stillBlocked reports whether the node that was furthest behind at the last check has still not applied the
+// given generation. This is a shortcut: most acknowledgments come from other nodes, and checking all nodes
+// for each acknowledgment would be quadratic in the number of nodes.
 func (s *Server) stillBlocked(generation uint64) bool {
 	s.mu.Lock()
 	id := s.blocker
@@ -144,9 +147,9 @@ func (s *Server) stillBlocked(generation uint64) bool {
 	return c != nil && c.progress.applied() < generation && !s.cfg.Hosts.Unreachable(id)
 }
 
-// nodesToWaitFor returns the nodes that must acknowledge: those with a session, and
-// those that are READY without one, because their kernels keep the last tables.
-// Nodes that are DOWN, or unreachable for gossip, do not count.
+// nodesToWaitFor returns the nodes that must acknowledge before a task's connection draining ends. These are
+// the nodes with a session, and READY nodes without a session, whose kernels keep using the last load
+// balancing tables. Nodes that are DOWN or that gossip reports as unreachable are left out.
 func (s *Server) nodesToWaitFor(v *store.View) []string {
 	ids := s.Connected()
 	connected := make(map[string]bool, len(ids))
@@ -167,23 +170,24 @@ func (s *Server) now() tables {
 	return s.tables
 }
 
-// progress is how much of what was sent to a node it has applied.
+// progress tracks which of the state updates sent to a node the node has applied.
 type progress struct {
 	mu    sync.Mutex
 	marks []mark // commits that the node has not acknowledged
 	done  uint64 // the generation that the node has applied; 0 if none
 }
 
-// mark is a commit, and the generation that a node has after applying it.
+// mark pairs the number of a state update (commit) sent to a node with the version (generation) of the load
+// balancing tables that the node has after applying that update.
 type mark struct{ number, generation uint64 }
 
-// maxMarks bounds the recorded commits of a node that does not acknowledge, for
-// example while its kernel refuses a change: such a node still gets new ones.
+// maxMarks limits the number of unacknowledged commits recorded for a node. A node that does not acknowledge,
+// for example because its kernel rejects a change, still receives new commits.
 const maxMarks = 64
 
-// sends records that a commit is about to be sent. If there is no room, it replaces
-// the newest record. An acknowledgment of the replaced commit then counts only for
-// an older one, which is less but still true.
+// sends records that a commit is about to be sent to the node. If the list is full, the newest record is
+// replaced. An acknowledgment of the replaced commit then only counts for an older commit, which
+// underestimates the node's progress but is safe.
 func (p *progress) sends(number, generation uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -193,8 +197,8 @@ func (p *progress) sends(number, generation uint64) {
 	p.marks = append(p.marks, mark{number, generation})
 }
 
-// skips records that a generation changes nothing for the node: it has applied that
-// with what was sent before.
+// skips records that a version (generation) of the load balancing tables contains no changes for the node.
+// That version counts as applied as soon as the node has applied the state updates sent earlier.
 func (p *progress) skips(generation uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -205,7 +209,7 @@ func (p *progress) skips(generation uint64) {
 	}
 }
 
-// acknowledges records that the node has applied a commit and those before it.
+// acknowledges records that the node has applied a commit and all earlier commits.
 func (p *progress) acknowledges(number uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

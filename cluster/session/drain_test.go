@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap/zaptest"
 	"pgregory.net/rapid"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 // join adds a node whose client applies states with the given function.
@@ -40,7 +40,7 @@ func serving(id, node string) *api.Task {
 	return t
 }
 
-// stop makes a task's desired state shutdown.
+// stop sets a task's desired state to shutdown.
 func (r *rig) stop(t *testing.T, id string) {
 	t.Helper()
 	old, _ := r.store.View().Tasks.Get(id)
@@ -56,8 +56,8 @@ func stoppingAs(id string, draining bool) func(*api.NodeState) bool {
 	}
 }
 
-// TestDrain: a task's node is told to wait until all other nodes have acknowledged
-// that they send the task no new connections.
+// TestDrain checks connection draining: a node is told to delay stopping a task until all other nodes have
+// acknowledged that they no longer send new connections to the task.
 func TestDrain(t *testing.T) {
 	lists := func(s *api.NodeState, task string) bool { return s.Endpoints["s1"].Serves(task) }
 	begin := func(t *testing.T, period time.Duration) (r *rig, stopLeader, stopOther func(), applies chan error, hangs chan struct{}) {
@@ -101,7 +101,7 @@ func TestDrain(t *testing.T) {
 			leave()
 		}
 		t.Cleanup(stopOther)
-		web := &api.Service{Meta: api.Meta{ID: "s1"}} // with a published port, so every node needs the endpoint
+		web := &api.Service{Meta: api.Meta{ID: "s1"}} // The service has a published port, so every node needs its endpoint.
 		web.Endpoint.Ports = []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP, TargetPort: 80, PublishedPort: 8080}}
 		r.update(t, web, serving("t1", "n1"))
 		r.state(t, "it serves", func(s *api.NodeState) bool { return lists(s, "t1") })
@@ -111,7 +111,7 @@ func TestDrain(t *testing.T) {
 			return a.Status.State == swarm.NodeStateReady && b.Status.State == swarm.NodeStateReady
 		})
 		select {
-		case <-serves: // Apply gets only the newest states
+		case <-serves: // Wait here, because Apply receives only the newest state and could skip this state.
 		case <-time.After(30 * time.Second):
 			t.Fatal("the other node has not heard of the task")
 		}
@@ -137,7 +137,7 @@ func TestDrain(t *testing.T) {
 		r.stop(t, "t1")
 		<-hangs
 		applies <- errors.New("the kernel refuses")
-		r.update(t, serving("t9", "n2")) // the next state for the other node
+		r.update(t, serving("t9", "n2")) // Trigger the next state update for the other node.
 		<-hangs
 		r.state(t, "still draining with the next state", func(s *api.NodeState) bool {
 			if stoppingAs("t1", false)(s) {
@@ -163,7 +163,7 @@ func TestDrain(t *testing.T) {
 		r.stop(t, "t1")
 		<-hangs
 		stopLeader()
-		applies <- nil // the acknowledgment is lost
+		applies <- nil // The acknowledgment is lost, because the leader has stopped.
 		background(t, r.server.Run)
 		r.state(t, "draining", stoppingAs("t1", true))
 		go func() {
@@ -192,18 +192,18 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestProgress simulates a node that acknowledges at random, and a leader whose
-// changes sometimes do not concern the node. The applied generation must be the one
-// that the node had at its last acknowledgment, or a later one that changed nothing
-// for it. While the node is far behind, it may be lower.
+// TestProgress simulates a node that acknowledges states at random, and a leader whose changes sometimes do
+// not affect that node. The generation that the leader considers applied must be the generation of the node's
+// last acknowledgment, or a later generation that changed nothing for the node. While the node is far behind,
+// the applied generation may be lower.
 func TestProgress(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var (
 			p      progress
 			now    uint64
-			has    = []uint64{0} // the node's generation after each commit
+			has    = []uint64{0} // has holds the node's generation after each commit.
 			acked  int
-			behind int // the last commit before which some records were replaced
+			behind int // behind is the last commit before which some progress records were replaced.
 		)
 		burst := rapid.SampledFrom([]int{1, maxMarks / 3}).Draw(t, "at a time")
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
@@ -235,8 +235,8 @@ func TestProgress(t *testing.T) {
 	})
 }
 
-// TestHeld goes through random task histories: a task that must stop, and that any
-// node may still have in its tables, must be held.
+// TestHeld generates random task histories. A task that has to stop must stay in connection draining as long
+// as any node may still have the task in its load balancer tables.
 func TestHeld(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := store.New()
@@ -248,8 +248,8 @@ func TestHeld(t *testing.T) {
 		put(&api.Service{Meta: api.Meta{ID: "s1"}})
 		feed := s.Watch(api.KindService, api.KindTask)
 		var now tables
-		has := map[string]bool{} // the backends in the node's last state
-		var sent tables          // the node's last state
+		has := map[string]bool{} // has holds the backends in the last state that the node received.
+		var sent tables          // sent is the last state that the node received.
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			id := fmt.Sprint("t", rapid.IntRange(1, 3).Draw(t, "task"))
 			old, ok := s.View().Tasks.Get(id)
@@ -269,7 +269,7 @@ func TestHeld(t *testing.T) {
 				n.Status.State = swarm.TaskStateShutdown
 				put(n)
 			case step == 3:
-				sent = now // the node applies everything
+				sent = now // The node applies all changes so far.
 				has = map[string]bool{}
 				now, _ = now.release(now.generation)
 			}

@@ -2,14 +2,15 @@ package session
 
 import "bytes"
 
-// endpointChange replaces an endpoint: nil is none.
+// endpointChange replaces a service's endpoint. A nil was or is means that the endpoint did not exist before
+// or does not exist afterward.
 type endpointChange struct {
 	was, is  *endpoint
-	backends []backendChange // if there was one and is one
+	backends []backendChange // changes to the backends; used if the endpoint exists both before and after the change
 	gone     []byte
 }
 
-// backendChange replaces a backend of an endpoint that a node needs.
+// backendChange is a change to one backend of a service endpoint that a node already receives.
 type backendChange struct{ itemChange }
 
 func (c *backendChange) readBy(r *reader, near bool, send func([]byte)) {
@@ -53,14 +54,14 @@ func (c *endpointChange) sameHead() bool { return bytes.Equal(c.was.head, c.is.h
 func (c *endpointChange) urgent(r *reader) bool {
 	had, has := c.was.neededBy(r), c.is.neededBy(r)
 	if !had || !has {
-		// Until there is a task, the port of a new service refuses connections with or
-		// without the mesh.
+		// A new service without tasks is not urgent: its published port refuses connections whether or not
+		// the routing mesh knows about it.
 		return had || has && (c.is.wakes || c.is.backends.Len() > 0 || c.is.to.near(r))
 	}
 	if !c.sameHead() || c.was.to.near(r) != c.is.to.near(r) {
 		return true
 	}
-	// A service with many tasks can do without the latest for a moment.
+	// A new backend is not urgent if the service already has many backends.
 	enough, near := c.was.backends.Len() >= knownToAll, c.is.to.near(r)
 	for i := range c.backends {
 		b := &c.backends[i]

@@ -9,28 +9,30 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/tidwall/btree"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// endpoint is how a service is reached, encoded. It is immutable: a change makes a copy
-// that shares what stays, and so costs by the tasks that changed.
+// endpoint is the encoded description of how a service is reached. It is immutable: a change creates a copy
+// that shares the unchanged parts, so the cost is proportional to the number of changed tasks.
 type endpoint struct {
 	service  string
-	head     []byte                    // an api.Endpoint without backends
-	headTo   audience                  // who needs it for its ports, VIPs and names
-	wakes    bool                      // connections wait for its first task
-	replicas int                       // that the service is to have; 0 if it is not replicated
-	prefer   string                    // the label whose value backends have; see api.PreferLabel
+	head     []byte                    // encoded api.Endpoint without backends
+	headTo   audience                  // nodes that need the endpoint for its ports, VIPs and DNS names
+	wakes    bool                      // true if connections wait until the service's first task has started
+	replicas int                       // desired number of replicas; 0 if the service is not in replicated mode
+	prefer   string                    // node label whose value is sent as each backend's zone; see api.PreferLabel
 	stay     string                    // the service's api.StayLabel
 	backends *btree.Map[string, *item] // by task ID
-	networks map[string]int            // of the backends: how many are on each
+	networks map[string]int            // number of backends on each network, keyed by network ID
 	to       audience
-	// level is the highest of the backends' levels since all nodes knew all of them.
+	// level limits how many nodes are told about the service's backends: at level n, one in 2^n nodes knows a
+	// backend. It is the highest level that any backend has had since the last time that all nodes knew all
+	// backends.
 	level uint8
 }
 
-// serves reports whether a task is a backend.
+// serves reports whether a task is a backend of this endpoint.
 func (e *endpoint) serves(taskID string) bool {
 	if e == nil {
 		return false
@@ -39,7 +41,9 @@ func (e *endpoint) serves(taskID string) bool {
 	return ok
 }
 
-// send sends a section of the endpoint.
+// send calls the send function with the encoded messages (frames) that a node needs about this service
+// endpoint. The section s selects either the data that is the same for all nodes on the same networks, or the
+// backends that only a subset of the nodes is told about.
 func (e *endpoint) send(r *reader, s section, send func([]byte)) {
 	if !s.few {
 		send(e.head)
@@ -55,11 +59,11 @@ func (e *endpoint) send(r *reader, s section, send func([]byte)) {
 	})
 }
 
-// endpoints are those of all services, by service ID.
+// endpoints holds the endpoints of all services, keyed by service ID.
 type endpoints struct {
 	all *btree.Map[string, *endpoint]
-	// large are the services that have had tasks which only some nodes know, since this
-	// manager leads, and level is the highest level of these.
+	// large lists the services that, since this manager became the leader, have had tasks that only a subset
+	// of the nodes was told about. level is the highest subset level of these services.
 	large large
 	level uint8
 }
@@ -75,7 +79,7 @@ func (e endpoints) get(serviceID string) *endpoint {
 	return found
 }
 
-// backend returns what nodes know of a task as a backend; nil if it is none.
+// backend returns the backend entry that nodes receive for a task, or nil if the task is not a backend.
 func (e endpoints) backend(t *api.Task) *item {
 	of := e.get(t.ServiceID)
 	if of == nil {
@@ -85,17 +89,19 @@ func (e endpoints) backend(t *api.Task) *item {
 	return i
 }
 
-// formerBackend returns what a task would be as a backend.
+// formerBackend returns a placeholder entry for a task that is no longer a load balancer backend. The entry
+// says which subset of the nodes would be told about the task if it were still a backend.
 func (e endpoints) formerBackend(t *api.Task, v *store.View) *item {
 	of := e.get(t.ServiceID)
-	if of == nil { // of a removed service
+	if of == nil { // The task's service has been removed.
 		return &item{subset: subsetOf(t, 0)}
 	}
 	return &item{subset: subsetOf(t, subsetLevel(t, of.size(), v.Nodes.Len()))}
 }
 
-// refresh returns the endpoints as of a view, what changed for nodes, and the tasks that
-// are backends no longer. remote returns the remote of a task before.
+// refresh recomputes the service endpoints from a read-only snapshot of the store (View). It returns the new
+// endpoints, the changes to send to nodes, and the IDs of the tasks that are no longer load balancer
+// backends. remote returns the routing information that other nodes had for a task before this refresh.
 func (e endpoints) refresh(v *store.View, dirty []store.Dirty, all bool, remote func(*api.Task) *item) (next endpoints, changes []change, left []string) {
 	if all || e.all == nil {
 		e, all = endpoints{all: new(btree.Map[string, *endpoint])}, true
@@ -130,15 +136,16 @@ func (e endpoints) refresh(v *store.View, dirty []store.Dirty, all bool, remote 
 			c.gone = encode(leaderFrame{EndpointGone: id})
 		}
 		if c.is != nil {
-			next.divide(id, c.is.level)
+			next.markLarge(id, c.is.level)
 		}
 		changes = append(changes, c)
 	}
 	return next, changes, left
 }
 
-// divide notes that only some nodes know a task of a service, if its level says so.
-func (e *endpoints) divide(serviceID string, level uint8) {
+// markLarge adds a service to the list of large services, which have tasks that only a subset of the nodes is
+// told about. It does nothing if level is 0, which means that all nodes are told about the task.
+func (e *endpoints) markLarge(serviceID string, level uint8) {
 	if level > 0 {
 		e.large, e.level = e.large.with(serviceID), max(e.level, level)
 	}
@@ -152,7 +159,7 @@ func (l large) with(id string) large {
 	return slices.Insert(slices.Clone(l), i, id)
 }
 
-// touched returns the services whose endpoint may differ, and their tasks that changed.
+// touched returns the services whose endpoints may have changed, and the changed tasks of each service.
 func (e endpoints) touched(v *store.View, dirty []store.Dirty, all bool) (services map[string]bool, tasks map[string][]string) {
 	services, tasks = map[string]bool{}, map[string][]string{}
 	if all {
@@ -177,7 +184,9 @@ func (e endpoints) touched(v *store.View, dirty []store.Dirty, all bool) (servic
 			if old, had := d.Old.(*api.Task); had && (!ok || old.ServiceID != t.ServiceID) {
 				touch(old)
 			}
-		case api.KindNetwork: // a service has names on those of its networks that exist
+		// A network change can affect any service, because a service only has DNS names on those of its
+		// networks that exist.
+		case api.KindNetwork:
 			n, ok := v.Networks.Get(d.ID)
 			if old, had := d.Old.(*api.Network); had && ok && old.Spec.Name == n.Spec.Name {
 				continue
@@ -190,7 +199,7 @@ func (e endpoints) touched(v *store.View, dirty []store.Dirty, all bool) (servic
 		case api.KindNode:
 			old, _ := d.Old.(*api.Node)
 			n, _ := v.Nodes.Get(d.ID)
-			if !sameForBackends(old, n) {
+			if !sameForBackends(old, n) || isDownNode(old) != isDownNode(n) {
 				for t := range v.Tasks.By(store.ByNode, d.ID) {
 					touch(t)
 				}
@@ -200,17 +209,22 @@ func (e endpoints) touched(v *store.View, dirty []store.Dirty, all bool) (servic
 	return services, tasks
 }
 
-// sameForBackends reports whether a node's backends stay the same: they have its labels, and the
-// hostname of a container may contain the node's.
+// sameForBackends reports whether a change to a node leaves the backend entries of its tasks unchanged. The
+// entries depend on the node's labels, and a container's hostname may contain the node's hostname.
 func sameForBackends(a, b *api.Node) bool {
 	return a != nil && b != nil && a.Description.Hostname == b.Description.Hostname && a.Description.Platform == b.Description.Platform &&
 		maps.Equal(a.Spec.Labels, b.Spec.Labels) && maps.Equal(a.Description.Engine.Labels, b.Description.Engine.Labels)
 }
 
-// update returns the endpoint with its head and some of its tasks compiled again, what
-// differs of its backends, and the tasks that are backends no longer. It returns e if nothing
-// differs.
-func (e *endpoint) update(s *api.Service, v *store.View, tasks []string, remote func(*api.Task) *item) (next *endpoint, changes []backendChange, left []string) {
+// update rebuilds the service-level part of an endpoint and the backend entries of the given tasks. It
+// returns the new endpoint, the backend changes, and the IDs of the tasks that are no longer backends. It
+// returns e itself if nothing changed.
+func (e *endpoint) update(
+	s *api.Service,
+	v *store.View,
+	tasks []string,
+	remote func(*api.Task) *item,
+) (next *endpoint, changes []backendChange, left []string) {
 	next = &endpoint{service: s.ID, backends: new(btree.Map[string, *item]), networks: map[string]int{}}
 	if e != nil {
 		*next = *e
@@ -238,7 +252,8 @@ func (e *endpoint) update(s *api.Service, v *store.View, tasks []string, remote 
 		case is == nil:
 			left = append(left, id)
 		case had:
-			is.subset = was.subset // a task never moves
+			// The task stays known to the same subset of nodes as before, because a task never moves to another node.
+			is.subset = was.subset
 		}
 		next.count(was, -1)
 		next.count(is, 1)
@@ -247,15 +262,15 @@ func (e *endpoint) update(s *api.Service, v *store.View, tasks []string, remote 
 	if sameHead && len(changes) == 0 && next.stay == e.stay {
 		return e, nil, nil
 	}
-	next.choose(changes, v, remote)
-	changes = append(changes, next.enlarge()...)
+	next.assignSubsetLevels(changes, v, remote)
+	changes = append(changes, next.widenSubsets()...)
 	next.to = next.headTo
 	next.to.networks = slices.Concat(next.to.networks, slices.Sorted(maps.Keys(next.networks)))
 	return next, changes, left
 }
 
-// choose sets the levels of new backends.
-func (e *endpoint) choose(changes []backendChange, v *store.View, remote func(*api.Task) *item) {
+// assignSubsetLevels sets the subset level of each new backend, which determines how many nodes are told about the backend.
+func (e *endpoint) assignSubsetLevels(changes []backendChange, v *store.View, remote func(*api.Task) *item) {
 	for i := range changes {
 		c := &changes[i]
 		if c.was != nil {
@@ -263,17 +278,17 @@ func (e *endpoint) choose(changes []backendChange, v *store.View, remote func(*a
 		}
 		t, _ := v.Tasks.Get(c.is.task)
 		c.is.level = subsetLevel(t, e.size(), v.Nodes.Len())
-		if r := remote(t); r != nil && r.finishing { // it was one before, as a task that was unhealthy
+		if r := remote(t); r != nil && r.finishing { // The task was a backend before, and was removed while it was unhealthy.
 			c.is.level = min(c.is.level, r.level)
 		}
 		c.itemChange, e.level = newItemChange(nil, c.is), max(e.level, c.is.level)
 	}
 }
 
-// size returns how many backends the endpoint has or is to have.
+// size returns the endpoint's current or desired number of backends, whichever is larger.
 func (e *endpoint) size() int { return max(e.backends.Len(), e.replicas) }
 
-// count adds a backend's networks to those of the endpoint, or takes them away.
+// count adjusts the endpoint's backend count for each of a backend's networks by the given amount.
 func (e *endpoint) count(b *item, by int) {
 	if b == nil {
 		return
@@ -298,8 +313,9 @@ func (e *endpoint) replace(taskID string, was, is *item) backendChange {
 	return c
 }
 
-// enlarge lets more nodes know each backend if few are left.
-func (e *endpoint) enlarge() (changes []backendChange) {
+// widenSubsets lowers the subset levels of the backends when few backends remain, so that more nodes are told
+// about each backend.
+func (e *endpoint) widenSubsets() (changes []backendChange) {
 	highest := highestLevel(e.size())
 	if e.level <= highest {
 		return nil
@@ -320,10 +336,28 @@ func (e *endpoint) enlarge() (changes []backendChange) {
 	return changes
 }
 
-// headOf compiles an endpoint without its backends, and who needs it: every node if it
-// publishes ports, else those on its networks.
+// headOf encodes a service's endpoint without its backends, and returns the nodes that need it: every node if
+// the service publishes ports, otherwise only the nodes on the service's networks.
 func headOf(s *api.Service, v *store.View) (head []byte, to audience, wakes bool) {
-	e := &api.Endpoint{ServiceID: s.ID, ServiceName: s.Spec.Name, Stack: s.Spec.Labels[api.StackLabel], ProxyProtocol: s.Settings().ProxyProtocol, Wake: s.Wake(), HTTP: api.HTTPLabels(s.Spec.Labels), WebPorts: s.WebPorts(), Canary: api.CanaryOf(s.Spec.Labels), Prefer: s.Spec.Labels[api.PreferLabel], Scope: s.Scope(), HostIP: s.Spec.Labels[api.HostIPLabel]}
+	e := &api.Endpoint{
+		ServiceID:     s.ID,
+		ServiceName:   s.Spec.Name,
+		Stack:         s.Spec.Labels[api.StackLabel],
+		ProxyProtocol: s.Settings().ProxyProtocol,
+		Wake:          s.Wake(),
+		HTTP:          api.HTTPLabels(s.Spec.Labels),
+		WebPorts:      s.WebPorts(),
+		Canary:        api.CanaryOf(s.Spec.Labels),
+		Prefer:        s.Spec.Labels[api.PreferLabel],
+		Scope:         s.Scope(),
+		HostIP:        s.Spec.Labels[api.HostIPLabel],
+	}
+	if len(e.HTTP) > 0 {
+		e.Recovery = recoveryOf(s.ID, v)
+	}
+	if s.RouteChange != nil {
+		e.FormerHTTPPort = s.RouteChange.FormerPort
+	}
 	bound := api.HostIPsOf(s.Spec.Labels)
 	for _, p := range s.Endpoint.Ports {
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
@@ -355,6 +389,9 @@ func backendItem(t *api.Task, v *store.View, prefer string) *item {
 	b.Ports, b.BoundPorts = ownPorts(t, v)
 	if l := t.Listening; l != nil && len(l.Closed) > 0 {
 		b.Listening = l
+	}
+	if t.Listening != nil {
+		b.IPv4Only = t.Listening.IPv4Only
 	}
 	if n, ok := v.Nodes.Get(t.NodeID); ok && prefer != "" {
 		b.Zone = n.Label(prefer)

@@ -7,12 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestFilesOfANode: a node gets the secrets of the tasks that it must run, and no
-// others.
+// TestFilesOfANode checks that a node receives the secrets of the tasks that it must run, and no other secrets.
 func TestFilesOfANode(t *testing.T) {
 	s := store.New()
 	put := func(objects ...api.Object) {

@@ -9,11 +9,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestOldLeader: a node has a session with a leader that was replaced, hears of the new one,
-// tells the old one, and stays with the new one although it meets the old one again.
+// TestOldLeader covers a node that has a session with a leader that has been replaced. The node learns about
+// the new leader and informs the old leader. The node must then stay with the new leader, even if it reaches
+// the old leader again.
 func TestOldLeader(t *testing.T) {
 	const oldTerm, newTerm = 3, 1 << 40
 	before, after := newRig(t, nil), newRig(t, nil)
@@ -29,7 +30,7 @@ func TestOldLeader(t *testing.T) {
 
 	var (
 		highest atomic.Uint64
-		found   atomic.Pointer[rig] // the leader that the node finds
+		found   atomic.Pointer[rig] // found is the leader that the node's next lookup returns.
 	)
 	found.Store(before)
 	before.client.cfg.Leader = func(context.Context) (Transport, string, error) {
@@ -50,11 +51,11 @@ func TestOldLeader(t *testing.T) {
 	}
 	before.state(t, "the old leader's state", at(4790))
 
-	highest.Store(newTerm) // as if the new leader had called
+	highest.Store(newTerm) // Act as if the new leader had contacted the node.
 	if by := <-told; !bytes.Equal(by, []byte("new")) {
 		t.Errorf("the old leader was told of %q", by)
 	}
-	<-told // it was tried again
+	<-told // The node has tried the old leader again.
 	if why := before.client.Refused(); !strings.Contains(why, before.web.Listener.Addr().String()) {
 		t.Errorf("no session, because %q", why)
 	}

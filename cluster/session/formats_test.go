@@ -8,9 +8,13 @@ import (
 
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
-		"from-leader": new(leaderFrame),
-		"from-node":   new(nodeFrame),
-		"call-status": new(callStatus),
-		"names":       []string{PathSession, PathCall, LeaderHeader, errorTrailer},
+		"from-leader":      new(leaderFrame),
+		"from-node":        new(nodeFrame),
+		"call-status":      new(callStatus),
+		"candidate":        new(candidate),
+		"identity-request": new(IdentityRequest),
+		"identity-answer":  new(IdentityAnswer),
+		"identity-names":   []string{PathIdentity, candidateHeader, holderHeader},
+		"names":            []string{PathSession, PathCall, LeaderHeader, errorTrailer},
 	})
 }

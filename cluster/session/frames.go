@@ -1,10 +1,10 @@
-// Package session has both ends of the stream between a node and the leader. The
-// node connects; the leader sends the node's complete desired state and then its
-// changes, and the node sends what it observes.
+// Package session implements both ends of the stream between a node and the leader. The node opens the
+// connection. The leader sends the node's complete desired state, followed by changes to that state, and the
+// node reports its observed state.
 //
-// On the wire, a session is a stream of JSON frames, one per line, in both directions;
-// see stream.go. A frame has at most one object, so its size does not depend on
-// the size of the cluster; lists are streamed.
+// On the wire, a session is a stream of JSON frames, one per line, in both directions; see stream.go. A frame
+// contains at most one object, so its size does not depend on the size of the cluster. Lists are streamed as
+// multiple frames.
 package session
 
 import (
@@ -19,33 +19,36 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/leanjson"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/leanjson"
+	"shoal/cluster/lib/secret"
 )
 
-// maxFrame bounds a frame, in bytes. The largest possible object is one raft entry
-// (512 KiB); the rest is for the frame around it.
+// maxFrame is the maximum size of a frame in bytes. The largest possible object is one raft entry (512 KiB).
+// The remaining space is for the frame's own fields.
 const maxFrame = 1 << 20
 
-// Paths of the requests that a node sends.
+// These are the URL paths of the requests that a node sends to the leader.
 const (
 	PathSession = "/shoal/session"
-	PathCall    = "/shoal/session/call/" // followed by the ID of the call
+	PathCall    = "/shoal/session/call/" // The ID of the call is appended to this path.
 )
 
-// LeaderHeader is the header in which a manager that does not lead names the
-// leader: node ID, a space, and host:port.
+// LeaderHeader is the HTTP header in which a follower manager tells a node who the leader is. The value is
+// the leader's node ID, a space, and host:port.
 const LeaderHeader = "Shoal-Leader"
 
-// leaderFrame is a frame from the leader. One field is set.
+// leaderFrame is a frame that the leader sends to a node. Only one field is set in each frame.
 type leaderFrame struct {
-	Welcome      *welcome       `json:",omitempty"`
-	Heartbeat    time.Duration  `json:",omitempty"` // the new heartbeat period
-	Interval     time.Duration  `json:",omitempty"` // with it: see timing
-	Metered      bool           `json:",omitempty"` // with it, too
+	Welcome   *welcome      `json:",omitempty"`
+	Heartbeat time.Duration `json:",omitempty"` // Heartbeat is the new heartbeat period.
+	// Interval is the time between two heartbeats. It is sent together with Heartbeat; see the timing type.
+	Interval time.Duration `json:",omitempty"`
+	// Metered is true if the leader sends heartbeats only in reply to the node's heartbeats, to save traffic
+	// on a metered connection. It is sent together with Heartbeat.
+	Metered      bool           `json:",omitempty"`
 	Beat         bool           `json:",omitempty"`
-	Claim        []byte         `json:",omitempty"` // replaces that of the welcome
+	Claim        []byte         `json:",omitempty"` // Claim replaces the proof of leadership that was sent in the welcome frame.
 	Node         *api.Node      `json:",omitempty"`
 	Trust        *api.Trust     `json:",omitempty"`
 	Revision     *api.Revision  `json:",omitempty"`
@@ -54,62 +57,67 @@ type leaderFrame struct {
 	TaskGone     string         `json:",omitempty"`
 	Network      *api.Network   `json:",omitempty"`
 	NetworkGone  string         `json:",omitempty"`
-	Endpoint     *api.Endpoint  `json:",omitempty"` // without its backends
+	Endpoint     *api.Endpoint  `json:",omitempty"` // The endpoint is sent without its backends.
 	EndpointGone string         `json:",omitempty"`
 	Backend      *backend       `json:",omitempty"`
 	BackendGone  *backendKey    `json:",omitempty"`
 	Remote       *api.Remote    `json:",omitempty"`
 	RemoteGone   string         `json:",omitempty"`
 	GossipKeys   []secret.Bytes `json:",omitempty"`
-	WireGuard    time.Time      `json:",omitzero"` // older WireGuard keys must be replaced
+	WireGuard    time.Time      `json:",omitzero"` // WireGuard keys that are older than this time must be replaced.
 	Proxies      *proxies       `json:",omitempty"`
 	ImageGC      *imageGC       `json:",omitempty"`
-	ImageLimit   *uint64        `json:",omitempty"` // api.NodeState.ImageLimit
-	Console      *string        `json:",omitempty"` // api.NodeState.Console
-	Addresses    *addresses     `json:",omitempty"`
-	Underlay     *api.Underlay  `json:",omitempty"`
-	Peer         *api.Peer      `json:",omitempty"`
-	PeerGone     string         `json:",omitempty"`
-	File         *api.File      `json:",omitempty"`
-	FileGone     string         `json:",omitempty"`
-	Piece        *api.Chunk     `json:",omitempty"`
-	PieceGone    string         `json:",omitempty"`
-	Packed       []byte         `json:",omitempty"` // compressed frames
-	Resume       bool           `json:",omitempty"` // the node has what its digest says; see digest.go
-	Commit       *commit        `json:",omitempty"`
-	Call         *call          `json:",omitempty"`
-	Renewed      *renewal       `json:",omitempty"`
+	// ImageLimit is how many bytes of image data per second the node may send to other nodes.
+	ImageLimit *uint64       `json:",omitempty"`
+	Console    *string       `json:",omitempty"` // Console is the domain at which the node serves the web console.
+	Addresses  *addresses    `json:",omitempty"`
+	Underlay   *api.Underlay `json:",omitempty"`
+	Peer       *api.Peer     `json:",omitempty"`
+	PeerGone   string        `json:",omitempty"`
+	File       *api.File     `json:",omitempty"`
+	FileGone   string        `json:",omitempty"`
+	Piece      *api.Chunk    `json:",omitempty"`
+	PieceGone  string        `json:",omitempty"`
+	Packed     []byte        `json:",omitempty"` // Packed contains several compressed frames.
+	// Resume tells the node that the state described by its digest is still current; see digest.go.
+	Resume  bool     `json:",omitempty"`
+	Commit  *commit  `json:",omitempty"`
+	Call    *call    `json:",omitempty"`
+	Renewed *renewal `json:",omitempty"`
 }
 
-// welcome is the leader's first frame. A complete state follows.
+// welcome is the first frame that the leader sends in a session. The node's complete desired state follows it.
 type welcome struct {
 	ClusterID    string
 	DataPathPort uint32
 	AddrPools    []netip.Prefix
 	Heartbeat    time.Duration
-	Interval     time.Duration `json:",omitempty"` // see timing
+	Interval     time.Duration `json:",omitempty"` // Interval is the time between two heartbeats; see the timing type.
 	Metered      bool          `json:",omitempty"`
-	Features     []api.Feature `json:",omitempty"` // of the leader
-	Term         uint64        `json:",omitempty"` // of raft
-	Claim        []byte        `json:",omitempty"` // proves to others that it leads in that term's epoch
+	Features     []api.Feature `json:",omitempty"` // Features lists the features that the leader supports.
+	Term         uint64        `json:",omitempty"` // Term is the current raft term.
+	// Claim proves to other nodes that the sender is the leader in the epoch of this raft term.
+	Claim []byte `json:",omitempty"`
+	// Ticket identifies this session. The node presents the ticket when it requests its next session.
+	Ticket string `json:",omitempty"`
 }
 
-// task is an assignment without its revision, which is sent separately, once for
-// all tasks.
+// task is a task assignment without its service revision. The revision is sent separately, once for all tasks
+// that use it.
 type task struct {
 	Task         *api.Task
 	RegistryAuth secret.Value              `json:",omitzero"`
 	ClusterAuth  secret.Value              `json:",omitzero"`
 	MountAuths   map[string][]secret.Value `json:",omitempty"`
 	Draining     bool                      `json:",omitempty"`
-	// AllowFrom is nil if its service is gone.
+	// AllowFrom is nil if the task's service has been removed.
 	AllowFrom *string            `json:",omitempty"`
 	Scope     *api.Scope         `json:",omitempty"`
 	Stay      bool               `json:",omitempty"`
 	PullLimit *api.OutboundLimit `json:",omitempty"`
 }
 
-// taskFrame returns the frame for an assignment.
+// taskFrame returns the frame that sends a task assignment to a node.
 func taskFrame(a *api.Assignment) leaderFrame {
 	return leaderFrame{Task: &task{
 		Task: a.Task, RegistryAuth: a.RegistryAuth, ClusterAuth: a.ClusterAuth, MountAuths: a.MountAuths, PullLimit: a.PullLimit,
@@ -117,13 +125,16 @@ func taskFrame(a *api.Assignment) leaderFrame {
 	}}
 }
 
-// proxies are api.NodeState.TrustedProxies.
+// proxies carries the list of trusted HTTP proxies (api.NodeState.TrustedProxies) in a frame from the leader
+// to a node.
 type proxies struct{ Subnets []netip.Prefix }
 
-// addresses are api.NodeState.Addresses.
+// addresses carries the floating IPs that a node holds (api.NodeState.Addresses) in a frame from the leader
+// to the node.
 type addresses struct{ Held []netip.Prefix }
 
-// imageGC is api.NodeState.ImageGC.
+// imageGC carries the disk usage percentage at which a node starts removing unused images
+// (api.NodeState.ImageGC) in a frame from the leader to the node.
 type imageGC struct{ Mark int }
 
 type backend struct {
@@ -133,17 +144,18 @@ type backend struct {
 
 type backendKey struct{ ServiceID, TaskID string }
 
-// commit ends a batch of frames: the state is complete as of Index. Number counts
-// the commits of a session, from 1; the node acknowledges with it.
+// commit ends a batch of frames and tells the node that its state is complete as of the store index Index.
+// Number counts the commits of a session, starting at 1. The node acknowledges a commit by sending back its
+// number.
 type commit struct {
 	Index  uint64
 	Number uint64
-	// Quiet commits remove no backend, and need no acknowledgment.
+	// Quiet is true if the commit removes no load balancer backend and therefore needs no acknowledgment.
 	Quiet bool `json:",omitempty"`
 }
 
-// appendFrame appends the commit's frame. Every node gets one for each change, and encode would look
-// at all fields of a leaderFrame.
+// appendFrame appends the encoded commit frame to b. It encodes by hand for speed, because every node gets a
+// commit for each change, and the generic encode function would inspect all fields of a leaderFrame.
 func (c commit) appendFrame(b []byte) []byte {
 	b = strconv.AppendUint(append(b, `{"Commit":{"Index":`...), c.Index, 10)
 	b = strconv.AppendUint(append(b, `,"Number":`...), c.Number, 10)
@@ -153,8 +165,8 @@ func (c commit) appendFrame(b []byte) []byte {
 	return append(b, "}}\n"...)
 }
 
-// call asks the node to run a method and to send the output in a request to
-// PathCall + ID, or, if it is inline, as an Answer.
+// call asks the node to run a method. The node sends the output in a separate request to PathCall + ID, or in
+// an Answer frame if Inline is set.
 type call struct {
 	ID     string
 	Method string
@@ -162,60 +174,66 @@ type call struct {
 	Inline bool `json:",omitempty"`
 }
 
-// nodeFrame is a frame from the node. One field is set.
+// nodeFrame is a frame that a node sends to the leader. Only one field is set in each frame.
 type nodeFrame struct {
-	Hello    *Hello          `json:",omitempty"`
-	Has      *digest         `json:",omitempty"` // with the first Hello: of an earlier session
-	Beat     bool            `json:",omitempty"`
-	Period   time.Duration   `json:",omitempty"` // the new heartbeat period of the node
-	Interval time.Duration   `json:",omitempty"` // with it: see timing
-	Metered  bool            `json:",omitempty"` // with it, too
-	Report   *api.TaskReport `json:",omitempty"`
-	Answer   *nodeAnswer     `json:",omitempty"`
-	// Applied is the number of a commit that the node has applied: it sends new
-	// connections only to tasks in that state.
+	Hello *Hello `json:",omitempty"`
+	// Has is sent with the first Hello. It is the digest of the state that the node kept from an earlier session.
+	Has    *digest       `json:",omitempty"`
+	Beat   bool          `json:",omitempty"`
+	Period time.Duration `json:",omitempty"` // Period is the new heartbeat period that the node uses.
+	// Interval is the time between two heartbeats. It is sent together with Period; see the timing type.
+	Interval time.Duration `json:",omitempty"`
+	// Metered is true if the node uses the heartbeat mode for metered connections. It is sent together with Period.
+	Metered bool            `json:",omitempty"`
+	Report  *api.TaskReport `json:",omitempty"`
+	Answer  *nodeAnswer     `json:",omitempty"`
+	// Applied is the number of a commit that the node has applied. From then on, the node routes new
+	// connections only to the tasks in that commit's state.
 	Applied uint64 `json:",omitempty"`
-	// Usage has the latest figures of tasks whose service follows its load.
+	// Usage holds the latest resource usage metrics of tasks whose service is autoscaled.
 	Usage   []api.TaskUsage `json:",omitempty"`
-	Clients *clients        `json:",omitempty"` // with the first Hello, and when it has changed
-	// Wake has services without tasks that a client connects to, by ID.
+	Clients *clients        `json:",omitempty"` // Clients is sent with the first Hello, and again whenever it changes.
+	// Wake lists the IDs of services that are scaled to zero and that a client is trying to connect to.
 	Wake []string `json:",omitempty"`
-	// HeldPorts replaces the node's last list.
+	// HeldPorts replaces the list of used ports that the node sent previously.
 	HeldPorts *api.HeldPorts `json:",omitempty"`
 	Renew     *renewal       `json:",omitempty"`
-	// Claim ends the session: it is that of managers that have replaced the leader.
+	// Claim is the proof of leadership from other managers that have replaced this leader. Sending it ends
+	// the session.
 	Claim []byte `json:",omitempty"`
 }
 
-// clients are all services that clients have reached through a node, by ID, or AnyService.
+// clients lists the IDs of all services that clients have connected to through a node, or contains AnyService.
 type clients struct{ Services []string }
 
-// Hello describes a node. It is the first frame, and is sent again after every
-// change.
+// Hello describes a node. It is the first frame that a node sends, and the node sends it again whenever the
+// description changes.
 type Hello struct {
 	Description swarm.NodeDescription
-	Addr        string     // host:port at which other nodes reach its TLS port
-	DataPath    string     // address where tunnels to it end
+	Addr        string     // Addr is the host:port at which other nodes reach this node's TLS port.
+	DataPath    string     // DataPath is the IP address at which tunnels to this node terminate.
 	Second      api.Second `json:",omitzero"`
-	// Networkless is the reason why tasks on this node cannot use networks; "" if
-	// they can.
+	// Networkless is the reason why tasks on this node cannot use networks. It is empty if tasks can use networks.
 	Networkless string        `json:",omitempty"`
 	Features    []api.Feature `json:",omitempty"`
-	// Ranges are addresses that the cluster's networks should not use.
+	// Ranges are IP address ranges that the cluster's networks should not use.
 	Ranges    []api.Range `json:",omitempty"`
 	WireGuard api.WireGuard
-	HostAddrs []api.HostAddr `json:",omitempty"` // see api.Node
+	HostAddrs []api.HostAddr `json:",omitempty"` // HostAddrs lists the IP addresses of the node's interfaces that are up.
 	HeldAddrs []api.HeldAddr `json:",omitempty"`
-	// Endpoints are those of api.NodeUnderlay.
+	// Endpoints are the external addresses of the node's TLS port, at which other nodes of the WireGuard
+	// network may be able to reach it; see api.NodeUnderlay.
 	Endpoints []netip.AddrPort `json:",omitempty"`
-	// EngineError is the reason why the node cannot run tasks; "" if it can.
+	// EngineError is the reason why the node cannot run tasks. It is empty if the node can run tasks.
 	EngineError string `json:",omitempty"`
-	// EngineSilent is the reason why the node should get no new tasks for the
-	// moment; "" if it may.
+	// EngineSilent is the reason why the node should temporarily get no new tasks. It is empty if the node
+	// can accept new tasks.
 	EngineSilent string `json:",omitempty"`
+	// Machine identifies the host.
+	Machine api.Machine `json:",omitzero"`
 }
 
-// nodeBeat is the frame that a leader reads most often.
+// nodeBeat is the encoded heartbeat of a node, which is the frame that the leader reads most often.
 var nodeBeat = []byte(`{"Beat":true}`)
 
 // frameReader reads frames of bounded size.

@@ -19,10 +19,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/link"
-	"shoal/internal/secret"
 )
 
 func TestJudge(t *testing.T) {
@@ -104,7 +104,7 @@ func TestTooMany(t *testing.T) {
 	}
 }
 
-// ward is a heartbeatMonitor for nodes that send heartbeats as the test wants.
+// ward is a test fixture that runs a heartbeatMonitor for fake nodes whose heartbeats the test controls.
 type ward struct {
 	*heartbeatMonitor
 	t      *testing.T
@@ -116,7 +116,7 @@ type ward struct {
 	sure    bool
 	link    link.Link
 	checked []string
-	down    []string // nodes whose sessions were ended
+	down    []string // down lists the nodes whose sessions the monitor has closed.
 }
 
 // Unreachable implements reachability.
@@ -193,8 +193,8 @@ func (w *ward) remove(id string) {
 
 var usual = timing{period: defaultHeartbeat}
 
-// beating sends a node's heartbeats until stop is called: the first after the
-// offset, then ten per period.
+// beating sends a node's heartbeats until stop is called. The first heartbeat is sent after the offset,
+// followed by ten per heartbeat period.
 func (w *ward) beating(id string, offset time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	done := make(chan struct{})
@@ -214,7 +214,7 @@ func (w *ward) beating(id string, offset time.Duration) (stop func()) {
 	return stop
 }
 
-// lost makes gossip find hosts unreachable.
+// lost makes the fake gossip layer report the given hosts as unreachable.
 func (w *ward) lost(ids ...string) { w.lostSince(time.Now(), ids...) }
 
 func (w *ward) lostSince(since time.Time, ids ...string) {
@@ -243,8 +243,8 @@ func (w *ward) after(d time.Duration, want ...string) {
 	}
 }
 
-// TestASwitchDies: ten workers fail at once. Their last heartbeats are spread over
-// the half second before.
+// TestASwitchDies simulates a failed network switch: ten workers fail at once. Their last heartbeats are
+// spread over the preceding half second.
 func TestASwitchDies(t *testing.T) {
 	for name, tt := range map[string]struct {
 		gossip   bool
@@ -274,7 +274,7 @@ func TestASwitchDies(t *testing.T) {
 				}
 				if tt.gossip {
 					time.Sleep(700 * time.Millisecond)
-					for _, id := range ids { // one by one, as gossip does
+					for _, id := range ids { // Report the hosts as unreachable one by one, as gossip does.
 						w.lost(id)
 						w.ready.Notify()
 						time.Sleep(50 * time.Millisecond)
@@ -287,7 +287,8 @@ func TestASwitchDies(t *testing.T) {
 				if !w.partitioned() {
 					t.Error("not partitioned while the leader holds")
 				}
-				// Without heartbeats, removing the lost nodes ends the hold.
+				// Even if no heartbeats return, removing the lost nodes makes the leader resume marking nodes
+				// as DOWN.
 				for _, id := range ids[:8] {
 					w.remove(id)
 				}
@@ -300,8 +301,9 @@ func TestASwitchDies(t *testing.T) {
 	}
 }
 
-// TestSeveralAgree: if several nodes agree that a host is lost, it is DOWN a little more than
-// a heartbeat after its last answer. If a switch died, none is.
+// TestSeveralAgree checks that a node is marked DOWN slightly more than one heartbeat after its last response
+// if several nodes agree that its host is unreachable. If many hosts fail at once, as when a network switch
+// fails, no node is marked DOWN.
 func TestSeveralAgree(t *testing.T) {
 	for _, tt := range []struct {
 		workers, die int
@@ -310,7 +312,7 @@ func TestSeveralAgree(t *testing.T) {
 		t.Run(fmt.Sprint(tt.die, " of ", tt.workers), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := watch(t, tt.workers)
-				w.mu.Lock() // the monitor is running
+				w.mu.Lock() // The lock is needed because the monitor is already running.
 				w.sure = true
 				w.mu.Unlock()
 				w.beating("m0", 0)
@@ -329,7 +331,7 @@ func TestSeveralAgree(t *testing.T) {
 				}
 				slices.Sort(ids)
 				time.Sleep(100 * time.Millisecond)
-				since := time.Now() // of the probes, which take half a second
+				since := time.Now() // This is the start time of the probes, which take half a second.
 				time.Sleep(500 * time.Millisecond)
 				for _, id := range ids {
 					w.lostSince(since, id)
@@ -347,7 +349,7 @@ func TestSeveralAgree(t *testing.T) {
 	}
 }
 
-// TestFewDie: a few failed nodes are declared DOWN on time, not a heartbeat later.
+// TestFewDie checks that a small number of failed nodes are marked DOWN on time, not one heartbeat later.
 func TestFewDie(t *testing.T) {
 	for _, tt := range []struct {
 		workers int
@@ -355,7 +357,7 @@ func TestFewDie(t *testing.T) {
 	}{
 		{1, []string{"w1"}},
 		{2, []string{"w1"}},
-		{2, []string{"w1", "w2"}}, // two are never too many
+		{3, []string{"w1", "w2"}}, // Two failed nodes never count as a network partition while the leader still reaches another node.
 		{4, []string{"w1", "w2"}},
 		{9, []string{"w1", "w2", "w3"}},
 	} {
@@ -380,7 +382,7 @@ func TestFewDie(t *testing.T) {
 	}
 }
 
-// TestOneAfterTheOther: three of five nodes that fail far apart are declared DOWN.
+// TestOneAfterTheOther checks that three of five nodes are all marked DOWN if they fail a long time apart.
 func TestOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 4)
@@ -401,8 +403,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// TestOneAtATimeButSoon: a node that fails soon after others counts as having
-// failed with them.
+// TestOneAtATimeButSoon checks that a node that fails soon after other nodes counts as part of the same mass failure.
 func TestOneAtATimeButSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 5)
@@ -425,13 +426,13 @@ func TestOneAtATimeButSoon(t *testing.T) {
 		w.after(3*time.Second, "w1", "w2")
 		die("w3")
 		w.after(5*time.Second, "w1", "w2")
-		w.remove("w1") // one of five is lost for good
+		w.remove("w1") // One of the five workers is removed permanently.
 		w.after(time.Second, "w1", "w2", "w3")
 	})
 }
 
-// TestNobodyToWaitFor: nodes that left, and are DOWN already, or were removed do
-// not count among those that became silent together.
+// TestNobodyToWaitFor checks that nodes that have left the cluster and are already DOWN, or that were
+// removed, do not count toward a mass failure.
 func TestNobodyToWaitFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 5)
@@ -444,7 +445,7 @@ func TestNobodyToWaitFor(t *testing.T) {
 		w.after(10 * time.Second)
 		for _, id := range []string{"w1", "w5"} {
 			stops[id]()
-			w.put(id, swarm.NodeStateDown) // as leaving does
+			w.put(id, swarm.NodeStateDown) // Leaving the cluster marks a node as DOWN in the same way.
 		}
 		stops["w2"]()
 		w.remove("w2")
@@ -453,21 +454,21 @@ func TestNobodyToWaitFor(t *testing.T) {
 		w.lost("w3")
 		w.ready.Notify()
 		w.after(1501*time.Millisecond, "w3")
-		w.after(30*time.Second, "w1", "w3", "w5") // their sessions end too
+		w.after(30*time.Second, "w1", "w3", "w5") // The sessions of the nodes that left are closed as well.
 		if n := w.logs.FilterMessage("node is down").Len(); n != 1 {
 			t.Errorf("%d nodes were said to be down", n)
 		}
-		w.beating("w1", 0) // it comes back, and its Hello is not stored yet
+		w.beating("w1", 0) // The node comes back, but its Hello message is not stored yet.
 		w.after(5*time.Second, "w1", "w3", "w5")
 		w.put("w1", swarm.NodeStateReady)
 		w.after(30*time.Second, "w1", "w3", "w5")
 	})
 }
 
-// slow is a proposer whose writes take time.
+// slow is a fake Raft proposer whose writes take a configurable time.
 type slow struct {
 	store *store.Store
-	takes atomic.Int64 // nanoseconds
+	takes atomic.Int64 // The duration of each write, in nanoseconds.
 
 	mu    sync.Mutex
 	index uint64
@@ -481,9 +482,9 @@ func (s *slow) Apply(_ context.Context, data []byte) error {
 	return s.store.Apply(s.index, data)
 }
 
-// TestASlowWrite: a slow write must not look like a suspended manager. Nodes that
-// are silent meanwhile are DOWN on time, and nodes that send something again are
-// not.
+// TestASlowWrite checks that a slow store write is not mistaken for a suspended manager process. Nodes that
+// send no heartbeats during the write are marked DOWN on time, and nodes that resume sending are not marked
+// DOWN.
 func TestASlowWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 9)
@@ -498,28 +499,28 @@ func TestASlowWrite(t *testing.T) {
 		stops["w1"]()
 		time.Sleep(2 * time.Second)
 		stops["w2"]()
-		time.Sleep(15*time.Second + 100*time.Millisecond) // the write for w1 began 2 s ago
+		time.Sleep(15*time.Second + 100*time.Millisecond) // The write that marks w1 as DOWN began 2 seconds ago.
 		synctest.Wait()
 		if got := w.isDown(); len(got) != 0 {
 			t.Fatalf("%v are down already", got)
 		}
 		w.after(time.Second, "w1")
 		w.after(3*time.Second, "w1", "w2")
-		if n := w.logs.FilterMessageSnippet("held up").Len(); n != 0 {
+		if n := w.logs.FilterMessageSnippet("suspended or starved of CPU").Len(); n != 0 {
 			t.Errorf("it was said %d times that this manager was held up", n)
 		}
 	})
 }
 
-// TestManyNodesNeedLonger: after a leader is lost, the last of thousands of nodes connect to
-// the next one long after the time that a few would have. None of them is DOWN.
+// TestManyNodesNeedLonger covers a leader change in a cluster with thousands of nodes. The last nodes connect
+// to the new leader much later than they would in a small cluster, and must not be marked DOWN.
 func TestManyNodesNeedLonger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const nodes = 3000
 		w := watch(t, nodes)
 		synctest.Wait()
 		late := grace(defaultHeartbeat, nodes)
-		time.Sleep(6 * time.Second) // until they notice
+		time.Sleep(6 * time.Second) // Wait until the nodes notice that the leader is gone.
 		for i := range nodes {
 			w.recordHeartbeat(fmt.Sprint("w", i+1), usual)
 			time.Sleep(late / nodes / 2)
@@ -533,7 +534,7 @@ func TestManyNodesNeedLonger(t *testing.T) {
 	})
 }
 
-// TestALeaderThatSaysNothing: a node looks for another one.
+// TestALeaderThatSaysNothing checks that a node looks for another leader if the leader sends nothing in the session.
 func TestALeaderThatSaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		attempts := 0
@@ -553,7 +554,7 @@ func TestALeaderThatSaysNothing(t *testing.T) {
 	})
 }
 
-// mute agrees to open a session and then says nothing.
+// mute is a fake leader transport that accepts a session and then sends nothing.
 type mute struct{ attempts *int }
 
 func (mute) RoundTrip(*http.Request) (*http.Response, error) { return nil, errors.New("not used") }
@@ -565,8 +566,8 @@ func (m mute) Upgrade(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: node}, nil
 }
 
-// TestALargeFrameOnASlowLink: a leader that is sending is not silent, however long one frame
-// takes.
+// TestALargeFrameOnASlowLink checks that a node does not time out its session while the leader is still
+// sending data, no matter how long a single frame takes.
 func TestALargeFrameOnASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, leader := net.Pipe()
@@ -592,7 +593,7 @@ func TestALargeFrameOnASlowLink(t *testing.T) {
 			leaderFrame{Node: &api.Node{Meta: api.Meta{ID: "n1"}}},
 			leaderFrame{Piece: &api.Chunk{Meta: api.Meta{ID: "p"}, Data: secret.NewBytes(make([]byte, size))}},
 			leaderFrame{Commit: &commit{Number: 1}})
-		for part := range slices.Chunk(state, 10<<10) { // 100 KB/s
+		for part := range slices.Chunk(state, 10<<10) { // Send the data at 100 KB/s.
 			if _, err := leader.Write(part); err != nil {
 				t.Fatalf("the node gave up: %v", err)
 			}
@@ -604,7 +605,7 @@ func TestALargeFrameOnASlowLink(t *testing.T) {
 	})
 }
 
-// pipe is a transport whose only connection is a session.
+// pipe is a fake transport that provides one existing connection for a session.
 type pipe struct{ net.Conn }
 
 func (pipe) RoundTrip(*http.Request) (*http.Response, error) { return nil, errors.New("not used") }
@@ -613,8 +614,8 @@ func (p pipe) Upgrade(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: p.Conn}, nil
 }
 
-// TestDaemonAway: a node whose daemon is away is DOWN, but its host is known to answer
-// until gossip loses that, too.
+// TestDaemonAway checks that a node whose daemon has stopped is marked DOWN, but that its host counts as
+// reachable until gossip also reports the host as unreachable.
 func TestDaemonAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 1)
@@ -637,8 +638,8 @@ func TestDaemonAway(t *testing.T) {
 	})
 }
 
-// TestALeaderThatIsSlow: as long as nodes connect to a new leader, however slowly, those that
-// have not are not DOWN.
+// TestALeaderThatIsSlow checks that as long as nodes keep connecting to a new leader, however slowly, the
+// nodes that have not connected yet are not marked DOWN.
 func TestALeaderThatIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const nodes = 30
@@ -653,11 +654,11 @@ func TestALeaderThatIsSlow(t *testing.T) {
 	})
 }
 
-// TestAPoolIsReclaimed: six workers with shoal.remove-after fail at once.
+// TestAPoolIsReclaimed covers six workers with the label shoal.remove-after that fail at the same time.
 func TestAPoolIsReclaimed(t *testing.T) {
 	pool := []string{"w1", "w2", "w3", "w4", "w5", "w6"}
 	for name, tt := range map[string]struct {
-		stay, die []string // other workers
+		stay, die []string // The workers outside the pool that keep running (stay) and that also fail (die).
 		want      []string
 	}{
 		"another node is heard":     {stay: []string{"w7"}, want: pool},

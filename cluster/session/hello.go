@@ -11,16 +11,15 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// leavingTime is how long a node may still have a session after it has said that it leaves. One
-// that sends a Hello later has crashed before it left, and is a member again.
+// leavingTime is how long a node may still have a session after announcing that it is leaving the cluster. A
+// node that sends a Hello later than that crashed before it finished leaving, and becomes a member again.
 const leavingTime = 10 * time.Second
 
-// hello stores a node's description, and that it is READY, or DOWN if its engine is
-// gone.
+// hello stores a node's description and marks the node READY, or DOWN if its Docker Engine is unavailable.
 func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h *Hello) error {
 	status := swarm.NodeStatus{State: swarm.NodeStateReady, Message: h.EngineSilent, Addr: host(h.Addr)}
 	if h.EngineError != "" {
@@ -33,16 +32,20 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		if !ok {
 			return fmt.Errorf("node %s is not a member of this cluster", nodeID)
 		}
-		// Not DownSince: a node without an engine is DOWN before it leaves.
-		if since := time.Since(n.UpdatedAt); n.Status.Message == api.NodeLeft && since >= 0 && since < leavingTime {
-			return errors.New("it is leaving the swarm")
+		// Use UpdatedAt rather than DownSince, because a node whose Docker Engine is unavailable is already
+		// DOWN before it leaves.
+		if since := time.Since(n.UpdatedAt); n.HasLeft() && since >= 0 && since < leavingTime {
+			return errors.New("the node is leaving the swarm")
 		}
 		next := api.Clone(n)
 		if h.Description.Hostname != "" {
 			next.Description = h.Description
 		}
-		next.Description.TLSInfo = h.Description.TLSInfo // valid even if the rest is empty because the engine is gone
+		// TLSInfo is valid even if the rest of the description is empty because Docker Engine is unavailable.
+		next.Description.TLSInfo = h.Description.TLSInfo
+		setMachine(&tx.View, n, next, h)
 		next.SetStatus(status, time.Now())
+		next.SetReason(api.ReasonNoEngine)
 		next.NoEngine = status.Message != ""
 		next.Addr, next.Networkless, next.Ranges, next.Features = h.Addr, h.Networkless, h.Ranges, h.Features
 		next.HostAddrs, next.HeldAddrs = h.HostAddrs, h.HeldAddrs
@@ -57,14 +60,15 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		return tx.Put(next)
 	})
 	if err != nil {
-		return fmt.Errorf("note that node %s is %s: %w", nodeID, status.State, err)
+		return fmt.Errorf("mark node %s as %s: %w", nodeID, status.State, err)
 	}
-	p.recordHeartbeat(nodeID, r) // no frame of the node was read during the write
+	p.recordHeartbeat(nodeID, r) // Record a heartbeat again, because no frames from the node were read during the store write.
 	if !changed {
 		return nil
 	}
-	p.conflicts.index(nodeID) // at once: the next Hello of another node may come before the feed is read
-	p.log.Info("node reported", zap.String("node", nodeID), zap.String("state", string(status.State)), zap.String("message", status.Message))
+	// Update the index immediately, because another node's Hello may arrive before the store's change feed is read.
+	p.conflicts.index(nodeID)
+	p.log.Info("node reported its status", zap.String("node", nodeID), zap.String("state", string(status.State)), zap.String("message", status.Message))
 	if conflict != "" {
 		p.conflicts.logConflict(nodeID, conflict)
 	}

@@ -7,10 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestHelloWhileLeaving: what a node reports last does not undo its leaving, which "node rm" waits for.
+// TestHelloWhileLeaving checks that a late Hello message from a leaving node does not undo the "left" status,
+// which "node rm" waits for.
 func TestHelloWhileLeaving(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 2)
@@ -27,7 +28,8 @@ func TestHelloWhileLeaving(t *testing.T) {
 	})
 }
 
-// TestHelloWhileLeavingWithoutEngine: that also holds for a node that was DOWN long before it left.
+// TestHelloWhileLeavingWithoutEngine checks that a late Hello message does not undo the "left" status of a
+// node that was DOWN, without an engine, long before it left.
 func TestHelloWhileLeavingWithoutEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, h := watch(t, 2), &Hello{EngineError: "no engine"}

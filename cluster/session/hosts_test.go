@@ -10,12 +10,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
-// lossy reports all hosts as reachable or all as unreachable.
+// lossy is a fake gossip layer that reports either all hosts as reachable or all hosts as unreachable.
 type lossy struct {
 	allThere
 	gone atomic.Bool
@@ -32,8 +32,8 @@ func (h *lossy) Lost(string) (since time.Time, sure bool) {
 }
 func (h *lossy) Watch() (<-chan struct{}, func()) { return h.news, func() {} }
 
-// TestALostHostIsNoticed: a silent node is DOWN as soon as gossip finds its host
-// unreachable, not at the server's next check.
+// TestALostHostIsNoticed checks that a node that sends no heartbeats is marked DOWN as soon as gossip reports
+// its host as unreachable, not only at the leader's next periodic check.
 func TestALostHostIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := store.New()

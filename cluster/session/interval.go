@@ -2,68 +2,68 @@ package session
 
 import "time"
 
-// timing is how often both ends of a session send heartbeats.
+// timing describes how often both ends of a session send heartbeats.
 type timing struct {
-	// period is the cluster's heartbeat period, which determines how long a node may be
-	// silent.
+	// period is the cluster's heartbeat period, which determines how long a node may be silent before it is
+	// declared DOWN.
 	period time.Duration
-	// longer is the interval between two heartbeats if it is longer than usual, else 0.
+	// longer is the heartbeat interval if the interval is longer than the default, and 0 otherwise.
 	longer time.Duration
-	// metered is set if the leader only answers the node's heartbeats; see metered.go.
+	// metered is true if the leader sends heartbeats only in reply to the node's heartbeats; see metered.go.
 	metered bool
 }
 
-// sessionLosses is how often in a row a packet of a session may be lost. Waiting that long costs
-// little, as gossip finds a lost host earlier.
+// sessionLosses is how many consecutive losses of a packet a session tolerates. Waiting for that many
+// retransmissions costs little, because gossip detects a failed host sooner.
 const sessionLosses = 5
 
-// beatsPerPeriod is how many heartbeats a node usually sends per heartbeat period of the
-// cluster. Several in it detect a silence early.
+// beatsPerPeriod is how many heartbeats a node normally sends during one heartbeat period of the cluster.
+// Sending several per period lets a failure be detected early.
 const beatsPerPeriod = 10
 
 // interval returns the time between two heartbeats.
 func (t timing) interval() time.Duration { return max(t.longer, t.period/beatsPerPeriod) }
 
-// patience returns how long a node waits for a sign of the leader before it looks for
-// another one. A false alarm only costs a reconnection.
-func (t timing) patience() time.Duration {
+// leaderTimeout returns how long a node waits for a frame from the leader before it looks for a new leader. A
+// false alarm costs only a reconnection.
+func (t timing) leaderTimeout() time.Duration {
 	if t.metered {
 		return t.longer + MaxMissedPeriods*t.period
 	}
-	return max(leaderPatience*t.period/beatsPerPeriod, leaderPatience/2*t.longer)
+	return max(maxMissedLeaderHeartbeats*t.period/beatsPerPeriod, maxMissedLeaderHeartbeats/2*t.longer)
 }
 
-// leaderPatience is how many of the leader's heartbeats may be missing; half as many if
-// they are rare.
-const leaderPatience = 6
+// maxMissedLeaderHeartbeats is how many of the leader's heartbeats a node may miss before it reconnects. The limit is
+// halved if the heartbeat interval has been lengthened.
+const maxMissedLeaderHeartbeats = 6
 
-// A leader of many nodes would be busy with heartbeats alone, so they become rarer.
+// In a large cluster, heartbeats alone would keep the leader busy, so the heartbeat interval is lengthened.
 const (
-	usualInterval = 800 // nodes up to which heartbeats come as usual
-	maxSlowdown   = 4
+	maxNodesAtNormalInterval = 800 // Clusters with up to this many nodes use the normal heartbeat interval.
+	maxSlowdown              = 4
 )
 
-// slowdown returns how many times rarer heartbeats are with a number of sessions. It
-// changes back later than it changed, as each change is sent to all nodes.
+// slowdown returns the factor by which the heartbeat interval is lengthened for the given number of sessions.
+// It uses hysteresis, because each change of the factor must be sent to all nodes.
 func slowdown(now, sessions int) int {
-	for now < maxSlowdown && sessions > usualInterval*now {
+	for now < maxSlowdown && sessions > maxNodesAtNormalInterval*now {
 		now *= 2
 	}
-	for now > 1 && sessions < usualInterval*now/4 {
+	for now > 1 && sessions < maxNodesAtNormalInterval*now/4 {
 		now /= 2
 	}
 	return now
 }
 
-// connectTime is what each node adds to the time that all need to connect to a new leader.
+// connectTime is the time that each node adds to the total time that all nodes need to connect to a new leader.
 const connectTime = 5 * time.Millisecond
 
-// grace returns how much longer than usual nodes may be silent after a change of leaders:
-// with many of them, the last ones notice late and wait for the others.
+// grace returns the extra time for which nodes may be silent after a leader change. In a large cluster, some
+// nodes notice the change late and must wait while other nodes connect.
 func grace(period time.Duration, nodes int) time.Duration {
 	d := time.Duration(nodes) * connectTime
 	if n := slowdown(1, nodes); n > 1 {
-		d += timing{period: period, longer: time.Duration(n) * period / beatsPerPeriod}.patience()
+		d += timing{period: period, longer: time.Duration(n) * period / beatsPerPeriod}.leaderTimeout()
 	}
 	return d
 }
@@ -73,7 +73,7 @@ func (c *conn) timing() timing {
 	return c.server.slowed(timingOf(c.server.cfg.Store.View(), c.nodeID, c.server.heartbeat()))
 }
 
-// slowed returns a timing for the present number of sessions.
+// slowed returns the heartbeat timing adjusted for the current number of sessions.
 func (s *Server) slowed(t timing) timing {
 	if n := s.slowdown.Load(); n > 1 && !t.metered {
 		t.longer = t.interval() * time.Duration(n)
@@ -81,7 +81,7 @@ func (s *Server) slowed(t timing) timing {
 	return t
 }
 
-// countSessions adapts the heartbeats to their number. The caller holds s.mu.
+// countSessions adjusts the heartbeat interval to the number of sessions. The caller must hold s.mu.
 func (s *Server) countSessions() {
 	s.slowdown.Store(int64(slowdown(max(1, int(s.slowdown.Load())), len(s.sessions))))
 }

@@ -7,28 +7,30 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/tidwall/btree"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// What several nodes need (peers, remote tasks, endpoints) is compiled and encoded once
-// for all of them. The journal lists what changed, one round after the other, and each
-// session reads on from where it is: a change costs the leader one encoding, and one
-// copy for each node that needs it.
+// State that several nodes need (peers, remote tasks and endpoints) is computed and encoded once for all
+// nodes. The journal lists the changes as a sequence of rounds, and each session continues reading from its
+// own position. A change therefore costs the leader one encoding, plus one copy for each node that needs the
+// change.
 
-// shared is what several nodes need, as of a view.
+// shared is the state that several nodes need, as of one view of the store.
 type shared struct {
-	peers *btree.Map[string, *item] // by node ID
-	// remotes are by network ID, NUL, and ID of the task or attachment. Those that nodes need
-	// whatever their networks are under "" as well.
+	peers *btree.Map[string, *item] // peers is keyed by node ID.
+	// remotes is keyed by the network ID, a NUL byte, and the ID of the task or container attachment. Entries
+	// that nodes need regardless of their networks are also stored under the empty network ID.
 	remotes   *btree.Map[string, *item]
 	endpoints endpoints
-	// restricted are the networks on which remotes name their service.
+	// restricted is the set of networks with allow-from restrictions. On these networks, each remote task
+	// entry includes the identity of its service.
 	restricted map[string]bool
 }
 
-// advance returns what nodes need as of a view, what changed since s, and the tasks that
-// are backends no longer.
+// advance returns the shared state as of the given store view, the changes relative to s, and the IDs of the
+// tasks that are no longer load balancer backends.
 func (s shared) advance(v *store.View, dirty []store.Dirty, all bool) (next shared, changes []change, left []string) {
 	if all || s.peers == nil {
 		return sharedOf(v), nil, nil
@@ -81,7 +83,7 @@ func (s shared) advance(v *store.View, dirty []store.Dirty, all bool) (next shar
 			task(t.ID, t)
 		}
 	}
-	for _, id := range left { // perhaps because their service is gone
+	for _, id := range left { // These tasks are no longer backends, possibly because their service was removed.
 		if t, ok := v.Tasks.Get(id); ok {
 			task(id, t)
 		}
@@ -89,7 +91,7 @@ func (s shared) advance(v *store.View, dirty []store.Dirty, all bool) (next shar
 	return next, changes, left
 }
 
-// sharedOf compiles everything.
+// sharedOf computes the complete shared state from a view of the store.
 func sharedOf(v *store.View) shared {
 	s := shared{peers: new(btree.Map[string, *item]), remotes: new(btree.Map[string, *item])}
 	for n := range v.Nodes.All() {
@@ -100,8 +102,10 @@ func sharedOf(v *store.View) shared {
 	for t := range v.Tasks.All() {
 		i := remoteOfTask(t, v, s.restricted)
 		if s.endpoints.backend(t) == nil && i != nil {
-			i.finish(t, v, s.endpoints.formerBackend(t, v), nil) // an earlier leader may have seen it serve
-			s.endpoints.divide(t.ServiceID, i.level)             // perhaps no other task is left
+			i.finish(t, v, s.endpoints.formerBackend(t, v), nil) // The task may have been serving traffic under a previous leader.
+			// Record here that only a subset of the nodes knows this task, because the service may have no
+			// other task that would cause this to be recorded.
+			s.endpoints.markLarge(t.ServiceID, i.level)
 		}
 		s.setRemote(t.ID, i)
 	}
@@ -131,12 +135,18 @@ func (s shared) updatePeer(v *store.View, id string) *itemChange {
 }
 
 func peerItem(n *api.Node) *item {
-	p := api.Peer{NodeID: n.ID, Hostname: n.Description.Hostname, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, Down: n.Status.State == swarm.NodeStateDown}
-	p.DataPath, _ = netip.ParseAddr(n.DataPath) // a node that has not reported it has no tunnel yet
-	p.Second, p.WireGuard, p.Networkless = n.Second, n.WireGuard, n.Networkless != ""
+	p := api.Peer{
+		NodeID:   n.ID,
+		Hostname: n.Description.Hostname,
+		Addr:     n.Addr,
+		Manager:  n.Role == swarm.NodeRoleManager,
+		Down:     n.Status.State == swarm.NodeStateDown,
+	}
+	p.DataPath, _ = netip.ParseAddr(n.DataPath) // A node that has not reported its data path address has no tunnel yet.
+	p.Second, p.WireGuard, p.Networkless = n.Second, n.WireGuard, n.NeverHasNetworks()
 	if n.Conflicts.SharesAddress {
 		p.WireGuard = api.WireGuard{Error: api.SharedAddress}
 	}
-	p.Underlay, p.Relay, p.Metered = n.Underlay, n.Spec.Labels[api.RelayLabel] == "true", isMetered(n)
+	p.Underlay, p.Relay, p.Metered = n.Underlay, parse.IsTrue(n.Spec.Labels[api.RelayLabel]), isMetered(n)
 	return &item{to: audience{everywhere: true, except: n.ID}, data: encode(leaderFrame{Peer: &p})}
 }

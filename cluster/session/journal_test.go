@@ -18,12 +18,12 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// wholeEndpoint compiles an endpoint from nothing.
+// wholeEndpoint builds a service's endpoint from scratch, as a reference for the incremental code.
 func wholeEndpoint(s *api.Service, v *store.View) *api.Endpoint {
 	e := &api.Endpoint{ServiceID: s.ID, ServiceName: s.Spec.Name, Stack: s.Spec.Labels[api.StackLabel]}
 	e.ProxyProtocol, e.Prefer = s.Settings().ProxyProtocol, s.Spec.Labels[api.PreferLabel]
@@ -53,7 +53,7 @@ func wholeEndpoint(s *api.Service, v *store.View) *api.Endpoint {
 	return e
 }
 
-// needed reports whether a node with these networks needs an endpoint.
+// needed reports whether a node with the given networks needs a service's endpoint.
 func needed(e *api.Endpoint, networks map[string]*api.Network) bool {
 	var on []string
 	for _, vip := range e.VIPs {
@@ -70,7 +70,7 @@ func needed(e *api.Endpoint, networks map[string]*api.Network) bool {
 	return len(e.Ports) > 0 || slices.ContainsFunc(on, func(id string) bool { return networks[id] != nil })
 }
 
-// wholeState compiles all that a node needs from nothing.
+// wholeState builds the complete state that a node needs from scratch, as a reference for the incremental code.
 func wholeState(v *store.View, nodeID string, now tables, restricted map[string]bool) *api.NodeState {
 	s := ownState(v, nodeID, now)
 	s.Endpoints, s.Remotes, s.Peers = map[string]*api.Endpoint{}, map[string]*api.Remote{}, map[string]api.Peer{}
@@ -96,14 +96,14 @@ func wholeState(v *store.View, nodeID string, now tables, restricted map[string]
 			continue
 		}
 		p := api.Peer{NodeID: n.ID, Hostname: n.Description.Hostname, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, Down: n.Status.State == swarm.NodeStateDown}
-		p.DataPath, _ = netip.ParseAddr(n.DataPath) // a node that has not reported it yet has no tunnel
+		p.DataPath, _ = netip.ParseAddr(n.DataPath) // A node that has not reported its data path address yet has no tunnel.
 		p.WireGuard, p.Networkless = n.WireGuard, n.Networkless != ""
 		s.Peers[n.ID] = p
 	}
 	return s
 }
 
-// drawChange draws one change of a small cluster: what it changes may exist or not.
+// drawChange makes one random change to a small cluster. The affected object may or may not exist already.
 func drawChange(t *rapid.T, tx *store.Tx) error {
 	pick := func(what string, of ...string) string { return rapid.SampledFrom(of).Draw(t, what) }
 	network := func() string { return pick("network", "net1", "net2", "net3") }
@@ -134,7 +134,7 @@ func drawChange(t *rapid.T, tx *store.Tx) error {
 		s := &api.Service{Meta: api.Meta{ID: pick("service", "s1", "s2")}, RegistryAuth: secret.New(pick("auth", "", "x"))}
 		s.Spec.Name, s.Spec.Labels = s.ID, allowFrom()
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: pick("image", "a.example/x", "b.example/x")}
-		if rapid.Bool().Draw(t, "has logins") { // not from an earlier release
+		if rapid.Bool().Draw(t, "has logins") { // Services stored by earlier releases have no credentials per registry.
 			s.Previous = &swarm.ServiceSpec{}
 			s.Previous.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "a.example/x"}
 			s.SetRegistryAuths(map[string]secret.Value{"a.example": secret.New(pick("login", "", "y")), "b.example": secret.New("z")})
@@ -184,7 +184,8 @@ func drawChange(t *rapid.T, tx *store.Tx) error {
 		task.Unhealthy = rapid.IntRange(0, 5).Draw(t, "unhealthy") == 0
 		o = task
 	}
-	if o.GetMeta().ID != "net3" && rapid.IntRange(0, 6).Draw(t, "delete") == 0 { // tasks have it as long as they live
+	// Never delete net3, because tasks stay attached to it for their whole lifetime.
+	if o.GetMeta().ID != "net3" && rapid.IntRange(0, 6).Draw(t, "delete") == 0 {
 		if err := tx.Delete(o.Kind(), o.GetMeta().ID); err == nil {
 			return nil
 		}
@@ -192,8 +193,8 @@ func drawChange(t *rapid.T, tx *store.Tx) error {
 	return tx.Put(o)
 }
 
-// taskNumber returns one of a few tasks, or the ID for a new one in its place. No two tasks
-// ever have the same ID: nodes rely on it, as a task never changes its service.
+// taskNumber returns the task with the number n or, if there is no such task, a fresh ID for it. Task IDs are
+// never reused, because nodes rely on a task ID always belonging to the same service.
 func taskNumber(tx *store.Tx, n int) (*api.Task, string) {
 	prefix := fmt.Sprintf("t%d.", n)
 	for t := range tx.Tasks.All() {
@@ -204,10 +205,10 @@ func taskNumber(tx *store.Tx, n int) (*api.Task, string) {
 	return nil, fmt.Sprint(prefix, tx.Index)
 }
 
-// inSubsets reduces what the store says to what a node has of it that may lack some of the
-// tasks behind published ports. It fails if the node lacks something that it needs. last is
-// its state before, nil after it has connected again, and paused are the tasks that have not
-// served all the time since.
+// inSubsets reduces the expected state to what a node really has, because a node may know only a subset of
+// the tasks behind published ports. The test fails if the node is missing something that it needs. The
+// argument last is the node's previous state, or nil after a reconnect. The argument paused lists the tasks
+// that stopped serving at some point since that state.
 func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read time.Time, before, now *reader, restricted, paused map[string]bool) {
 	near := func(s *api.NodeState, on []api.Attachment) bool {
 		return s != nil && slices.ContainsFunc(on, func(at api.Attachment) bool {
@@ -232,7 +233,7 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 			continue
 		}
 		svc, _ := v.Services.Get(id)
-		same := last != nil && svc.CreatedAt.Before(read) // and not another service with its ID
+		same := last != nil && svc.CreatedAt.Before(read) // The creation time rules out a new service that reuses the ID.
 		knew := same && last.Endpoints[id] != nil && !near(last, on(last.Endpoints[id])) && !before.reachable(id)
 		e.Backends = slices.DeleteFunc(e.Backends, func(b api.Backend) bool {
 			switch {
@@ -246,7 +247,7 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 			return true
 		})
 	}
-	by := func(s *api.NodeState, id string) *api.Endpoint { // that it serves
+	by := func(s *api.NodeState, id string) *api.Endpoint { // by returns the endpoint that has the given task as a backend.
 		for _, e := range s.Endpoints {
 			if e.Serves(id) {
 				return e
@@ -260,7 +261,7 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 		}
 		if got.Remotes[id] != nil {
 			if !restricted["net3"] {
-				r.Service = got.Remotes[id].Service // its client may be anybody on the ingress network
+				r.Service = got.Remotes[id].Service // The task's clients may be anywhere on the ingress network.
 			}
 			continue
 		}
@@ -273,7 +274,7 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 	}
 }
 
-// notePauses adds the backends of a node's state that do not serve now, such as unhealthy ones.
+// notePauses adds to paused the backends in a node's state that are currently not serving, such as unhealthy tasks.
 func notePauses(v *store.View, state *api.NodeState, paused map[string]bool) {
 	for id, e := range state.Endpoints {
 		svc, ok := v.Services.Get(id)
@@ -285,8 +286,9 @@ func notePauses(v *store.View, state *api.NodeState, paused map[string]bool) {
 	}
 }
 
-// TestJournal plays random histories of a cluster. Nodes that read the journal now and
-// then, some from the beginning and some from later on, have what the store says.
+// TestJournal generates random histories of a cluster. Nodes read the leader's journal of changes at random
+// times, some from the beginning and some from a later point. Each node must end up with the state that is in
+// the store.
 func TestJournal(t *testing.T) {
 	resumed := false
 	many, known := subsetNodes, knownToAll
@@ -316,17 +318,17 @@ func TestJournal(t *testing.T) {
 			sent   subscription
 			has    *assembly
 			last   *api.NodeState
-			read   time.Time       // the last time
-			paused map[string]bool // backends of last
+			read   time.Time       // The time when the node last read the journal.
+			paused map[string]bool // The backends in the node's last state that have stopped serving at some point since.
 		}
 		sessions := map[string]*session{}
-		left := map[string]*assembly{} // what nodes have that lost their leader
+		left := map[string]*assembly{} // left holds the state of nodes that have lost their session with the leader.
 		restore := packFrom
 		packFrom = rapid.SampledFrom([]int{0, 300, restore}).Draw(t, "pack from")
 		defer func() { packFrom = restore }()
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			for range rapid.SampledFrom([]int{0, 1, 2, 3, 20}).Draw(t, "changes") {
-				// One that the store refuses changes nothing.
+				// A change that the store rejects has no effect, so ignore the error.
 				_ = s.Update(context.Background(), func(tx *store.Tx) error { return drawChange(t, tx) })
 			}
 			server.sessions = map[string]*conn{}
@@ -339,7 +341,7 @@ func TestJournal(t *testing.T) {
 			}
 			id := rapid.SampledFrom([]string{"n1", "n2", "n3"}).Draw(t, "reads")
 			if _, ok := s.View().Nodes.Get(id); !ok {
-				delete(sessions, id) // its session ends
+				delete(sessions, id) // The node was removed, so its session ends.
 				continue
 			}
 			r := sessions[id]

@@ -9,27 +9,29 @@ import (
 	"sync/atomic"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// A node with api.MeteredLabel sends one heartbeat a minute, and the leader sends none but its
-// answer. What the node does not need at once goes with that answer, and all is compressed.
+// A node with the label api.MeteredLabel is on a metered connection. It sends one heartbeat per minute, and
+// the leader sends heartbeats only in reply. Changes that the node does not need immediately are sent with
+// that reply, and the data is compressed.
 
 const (
 	meteredInterval = time.Minute
-	// meteredPause bounds the backoff of such a node: each attempt that reaches a manager costs kilobytes.
+	// meteredPause is the maximum reconnection backoff for a node on a metered connection. Each attempt that
+	// reaches a manager costs several kilobytes.
 	meteredPause = 30 * time.Second
-	// meteredPackFrom is the size from which compression saves more than base64 adds.
+	// meteredPackFrom is the minimum size at which compression saves more bytes than base64 encoding adds.
 	meteredPackFrom = 512
 )
 
-// isMetered reports whether a node's session is metered. n may be nil.
+// isMetered reports whether a node's session uses the mode for metered connections. n may be nil.
 func isMetered(n *api.Node) bool {
 	return n.Metered() && slices.Contains(n.Features, api.FeatureMetered)
 }
 
-// timingOf returns the timing of a node's session, apart from the size of the cluster.
+// timingOf returns the heartbeat timing of a node's session, before any adjustment for the size of the cluster.
 func timingOf(v *store.View, nodeID string, period time.Duration) timing {
 	if n, _ := v.Nodes.Get(nodeID); isMetered(n) {
 		return timing{period: period, longer: max(meteredInterval, period), metered: true}
@@ -37,8 +39,9 @@ func timingOf(v *store.View, nodeID string, period time.Duration) timing {
 	return timing{period: period}
 }
 
-// longestPause bounds the backoff after an error. An attempt that got no TCP connection has cost
-// next to nothing, so a metered node is back as soon as any other when its link is.
+// longestPause returns the maximum reconnection backoff after an error. An attempt that fails to establish a
+// TCP connection uses almost no data, so in that case a metered node retries as often as any other node and
+// reconnects just as quickly when its link recovers.
 func (c *Client) longestPause(err error) time.Duration {
 	if op, ok := errors.AsType[*net.OpError](err); !c.metered || ok && op.Op == "dial" {
 		return maxPause
@@ -46,35 +49,40 @@ func (c *Client) longestPause(err error) time.Duration {
 	return meteredPause
 }
 
-// awaited is an answer that a metered node needs before its next heartbeat: a lease would end long
-// before that shows that the leader is lost. Anything from the leader counts, as the answer may wait
-// behind a large frame.
+// awaited tracks a reply that a metered node needs before its next heartbeat. Without a separate timeout, a
+// lease would expire long before a missed heartbeat revealed that the leader is unreachable. Any data from
+// the leader counts as progress, because the reply may be queued behind a large frame.
 type awaited struct {
 	reads  *atomic.Uint64
-	before uint64           // reads when the question was sent
-	due    <-chan time.Time // nil if there is no question
+	before uint64           // before is the value of the read counter when the request was sent.
+	due    <-chan time.Time // due is nil if no request is pending.
 }
 
-// within notes a question. An earlier one without an answer keeps its time.
+// within starts the timeout for a request's reply. If an earlier request is still unanswered, the earlier
+// deadline stays in effect.
 func (a *awaited) within(d time.Duration) {
 	if now := a.reads.Load(); a.due == nil || now != a.before {
 		a.before, a.due = now, time.After(d)
 	}
 }
 
-// missing reports whether nothing has come, once the answer is due.
+// missing reports whether nothing has arrived from the leader since the request was sent. It is called when
+// the reply's timeout expires.
 func (a *awaited) missing() bool {
 	a.due = nil
 	return a.reads.Load() == a.before
 }
 
-// postpone reports whether all that has changed can wait for the answer to the node's next
-// heartbeat. Connection draining then does not wait for the node.
+// postpone reports whether all pending changes can wait until the leader replies to the metered node's next
+// heartbeat. If so, connection draining does not wait for this node.
 func (w *writer) postpone() bool {
 	if !w.told.Load().metered || w.sent.at == nil {
 		return false
 	}
-	end, _, now := w.server.latest() // before the node's own news: those of this round are there then
+	// Read the latest entry (round) of the journal of state changes first, and only then check for changes
+	// that are specific to this node. This order ensures that the node-specific changes of that entry are
+	// already visible.
+	end, _, now := w.server.latest()
 	var clients map[string]bool
 	if set := w.clients.Load(); set != nil {
 		clients = *set
@@ -98,7 +106,8 @@ func (w *writer) postpone() bool {
 	return true
 }
 
-// restricts reports whether a task of a node accepts only some clients, which it must know.
+// restricts reports whether the node has a task that accepts connections only from certain clients. Such a
+// node needs up-to-date information about those clients.
 func restricts(own *ownPart) bool {
 	for _, t := range own.tasks {
 		if from := t.common.AllowFrom; from == nil || *from != "" {
@@ -108,8 +117,9 @@ func restricts(own *ownPart) bool {
 	return false
 }
 
-// concerns reports whether a round has changes that a metered node needs now. It does not need
-// the tasks of a service that it shares no network with, and for which it has had no clients.
+// concerns reports whether a journal round has changes that a metered node needs immediately. The node does
+// not urgently need the tasks of a service if it shares no network with the service and no client has reached
+// the service through the node.
 func (at *round) concerns(r *reader) bool {
 	for _, part := range []section{{}, {few: true}} {
 		for ch := range at.of(r, part) {
@@ -121,7 +131,7 @@ func (at *round) concerns(r *reader) bool {
 	return false
 }
 
-// unused reports whether a change is only of tasks that a node sends no clients to.
+// unused reports whether a change affects only tasks to which the node routes no client traffic.
 func unused(ch change, r *reader) bool {
 	switch c := ch.(type) {
 	case *endpointChange:
@@ -133,8 +143,8 @@ func unused(ch change, r *reader) bool {
 	return false
 }
 
-// squeeze returns a message with its objects compressed, in the same order.
-func squeeze(shared [][]byte, frames []leaderFrame) (out [][]byte) {
+// compressForMetered returns the frames of a message in compressed form, keeping their order.
+func compressForMetered(shared [][]byte, frames []leaderFrame) (out [][]byte) {
 	var objects [][]byte
 	flush := func() {
 		out, objects = append(out, compressFrom(meteredPackFrom, objects)...), nil
@@ -153,12 +163,13 @@ func squeeze(shared [][]byte, frames []leaderFrame) (out [][]byte) {
 	return out
 }
 
-// unpackable is how those frames of a state begin that nodes do not look for in a pack.
+// unpackable lists the prefixes of frames that must not be put into a compressed pack, because nodes do not
+// look for these frames inside packs.
 var unpackable = []string{`{"Packed":`, `{"Resume":`, `{"Heartbeat":`}
 
-// checkMetered has gossip probe all metered nodes if one of them is late, or has no session with
-// this leader yet: nothing else would show that several are lost together. It returns when to
-// look again. The caller holds p.mu.
+// checkMetered asks gossip to probe all metered nodes if one of them has a late heartbeat or has not opened a
+// session with this leader yet. This is the only way to detect that several metered nodes failed together. It
+// returns the delay until the next check. The caller must hold p.mu.
 func (p *heartbeatMonitor) checkMetered(signs map[string]lastHeartbeat, now time.Time) (next time.Duration) {
 	next = meteredInterval
 	missed := false
@@ -168,16 +179,16 @@ func (p *heartbeatMonitor) checkMetered(signs map[string]lastHeartbeat, now time
 		}
 		due := s.last.Add(s.interval() + s.period)
 		if s.grace > 0 {
-			due = s.last.Add(s.period) // it has had the time to connect, if it knows of the new leader
+			due = s.last.Add(s.period) // By this time, a node that knows about the new leader has had enough time to connect.
 		}
 		if left := due.Sub(now); left > 0 {
 			next = min(next, left)
 			continue
 		}
 		missed = true
-		s = p.signs[id]
+		s = p.lastHeartbeats[id]
 		s.checked = true
-		p.signs[id] = s
+		p.lastHeartbeats[id] = s
 		p.hosts.Check(id)
 	}
 	if missed && now.Sub(p.checkedAll) >= meteredInterval {

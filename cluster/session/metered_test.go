@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
-	"shoal/internal/link"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
 )
 
 var meteredBeats = timing{period: defaultHeartbeat, longer: meteredInterval, metered: true}
@@ -66,7 +66,8 @@ func TestMeteredNodeIsDownLater(t *testing.T) {
 	}
 }
 
-// TestSlowLinkDelaysHeartbeats: a node whose packets TCP has to send several times is not DOWN.
+// TestSlowLinkDelaysHeartbeats checks that a node is not marked DOWN when TCP retransmissions on a slow link
+// delay its heartbeats.
 func TestSlowLinkDelaysHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t, 1)
@@ -81,8 +82,8 @@ func TestSlowLinkDelaysHeartbeats(t *testing.T) {
 	})
 }
 
-// TestMeteredSession: tasks that a metered node sends no clients to are replaced without it,
-// until it has clients for them.
+// TestMeteredSession checks that replacing a task does not involve a node on a metered link, as long as that
+// node forwards no clients to the task.
 func TestMeteredSession(t *testing.T) {
 	r := newRig(t, map[string]Method{})
 	ingress := &api.Network{Meta: api.Meta{ID: "ingress"}}
@@ -142,7 +143,7 @@ func TestSqueeze(t *testing.T) {
 	shared := append([][]byte{encode(leaderFrame{Resume: true})}, compressFrom(0, [][]byte{encode(peers[:5]...)})...)
 	shared = append(shared, encode(peers[5:10]...))
 	frames := append(slices.Clone(peers[10:]), leaderFrame{Heartbeat: time.Second})
-	sent := bytes.Join(squeeze(shared, frames), nil)
+	sent := bytes.Join(compressForMetered(shared, frames), nil)
 	var got []string
 	read := newFrameReader(bytes.NewReader(sent))
 	for {

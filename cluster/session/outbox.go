@@ -6,31 +6,33 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Outbox has what a node must send until a session takes it: its Hello, and the
-// last report on each of its tasks.
+// Outbox queues the data that a node must send to the leader until a session picks it up. This includes the
+// node's Hello and the latest status report for each of its tasks.
 type Outbox struct {
 	mu      sync.Mutex
 	hello   Hello
-	greeted bool                      // hello is set
-	latest  map[string]api.TaskReport // last report on each task in the state
-	unsent  map[string]bool           // tasks whose last report must be sent
-	rehello bool                      // hello must be sent
-	applied uint64                    // the last commit to acknowledge in this session; 0 if none
-	answers []nodeAnswer              // to questions in this session
-	asked   int                       // questions that are not answered yet
-	usage   []api.TaskUsage           // to be sent
-	wake    []string                  // services to wake
-	clients []string                  // services that clients have reached through this node
-	reached bool                      // clients must be sent
-	held    *api.HeldPorts            // the last list; nil before the first
-	// unsentHeld says that held must be sent.
+	greeted bool                      // greeted is true once hello has been set.
+	latest  map[string]api.TaskReport // latest holds the latest status report for each task in the node's desired state.
+	unsent  map[string]bool           // unsent is the set of tasks whose latest report still has to be sent.
+	rehello bool                      // rehello is true if hello still has to be sent.
+	// applied is the number of the latest commit to acknowledge in this session, or 0 if there is none.
+	applied uint64
+	answers []nodeAnswer    // answers holds the unsent replies to the leader's requests in this session.
+	asked   int             // asked is the number of requests from the leader that have not been answered yet.
+	usage   []api.TaskUsage // usage holds the resource usage reports that still have to be sent.
+	wake    []string        // wake lists the services that should be scaled up from zero.
+	clients []string        // clients lists the services that clients have connected to through this node.
+	reached bool            // reached is true if the clients list still has to be sent.
+	// held is the latest list of ports in use on the host. It is nil until the first list is set.
+	held *api.HeldPorts
+	// unsentHeld is true if the port list in held still has to be sent.
 	unsentHeld bool
-	renewal    *pendingRenewal // nil if no lease waits for one
-	renewals   uint64          // counts the requests
+	renewal    *pendingRenewal // renewal is nil if no lease renewal is pending.
+	renewals   uint64          // renewals counts the lease renewal requests.
 	ready      notify.Chan
 }
 
@@ -49,7 +51,7 @@ func (o *Outbox) Hello(h Hello) {
 	o.ready.Notify()
 }
 
-// Report adds reports on tasks.
+// Report queues task status reports to be sent to the leader.
 func (o *Outbox) Report(reports []api.TaskReport) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -71,7 +73,9 @@ func (o *Outbox) take() []nodeFrame {
 		o.rehello = false
 	}
 	if o.reached {
-		if len(out) == 0 { // the first Hello must have them
+		// If a Hello is being sent, the client list goes into the same frame, because the first Hello must
+		// include it.
+		if len(out) == 0 {
 			out = append(out, nodeFrame{})
 		}
 		out[0].Clients, o.reached = &clients{o.clients}, false
@@ -100,7 +104,7 @@ func (o *Outbox) take() []nodeFrame {
 	return append(append(out, o.takeRenewal()...), o.takeUsage()...)
 }
 
-// Wake asks for a task of each of these services, which have none.
+// Wake asks the leader to start a task for each of the given services, which are scaled to zero.
 func (o *Outbox) Wake(services []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -112,8 +116,8 @@ func (o *Outbox) Wake(services []string) {
 	o.ready.Notify()
 }
 
-// Clients tells the leader which services clients have reached through this node, by ID, in
-// order, or AnyService: of these, it is to know every task.
+// Clients tells the leader which services clients have connected to through this node, so that the leader
+// sends this node every task of those services. The argument is a sorted list of service IDs, or AnyService.
 func (o *Outbox) Clients(services []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -124,7 +128,7 @@ func (o *Outbox) Clients(services []string) {
 	o.ready.Notify()
 }
 
-// acknowledge records that a commit was applied.
+// acknowledge queues an acknowledgment that the node has applied the given commit.
 func (o *Outbox) acknowledge(number uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -132,15 +136,15 @@ func (o *Outbox) acknowledge(number uint64) {
 	o.ready.Notify()
 }
 
-// question announces an answer.
+// question records that a request from the leader has arrived and that a reply will follow.
 func (o *Outbox) question() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.asked++
 }
 
-// answerDelay is how long an answer may wait for those to other questions: to read one
-// message costs the leader less than to read several.
+// answerDelay is how long a reply may wait so that it can be batched with replies to other requests. Reading
+// one message costs the leader less than reading several.
 const answerDelay = 10 * time.Millisecond
 
 func (o *Outbox) answered(a nodeAnswer) {
@@ -154,9 +158,10 @@ func (o *Outbox) answered(a nodeAnswer) {
 	o.ready.Notify()
 }
 
-// again marks everything to be sent again: a new leader knows only what was
-// committed. It would take old reports on usage for present ones.
-func (o *Outbox) again() (greeted bool) {
+// resendAll marks all queued state to be sent again in a new session, because a new leader knows only what was
+// committed to the store. Usage reports are dropped instead, because the leader would mistake old reports for
+// current ones.
+func (o *Outbox) resendAll() (greeted bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.reached = len(o.clients) > 0
@@ -170,7 +175,7 @@ func (o *Outbox) again() (greeted bool) {
 	return o.greeted
 }
 
-// forget drops reports on tasks that are not in the state any more.
+// forget drops the reports for tasks that are no longer in the node's desired state.
 func (o *Outbox) forget(s *api.NodeState) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

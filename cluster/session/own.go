@@ -3,26 +3,28 @@ package session
 import (
 	"slices"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// ownPart is what a session keeps of ownState. A cluster may have a million tasks, and the
-// assignments of those of one revision nearly always differ only in the task: they share the rest.
+// ownPart is a compact form of the node-specific state (see ownState) that a session keeps in memory. A
+// cluster may have a million tasks, and assignments of the same service revision almost always differ only in
+// the task, so they share all other fields.
 type ownPart struct {
-	rest   *api.NodeState // without tasks
-	tasks  map[string]ownTask
-	common map[*api.Revision]*api.Assignment // the latest for each revision of the tasks
+	rest  *api.NodeState // rest is the node's state without its tasks.
+	tasks map[string]ownTask
+	// common holds the latest shared part of the assignments for each service revision that the tasks use.
+	common map[*api.Revision]*api.Assignment
 }
 
-// ownTask is an assignment in two parts.
+// ownTask is a task assignment split into the task itself and the part shared with other tasks.
 type ownTask struct {
 	task   *api.Task
-	common *api.Assignment // without a task
+	common *api.Assignment // common is the assignment with its Task field unset.
 }
 
-// keep takes a state apart.
-func keep(s *api.NodeState) *ownPart {
+// newOwnPart converts a node's state into the compact ownPart form.
+func newOwnPart(s *api.NodeState) *ownPart {
 	o := &ownPart{rest: s, tasks: make(map[string]ownTask, len(s.Tasks)), common: map[*api.Revision]*api.Assignment{}}
 	for _, a := range s.Tasks {
 		o.put(*a)
@@ -33,14 +35,15 @@ func keep(s *api.NodeState) *ownPart {
 
 func (o *ownPart) put(a api.Assignment) {
 	t := ownTask{task: a.Task, common: o.common[a.Revision]}
-	if a.Task = nil; t.common == nil || !sameCommon(t.common, &a) {
+	a.Task = nil
+	if t.common == nil || !sameCommon(t.common, &a) {
 		t.common = new(a)
 		o.common[a.Revision] = t.common
 	}
 	o.tasks[t.task.ID] = t
 }
 
-// state puts it together again. It is nil if o is.
+// state reassembles the node's full state from the compact form. It returns nil if o is nil.
 func (o *ownPart) state() *api.NodeState {
 	if o == nil {
 		return nil
@@ -54,15 +57,15 @@ func (o *ownPart) state() *api.NodeState {
 	return &s
 }
 
-// advance compiles some of the tasks again, and returns the frames for that: a node may have
-// hundreds, which start one after the other. ok is false if more than the tasks themselves may
-// differ; then o is as good as before.
+// advance recomputes the assignments of only the given tasks and returns the frames that update the node.
+// This avoids a full recomputation when a node has hundreds of tasks that start one after another. ok is
+// false if more than these tasks may have changed. In that case, o is still equivalent to its previous state.
 func (o *ownPart) advance(v *store.View, now tables, ids map[string]bool) (frames []leaderFrame, ok bool) {
 	var next []*api.Assignment
 	for id, news := range ids {
 		t, ok := v.Tasks.Get(id)
 		if !ok {
-			return nil, false // the node may need less than before
+			return nil, false // The task was removed, so the node may no longer need some other objects.
 		}
 		old, had := o.tasks[id]
 		if had && !news && sameTask(old.task, t) {
@@ -87,7 +90,7 @@ func (o *ownPart) advance(v *store.View, now tables, ids map[string]bool) (frame
 	return frames, true
 }
 
-// mayLack reports whether a task may need other files or networks than the node has.
+// mayLack reports whether a task may need secrets, configs or networks that the node has not been sent yet.
 func (o *ownPart) mayLack(v *store.View, a *api.Assignment) bool {
 	template := &a.Revision.Spec.TaskTemplate
 	if c := template.ContainerSpec; c != nil && len(c.Secrets)+len(c.Configs) > 0 || len(api.NodeLocalNetworks(template, v.Networks.Get)) > 0 {

@@ -4,20 +4,20 @@ import (
 	"maps"
 	"reflect"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// ownChange is what may differ of a node's own part of the state, see ownState: all of
-// it, or only some of its tasks. Those that are false differ only in what the node reported:
-// it need not hear of them, but the session must not keep the old objects.
+// ownChange describes what may have changed in the node-specific state (see ownState): either all of the
+// state, or only some tasks. A task that maps to false differs only in the status that the node itself
+// reported. The node does not need that update, but the session must release the old task object.
 type ownChange struct {
 	all   bool
 	tasks map[string]bool
 }
 
-// news reports whether the node may have to hear of it.
-func (c *ownChange) news() bool {
+// mustBeSent reports whether the change may need to be sent to the node.
+func (c *ownChange) mustBeSent() bool {
 	if c.all {
 		return true
 	}
@@ -39,9 +39,9 @@ func (c *ownChange) add(o ownChange) {
 	}
 }
 
-// nodeChanges are the changes of several nodes.
+// nodeChanges holds the changes to the node-specific state of several nodes.
 type nodeChanges struct {
-	all  bool // everything may differ on every node
+	all  bool // all is true if any part of any node's state may have changed.
 	node map[string]*ownChange
 }
 
@@ -52,7 +52,7 @@ func (c *nodeChanges) of(nodeID string) *ownChange {
 	return c.node[nodeID]
 }
 
-// ownChanges returns what changes in the store may change for nodes.
+// ownChanges determines which parts of the node-specific state may be affected by changes in the store.
 func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 	s := nodeChanges{all: all, node: map[string]*ownChange{}}
 	for _, d := range dirty {
@@ -80,11 +80,13 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 				s.of(a.NodeID).all = true
 			}
 		case api.KindService:
-			// Of a service, nodes only get the credentials, whom it accepts, its scope, the limit for pulls, and whether its tasks stay.
+			// Nodes receive only these parts of a service: its registry credentials, its allowed clients, its
+			// scope, the restriction on image pulls, and its stay label.
 			old, had := d.Old.(*api.Service)
 			now, has := v.Services.Get(d.ID)
 			if had && has && maps.Equal(old.AuthsByRegistry(), now.AuthsByRegistry()) && old.Spec.Labels[api.AllowFromLabel] == now.Spec.Labels[api.AllowFromLabel] && old.Scope().Equal(now.Scope()) &&
-				old.Spec.Labels[api.StayLabel] == now.Spec.Labels[api.StayLabel] && sameImageGuards(old, now) {
+				old.Spec.Labels[api.StayLabel] == now.Spec.Labels[api.StayLabel] &&
+				sameImageGuards(old, now) {
 				continue
 			}
 			for t := range v.Tasks.By(store.ByService, d.ID) {
@@ -98,7 +100,8 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 				s.of(t.NodeID).all = true
 			}
 		case api.KindRevision:
-			if old, ok := d.Old.(*api.Revision); ok { // tasks of a new one are new, too
+			// Only existing revisions matter here, because the tasks of a new revision are new as well.
+			if old, ok := d.Old.(*api.Revision); ok {
 				for t := range v.Tasks.By(store.ByService, old.ServiceID) {
 					if t.Revision == d.ID {
 						s.of(t.NodeID).all = true
@@ -106,17 +109,20 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 				}
 			}
 		case api.KindSecret, api.KindConfig:
-			// As above. No node gets the managers' own configs, which change with each deployment of a stack.
+			// As with revisions, only existing secrets and configs matter here. Release records are skipped:
+			// they are configs internal to the managers, change with each stack deployment, and are never
+			// sent to nodes.
 			old, existed := d.Old.(*api.File)
 			s.all = s.all || existed && !old.IsRelease()
-		default: // the cluster, registries
+		default: // Changes to the cluster object or to registries can affect every node.
 			s.all = true
 		}
 	}
 	return s
 }
 
-// sameImageGuards reports whether two versions of a service have the same answer to HasGuardedImages for every task.
+// sameImageGuards reports whether two versions of a service agree, for every task, on whether image pulls are
+// blocked from reaching node-local IP addresses (HasGuardedImages).
 func sameImageGuards(a, b *api.Service) bool {
 	current, previous := a.Requester.HasGuardedImages(), a.PreviousRequester.HasGuardedImages()
 	if current != b.Requester.HasGuardedImages() || previous != b.PreviousRequester.HasGuardedImages() {
@@ -125,15 +131,16 @@ func sameImageGuards(a, b *api.Service) bool {
 	return current == previous || a.Revision == b.Revision && a.PreviousRevision == b.PreviousRevision
 }
 
-// onlyReported reports whether a task differs only in what its node has reported, and
-// still runs or still does not.
+// onlyReported reports whether two versions of a task differ only in the status reported by its node, without
+// a change in whether the task is running or serving.
 func onlyReported(a, b *api.Task) bool {
-	return a.NodeID == b.NodeID && a.DesiredState == b.DesiredState && a.Revision == b.Revision && a.ServiceID == b.ServiceID &&
+	return a.NodeID == b.NodeID && a.DesiredState == b.DesiredState && a.Resumable == b.Resumable &&
+		a.Revision == b.Revision && a.ServiceID == b.ServiceID &&
 		api.Terminal(a.Status.State) == api.Terminal(b.Status.State) && serves(a) == serves(b) && reflect.DeepEqual(a.Networks, b.Networks)
 }
 
-// everywhere reports whether nodes may have a network without a task on it that the
-// store's index knows.
+// everywhere reports whether a network may be present on a node that has no task listed on that network in
+// the store. This is true for the ingress network, attachable networks and node-local networks.
 func everywhere(n *api.Network) bool {
 	return n != nil && (n.Spec.Ingress || n.Spec.Attachable || n.NodeLocal())
 }

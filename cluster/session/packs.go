@@ -10,50 +10,53 @@ import (
 	"unique"
 )
 
-// Most nodes need the same of the journal: what was sent to all of them is compressed
-// once. Such a pack also has what is the node's own, which the node leaves out.
+// Most nodes need the same parts of the journal, so frames that go to many nodes are compressed once into a
+// shared pack. A shared pack also contains the entries about the receiving node itself, which that node
+// ignores.
 
-// packFrom is the size from which compression pays.
+// packFrom is the minimum size in bytes at which compression is worthwhile.
 var packFrom = 8 << 10
 
 const (
-	// packSize bounds what is in one frame, before compression.
+	// packSize is the maximum uncompressed size of the data in one compressed frame.
 	packSize = 1 << 20
-	// maxPacks and maxPackBytes bound the packs that are kept. Sessions ask for the latest.
+	// maxPacks and maxPackBytes limit the cache of compressed packs. Sessions mostly request the most recent packs.
 	maxPacks     = 4096
 	maxPackBytes = 16 << 20
 )
 
-// packKey names what the sessions of several nodes need of a round: its changes, or all that
-// there is.
+// packKey identifies the data of a journal round that several nodes need: either the round's changes, or the
+// complete state as of that round.
 type packKey struct {
-	at    uint64 // the round's number: it would keep all later ones
+	at    uint64 // at is the round's number. A pointer to the round would keep all later rounds in memory.
 	whole bool
 	section
 	networks unique.Handle[string]
-	// In the section of what few need, these say which backends of large services.
+	// These fields are part of the cache key for data that only a subset of the nodes needs. They select
+	// which load balancer backends of large services are included.
 	group   uint32
 	clients string
 }
 
-// packs are the latest packs.
+// packs is a cache of the most recent packs of compressed frames.
 type packs struct {
 	mu    sync.Mutex
 	byKey map[packKey]*pack
 	order []packKey
 	bytes int
 
-	digests map[packKey]digest // of one round
+	digests map[packKey]digest // All cached digests belong to the same journal round.
 }
 
 type pack struct {
 	once sync.Once
 	data [][]byte
-	size int // counted in packs.bytes
+	size int // size is the number of bytes that this pack contributes to packs.bytes.
 }
 
-// get returns what read reads from the journal. The first that asks gets it as it is:
-// compressing what only one node needs would cost more than it saves.
+// get returns the journal frames that read produces, caching them in compressed form. The first caller for a
+// key gets the frames uncompressed, because compressing data that only one node needs would cost more than it
+// saves.
 func (p *packs) get(k packKey, read func() [][]byte) [][]byte {
 	p.mu.Lock()
 	found, asked := p.byKey[k]
@@ -85,8 +88,8 @@ func (p *packs) get(k packKey, read func() [][]byte) [][]byte {
 	return found.data
 }
 
-// digest returns that of what read reads. Nodes that connect to a new leader mostly ask for
-// the same.
+// digest returns the digest of the frames that read produces. The result is cached, because nodes that
+// connect to a new leader mostly request the same digest.
 func (p *packs) digest(k packKey, read func(send func([]byte))) digest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,7 +116,7 @@ func (p *packs) clear() {
 	p.byKey, p.order, p.bytes, p.digests = nil, nil, 0, nil
 }
 
-// evict removes the oldest packs while there are too many, but never the latest.
+// evict removes the oldest packs while the cache exceeds its limits, but never removes the newest pack.
 func (p *packs) evict() {
 	for len(p.order) > maxPacks || p.bytes > maxPackBytes && len(p.order) > 1 {
 		p.bytes -= p.byKey[p.order[0]].size
@@ -122,13 +125,13 @@ func (p *packs) evict() {
 	}
 }
 
-// compressors take a megabyte each.
+// compressors is a pool of compressors, which are reused because each one takes a megabyte of memory.
 var compressors = sync.Pool{New: func() any {
-	w, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
+	w, _ := flate.NewWriter(nil, flate.BestSpeed) // NewWriter cannot fail, because the compression level is valid.
 	return w
 }}
 
-// compress returns frames as packs, or as they are if they are small.
+// compress returns the frames as compressed packs, or uncompressed if they are small.
 func compress(frames [][]byte) [][]byte { return compressFrom(packFrom, frames) }
 
 func compressFrom(least int, frames [][]byte) (out [][]byte) {
@@ -149,14 +152,14 @@ func compressFrom(least int, frames [][]byte) (out [][]byte) {
 	size = 0
 	flush := func() {
 		if size > 0 {
-			_ = w.Close() // a buffer takes everything
+			_ = w.Close() // Writing to a bytes.Buffer cannot fail.
 			out = append(out, encode(leaderFrame{Packed: b.Bytes()}))
 			b.Reset()
 			w.Reset(&b)
 			size = 0
 		}
 	}
-	for _, several := range frames { // a change may have many frames
+	for _, several := range frames { // One change may consist of many frames.
 		for f := range bytes.Lines(several) {
 			if size+len(f) > packSize {
 				flush()
@@ -169,7 +172,7 @@ func compressFrom(least int, frames [][]byte) (out [][]byte) {
 	return out
 }
 
-// unpack calls add for each frame of a pack.
+// unpack decompresses a pack and calls add for each frame in it.
 func unpack(data []byte, add func(*leaderFrame)) error {
 	r := flate.NewReader(bytes.NewReader(data))
 	frames := newFrameReader(io.LimitReader(r, packSize+maxFrame))
@@ -180,7 +183,7 @@ func unpack(data []byte, add func(*leaderFrame)) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("unpack: %w", err)
+			return fmt.Errorf("decompress session frames: %w", err)
 		}
 		add(&f)
 	}

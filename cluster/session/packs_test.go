@@ -13,11 +13,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// journalRig is a leader's journal without connections.
+// journalRig is a test fixture with a leader's journal of changes and no network connections.
 type journalRig struct {
 	t      *testing.T
 	store  *store.Store
@@ -33,7 +33,7 @@ func newJournalRig(t *testing.T) *journalRig {
 	return r
 }
 
-// put changes the store, and adds a round.
+// put writes objects to the store, and adds a round of changes to the leader's journal.
 func (r *journalRig) put(objects ...api.Object) {
 	r.t.Helper()
 	if err := r.store.Update(context.Background(), func(tx *store.Tx) error {
@@ -48,7 +48,8 @@ func (r *journalRig) put(objects ...api.Object) {
 	r.server.refresh(r.feed.TakeView())
 }
 
-// session returns what a node's session sends next.
+// session returns a function that compiles the next update for a node's session and returns the number of
+// frames in the update.
 func (r *journalRig) session(id string) func() int {
 	c, sent := newConn(r.server, r.t.Context(), id), subscription{nodeID: id, packs: &r.server.packs}
 	return func() int {
@@ -61,8 +62,9 @@ func (r *journalRig) session(id string) func() int {
 	}
 }
 
-// TestRoundWithoutNews: a node gets no commit for what only another needs, whichever
-// session reads the round first. It would have to acknowledge it before tasks may stop.
+// TestRoundWithoutNews checks that a node gets no commit for changes that only another node needs, regardless
+// of which session reads the changes first. The node would otherwise have to acknowledge that commit before
+// tasks could stop.
 func TestRoundWithoutNews(t *testing.T) {
 	r := newJournalRig(t)
 	first, second := r.session("n1"), r.session("n2")
@@ -74,8 +76,8 @@ func TestRoundWithoutNews(t *testing.T) {
 	}
 }
 
-// TestSessionsBeginDuringChanges: the round that new sessions begin with changes while they
-// do.
+// TestSessionsBeginDuringChanges opens new sessions while the journal round from which they start is being
+// changed concurrently.
 func TestSessionsBeginDuringChanges(t *testing.T) {
 	r := newJournalRig(t)
 	var begin sync.WaitGroup
@@ -94,7 +96,7 @@ func TestSessionsBeginDuringChanges(t *testing.T) {
 	begin.Wait()
 }
 
-// TestLargePack: one change may have more frames than a pack.
+// TestLargePack checks that a single change may have more frames than fit into one compressed pack.
 func TestLargePack(t *testing.T) {
 	var change []byte
 	want := 0
@@ -119,8 +121,8 @@ func TestLargePack(t *testing.T) {
 	}
 }
 
-// TestReadRounds: the leader forgets a round that all sessions have read, although it keeps
-// packs of it.
+// TestReadRounds checks that the leader frees a journal round after all sessions have read it, even though
+// the leader keeps compressed packs of that round.
 func TestReadRounds(t *testing.T) {
 	r := newJournalRig(t)
 	next := r.session("n1")

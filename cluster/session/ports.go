@@ -1,9 +1,9 @@
 package session
 
-import "shoal/internal/api"
+import "shoal/cluster/api"
 
-// HeldPorts sends which ports of this node something other than the mesh uses. Each session
-// begins with the latest list.
+// HeldPorts sends the leader the list of ports on this node that are used by something other than the routing
+// mesh. The latest list is sent again at the start of each session.
 func (o *Outbox) HeldPorts(held api.HeldPorts) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -11,8 +11,8 @@ func (o *Outbox) HeldPorts(held api.HeldPorts) {
 	o.ready.Notify()
 }
 
-// MayHave returns the connected nodes where something other than the mesh may use one of
-// these ports: by their lists, or because they have not sent one yet.
+// MayHave returns the connected nodes on which something other than the routing mesh may be using one of the
+// given ports. This includes nodes that have not reported their used ports yet.
 func (s *Server) MayHave(ports []api.Port) (nodeIDs []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestHeldPorts: the leader knows from a node's last list whether one of its ports may be in
-// use, also after another session began. Of a node without a list, all may be.
+// TestHeldPorts checks that the leader uses a node's last reported port list to tell whether a port may be in
+// use, even after a new session has begun. If a node has reported no list, any port may be in use.
 func TestHeldPorts(t *testing.T) {
 	r := newRig(t, map[string]Method{})
 	stop := background(t, r.server.Run)

@@ -7,11 +7,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestTasksGetTheirPullLimit uses a service that has returned from a token's revision to an administrator's.
+// TestTasksGetTheirPullLimit checks the restrictions on image pulls for a service that was rolled back from a
+// revision deployed with a token to a revision deployed by an administrator.
 func TestTasksGetTheirPullLimit(t *testing.T) {
 	svc := &api.Service{Meta: api.Meta{ID: "s"}, Revision: "admin", PreviousRevision: "token", PreviousRequester: &api.Requester{GuardedImages: true}}
 	port := swarm.PortConfig{Protocol: "tcp", PublishedPort: 5000, PublishMode: swarm.PortConfigPublishModeHost}

@@ -14,10 +14,10 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// scripted is a manager whose part of each session a test plays.
+// scripted is a fake transport to a manager, in which the test plays the manager's side of each session.
 type scripted struct {
 	http.RoundTripper
 	open func() (io.ReadWriteCloser, error)
@@ -31,7 +31,8 @@ func (s scripted) Upgrade(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: stream}, nil
 }
 
-// play returns the node's end of a session that serve has the other end of, after the frames.
+// play opens a fake session and returns the node's end. The leader's end first sends the given frames and is
+// then passed to serve.
 func play(serve func(net.Conn), frames ...leaderFrame) io.ReadWriteCloser {
 	node, leader := net.Pipe()
 	go func() {
@@ -46,13 +47,15 @@ func play(serve func(net.Conn), frames ...leaderFrame) io.ReadWriteCloser {
 func keepSilent(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 
 func hangUp(c net.Conn) {
-	_ = c.SetReadDeadline(time.Now().Add(time.Second)) // if it is closed, reading ends at once
+	// Ignore the error, because reading from a closed connection returns immediately anyway.
+	_ = c.SetReadDeadline(time.Now().Add(time.Second))
 	keepSilent(c)
 }
 
 var meteredWelcome = leaderFrame{Welcome: &welcome{Heartbeat: defaultHeartbeat, Interval: meteredInterval, Metered: true}}
 
-// scriptedClient runs a client until the test ends. open is called for each attempt, from 1 on.
+// scriptedClient runs a session client until the test ends. It calls open for each connection attempt, with
+// attempts numbered from 1.
 func scriptedClient(t *testing.T, applied func(*api.NodeState), open func(attempt int64) (io.ReadWriteCloser, error)) (*Client, *atomic.Int64) {
 	var attempts atomic.Int64
 	c := NewClient(ClientConfig{
@@ -70,7 +73,7 @@ func scriptedClient(t *testing.T, applied func(*api.NodeState), open func(attemp
 func TestMeteredBackoff(t *testing.T) {
 	for name, c := range map[string]struct {
 		err         error
-		least, most int64 // attempts in five minutes
+		least, most int64 // The expected range for the number of connection attempts in five minutes.
 	}{
 		"the link is down":  {fmt.Errorf("connect: %w", &net.OpError{Op: "dial", Err: context.DeadlineExceeded}), 100, 300},
 		"a manager refuses": {errors.New("tls: bad certificate"), 6, 20},
@@ -94,8 +97,8 @@ func TestMeteredBackoff(t *testing.T) {
 	}
 }
 
-// TestMeteredLeaseOutlastsItsLeader: the node looks for another leader before the lease ends, and
-// stays with one that answers.
+// TestMeteredLeaseOutlastsItsLeader checks that a node on a metered link looks for another leader before its
+// task lease expires, and stays with a leader that responds.
 func TestMeteredLeaseOutlastsItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		renew := func(conn net.Conn) {
@@ -106,7 +109,7 @@ func TestMeteredLeaseOutlastsItsLeader(t *testing.T) {
 					return
 				}
 				if f.Renew != nil {
-					_, _ = conn.Write(encode(leaderFrame{Renewed: f.Renew})) // the next read fails, too
+					_, _ = conn.Write(encode(leaderFrame{Renewed: f.Renew})) // Ignore a write error, because the next read then fails as well.
 				}
 			}
 		}
@@ -131,7 +134,8 @@ func TestMeteredLeaseOutlastsItsLeader(t *testing.T) {
 	})
 }
 
-// TestDeposedLeaderSendsNoState: a leader of an earlier term counts only if it lasts.
+// TestDeposedLeaderSendsNoState checks that a node ignores the state from a leader with an earlier Raft term,
+// unless that leader remains in place for some time.
 func TestDeposedLeaderSendsNoState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var index atomic.Uint64

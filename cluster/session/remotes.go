@@ -9,26 +9,31 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// remoteOfTask returns nil for a task that other nodes need no route to.
+// remoteOfTask returns the entry that tells other nodes how to route to a task. It returns nil if other nodes
+// need no route to the task.
 func remoteOfTask(t *api.Task, v *store.View, restricted map[string]bool) *item {
 	if !mayHaveTraffic(t) || len(t.Networks) == 0 {
 		return nil
 	}
-	i := &item{to: audience{except: t.NodeID}, data: encode(leaderFrame{Remote: &api.Remote{TaskID: t.ID, NodeID: t.NodeID, Networks: t.Networks, Service: identity(t, v, restricted)}})}
+	i := &item{
+		to:   audience{except: t.NodeID},
+		data: encode(leaderFrame{Remote: &api.Remote{TaskID: t.ID, NodeID: t.NodeID, Networks: t.Networks, Service: identity(t, v, restricted)}}),
+	}
 	for _, at := range t.Networks {
 		i.to.networks = append(i.to.networks, at.NetworkID)
-		// There, tasks recognize each client.
+		// On a restricted ingress network, tasks must identify every client, so all nodes need this entry.
 		i.to.everywhere = i.to.everywhere || restricted[at.NetworkID] && isIngress(v, at.NetworkID)
 	}
 	return i
 }
 
-// finish keeps the route to a running task that is no backend any more, on the nodes that may
-// have open connections to it. backend is what it was, was its last remote.
+// finish keeps the route to a task that is still running but is no longer a load balancer backend, on the
+// nodes that may have open connections to the task. backend is the task's former load balancer entry, and was
+// is the task's previous routing entry.
 func (i *item) finish(t *api.Task, v *store.View, backend, was *item) {
 	if i == nil || i.to.everywhere || t.Status.State != swarm.TaskStateRunning ||
 		!slices.ContainsFunc(i.to.networks, func(id string) bool { return isIngress(v, id) }) {
@@ -44,7 +49,8 @@ func (i *item) finish(t *api.Task, v *store.View, backend, was *item) {
 	i.to.everywhere = i.finishing
 }
 
-// remoteOfAttachment includes the node's own: it has to know which addresses it holds.
+// remoteOfAttachment returns the remote entry for a standalone container's network attachment. The entry is
+// also sent to the container's own node, which must know the IP addresses allocated to it.
 func remoteOfAttachment(a *api.ContainerAttachment) *item {
 	if a == nil || !a.Addr.IsValid() {
 		return nil
@@ -60,7 +66,8 @@ func isIngress(v *store.View, networkID string) bool {
 
 func (s shared) updateRemote(id string, was, is *item) *itemChange {
 	if was != nil && is != nil && bytes.Equal(was.data, is.data) {
-		if is.data = was.data; was.to.everywhere == is.to.everywhere && was.subset == is.subset {
+		is.data = was.data
+		if was.to.everywhere == is.to.everywhere && was.subset == is.subset {
 			return nil
 		}
 	}
@@ -87,7 +94,8 @@ func (s shared) setRemote(id string, is *item) {
 	}
 }
 
-// keys returns the keys of a remote.
+// keys returns the keys under which the routing entry for a task or container on another node is stored in
+// shared.remotes.
 func (i *item) keys(id string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if i.to.everywhere && !yield(remoteKey("", id)) {
@@ -103,7 +111,8 @@ func (i *item) keys(id string) iter.Seq[string] {
 
 func remoteKey(network, id string) string { return network + "\x00" + id }
 
-// remoteOf returns the remote of a task as it was.
+// remoteOf returns the stored entry that tells other nodes how to route to a task, given the task as it was
+// before a change.
 func (s shared) remoteOf(id string, old *api.Task) *item {
 	if old == nil || len(old.Networks) == 0 {
 		return nil
@@ -114,8 +123,8 @@ func (s shared) remoteOf(id string, old *api.Task) *item {
 
 func noRemote(*api.Task) *item { return nil }
 
-// remotesOn calls f for each remote on a network, or, with "", for those that nodes need
-// whatever their networks.
+// remotesOn calls f for the routing entry of each task or container on a network. If network is "", it calls
+// f for the entries that nodes need regardless of their networks.
 func (s shared) remotesOn(network string, f func(id string, i *item)) {
 	from := remoteKey(network, "")
 	s.remotes.Ascend(from, func(key string, i *item) bool {
@@ -127,7 +136,7 @@ func (s shared) remotesOn(network string, f func(id string, i *item)) {
 	})
 }
 
-// remotesOf calls f once for each remote that a node may need.
+// remotesOf calls f once for each remote task or container entry that a node may need.
 func (s shared) remotesOf(r *reader, f func(id string, i *item)) {
 	seen := map[*item]bool{}
 	visit := func(id string, i *item) {
@@ -145,7 +154,9 @@ func (s shared) remotesOf(r *reader, f func(id string, i *item)) {
 	}
 }
 
-// remotesOfBoth returns the remotes that a node may need in one way but not in the other.
+// remotesOfBoth returns the routing entries for tasks on other nodes that a node may have to add or remove
+// when its networks, or the services that clients reach through it, change. a and b describe the node before
+// and after the change.
 func (s shared) remotesOfBoth(a, b *reader) map[string]*item {
 	out := map[string]*item{}
 	add := func(id string, i *item) { out[id] = i }

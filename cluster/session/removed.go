@@ -5,22 +5,24 @@ import (
 	"time"
 )
 
-// refusedAsRemoved is part of the answer of managers, of all releases, to a node that was removed.
+// refusedAsRemoved is a substring of the error that managers of all releases return to a node that was
+// removed from the cluster.
 const refusedAsRemoved = "was removed from the cluster"
 
-const removedAdvice = `this node was removed from the swarm, by "node rm" or its label shoal.remove-after: run "shoal swarm leave" here, then join again with a token`
+const removedAdvice = `this node was removed from the swarm, either by "node rm" or because of its label shoal.remove-after: run "shoal swarm leave" here, then join again with a token`
 
-// removalDelay is how long the refusals must last before they are logged as a removal. A manager that is behind
-// gives the same answer to a node that has just joined.
+// removalDelay is how long managers must keep rejecting this node before the node logs that it was removed. A
+// manager whose state lags behind gives the same error to a node that has just joined.
 const removalDelay = 2 * time.Second
 
-// refusals are the answers of managers that do not know this node, since its last session.
+// refusals tracks the rejections, since this node's last session, from managers that do not recognize the node.
 type refusals struct {
 	since  time.Time
 	logged bool
 }
 
-// noteRemoval records whether a session ended because the node is no member any more, and logs that once.
+// noteRemoval records whether a session ended because the node is no longer a cluster member, and logs the
+// removal once.
 func (c *Client) noteRemoval(err error, now time.Time) {
 	if err == nil || !strings.Contains(err.Error(), refusedAsRemoved) {
 		return
@@ -34,7 +36,8 @@ func (c *Client) noteRemoval(err error, now time.Time) {
 	}
 }
 
-// Removed says what to do if the managers refuse this node because it was removed; "" if they do not.
+// Removed returns instructions for the user if the managers reject this node because it was removed from the
+// cluster. Otherwise it returns "".
 func (c *Client) Removed() string {
 	if c.removed.Load() {
 		return removedAdvice

@@ -21,7 +21,7 @@ func TestOnlyLastingRefusalsAreLoggedAsRemoval(t *testing.T) {
 		}
 	}
 	refuse(0, 0)
-	c.removed.Store(false) // another manager has accepted the node
+	c.removed.Store(false) // Another manager has accepted the node.
 	refuse(time.Hour, 0)
 	refuse(time.Hour+removalDelay, 1)
 	refuse(2*time.Hour, 1)

@@ -2,26 +2,29 @@ package session
 
 import (
 	"context"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 )
 
-// renewal is a node's request to renew the leases of exclusive tasks, or the leader's answer with those
-// that it renewed. It goes through the session because a node has one only with a leader that it follows.
+// renewal is a node's request to renew the leases of exclusive tasks, or the leader's reply, which lists the
+// tasks whose leases were renewed. Renewals use the session because a node has a session only with a leader
+// that it recognizes.
 type renewal struct {
-	Number uint64   // of the request
+	Number uint64   // Number is the sequence number of the request.
 	Tasks  []string `json:",omitempty"`
 }
 
-// pendingRenewal is a request without an answer.
+// pendingRenewal is a lease renewal request that the leader has not answered yet.
 type pendingRenewal struct {
 	renewal
-	sent   bool // in this session
+	sent   bool // sent is true if the request was sent in the current session.
 	answer chan []string
 }
 
-// Renew asks the leader to renew the leases of tasks, and returns those for which it did. It asks in
-// each session until one answers, or ctx ends. Calls must not overlap.
+// Renew asks the leader to renew the leases of the given tasks, and returns the tasks whose leases were
+// renewed. The request is repeated in each new session until it is answered or ctx is done. Renew must not be
+// called concurrently.
 func (o *Outbox) Renew(ctx context.Context, taskIDs []string) ([]string, error) {
 	answer := make(chan []string, 1)
 	o.mu.Lock()
@@ -37,7 +40,7 @@ func (o *Outbox) Renew(ctx context.Context, taskIDs []string) ([]string, error) 
 	}
 }
 
-// takeRenewal returns the frame of a request that is due. The caller has the lock.
+// takeRenewal returns the frame for a lease renewal request that still has to be sent. The caller must hold the lock.
 func (o *Outbox) takeRenewal() []nodeFrame {
 	if o.renewal == nil || o.renewal.sent {
 		return nil
@@ -46,7 +49,8 @@ func (o *Outbox) takeRenewal() []nodeFrame {
 	return []nodeFrame{{Renew: &o.renewal.renewal}}
 }
 
-// renewed passes on the leader's answer. One to an earlier request would make leases too long.
+// renewed delivers the leader's reply to the pending lease renewal request. Replies to earlier requests are
+// ignored, because they would extend the leases too far.
 func (o *Outbox) renewed(r *renewal) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -56,15 +60,16 @@ func (o *Outbox) renewed(r *renewal) {
 	}
 }
 
-// renew answers a request in a goroutine of g: it waits for a quorum, and heartbeats must be read meanwhile.
+// renew handles a lease renewal request in a new goroutine of g, because the renewal waits for a raft quorum
+// and the session must keep reading heartbeats in the meantime.
 func (c *conn) renew(g *errgroup.Group, r *renewal) {
 	if c.renewing.Swap(true) {
-		return // nodes wait for the answer before they ask again
+		return // Ignore overlapping requests. Nodes wait for the reply before they send another request.
 	}
 	g.Go(func() error {
-		answer := &renewal{r.Number, c.server.cfg.Renew(c.ctx, c.nodeID, r.Tasks)}
+		answer := &renewal{r.Number, c.server.cfg.Renew(c.ctx, c.nodeID, slices.DeleteFunc(r.Tasks, c.isFenced))}
 		c.renewing.Store(false)
-		c.send(leaderFrame{Renewed: answer}) // if the session has ended, the node asks again in its next
+		c.send(leaderFrame{Renewed: answer}) // If the session has ended, the node repeats the request in its next session.
 		return nil
 	})
 }

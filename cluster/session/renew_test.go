@@ -6,7 +6,8 @@ import (
 	"testing/synctest"
 )
 
-// TestRenew: a request is sent once in each session, and only its own answer counts.
+// TestRenew checks that a lease renewal request is sent once per session, and that only the response to that
+// request is accepted.
 func TestRenew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, got := NewOutbox(), make(chan []string, 1)
@@ -19,7 +20,7 @@ func TestRenew(t *testing.T) {
 		if len(sent) != 1 || len(o.take()) != 0 {
 			t.Fatalf("the request was not sent once: %+v", sent)
 		}
-		if o.again(); len(o.take()) != 1 {
+		if o.resendAll(); len(o.take()) != 1 {
 			t.Error("the next session does not repeat it")
 		}
 		number := sent[0].Renew.Number

@@ -10,19 +10,20 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// conflictResolver finds the nodes that share an identifier, see setTunnels, and decides again when one of
-// them changes: a node sends its Hello only once.
+// conflictResolver finds nodes that report the same identifier, such as an IP address or a key (see
+// setTunnels). It reevaluates a conflict when one of the nodes changes, because a node does not resend an
+// unchanged Hello.
 type conflictResolver struct {
 	store *store.Store
 	log   *zap.Logger
 
 	mu     sync.Mutex
-	nodes  map[string][]string // node IDs by identifier
-	ofNode map[string][]string // identifiers by node ID
+	nodes  map[string][]string // nodes maps each identifier to the IDs of the nodes that use it.
+	ofNode map[string][]string // ofNode maps each node ID to the node's identifiers.
 }
 
 func newConflictResolver(s *store.Store, log *zap.Logger) *conflictResolver {
@@ -33,24 +34,27 @@ func newConflictResolver(s *store.Store, log *zap.Logger) *conflictResolver {
 	return r
 }
 
-// index records the identifiers that a node has in the store now.
+// index updates the index with the addresses and keys that the node currently has in the store.
 func (r *conflictResolver) index(nodeID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n, _ := r.store.Node(nodeID) // under the lock, or an older state could replace a newer one
+	// Read the node while holding the lock. Otherwise an older state could overwrite a newer one in the index.
+	n, _ := r.store.Node(nodeID)
 	ids := identifiers(n)
 	if slices.Equal(ids, r.ofNode[nodeID]) {
 		return
 	}
 	for _, id := range r.ofNode[nodeID] {
-		if r.nodes[id] = slices.DeleteFunc(r.nodes[id], func(o string) bool { return o == nodeID }); len(r.nodes[id]) == 0 {
+		r.nodes[id] = slices.DeleteFunc(r.nodes[id], func(o string) bool { return o == nodeID })
+		if len(r.nodes[id]) == 0 {
 			delete(r.nodes, id)
 		}
 	}
 	for _, id := range ids {
 		r.nodes[id] = append(r.nodes[id], nodeID)
 	}
-	if r.ofNode[nodeID] = ids; len(ids) == 0 {
+	r.ofNode[nodeID] = ids
+	if len(ids) == 0 {
 		delete(r.ofNode, nodeID)
 	}
 }
@@ -61,7 +65,8 @@ func (r *conflictResolver) lookup(id string) []string {
 	return slices.Clone(r.nodes[id])
 }
 
-// others returns a function that finds the nodes with an identifier in a view, apart from one.
+// others returns a function that finds all nodes in the store view that use a given identifier, excluding the
+// node nodeID.
 func (r *conflictResolver) others(v *store.View, nodeID string) func(id string) []*api.Node {
 	return func(id string) (found []*api.Node) {
 		for _, other := range r.lookup(id) {
@@ -73,8 +78,9 @@ func (r *conflictResolver) others(v *store.View, nodeID string) func(id string) 
 	}
 }
 
-// run gives a node what it waits for when the holder gives that up, is DOWN or was removed, and takes it away
-// when the holder is back. That also decides between two nodes whose Hellos were written at the same time.
+// run reassigns contested addresses and keys. A waiting node gets an identifier when the holding node
+// releases it, goes DOWN or is removed, and loses the identifier again when the holding node returns. This
+// also resolves conflicts between two nodes whose Hellos were stored at the same time.
 func (r *conflictResolver) run(ctx context.Context) error {
 	feed := r.store.Watch(api.KindNode)
 	defer feed.Close()
@@ -98,7 +104,8 @@ func (r *conflictResolver) run(ctx context.Context) error {
 	}
 }
 
-// affected indexes changed nodes, and returns all nodes whose conflicts may have begun or ended.
+// affected updates the index for the changed nodes, and returns all nodes for which an address or key
+// conflict may have started or ended.
 func (r *conflictResolver) affected(dirty []store.Dirty) []string {
 	for _, d := range dirty {
 		r.index(d.ID)
@@ -108,7 +115,7 @@ func (r *conflictResolver) affected(dirty []store.Dirty) []string {
 		old, _ := d.Old.(*api.Node)
 		n, ok := r.store.Node(d.ID)
 		if ok && n.Conflicts.Reported != (api.Tunnels{}) {
-			nodes[d.ID] = true // the holder may have gone while the refusal was written
+			nodes[d.ID] = true // The node that held the identifier may have gone away while this node's conflict was being stored.
 		}
 		has := identifiers(n)
 		for _, id := range slices.Concat(has, identifiers(old)) {
@@ -126,13 +133,13 @@ func (r *conflictResolver) affected(dirty []store.Dirty) []string {
 	return slices.Sorted(maps.Keys(nodes))
 }
 
-// outdated returns the nodes that resolve would change. It looks for each holder once: all nodes of a cluster
-// may report one address.
+// outdated returns the nodes that resolve would change. It looks up the holder of each identifier only once,
+// because all nodes of a cluster may report the same address.
 func (r *conflictResolver) outdated(nodeIDs []string) []string {
 	v, holders := r.store.View(), map[string][]*api.Node{}
 	return slices.DeleteFunc(nodeIDs, func(nodeID string) bool {
 		n, _ := v.Nodes.Get(nodeID)
-		next, _ := decideAgain(n, func(id string) []*api.Node {
+		next, _ := recheckTunnelConflicts(n, func(id string) []*api.Node {
 			if holders[id] == nil {
 				holders[id] = []*api.Node{holder(id, n, r.others(v, nodeID)(id))}
 			}
@@ -142,12 +149,12 @@ func (r *conflictResolver) outdated(nodeIDs []string) []string {
 	})
 }
 
-// resolve stores the result of decideAgain.
+// resolve reevaluates a node's address and key conflicts with recheckTunnelConflicts, and stores the result.
 func (r *conflictResolver) resolve(ctx context.Context, nodeID string) error {
 	changed, conflict := false, ""
 	err := r.store.Update(ctx, func(tx *store.Tx) error {
 		n, _ := tx.Nodes.Get(nodeID)
-		n, conflict = decideAgain(n, r.others(&tx.View, nodeID), time.Now())
+		n, conflict = recheckTunnelConflicts(n, r.others(&tx.View, nodeID), time.Now())
 		if changed = n != nil; !changed {
 			return nil
 		}
@@ -159,11 +166,11 @@ func (r *conflictResolver) resolve(ctx context.Context, nodeID string) error {
 	case changed && conflict != "":
 		r.logConflict(nodeID, conflict)
 	case changed:
-		r.log.Info("node has the addresses and keys that it reported", zap.String("node", nodeID))
+		r.log.Info("node conflict resolved; the node now uses the addresses and keys that it reported", zap.String("node", nodeID))
 	}
 	return nil
 }
 
 func (r *conflictResolver) logConflict(nodeID, conflict string) {
-	r.log.Warn("node reports an address or key of another node", zap.String("node", nodeID), zap.String("conflict", conflict))
+	r.log.Warn("node reports an address or key that belongs to another node", zap.String("node", nodeID), zap.String("conflict", conflict))
 }

@@ -4,16 +4,17 @@ import (
 	"maps"
 	"slices"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// A node with tasks that do not accept every client has to know the services of all tasks
-// on their networks. Remotes name them on such networks only, which are the restricted ones.
-// A network stays restricted as long as this node leads: tasks of a removed service finish
-// their open connections.
+// A node whose tasks accept only certain clients must know the service of every task on those tasks'
+// networks. Such networks are called restricted, and only there do remote task entries include the service. A
+// network stays restricted for as long as this node is the leader, because the tasks of a removed service may
+// still be finishing their open connections.
 
-// restrictNetworks returns the restricted networks as of a view, and those that are new.
+// restrictNetworks returns the networks that have allow-from restrictions as of a store view, and the IDs of
+// the networks that have newly become restricted.
 func restrictNetworks(known map[string]bool, v *store.View, dirty []store.Dirty, all bool) (now map[string]bool, fresh []string) {
 	add := func(id string) {
 		if !known[id] && !slices.Contains(fresh, id) {
@@ -78,8 +79,8 @@ func restrictNetworks(known map[string]bool, v *store.View, dirty []store.Dirty,
 	return now, fresh
 }
 
-// identity returns a task's service if other nodes have to know it. It comes from the
-// revision, which stays until the task has ended.
+// identity returns the identity of a task's service if the task is on a restricted network, where other nodes
+// need that identity. The identity comes from the service revision, which is kept until the task has exited.
 func identity(t *api.Task, v *store.View, restricted map[string]bool) *api.Identity {
 	if !slices.ContainsFunc(t.Networks, func(at api.Attachment) bool { return restricted[at.NetworkID] }) {
 		return nil
@@ -91,15 +92,16 @@ func identity(t *api.Task, v *store.View, restricted map[string]bool) *api.Ident
 	return new(api.IdentityOf(&r.Spec))
 }
 
-// remember takes over the last labels that an earlier session's assembly knows.
+// remember copies each service's last known allow-from label, which lists the allowed clients, from the state
+// that the node received in an earlier session.
 func (a *assembly) remember(from *assembly) {
 	if from != nil {
 		a.allowFrom = from.allowFrom
 	}
 }
 
-// restrict completes whom the tasks of a state accept. A service may be gone before its tasks: then
-// its last label counts.
+// restrict fills in the allowed clients for each task in the node's state. If a service was removed while its
+// tasks still exist, the service's last known allow-from label applies.
 func (a *assembly) restrict(s *api.NodeState) {
 	now := map[string]string{}
 	for _, t := range s.Tasks {

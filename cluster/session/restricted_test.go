@@ -5,10 +5,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestRestrictionsStay: a service may be gone before its tasks, which keep out the same clients.
+// TestRestrictionsStay checks that tasks keep their allow-from restrictions on clients even if their service
+// is removed before the tasks stop.
 func TestRestrictionsStay(t *testing.T) {
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db", Labels: map[string]string{api.AllowFromLabel: "first"}}}
 	begin := func() *assembly {
@@ -34,7 +35,7 @@ func TestRestrictionsStay(t *testing.T) {
 	again := begin()
 	again.remember(a)
 	want(again, nil, "web")
-	want(again, new(""), "") // everybody may
+	want(again, new(""), "") // An empty list allows all clients.
 	want(again, nil, "")
 
 	// The daemon has just started, and knows only the task's revision.

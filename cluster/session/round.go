@@ -8,42 +8,45 @@ import (
 	"shoal/cluster/store"
 )
 
-// round is one entry of the journal. It is immutable. Sessions hold the round that they
-// have read: those that all have passed are garbage.
+// round is one immutable entry in the journal of state changes. Each session holds a pointer to the last
+// round that it has read, so rounds that all sessions have passed are garbage collected.
 type round struct {
-	// series is the same for rounds that follow each other. A replaced store begins
-	// another one.
+	// series has the same value in all consecutive rounds. A new series starts when the store is replaced by
+	// a snapshot.
 	series uint64
-	number uint64 // counts all since the leader began
-	// most and few are the changes in the two sections.
-	most  []change
-	few   []fewChange
-	large large // services, with the highest level of their backends
+	number uint64 // number counts all rounds since this manager became the leader.
+	// most holds the changes that most nodes need, and few holds the changes that only a few nodes need.
+	most []change
+	few  []fewChange
+	// large lists the services whose load balancer backends are known only to subsets of the nodes. level is
+	// the highest level among those backends, where level n means that one in 2^n nodes knows the backend.
+	large large
 	level uint8
-	// homes has the changes of these backends, by node, and resends is set if their endpoints
-	// are sent again.
+	// homes holds the changes to the backends of large services, keyed by the node that runs the backend.
+	// resends is true if the endpoint of a large service is sent again in this round.
 	homes   map[string][]*backendChange
 	resends bool
-	// total is the size of the changes up to this one since the leader began, in bytes.
+	// total is the cumulative size in bytes of all changes since this manager became the leader, including
+	// this round.
 	total uint64
 	next  atomic.Pointer[round]
 }
 
-// fewChange is a change with the subset of nodes that may need it; level 0 is all.
+// fewChange is a change together with the subset of nodes that may need it. Level 0 means all nodes.
 type fewChange struct {
 	hash  uint32
 	level uint8
 	change
 }
 
-// snapshot is a round with the state of the cluster that it leads to.
+// snapshot is a journal round together with the cluster state that results from that round.
 type snapshot struct {
 	*round
-	view   *store.View // nil in the one that new sessions begin with
+	view   *store.View // view is nil in the base snapshot that new sessions start from.
 	shared shared
 }
 
-// summarize completes a round from its changes.
+// summarize fills in a journal round from its list of changes.
 func (s *snapshot) summarize(changes []change) {
 	s.large, s.level = s.shared.endpoints.large, s.shared.endpoints.level
 	ingress := func(id string) bool { return isIngress(s.view, id) }
@@ -65,7 +68,9 @@ func (s *snapshot) summarize(changes []change) {
 	}
 }
 
-// addFew adds the section of few of an endpoint.
+// addFew records changes to the endpoint of a large service, whose load balancer backends are each known only
+// to a subset of the nodes. The journal entry (round) keeps such changes separate from the changes that most
+// nodes need.
 func (s *snapshot) addFew(c *endpointChange) {
 	large := c.was != nil && c.was.level > 0
 	if c.is != nil {
@@ -86,7 +91,9 @@ func (s *snapshot) addFew(c *endpointChange) {
 	}
 }
 
-// begin sends a section of all that a node needs.
+// begin sends the complete shared cluster state that a node needs at the start of a session. part selects
+// either the data that is the same for all nodes on the same networks, or the load balancer backends that
+// only a subset of the nodes is told about.
 func (s *snapshot) begin(r *reader, part section, send func([]byte)) {
 	if !part.few {
 		s.shared.peers.Scan(func(_ string, i *item) bool {
@@ -109,14 +116,16 @@ func (s *snapshot) begin(r *reader, part section, send func([]byte)) {
 	})
 }
 
-// follow sends a section of what changed in the round.
+// follow sends a node the changes in this entry (round) of the leader's journal of state changes. part
+// selects either the changes that most nodes need or the changes that only a few nodes need.
 func (at *round) follow(r *reader, part section, send func([]byte)) {
 	for c := range at.of(r, part) {
 		c.read(r, part, send)
 	}
 }
 
-// of returns the changes of a section that a node may need.
+// of returns the changes in this entry (round) of the leader's journal that a node may need. part selects
+// either the changes that most nodes need or the changes that only a few nodes need.
 func (at *round) of(r *reader, part section) iter.Seq[change] {
 	return func(yield func(change) bool) {
 		if !part.few {
@@ -135,7 +144,8 @@ func (at *round) of(r *reader, part section) iter.Seq[change] {
 	}
 }
 
-// move sends what a node needs, or needs no longer, because it has other networks or clients.
+// move sends the additions and removals that a node needs after its networks, or the services that clients
+// reach through it, have changed.
 func (s *snapshot) move(before, now *reader, send func([]byte)) {
 	change := func(c itemChange, had, has bool, gone leaderFrame) {
 		if had && !has {

@@ -5,30 +5,31 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Waking a goroutine and a timer for each node would cost the leader more than the messages
-// do. So a few goroutines compile and send the states of all sessions, and one sends all
-// heartbeats, which thus wait for no state. None of them waits for a node: see delivery.
+// Waking a goroutine and a timer for each node would cost the leader more than sending the messages. Instead,
+// a few goroutines compute and send the state for all sessions, and one separate goroutine sends all
+// heartbeats, so that heartbeats never wait for state updates. None of these goroutines blocks on a slow
+// node; see delivery.
 
-// senders has the sessions that have to look for changes, in the order in which they were woken.
+// senders is the queue of sessions that must check for changes to send, in the order in which they were woken.
 type senders struct {
 	mu    sync.Mutex
 	queue []*conn
 	ready notify.Chan
 }
 
-// turn is a session's state among the senders, under their lock.
+// turn is a session's state in the senders queue. It is guarded by the queue's lock.
 type turn struct {
 	woken bool
-	// busy is set while the session is in the queue, is served, or its last state is not on
-	// its way yet. Changes that come meanwhile are sent together.
+	// busy is true while the session is queued, is being processed, or has a state update that is not being
+	// transmitted yet. Changes that arrive in the meantime are sent together in one batch.
 	busy bool
 }
 
-// wake has sessions look for changes.
+// wake queues the given sessions so that they check for changes to send.
 func (s *senders) wake(sessions ...*conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,7 +39,7 @@ func (s *senders) wake(sessions ...*conn) {
 	}
 }
 
-// done ends a session's turn.
+// done marks a session as processed, and queues it again if it was woken in the meantime.
 func (s *senders) done(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +56,7 @@ func (s *senders) enqueue(c *conn) {
 	s.ready.Notify()
 }
 
-// next returns the session whose turn it is; nil if none waits.
+// next removes the next session from the queue and returns it. It returns nil if the queue is empty.
 func (s *senders) next() *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,12 +66,12 @@ func (s *senders) next() *conn {
 	c := s.queue[0]
 	s.queue[0], s.queue, c.turn.woken = nil, s.queue[1:], false
 	if len(s.queue) > 0 {
-		s.ready.Notify() // for another goroutine
+		s.ready.Notify() // Wake another goroutine to process the remaining sessions.
 	}
 	return c
 }
 
-// run serves sessions until ctx ends. Several may run.
+// run processes queued sessions until ctx is done. Several goroutines may call run concurrently.
 func (s *senders) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if c := s.next(); c != nil {
@@ -85,14 +86,14 @@ func (s *senders) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// clear forgets sessions that have ended.
+// clear empties the queue after the sessions have ended.
 func (s *senders) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queue = nil
 }
 
-// sendHeartbeats sends them to all nodes until ctx ends.
+// sendHeartbeats sends heartbeats to all nodes until ctx is done.
 func (s *Server) sendHeartbeats(ctx context.Context) error {
 	feed := s.cfg.Store.Watch(api.KindCluster)
 	defer feed.Close()
@@ -110,7 +111,7 @@ func (s *Server) sendHeartbeats(ctx context.Context) error {
 				ticker.Reset(step)
 			}
 		case <-ticker.C:
-			soon := clock() + int64(step/10) // the last one may have been a little late
+			soon := clock() + int64(step/10) // Allow some tolerance, because the previous heartbeat may have been sent slightly late.
 			for _, c := range s.all() {
 				if t := c.told.Load(); t != nil && !t.metered && c.lastSent.Load()+int64(t.interval()) <= soon {
 					c.heartbeat()
@@ -120,12 +121,13 @@ func (s *Server) sendHeartbeats(ctx context.Context) error {
 	}
 }
 
-// leaderBeat is the most frequent message.
+// leaderBeat is the leader's heartbeat. It is encoded in advance because it is the most frequent message.
 var leaderBeat = message{encoded: [][]byte{encode(leaderFrame{Beat: true})}}
 
-// heartbeat sends one. Changes that could wait are sent in its place: an idle session, too,
-// has to read on, or it would keep every round since the one that it has read. If the senders
-// have not come to that by the next call, the heartbeat does not wait any longer.
+// heartbeat sends a heartbeat to the node. If there are pending non-urgent changes, they are sent instead.
+// Even an idle session must advance through the journal, or it would keep all rounds after its position in
+// memory. If the sender goroutines have not processed the session by the next call, a plain heartbeat is sent
+// without further delay.
 func (c *conn) heartbeat() {
 	if end, _, _ := c.server.latest(); end != nil && end.round != c.at.Load() && !c.heartbeatDue.Swap(true) {
 		c.server.senders.wake(c)

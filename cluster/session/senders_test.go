@@ -8,11 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/spool"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/spool"
 )
 
-// begin begins a node's session without a handler, and returns what the node reads after the Welcome.
+// begin opens a node's session without an HTTP handler, and returns a channel with the data that the node
+// reads after the Welcome message.
 func (r *journalRig) begin(id string, reads bool) <-chan string {
 	c := newConn(r.server, r.t.Context(), id)
 	r.server.sessions[id] = c
@@ -31,7 +32,7 @@ func (r *journalRig) begin(id string, reads bool) <-chan string {
 	return writes
 }
 
-// rename changes something that all nodes must receive at once.
+// rename changes a node's hostname, which is a change that all nodes must receive immediately.
 func (r *journalRig) rename(hostname string) {
 	n := &api.Node{Meta: api.Meta{ID: "n3"}}
 	n.Description.Hostname = hostname
@@ -40,7 +41,8 @@ func (r *journalRig) rename(hostname string) {
 
 var betweenBeats = timing{period: defaultHeartbeat}.interval()
 
-// TestStuckNodesDelayNoOthers: one sender serves a node that reads beside many that do not.
+// TestStuckNodesDelayNoOthers checks that a single sender goroutine serves a node without delay while many
+// other nodes have stopped reading.
 func TestStuckNodesDelayNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newJournalRig(t)
@@ -64,7 +66,8 @@ func TestStuckNodesDelayNoOthers(t *testing.T) {
 	})
 }
 
-// TestHeartbeatsWaitForNoState: here no sender ever gets to the session.
+// TestHeartbeatsWaitForNoState checks that the leader sends heartbeats on time even if no sender goroutine
+// ever gets to send the session's state.
 func TestHeartbeatsWaitForNoState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newJournalRig(t)
@@ -79,7 +82,8 @@ func TestHeartbeatsWaitForNoState(t *testing.T) {
 	})
 }
 
-// TestStateCountsAsHeartbeat: a node that receives changes needs none, until they end.
+// TestStateCountsAsHeartbeat checks that the leader sends no heartbeats to a node while it is sending state
+// changes, and resumes heartbeats when the changes stop.
 func TestStateCountsAsHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newJournalRig(t)

@@ -19,81 +19,85 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/link"
-	"shoal/internal/notify"
 )
 
-// MaxMissedPeriods is how many of the cluster's heartbeat periods a node may be
-// silent before it is DOWN. It is the same as Swarm's.
+// MaxMissedPeriods is the number of heartbeat periods for which a node may be silent before it is declared
+// DOWN. Swarm uses the same value.
 const MaxMissedPeriods = 3
 
-// defaultHeartbeat is Swarm's heartbeat period. It applies until the cluster object
-// has another.
+// defaultHeartbeat is Swarm's default heartbeat period. It applies unless the cluster object specifies a
+// different period.
 const defaultHeartbeat = 5 * time.Second
 
 // ServerConfig configures a Server.
 type ServerConfig struct {
 	Store *store.Store
-	// Identify returns the node that sent a request, by its certificate.
+	// Identify returns the ID of the node that sent a request, based on the node's certificate.
 	Identify func(*http.Request) (nodeID string, err error)
-	// Leader returns the leader, for nodes that connect to another manager; ok is
-	// false if it is unknown.
+	// Leader returns the current leader, so that nodes that connect to another manager can be redirected. ok
+	// is false if the leader is unknown.
 	Leader func() (nodeID, addr string, ok bool)
 	Hosts  Hosts
-	// Asked gets the services without tasks that clients connect to, by ID.
+	// Asked receives the IDs of services that are scaled to zero and that clients are trying to connect to.
 	Asked *notify.Set
-	// Claim returns raft's term, from which nodes know whether other managers have replaced
-	// this one, and a proof of it for others. Replaced is called with the proof of managers
-	// that a node follows instead. Both are optional.
+	// Claim returns the raft term and a proof of leadership that can be shown to other nodes. Nodes use the
+	// term to detect whether other managers have replaced this leader. Replaced is called with the proof of
+	// leadership from the managers that a node follows instead. Both functions are optional.
 	Claim    func() (term uint64, claim []byte)
 	Replaced func(claim []byte)
-	// Renew renews the leases of a node's exclusive tasks, and returns those for which it did. It is
-	// optional.
+	// Renew renews the leases of a node's exclusive tasks, and returns the tasks whose leases were renewed.
+	// It is optional.
 	Renew func(ctx context.Context, nodeID string, taskIDs []string) []string
-	Log   *zap.Logger
+	// Machine identifies this manager's own host.
+	Machine api.Machine
+	Log     *zap.Logger
 }
 
 // Hosts reports which hosts this node can reach.
 type Hosts interface {
 	// Unreachable reports whether a host cannot be reached. It must be fast.
 	Unreachable(nodeID string) bool
-	// DaemonDown reports whether a host answers although its daemon does not.
+	// DaemonDown reports whether a host responds even though its shoal daemon does not.
 	DaemonDown(nodeID string) bool
-	// Lost returns since when a host cannot be reached, zero if it can from another node.
-	// sure is set if several nodes agree.
+	// Lost returns the time since which a host has been unreachable, or zero if another node can reach the
+	// host. sure is true if several nodes agree that the host is unreachable.
 	Lost(nodeID string) (since time.Time, sure bool)
-	// Link returns the path to a node. It must be fast.
+	// Link returns information about the network path to a node. It must be fast.
 	Link(nodeID string) link.Link
-	// Check has a host probed now.
+	// Check triggers an immediate probe of a host.
 	Check(nodeID string)
-	// Watch returns a channel that receives when that may have changed, until stop
-	// is called.
+	// Watch returns a channel that is signaled whenever the reachability of a host may have changed, until
+	// stop is called.
 	Watch() (news <-chan struct{}, stop func())
 }
 
-// Server is the leader's end of all sessions. It refuses requests unless Run is
-// running, so that only the leader has sessions.
+// Server is the leader's end of all node sessions. It rejects requests unless Run is running, so that only
+// the leader has sessions.
 type Server struct {
 	cfg       ServerConfig
 	log       *zap.Logger
 	calls     calls
 	questions questions
 
-	mu               sync.Mutex
-	term             context.Context // of the current Run; nil while not leading
-	sessions         map[string]*conn
-	slowdown         atomic.Int64 // of heartbeats
-	opened           int          // sessions since the last round
-	journal          *snapshot    // the latest; nil until the store was read
-	base             *snapshot    // that new sessions begin with
-	sinceBase        int          // rounds
-	packs            packs
-	tables           tables
-	senders          senders
-	progress         notify.Chan // a node has applied something
-	blocker          string      // the node that releaseDrained found to be the furthest behind
+	mu sync.Mutex
+	// term is the context of the current call to Run. It is nil while this manager is not the leader.
+	term      context.Context
+	sessions  map[string]*conn
+	slowdown  atomic.Int64 // slowdown is the factor by which the heartbeat interval is lengthened.
+	opened    int          // opened is the number of sessions opened since the last journal round.
+	journal   *snapshot    // journal is the latest journal round. It is nil until the store has been read.
+	base      *snapshot    // base is the snapshot that new sessions start from.
+	sinceBase int          // sinceBase is the number of journal rounds since base.
+	packs     packs
+	tables    tables
+	senders   senders
+	progress  notify.Chan // progress is signaled when a node has applied a state update.
+	// blocker is the node that releaseDrained found to be the furthest behind in applying state updates.
+	blocker          string
 	status           *statusWriter
 	heartbeatMonitor *heartbeatMonitor
 	usage            usageTable
@@ -112,11 +116,22 @@ func NewServer(cfg ServerConfig) *Server {
 	return &Server{cfg: cfg, log: cfg.Log.Named("session"), sessions: map[string]*conn{}, senders: senders{ready: notify.NewChan()}, progress: notify.NewChan()}
 }
 
-// Run serves nodes until ctx ends, which is when this manager stops leading. Every
-// node that is READY in the store gets a full timeout to connect.
+// Run serves node sessions until ctx is canceled, which happens when this manager loses leadership. Every
+// node that is READY in the store gets a full heartbeat timeout to connect.
 func (s *Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	feed := s.cfg.Store.Watch(api.KindCluster, api.KindNode, api.KindService, api.KindRevision, api.KindTask, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindRegistry, api.KindContainerAttachment)
+	feed := s.cfg.Store.Watch(
+		api.KindCluster,
+		api.KindNode,
+		api.KindService,
+		api.KindRevision,
+		api.KindTask,
+		api.KindNetwork,
+		api.KindSecret,
+		api.KindConfig,
+		api.KindRegistry,
+		api.KindContainerAttachment,
+	)
 	defer feed.Close()
 	status := newStatusWriter(s.cfg.Store, s.log)
 	p := newHeartbeatMonitor(s.cfg.Store, s.log, s.heartbeat, s.cfg.Hosts, s.end)
@@ -152,8 +167,8 @@ func (s *Server) Run(ctx context.Context) error {
 			case <-s.progress:
 				s.releaseDrained(s.cfg.Store.View())
 			case <-hosts:
-				// A silent node whose host is also unreachable has a shorter
-				// timeout, and does not delay connection draining.
+				// A node that is missing heartbeats and whose host is also unreachable has a shorter timeout,
+				// and does not delay connection draining.
 				p.ready.Notify()
 				s.releaseDrained(s.cfg.Store.View())
 			}
@@ -162,14 +177,15 @@ func (s *Server) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Changes are collected for a moment before they are sent: each message costs the leader
-// and the node more than what is in it. The more nodes there are, the longer.
+// Changes are batched for a short time before they are sent, because the overhead of each message costs the
+// leader and the node more than its content. The batching delay grows with the number of nodes.
 const (
 	collectPerNode = 25 * time.Microsecond
 	maxCollect     = 100 * time.Millisecond
-	// While many nodes connect, most changes are of these, and all others hear of them.
-	manyConnect    = 50 // more than one in so many since the last round
-	connectCollect = 10 // times as long
+	// While many nodes are connecting, most changes concern those nodes and must be sent to all other nodes,
+	// so the batching delay is increased.
+	manyConnect    = 50 // Many nodes are connecting if more than one in this number of sessions was opened since the last round.
+	connectCollect = 10 // The batching delay is multiplied by this factor while many nodes are connecting.
 )
 
 func (s *Server) collectTime() time.Duration {
@@ -183,11 +199,11 @@ func (s *Server) collectTime() time.Duration {
 	return d
 }
 
-// errReplaced ends sessions: what their nodes have cannot be compared with the store.
+// errReplaced closes all sessions after the store is replaced by a snapshot, because the state that the nodes
+// have can no longer be compared with the store.
 var errReplaced = errors.New("the store was replaced by a snapshot")
 
-// refresh adds a round to the journal and wakes the sessions whose nodes need
-// something of it.
+// refresh adds a round to the journal and wakes the sessions whose nodes need any of the round's changes.
 func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 	last, _, now := s.latest()
 	var before shared
@@ -217,9 +233,10 @@ func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 		last.next.Store(r.round)
 	}
 	if s.sinceBase++; s.base == nil || all || s.sinceBase > maxSinceBase {
-		s.base, s.sinceBase = &snapshot{round: r.round, shared: r.shared}, 0 // the view would keep what it has
+		// Omit the store view, which would keep old objects in memory.
+		s.base, s.sinceBase = &snapshot{round: r.round, shared: r.shared}, 0
 	}
-	s.journal, s.tables = r, next // only this goroutine and releaseDrained replace them
+	s.journal, s.tables = r, next // Only this goroutine and releaseDrained replace these fields.
 	var woken []*conn
 	for id, c := range s.sessions {
 		if all && last != nil {
@@ -233,7 +250,7 @@ func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 		if change != nil {
 			c.own.add(*change)
 		}
-		if change != nil && change.news() || next.generation != now.generation || c.needs(r.round) {
+		if change != nil && change.mustBeSent() || next.generation != now.generation || c.needs(r.round) {
 			woken = append(woken, c)
 		}
 	}
@@ -242,11 +259,11 @@ func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 	s.releaseDrained(v)
 }
 
-// maxSinceBase bounds how many rounds new sessions have to read on.
+// maxSinceBase is the maximum number of journal rounds that a new session must replay after the base snapshot.
 const maxSinceBase = 100
 
-// latest returns the end of the journal, nil before the first round, the round that new
-// sessions begin with, which is never later, and the tables.
+// latest returns the newest journal round (nil before the first round), the base snapshot that new sessions
+// start from, and the current tables. The base snapshot is never newer than the newest round.
 func (s *Server) latest() (end, base *snapshot, now tables) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,17 +277,17 @@ func (s *Server) all() []*conn {
 	return slices.AppendSeq(make([]*conn, 0, len(s.sessions)), maps.Values(s.sessions))
 }
 
-// stop ends all sessions and waits for their handlers, so that none of them writes
-// in a later leadership.
+// stop closes all sessions and waits for their handlers to return, so that no handler writes to the store
+// during a later period of leadership.
 func (s *Server) stop() {
 	s.mu.Lock()
 	s.term = nil
 	s.mu.Unlock()
 	open := s.all()
-	// All at once: nodes connect again as soon as their session ends, and what that takes
-	// of the processor would delay the end of the others.
+	// Cancel all sessions before waiting for any of them. Nodes reconnect as soon as their session closes,
+	// and the CPU load of those reconnections would delay closing the other sessions.
 	for _, c := range open {
-		c.cancel(errors.New("this manager does not lead any more"))
+		c.cancel(errors.New("this manager is no longer the leader"))
 	}
 	for _, c := range open {
 		<-c.done
@@ -304,7 +321,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	c, err := s.open(r.Context(), nodeID)
+	machine := candidateOf(r)
+	if err := s.admit(r.Context(), nodeID, machine); err != nil {
+		if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
+			w.Header().Set(holderHeader, duplicate.Holder)
+		}
+		http.Error(w, err.Error(), http.StatusConflict)
+		return
+	}
+	c, err := s.open(r.Context(), nodeID, machine)
 	if err != nil {
 		if id, addr, ok := s.cfg.Leader(); ok {
 			w.Header().Set(LeaderHeader, id+" "+addr)
@@ -319,14 +344,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// open registers a session. A node has only one: a second ends the first, which
-// must be a connection that the node has given up.
-func (s *Server) open(ctx context.Context, nodeID string) (*conn, error) {
+// open registers a new session. A node can have only one session, so a new session closes the old one. By
+// this point, admit has determined that the node abandoned the old connection.
+func (s *Server) open(ctx context.Context, nodeID string, machine candidate) (*conn, error) {
 	for {
 		s.mu.Lock()
 		if s.term == nil {
 			s.mu.Unlock()
-			return nil, errors.New("this manager does not lead")
+			return nil, errors.New("this manager is not the leader")
 		}
 		if _, ok := s.cfg.Store.View().Nodes.Get(nodeID); !ok {
 			s.mu.Unlock()
@@ -335,6 +360,7 @@ func (s *Server) open(ctx context.Context, nodeID string) (*conn, error) {
 		old := s.sessions[nodeID]
 		if old == nil {
 			c := newConn(s, ctx, nodeID)
+			c.candidate = machine
 			term := s.term
 			stop := context.AfterFunc(term, func() { c.cancel(context.Cause(term)) })
 			c.onClose = func() { stop() }
@@ -355,7 +381,7 @@ func (s *Server) end(nodeID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.sessions[nodeID]; c != nil {
-		c.cancel(errors.New("no sign of life"))
+		c.cancel(errors.New("no heartbeat received from the node"))
 	}
 }
 
@@ -373,15 +399,15 @@ func (s *Server) close(c *conn) {
 	close(c.done)
 }
 
-// Call runs a method on a node and returns its output, which the caller must close.
+// callForOutput runs a method on a node and returns its output, which the caller must close.
 // It fails at once if the node has no session, or when the node returns an error.
-func (s *Server) Call(ctx context.Context, nodeID, method string, args any) (io.ReadCloser, error) {
+func (s *Server) callForOutput(ctx context.Context, nodeID, method string, args any) (io.ReadCloser, error) {
 	return s.call(ctx, nodeID, method, args, nil)
 }
 
-// Open runs a method that takes input. Reads return its output, and writes are its
+// callWithInput runs a method that takes input. Reads return its output, and writes are its
 // input, until Close. A write may block until the method reads it.
-func (s *Server) Open(ctx context.Context, nodeID, method string, args any) (io.ReadWriteCloser, error) {
+func (s *Server) callWithInput(ctx context.Context, nodeID, method string, args any) (io.ReadWriteCloser, error) {
 	input, w := io.Pipe()
 	out, err := s.call(ctx, nodeID, method, args, input)
 	if err != nil {
@@ -390,7 +416,7 @@ func (s *Server) Open(ctx context.Context, nodeID, method string, args any) (io.
 	return &streamCall{ReadCloser: out, Writer: w, input: w}, nil
 }
 
-// streamCall is a call with output and input.
+// streamCall is a method call on a node that streams both input and output.
 type streamCall struct {
 	io.ReadCloser
 	io.Writer
@@ -416,7 +442,8 @@ func (s *Server) call(ctx context.Context, nodeID, method string, args any, inpu
 }
 
 func notConnected(nodeID string) error {
-	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s is not connected: try again; if it stays so, 'shoal doctor' on the node says why", nodeID))
+	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s is not connected: try again; "+
+		"if the problem persists, run 'shoal doctor' on the node to find the cause", nodeID))
 }
 
 // Connected returns the nodes that have a session.

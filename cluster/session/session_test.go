@@ -24,14 +24,14 @@ import (
 	"go.uber.org/zap/zaptest"
 	"pgregory.net/rapid"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/link"
-	"shoal/internal/secret"
 )
 
-// drawState returns a random state with few different objects, so that two states
-// have much in common.
+// drawState returns a random node state built from a small set of objects, so that two random states have
+// much in common.
 func drawState(t *rapid.T) *api.NodeState {
 	pick := func(label string) bool { return rapid.Bool().Draw(t, label) }
 	s := &api.NodeState{
@@ -101,7 +101,7 @@ func TestDiffsAddUp(t *testing.T) {
 	})
 }
 
-// rig is a leader and one node, connected by real HTTP.
+// rig is a test fixture with a leader and one node that are connected by real HTTP.
 type rig struct {
 	store  *store.Store
 	server *Server
@@ -118,7 +118,7 @@ func newRig(t *testing.T, methods map[string]Method) *rig {
 	c := &api.Cluster{Meta: api.Meta{ID: "cluster"}, DataPathPort: 4790}
 	c.Spec.Dispatcher.HeartbeatPeriod = heartbeat
 	if methods != nil {
-		c.Spec.Dispatcher.HeartbeatPeriod = 5 * time.Second // so that calls do not fail on a busy machine
+		c.Spec.Dispatcher.HeartbeatPeriod = 5 * time.Second // Use a long period so that calls do not fail on a busy machine.
 	}
 	r.update(t, c, &api.Node{Meta: api.Meta{ID: "n1"}, Status: swarm.NodeStatus{State: swarm.NodeStateUnknown}},
 		&api.Revision{Meta: api.Meta{ID: "r1"}, ServiceID: "s1"}, &api.Service{Meta: api.Meta{ID: "s1"}}, &api.Network{Meta: api.Meta{ID: "net"}})
@@ -148,7 +148,7 @@ func newRig(t *testing.T, methods map[string]Method) *rig {
 	return r
 }
 
-// allThere reports all hosts as reachable.
+// allThere is a fake gossip layer that reports all hosts as reachable.
 type allThere struct{}
 
 func (allThere) Unreachable(string) bool          { return false }
@@ -279,7 +279,7 @@ func TestSession(t *testing.T) {
 	r.state(t, "unhealthy task serves no more", func(s *api.NodeState) bool {
 		return s.Endpoints["s1"] == nil || len(s.Endpoints["s1"].Backends) == 0
 	})
-	report(swarm.TaskStateStarting) // a late report
+	report(swarm.TaskStateStarting) // This status report arrives out of order.
 	report(swarm.TaskStateFailed)
 	r.eventually(t, "task failed", taskIs(swarm.TaskStateFailed))
 	if task, _ := r.store.View().Tasks.Get("t1"); serves(task) {
@@ -293,8 +293,8 @@ func TestSession(t *testing.T) {
 	r.eventually(t, "node back", nodeIs(swarm.NodeStateReady))
 }
 
-// TestEngineSilent: the managers learn that an engine does not answer, and that it
-// answers again, once each.
+// TestEngineSilent checks that the managers are told exactly once when a node's Docker Engine stops
+// responding, and exactly once when it responds again.
 func TestEngineSilent(t *testing.T) {
 	r := newRig(t, nil)
 	background(t, r.server.Run)
@@ -328,14 +328,15 @@ func TestEngineSilent(t *testing.T) {
 	}
 }
 
-// TestNewLeader ends a leadership and begins another: the node reconnects by itself
-// and repeats its reports.
+// TestNewLeader simulates a leader change. The node must reconnect automatically and send its task status
+// reports again.
 func TestNewLeader(t *testing.T) {
 	r := newRig(t, nil)
 	stop := background(t, r.server.Run)
 	r.client.Hello(Hello{Addr: "192.0.2.1"})
 	background(t, r.client.Run)
-	// The last state of this leader: a later one, without the task, would drop the report.
+	// Wait for this leader's final state. If a state without the task arrived later, the node would drop the
+	// task's status report.
 	r.state(t, "ready", func(s *api.NodeState) bool { return s.Node.Status.State == swarm.NodeStateReady })
 	stop()
 	task := &api.Task{Meta: api.Meta{ID: "t1"}, ServiceID: "s1", Revision: "r1", NodeID: "n1", DesiredState: swarm.TaskStateRunning}
@@ -384,10 +385,10 @@ func TestOversizedStatuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	long := strings.Repeat("\u0001", store.MaxTxn/20) // six bytes each in JSON
+	long := strings.Repeat("\u0001", store.MaxTxn/20) // Each of these characters takes six bytes in JSON.
 	for i := range n {
 		status := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: long}
-		if i == 0 { // only the size of a raft entry limits the ports
+		if i == 0 { // The number of ports is limited only by the size of a Raft entry.
 			for range 40_000 {
 				status.PortStatus.Ports = append(status.PortStatus.Ports, swarm.PortConfig{Name: "a port"})
 			}
@@ -431,8 +432,8 @@ func TestStrangersAreRefused(t *testing.T) {
 	}
 }
 
-// TestEndOfTermWaitsForNobody: peers that send nothing, or read nothing, delay
-// neither the end of a leadership nor their own next session.
+// TestEndOfTermWaitsForNobody checks that nodes which send nothing or read nothing delay neither the leader
+// stepping down nor their own next session.
 func TestEndOfTermWaitsForNobody(t *testing.T) {
 	r := newRig(t, nil)
 	big := make([]api.Object, 0, 24)
@@ -446,7 +447,7 @@ func TestEndOfTermWaitsForNobody(t *testing.T) {
 	}
 	stop := background(t, r.server.Run)
 
-	// One node never sends Hello, the other never reads its 5 MB.
+	// One node never sends its Hello message, and the other node never reads its 5 MB of state.
 	open := func(node string, first string) {
 		stream, err := r.client.connect(t.Context(), asNode{node, r.web.Client().Transport}, r.web.URL)
 		if err != nil {
@@ -475,8 +476,8 @@ func TestEndOfTermWaitsForNobody(t *testing.T) {
 	}
 }
 
-// TestHeartbeatChanges shortens the period during a session: the node is told, and
-// is not declared DOWN by the period that it does not know yet.
+// TestHeartbeatChanges shortens the heartbeat period during a session. The node must be told the new period,
+// and must not be marked DOWN based on a period that it does not know yet.
 func TestHeartbeatChanges(t *testing.T) {
 	r := newRig(t, nil)
 	background(t, r.server.Run)
@@ -492,7 +493,7 @@ func TestHeartbeatChanges(t *testing.T) {
 	deadline := time.After(30 * time.Second)
 	for {
 		p.mu.Lock()
-		s := p.signs["n1"]
+		s := p.lastHeartbeats["n1"]
 		p.mu.Unlock()
 		if s.period == heartbeat/2 {
 			break
@@ -508,8 +509,7 @@ func TestHeartbeatChanges(t *testing.T) {
 	}
 }
 
-// TestCredentialsAloneAreSent: a new registry password is sent although no task
-// changes.
+// TestCredentialsAloneAreSent checks that a new registry password is sent to a node even if no task has changed.
 func TestCredentialsAloneAreSent(t *testing.T) {
 	task := &api.Task{Meta: api.Meta{ID: "t"}, Revision: "r"}
 	state := func(auth string) *api.NodeState {
@@ -544,13 +544,13 @@ func TestCall(t *testing.T) {
 		},
 		"endless": func(ctx context.Context, _ json.RawMessage, w io.Writer) error {
 			defer close(ended)
-			_, _ = w.Write(nil) // started, without output yet
+			_, _ = w.Write(nil) // Signal that the call has started, without producing output.
 			<-ctx.Done()
 			return ctx.Err()
 		},
 	})
 	background(t, r.server.Run)
-	if _, err := r.server.Call(t.Context(), "n1", "echo", 1); !errdefs.IsUnavailable(err) {
+	if _, err := r.server.callForOutput(t.Context(), "n1", "echo", 1); !errdefs.IsUnavailable(err) {
 		t.Fatalf("call to a node without session: %v", err)
 	}
 	r.client.Hello(Hello{Addr: "192.0.2.1"})
@@ -560,14 +560,14 @@ func TestCall(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), heartbeat)
 	defer cancel()
 	called := time.Now()
-	if _, err := r.server.Call(short, "n1", "silent", nil); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := r.server.callForOutput(short, "n1", "silent", nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("a silent method: %v", err)
 	}
 	if waited := time.Since(called); waited > 5*time.Second {
 		t.Fatalf("waited %s for a silent method", waited)
 	}
 
-	out, err := r.server.Call(t.Context(), "n1", "echo", "hello")
+	out, err := r.server.callForOutput(t.Context(), "n1", "echo", "hello")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -576,13 +576,13 @@ func TestCall(t *testing.T) {
 	}
 	out.Close()
 
-	if _, err = r.server.Call(t.Context(), "n1", "missing", nil); !errdefs.IsNotFound(err) {
+	if _, err = r.server.callForOutput(t.Context(), "n1", "missing", nil); !errdefs.IsNotFound(err) {
 		t.Fatalf("got %v, want not found", err)
 	}
-	if _, err = r.server.Call(t.Context(), "n1", "unheard of", nil); err == nil {
+	if _, err = r.server.callForOutput(t.Context(), "n1", "unheard of", nil); err == nil {
 		t.Fatal("an unknown method was answered")
 	}
-	out, err = r.server.Call(t.Context(), "n1", "cut", nil)
+	out, err = r.server.callForOutput(t.Context(), "n1", "cut", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -591,7 +591,7 @@ func TestCall(t *testing.T) {
 	}
 	out.Close()
 
-	out, err = r.server.Call(t.Context(), "n1", "endless", nil)
+	out, err = r.server.callForOutput(t.Context(), "n1", "endless", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -603,11 +603,11 @@ func TestCall(t *testing.T) {
 	}
 }
 
-// TestASlowApplyIsNotTheLeadersSilence: while a slow Apply runs, the node still
-// reads heartbeats, and it continues with the newest state.
+// TestASlowApplyIsNotTheLeadersSilence checks that a node keeps reading the leader's heartbeats while a slow
+// Apply call is running, and afterwards continues with the newest state.
 func TestASlowApplyIsNotTheLeadersSilence(t *testing.T) {
 	r := newRig(t, nil)
-	const period = 2 * time.Second // longer than the pauses of a busy machine
+	const period = 2 * time.Second // The period must be longer than the scheduling pauses of a busy machine.
 	c := api.Clone(r.store.View().Cluster())
 	c.Spec.Dispatcher.HeartbeatPeriod = period
 	r.update(t, c)
@@ -640,7 +640,7 @@ func TestASlowApplyIsNotTheLeadersSilence(t *testing.T) {
 	select {
 	case <-lost:
 		t.Fatal("the session was given up")
-	case <-time.After(2 * leaderPatience * timing{period: period}.interval()):
+	case <-time.After(2 * maxMissedLeaderHeartbeats * timing{period: period}.interval()):
 	}
 	close(release)
 	for s := range hangs {
@@ -673,8 +673,8 @@ func waitUntil(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// TestCallLeavesNothingBehind: calls must not leak anything in their session, which
-// may last for weeks.
+// TestCallLeavesNothingBehind checks that calls from the leader to a node leak no resources in the session,
+// which may last for weeks.
 func TestCallLeavesNothingBehind(t *testing.T) {
 	for name, end := range map[string]func(*pending, context.CancelFunc){
 		"no answer":       func(_ *pending, giveUp context.CancelFunc) { giveUp() },
@@ -711,7 +711,7 @@ func TestCallLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// TestAnswerCutOff: the session ends while a response begins.
+// TestAnswerCutOff covers a session that ends just as the node's response to a call begins.
 func TestAnswerCutOff(t *testing.T) {
 	var cs calls
 	session, end := context.WithCancel(t.Context())
@@ -772,12 +772,12 @@ func TestDialogue(t *testing.T) {
 	background(t, r.client.Run)
 	r.state(t, "first state", func(*api.NodeState) bool { return true })
 
-	c, err := r.server.Open(t.Context(), "n1", "upper", "ann")
+	c, err := r.server.callWithInput(t.Context(), "n1", "upper", "ann")
 	if err != nil {
 		t.Fatal(err)
 	}
 	out := bufio.NewReader(c)
-	for _, word := range []string{"one", "two"} { // each answer comes before the next question
+	for _, word := range []string{"one", "two"} { // Each response must arrive before the next request is sent.
 		if _, err := fmt.Fprintln(c, word); err != nil {
 			t.Fatal(err)
 		}
@@ -795,12 +795,12 @@ func TestDialogue(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := r.server.Open(t.Context(), "n1", "refuse", nil); !errdefs.IsNotFound(err) {
+	if _, err := r.server.callWithInput(t.Context(), "n1", "refuse", nil); !errdefs.IsNotFound(err) {
 		t.Fatalf("got %v, want not found", err)
 	}
 
-	// The node's method ends when its caller goes away.
-	if c, err = r.server.Open(t.Context(), "n1", "upper", nil); err != nil {
+	// The method that runs on the node is canceled when the caller closes the stream.
+	if c, err = r.server.callWithInput(t.Context(), "n1", "upper", nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Close(); err != nil {

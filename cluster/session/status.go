@@ -13,28 +13,28 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
 const (
-	// maxStatuses bounds the number of statuses in one transaction.
+	// maxStatuses is the maximum number of task statuses written in one store transaction.
 	maxStatuses = 200
-	// maxStatusText bounds the text in a status, in bytes. It is shown in one line
-	// of a table.
+	// maxStatusText is the maximum length in bytes of a message in a task status. The message is displayed in
+	// a single table row.
 	maxStatusText = 1 << 10
 )
 
-// statusWriter writes the nodes' reports into the store. While one transaction is
-// in progress, reports collect for the next: so batches grow under load, without a
+// statusWriter writes the task status reports from nodes to the store. While one transaction is in progress,
+// new reports accumulate for the next transaction. Batches therefore grow under load, without the need for a
 // timer.
 type statusWriter struct {
 	store *store.Store
 	log   *zap.Logger
 
 	mu     sync.Mutex
-	queued map[string]*report // by task ID: the newest report
+	queued map[string]*report // queued holds the newest report for each task ID.
 	ready  notify.Chan
 }
 
@@ -50,12 +50,14 @@ func newStatusWriter(s *store.Store, log *zap.Logger) *statusWriter {
 func (w *statusWriter) add(nodeID string, r api.TaskReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	r.Status.Err, r.Status.Message = brief(r.Status.Err), brief(r.Status.Message)
+	r.Status.Err, r.Status.Message = truncateStatusText(r.Status.Err), truncateStatusText(r.Status.Message)
+	r.Reason = briefReason(r.Reason)
 	w.queued[r.TaskID] = &report{nodeID, r}
 	w.ready.Notify()
 }
 
-// take returns all reports in the order of the store, where neighbors share the nodes of its trees.
+// take returns all queued reports sorted in the store's key order, so that consecutive writes touch the same
+// nodes of the store's trees.
 func (w *statusWriter) take() []*report {
 	w.mu.Lock()
 	queued := w.queued
@@ -64,16 +66,25 @@ func (w *statusWriter) take() []*report {
 	return slices.SortedFunc(maps.Values(queued), func(a, b *report) int { return strings.Compare(a.TaskID, b.TaskID) })
 }
 
-// brief truncates a text to maxStatusText.
-func brief(s string) string {
+// truncateStatusText truncates a string to maxStatusText bytes.
+func truncateStatusText(s string) string {
 	if len(s) <= maxStatusText {
 		return s
 	}
 	return strings.ToValidUTF8(s[:maxStatusText], "") + "..."
 }
 
-// run writes until ctx ends. If a write fails, run and with it all sessions end:
-// the nodes reconnect and repeat their reports, so nothing is lost.
+// briefReason returns a copy of a task's machine-readable status reason that has only the fields that a node
+// may set, with their lengths limited.
+func briefReason(r *api.Reason) *api.Reason {
+	if r == nil {
+		return nil
+	}
+	return &api.Reason{Code: api.ReasonCode(truncateStatusText(string(r.Code))), Owner: truncateStatusText(r.Owner)}
+}
+
+// run writes task status reports until ctx is done. If a write fails, run returns, which closes all sessions.
+// Nothing is lost, because the nodes reconnect and send their reports again.
 func (w *statusWriter) run(ctx context.Context) error {
 	for {
 		select {
@@ -89,9 +100,9 @@ func (w *statusWriter) run(ctx context.Context) error {
 	}
 }
 
-// write stores a batch, in halves if it does not fit into one raft entry. A single
-// status that does not fit cannot come from a working node: it is dropped, because
-// it would block all others.
+// write stores a batch of task statuses, and splits the batch in half if it does not fit into one raft entry.
+// A single status that is too large cannot come from a correctly working node. Such a status is dropped,
+// because it would block all other statuses.
 func (w *statusWriter) write(ctx context.Context, batch []*report) error {
 	err := w.store.Update(ctx, func(tx *store.Tx) error {
 		for _, r := range batch {
@@ -126,15 +137,32 @@ func withStatus(tx *store.Tx, r *report) *api.Task {
 		return nil
 	}
 	same := t.Unhealthy == r.Unhealthy && t.Exposed == r.Exposed && t.Listening.Equal(r.Listening) && sameStatus(t.Status, r.Status)
-	if same || api.Terminal(t.Status.State) || api.Before(r.Status.State, t.Status.State) {
+	confirms := awaitsConfirmation(tx, t)
+	if same && !confirms || api.Terminal(t.Status.State) || api.Before(r.Status.State, t.Status.State) {
 		return nil
 	}
 	n := api.Clone(t)
-	n.Status, n.Unhealthy, n.Exposed, n.Listening = r.Status, r.Unhealthy, r.Exposed, r.Listening
+	n.Confirmed = n.Confirmed || confirms
+	if same {
+		return n
+	}
+	n.SetStatus(r.Status, r.Reason)
+	n.Unhealthy, n.Exposed, n.Listening = r.Unhealthy, r.Exposed, r.Listening
 	return n
 }
 
-// sameStatus ignores the time: repeating a status changes nothing.
+// awaitsConfirmation reports whether the orchestrator is waiting for a status report on a task whose node has
+// reconnected. In that case, even a report with an unchanged status must be stored.
+func awaitsConfirmation(tx *store.Tx, t *api.Task) bool {
+	if !t.MayResume() || t.Confirmed {
+		return false
+	}
+	n, ok := tx.Nodes.Get(t.NodeID)
+	return ok && n.Status.State == swarm.NodeStateReady && !n.NoEngine
+}
+
+// sameStatus reports whether two task statuses are equal apart from their timestamps, so that a repeated
+// status is not treated as a change.
 func sameStatus(a, b swarm.TaskStatus) bool {
 	a.Timestamp = b.Timestamp
 	return a.State == b.State && reflect.DeepEqual(a, b)

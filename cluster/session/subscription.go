@@ -5,20 +5,22 @@ import (
 	"strings"
 )
 
-// subscription is what a node was sent: its own part of the state, and the journal up to
-// a round.
+// subscription tracks what has been sent to a node: its node-specific state, and the shared journal up to a
+// certain round.
 type subscription struct {
 	nodeID string
-	at     *round   // nil: nothing
-	own    *ownPart // without what the journal has
+	at     *round   // at is the last round that was sent. It is nil if nothing has been sent yet.
+	own    *ownPart // own is the node-specific state, which excludes the shared state in the journal.
 	packs  *packs
-	has    *digest // what the node had before this session; nil if nothing
+	has    *digest // has is the digest of the state that the node had before this session. It is nil if the node had no state.
 
-	reader *reader // as of the last round; nil before it
+	// reader describes which parts of the cluster state the node needed when the last update was sent. It is
+	// nil before the first update.
+	reader *reader
 }
 
-// catchUp returns the frames that bring the node to a later round. own is its part as of
-// that round, and clients are the services that clients reach through it.
+// catchUp returns the frames that update the node to a later journal round. own is the node-specific state as
+// of that round, and clients is the set of services that clients reach through the node.
 func (s *subscription) catchUp(to *snapshot, own *ownPart, clients map[string]bool) (out [][]byte) {
 	send := func(data []byte) { out = append(out, data) }
 	before, now := s.reader, s.reader
@@ -50,7 +52,7 @@ func (s *subscription) catchUp(to *snapshot, own *ownPart, clients map[string]bo
 		if resent {
 			s.ownBackends(to, own, send)
 		}
-		if !before.like(now) {
+		if !before.needsSameAs(now) {
 			s.reader = now
 			to.move(before, now, send)
 		}
@@ -59,12 +61,13 @@ func (s *subscription) catchUp(to *snapshot, own *ownPart, clients map[string]bo
 	return out
 }
 
-// like reports whether both readers need the same.
-func (r *reader) like(o *reader) bool {
+// needsSameAs reports whether two recipients of state updates (readers) need the same parts of the shared
+// cluster state: they have the same networks, and clients connect to the same services through them.
+func (r *reader) needsSameAs(o *reader) bool {
 	return r == o || r.networks.key == o.networks.key && maps.Equal(r.clients, o.clients)
 }
 
-// resumes reports whether the node has all that a session would begin with.
+// resumes reports whether the node already has the complete shared state that a new session would start by sending.
 func (s *subscription) resumes(to *snapshot, own *ownPart) bool {
 	if s.has == nil {
 		return false
@@ -79,7 +82,8 @@ func (s *subscription) resumes(to *snapshot, own *ownPart) bool {
 	return *s.has == d
 }
 
-// pack returns the key of a section for the node. some is false if there is nothing in it.
+// pack returns the key under which the compressed data that this node needs from one section of a journal
+// entry (round) is cached. some is false if the section is empty.
 func (s *subscription) pack(at *round, part section) (key packKey, some bool) {
 	key = packKey{at: at.number, whole: s.at == nil, section: part, networks: s.reader.networks.key}
 	if !part.few {
@@ -92,15 +96,16 @@ func (s *subscription) pack(at *round, part section) (key packKey, some bool) {
 	return key, true
 }
 
-// all returns what all nodes read that share the packs of a round with this one.
+// all returns a description (reader) of the group of nodes that need the same data from a journal entry
+// (round) as this node. These nodes share one compressed copy of the data.
 func (s *subscription) all(at *round) *reader {
 	all := *s.reader
 	all.home, all.group = "", all.groupAt(at)
 	return &all
 }
 
-// shared adds what read sends of a section. It is read and compressed once for all nodes that
-// need the same.
+// shared appends to out the frames that read produces for one section of a round. The frames are read and
+// compressed only once for all nodes that need the same data.
 func (s *subscription) shared(out [][]byte, at *round, part section, read func(r *reader, part section, send func([]byte))) [][]byte {
 	key, some := s.pack(at, part)
 	if !some {
@@ -112,7 +117,8 @@ func (s *subscription) shared(out [][]byte, at *round, part section, read func(r
 	})...)
 }
 
-// ownBackends sends the backends that the node runs and that its packs lack.
+// ownBackends sends a node the load balancer backends that run on that node itself, if they are missing from
+// the compressed data that the node shares with other nodes.
 func (s *subscription) ownBackends(to *snapshot, own *ownPart, send func([]byte)) {
 	if len(to.large) == 0 {
 		return

@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // largeService returns a service with a published port, and its running tasks.
@@ -30,7 +30,7 @@ func largeService(tasks, nodes int) (all []api.Object) {
 
 func nodeName(i int) string { return fmt.Sprint("node", i) }
 
-// largeRig returns the journal of a cluster with a large service.
+// largeRig returns a journal test rig for a cluster with a large service.
 func largeRig(t *testing.T, tasks, nodes int) *journalRig {
 	r := newJournalRig(t)
 	ingress := &api.Network{Meta: api.Meta{ID: "ingress"}}
@@ -46,7 +46,8 @@ func largeRig(t *testing.T, tasks, nodes int) *journalRig {
 	return r
 }
 
-// node returns a function that reads the journal as a node does, and returns its state.
+// node returns a node's connection, and a function that reads the journal as that node would and returns the
+// node's state.
 func (r *journalRig) node(id string) (c *conn, read func() *api.NodeState) {
 	c = newConn(r.server, r.t.Context(), id)
 	sent, has := subscription{nodeID: id, packs: &r.server.packs}, newAssembly(welcome{})
@@ -75,8 +76,8 @@ func (r *journalRig) node(id string) (c *conn, read func() *api.NodeState) {
 	}
 }
 
-// TestLoadIsEven: whichever nodes clients use, each task of a large service gets as many
-// connections as any other. Other nodes know only some of its tasks.
+// TestLoadIsEven checks that all tasks of a large service get the same number of connections, whichever nodes
+// the clients connect through. Nodes without clients know only a subset of the tasks.
 func TestLoadIsEven(t *testing.T) {
 	const tasks, nodes = 10_000, 200
 	r := largeRig(t, tasks, nodes)
@@ -92,7 +93,7 @@ func TestLoadIsEven(t *testing.T) {
 			t.Errorf("%s has %d routes", id, len(s.Remotes))
 		}
 	}
-	for _, entries := range []int{1, 3, 40} { // nodes that clients use, some more than others
+	for _, entries := range []int{1, 3, 40} { // the number of nodes that clients connect through, with uneven load
 		load := map[string]float64{}
 		for i := range entries {
 			c, read := r.node(nodeName(i * 3))
@@ -119,7 +120,7 @@ func TestLoadIsEven(t *testing.T) {
 	}
 }
 
-// TestFewerTasks: when a service shrinks, nodes get to know all tasks that are left.
+// TestFewerTasks checks that nodes learn about all remaining tasks when a large service is scaled down.
 func TestFewerTasks(t *testing.T) {
 	const tasks, nodes = 3000, 2 * ManyNodes
 	r := largeRig(t, tasks, nodes)
@@ -127,7 +128,7 @@ func TestFewerTasks(t *testing.T) {
 	read()
 	for left := tasks; left > 60; left /= 2 {
 		stopped := largeService(left/2, nodes)[:1]
-		for i := range left - left/2 { // those with the first slots: all nodes know them
+		for i := range left - left/2 { // stop the tasks in the first slots, which all nodes know
 			was, _ := r.store.View().Tasks.Get(fmt.Sprint("task", tasks-left+i))
 			task := api.Clone(was)
 			task.DesiredState = swarm.TaskStateShutdown
@@ -143,7 +144,7 @@ func TestFewerTasks(t *testing.T) {
 	}
 }
 
-// TestSmallClusters: there, all nodes know all tasks.
+// TestSmallClusters checks that in a small cluster every node knows all tasks.
 func TestSmallClusters(t *testing.T) {
 	r := largeRig(t, 1000, 20)
 	_, read := r.node("node1")
@@ -152,8 +153,8 @@ func TestSmallClusters(t *testing.T) {
 	}
 }
 
-// TestLeaderChangesWhileAllStop: nodes keep their routes to the tasks that they have sent
-// clients to, although a new leader has never seen these serve, and no other task is left.
+// TestLeaderChangesWhileAllStop checks that nodes keep their routes to the tasks that they have sent clients
+// to, even if a new leader has never seen these tasks serve and no other task is left.
 func TestLeaderChangesWhileAllStop(t *testing.T) {
 	const tasks, nodes = 1000, 2 * ManyNodes
 	r := largeRig(t, tasks, nodes)

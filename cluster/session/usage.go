@@ -4,27 +4,27 @@ import (
 	"sync"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 const (
-	// maxUsages bounds the reports in one frame, so that it stays below maxFrame.
+	// maxUsages is the maximum number of usage reports in one frame, which keeps the frame smaller than maxFrame.
 	maxUsages = 1000
-	// usageLifetime is how long the leader keeps a report that no later one replaces. Nodes
-	// send one every 2 s.
+	// usageLifetime is how long the leader keeps a usage report if no newer report replaces it. Nodes send a
+	// report every 2 s.
 	usageLifetime = time.Minute
 )
 
-// usageTable has the latest report on the usage of each task. It is only in the leader's
-// memory: after a change of leader, the next reports fill it again.
+// usageTable holds the latest resource usage report for each task. The table exists only in the leader's
+// memory. After a leader change, the next reports from the nodes fill it again.
 type usageTable struct {
 	mu     sync.Mutex
-	latest map[string]api.TaskUsage // by task ID
+	latest map[string]api.TaskUsage // latest is keyed by task ID.
 	pruned time.Time
 }
 
-// add records reports of a node. Reports on tasks of other nodes are ignored.
+// add records a node's usage reports. Reports about tasks that run on other nodes are ignored.
 func (u *usageTable) add(v *store.View, nodeID string, reports []api.TaskUsage, now time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -47,9 +47,9 @@ func (u *usageTable) add(v *store.View, nodeID string, reports []api.TaskUsage, 
 	}
 }
 
-// Usage returns the latest report on a task's usage. Nodes report every 2 s, and only on
-// tasks whose service has the label shoal.autoscale. ok is false if no report came within
-// the last minute; callers that need a fresher one look at At.
+// Usage returns the latest resource usage report for a task. Nodes report every 2 s, and only for tasks whose
+// service has the label shoal.autoscale. ok is false if no report arrived within the last minute. Callers
+// that need more recent data should check the report's At field.
 func (s *Server) Usage(taskID string) (usage api.TaskUsage, ok bool) {
 	s.usage.mu.Lock()
 	defer s.usage.mu.Unlock()
@@ -57,8 +57,8 @@ func (s *Server) Usage(taskID string) (usage api.TaskUsage, ok bool) {
 	return usage, ok && time.Since(usage.At) <= usageLifetime
 }
 
-// Usage sends reports on the usage of tasks. Reports that no session has taken are replaced:
-// only the latest count.
+// Usage queues resource usage reports for tasks. They replace any reports that have not been sent yet,
+// because only the latest reports matter.
 func (o *Outbox) Usage(reports []api.TaskUsage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -66,7 +66,7 @@ func (o *Outbox) Usage(reports []api.TaskUsage) {
 	o.ready.Notify()
 }
 
-// takeUsage returns the frames with the reports. The caller holds the lock.
+// takeUsage returns the frames for the queued usage reports. The caller must hold the lock.
 func (o *Outbox) takeUsage() (frames []nodeFrame) {
 	for len(o.usage) > 0 {
 		n := min(len(o.usage), maxUsages)

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestUsage sends reports through a session: the leader keeps the latest on each task, and
-// none on tasks of other nodes.
+// TestUsage sends resource usage reports through a session. The leader keeps the latest report for each task,
+// and ignores reports about tasks of other nodes.
 func TestUsage(t *testing.T) {
 	r := newRig(t, nil)
 	background(t, r.server.Run)
@@ -24,7 +24,7 @@ func TestUsage(t *testing.T) {
 			if time.Since(start) > 30*time.Second {
 				t.Fatalf("report %v did not arrive; the latest is %+v", i, got)
 			}
-			// Again and again, as nodes do: what is reported before a session starts is dropped.
+			// Report repeatedly, as nodes do, because reports made before a session starts are dropped.
 			r.client.Usage([]api.TaskUsage{{TaskID: "theirs", CPU: i}, {TaskID: "mine", CPU: i, Memory: 7, At: start.Add(time.Hour)}})
 			time.Sleep(time.Millisecond)
 			got, _ = r.server.Usage("mine")
@@ -38,12 +38,12 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestUsageAfterOutage: what was measured before an outage is not sent after it.
+// TestUsageAfterOutage checks that resource usage measured before an outage is not sent after the outage.
 func TestUsageAfterOutage(t *testing.T) {
 	o := NewOutbox()
 	o.Hello(Hello{})
 	o.Usage([]api.TaskUsage{{TaskID: "t"}})
-	o.again()
+	o.resendAll()
 	for _, f := range o.take() {
 		if f.Usage != nil {
 			t.Errorf("sent %+v", f.Usage)

@@ -1,25 +1,26 @@
 package session
 
-import "shoal/internal/api"
+import "shoal/cluster/api"
 
-// writer makes the states that a session sends: first the complete one, then what changed
-// since. One sender uses it at a time.
+// writer builds the state updates that a session sends: first the complete state, then incremental changes.
+// Only one sender goroutine uses a writer at a time.
 type writer struct {
 	*conn
 	sent    subscription
-	beats   timing // apart from the size of the cluster
+	beats   timing // beats is the heartbeat timing before any adjustment for the size of the cluster.
 	commits uint64
-	// acknowledged is the generation that the node was last asked to acknowledge.
+	// acknowledged is the generation (version) of the cluster state that the node was last asked to acknowledge.
 	acknowledged uint64
-	// postponed is the round up to which changes wait for a heartbeat; nil if none do.
+	// postponed is the last entry (round) in the journal of state changes whose changes are held back until
+	// the next heartbeat. It is nil if no changes are held back.
 	postponed *round
-	done      func() // ends the session's turn
+	done      func() // done tells the senders queue that the session has been processed.
 }
 
-// begin sends the Welcome. The session has its first turn after that.
+// begin sends the Welcome frame. The sender goroutines start processing the session only after that.
 func (w *writer) begin(s *stream) {
 	beats := w.timing()
-	hello := welcome{Heartbeat: beats.period, Interval: beats.longer, Metered: beats.metered, Features: api.Features()}
+	hello := welcome{Heartbeat: beats.period, Interval: beats.longer, Metered: beats.metered, Features: api.Features(), Ticket: w.ticket}
 	hello.Term, hello.Claim = w.server.cfg.Claim()
 	if cl := w.server.cfg.Store.View().Cluster(); cl != nil {
 		hello.ClusterID, hello.DataPathPort, hello.AddrPools = cl.ID, cl.DataPathPort, cl.Pools()
@@ -29,7 +30,8 @@ func (w *writer) begin(s *stream) {
 	w.delivery.begin(s, message{frames: []leaderFrame{{Welcome: &hello}}, taken: w.done})
 }
 
-// write is a session's turn: it sends what has changed, or else a heartbeat if one is due.
+// write is called when a sender goroutine processes the session. It sends the pending changes, or a heartbeat
+// if nothing has changed and a heartbeat is due.
 func (w *writer) write() {
 	if w.ctx.Err() != nil {
 		return
@@ -56,15 +58,18 @@ func (w *writer) write() {
 	w.delivery.send(m)
 }
 
-// next returns the frames that bring the node to the latest round.
+// next returns the protocol frames that bring the node up to date with the latest entry (round) in the
+// journal of state changes.
 func (w *writer) next() (message, error) {
 	first, own := w.sent.at == nil, w.sent.own
 	frames, shared, index, generation, err := w.compile(&w.sent)
 	w.postponed = nil
-	if err != nil || w.sent.at == nil { // the first round wakes this session
+	if err != nil || w.sent.at == nil { // If the journal of state changes is still empty, its first entry will wake this session.
 		return message{}, err
 	}
-	if w.sent.own != own { // as after each change of the node or the cluster
+	// The node-specific state is rebuilt after each change to the node or the cluster, so the heartbeat
+	// timing may have changed.
+	if w.sent.own != own {
 		w.beats = timingOf(w.server.cfg.Store.View(), w.nodeID, w.server.heartbeat())
 	}
 	beats := w.server.slowed(w.beats)
@@ -86,7 +91,7 @@ func (w *writer) next() (message, error) {
 		w.progress.sends(w.commits, generation)
 	}
 	if beats.metered {
-		m.encoded, m.frames = squeeze(shared, frames), nil
+		m.encoded, m.frames = compressForMetered(shared, frames), nil
 	}
 	return m, nil
 }

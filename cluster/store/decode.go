@@ -9,12 +9,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/leanjson"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/leanjson"
 )
 
-// decodeTxn decodes an entry of the log. JSON's decoder would read each object three times, so the frame that
-// encodeTxn writes is read by hand. Its tokens cannot be in a string, where quotes are escaped.
+// decodeTxn decodes a raft log entry. The standard JSON decoder would read each object three times, so the
+// envelope that encodeTxn writes is parsed by hand. The envelope's tokens cannot occur inside a JSON string,
+// because quotes are escaped there.
 func decodeTxn(data []byte) (txn Txn, err error) {
 	if changes, ok := cutFrame(data, &txn); ok && cutChanges(changes, &txn) {
 		return txn, nil
@@ -24,7 +25,7 @@ func decodeTxn(data []byte) (txn Txn, err error) {
 	return txn, err
 }
 
-// cutFrame reads everything but the changes, which it returns.
+// cutFrame parses the envelope of an encoded transaction, and returns the changes unparsed.
 func cutFrame(data []byte, txn *Txn) (changes []byte, ok bool) {
 	at, changes, _ := bytes.Cut(data, []byte(`,"Changes":[`))
 	at, timed := bytes.CutPrefix(at, []byte(`{"At":`))
@@ -52,7 +53,7 @@ func cutChanges(text []byte, txn *Txn) bool {
 	return true
 }
 
-// readHead reads everything but the object and the last bracket.
+// readHead parses the fields of an encoded change. The text excludes the Object field and the closing brace.
 func (c *Change) readHead(text []byte) bool {
 	text, begins := bytes.CutPrefix(text, []byte(`{"Kind":"`))
 	kind, text, _ := bytes.Cut(text, []byte(`","Op":"`))
@@ -60,10 +61,11 @@ func (c *Change) readHead(text []byte) bool {
 	id, version, _ := bytes.Cut(text, []byte(`","PrevVersion":`))
 	n, err := strconv.ParseUint(string(version), 10, 64)
 	c.Kind, c.Op, c.ID, c.PrevVersion = api.Kind(kind), Op(op), string(id), n
-	return begins && err == nil && !bytes.ContainsRune(id, '\\') // with one, the ID is written in another way
+	// A backslash means that the ID contains JSON escapes, which this fast path does not decode.
+	return begins && err == nil && !bytes.ContainsRune(id, '\\')
 }
 
-// objectEnd returns the length of the object that a text begins with; 0 if it has no end.
+// objectEnd returns the length of the JSON object at the start of text, or 0 if the object is not closed.
 func objectEnd(text []byte) int {
 	depth := 0
 	for i := 0; i < len(text); i++ {
@@ -85,11 +87,13 @@ func objectEnd(text []byte) int {
 	return 0
 }
 
-// specs are those of services and revisions in one entry, by their text. A new service and its revision have
-// the same, which is most of both, and then share it in memory.
+// specs caches the decoded specs of services and revisions within one raft log entry, keyed by their JSON
+// text. A new service and its revision have the same spec, which makes up most of both objects, so they share
+// it in memory.
 type specs map[string]*swarm.ServiceSpec
 
-// decode decodes an object for a table.
+// decode decodes the JSON of a stored object for the given table. It reuses a cached service spec if the
+// object contains the same spec.
 func (s specs) decode(t *rows, raw []byte) (api.Object, error) {
 	head, tail, found := bytes.Cut(raw, []byte(`"Spec":{`))
 	if t.kind != api.KindService && t.kind != api.KindRevision || !found || bytes.Count(head, []byte("{")) != 1 {

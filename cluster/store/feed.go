@@ -6,34 +6,34 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Dirty identifies an object that changed since the last Take.
+// Dirty identifies an object that has changed since the last call to Feed.Take.
 type Dirty struct {
 	Kind api.Kind
 	ID   string
-	// Old is the object at the time of the last Take; nil if it did not exist. The
-	// View has its current state: none, if it was deleted.
+	// Old is the object as it was at the last call to Take, or nil if it did not exist then. The object's
+	// current state is in the store's read-only snapshot (View), unless the object was deleted.
 	Old api.Object
 }
 
-// Feed collects the changed objects. It is a set, not a queue: however slow the
-// reader, it has each object once.
+// Feed collects the objects that have changed in the store. It is a set rather than a queue, so it holds each
+// object only once, however slow the reader is.
 type Feed struct {
 	store *Store
 	kinds map[api.Kind]bool
 
 	mu    sync.Mutex
-	dirty []Dirty // in the order of their first changes, in which looking them up is fastest
+	dirty []Dirty // dirty is ordered by each object's first change, which is the fastest order for looking the objects up.
 	has   map[key]struct{}
 	all   bool
 	ready notify.Chan
 }
 
-// Watch returns a feed of changes to objects of these kinds. The first Take returns
-// all, so that the reader starts from a View. The caller must close the feed.
+// Watch returns a feed of changes to objects of the given kinds. The first call to Take reports that
+// everything has changed, so that the reader starts from a full View. The caller must close the feed.
 func (s *Store) Watch(kinds ...api.Kind) *Feed {
 	f := &Feed{store: s, kinds: map[api.Kind]bool{}, has: map[key]struct{}{}, all: true, ready: notify.NewChan()}
 	for _, k := range kinds {
@@ -46,16 +46,16 @@ func (s *Store) Watch(kinds ...api.Kind) *Feed {
 	return f
 }
 
-// Ready receives when there is something to Take.
+// Ready returns a channel that is notified when there are changes for Take to return.
 func (f *Feed) Ready() <-chan struct{} { return f.ready }
 
-// manyDirty is from how many changes on a feed frees its map: one that was emptied keeps
-// its memory.
+// manyDirty is the number of changes above which a feed replaces its map instead of clearing it, because a
+// cleared map keeps its memory.
 const manyDirty = 1000
 
-// Take returns the changes and empties the feed. If all is true, everything may
-// have changed (at the start, and after a snapshot was restored) and dirty is nil.
-// A View taken afterwards has at least these changes.
+// Take returns the changes and empties the feed. If all is true, every object may have changed and dirty is
+// nil; this happens at the first call and after a snapshot was restored. A View that is taken afterwards
+// includes at least these changes.
 func (f *Feed) Take() (dirty []Dirty, all bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -75,8 +75,9 @@ func (f *Feed) Take() (dirty []Dirty, all bool) {
 	return dirty, false
 }
 
-// RunOnChange calls do at once, after every change to objects of these kinds, and
-// after the duration that do returns, if that is not 0; until ctx ends.
+// RunOnChange calls the function do immediately, and again after every change to objects of the given kinds.
+// If do returns a nonzero duration, it is also called again after that duration. RunOnChange returns when ctx
+// is canceled.
 func (s *Store) RunOnChange(ctx context.Context, do func() (again time.Duration), kinds ...api.Kind) error {
 	feed := s.Watch(kinds...)
 	defer feed.Close()
@@ -130,8 +131,8 @@ func (s *Store) notifyAll() {
 	}
 }
 
-// TakeView empties the feed and returns the view that holds exactly the changes so
-// far: what changes later is in neither.
+// TakeView empties the feed and returns its changes together with a View that includes exactly those changes.
+// Later changes are in neither the View nor the returned list.
 func (f *Feed) TakeView() (v *View, dirty []Dirty, all bool) {
 	f.store.mu.Lock()
 	defer f.store.mu.Unlock()

@@ -3,19 +3,20 @@ package store
 import (
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// maxFresh is how many new objects of a transaction are kept beside the trees of a table that has
-// unique indexes: each is compared with all others.
+// maxFresh is how many new objects a transaction may buffer before it inserts them into the B-trees of a
+// table that has unique indexes. The number is small because each new object is compared with all other
+// buffered objects.
 const maxFresh = 8
 
-// add is put for transactions. Most never look for what they wrote in an index: then they need no
-// copies of the trees' nodes.
+// add writes an object to the table within a transaction. Unlike put, it delays inserting the object into the
+// B-trees. Most transactions never look up their own writes in an index, and so avoid copying B-tree nodes.
 func (r *rows) add(o api.Object) error {
 	unique := slices.ContainsFunc(r.indexes, func(x index) bool { return x.unique })
 	if o.Kind() != r.kind || unique && (len(r.fresh) >= maxFresh || !r.unrelated(o)) {
-		r.settle()
+		r.flushFresh()
 		return r.put(o)
 	}
 	if r.fresh == nil {
@@ -36,7 +37,7 @@ func (r *rows) count() int {
 	return n
 }
 
-// unrelated reports whether an object is new, and no other one has any of its unique keys.
+// unrelated reports whether an object is new and shares none of its unique keys with another object.
 func (r *rows) unrelated(o api.Object) bool {
 	if _, ok := r.get(o.GetMeta().ID); ok {
 		return false
@@ -62,14 +63,14 @@ func (r *rows) unrelated(o api.Object) bool {
 	return true
 }
 
-// settle moves written objects to the trees, for readers that need these.
-func (r *rows) settle() {
+// flushFresh inserts the objects that a transaction has written into the B-trees, for readers that need the trees.
+func (r *rows) flushFresh() {
 	fresh := r.fresh
 	if len(fresh) == 0 {
 		return
 	}
 	r.fresh = nil
 	for _, o := range fresh {
-		_ = r.put(o) // cannot fail: add has checked it
+		_ = r.put(o) // This call cannot fail, because add has already checked the object.
 	}
 }

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestFresh: a transaction reads what it wrote, whether new objects are in the trees or beside them.
+// TestFresh checks that a transaction reads its own writes, whether new objects are stored in the index trees
+// or separately from them.
 func TestFresh(t *testing.T) {
 	s := New()
 	mustUpdate(t, s, func(tx *Tx) error { return errors.Join(tx.Put(service("a", "web")), tx.Put(service("b", "db"))) })

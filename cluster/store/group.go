@@ -10,15 +10,16 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// An entry of the log costs each manager more than the changes in it. So transactions that arrive
-// while others are being committed wait, and share the next entry.
+// A raft log entry has a fixed overhead on each manager that exceeds the cost of the changes in it.
+// Transactions that arrive while others are being committed therefore wait, and are batched into the next
+// entry.
 
 const (
-	// entriesAtOnce is how many entries are committed at the same time: while one is on its way back from
-	// the followers, the leader writes the next.
+	// entriesAtOnce is how many raft log entries are committed concurrently. While the leader waits for the
+	// followers to acknowledge one entry, it writes the next.
 	entriesAtOnce = 2
 
-	// maxShared bounds the changes in a shared entry, in bytes.
+	// maxShared is the maximum total size, in bytes, of the changes that are batched into one raft log entry.
 	maxShared = 128 << 10
 )
 
@@ -27,7 +28,8 @@ const (
 // changes.
 type UnknownOutcomeError struct {
 	Cause error
-	// LeaderChanged is set if the cause is that this node lost its leadership, and not a failed write.
+	// LeaderChanged is true if the outcome is unknown because this node lost leadership, rather than because
+	// a write failed.
 	LeaderChanged bool
 }
 
@@ -37,33 +39,37 @@ func (e *UnknownOutcomeError) Error() string {
 
 func (e *UnknownOutcomeError) Unwrap() []error { return []error{e.Cause, errdefs.ErrUnknown} }
 
-// proposal is a transaction on its way into the log.
+// proposal is a transaction that is waiting to be committed to the raft log.
 type proposal struct {
-	ctx     context.Context // its caller's
+	ctx     context.Context // ctx is the context of the caller that submitted the transaction.
 	changes []Change
-	text    []byte     // the changes in JSON
-	alone   bool       // it has an entry of its own
-	ended   chan error // receives once
+	text    []byte     // text holds the changes encoded as JSON.
+	alone   bool       // alone is true if the transaction has its own raft log entry and is not batched.
+	ended   chan error // ended receives the result exactly once.
 }
 
-// group has the transactions that wait for an entry.
+// group batches the transactions that are waiting for a raft log entry.
 type group struct {
 	mu      sync.Mutex
 	waiting []*proposal
-	size    int // of their texts
-	open    int // entries that are being committed, or gathered
+	size    int // size is the total size of the waiting transactions' JSON.
+	open    int // open counts the log entries that are being committed or assembled.
 
-	committing int       // those of them that the proposer has
-	expected   int       // callers that a shared entry has just answered, and that may write again
-	gathered   sync.Cond // see complete
+	// committing counts the raft log entries that have been submitted to raft and whose commit has not finished yet.
+	committing int
+	expected   int // expected counts the callers whose batched entry has just been committed, and who may soon write again.
+	// gathered is signaled when the next batch of transactions may be ready to be proposed to raft; see complete.
+	gathered sync.Cond
 }
 
-// enter reports whether a proposal may have an entry at once. Otherwise it waits for the next one.
+// enter reports whether a proposal may get its own log entry immediately. Otherwise the proposal is queued
+// for the next entry.
 func (g *group) enter(p *proposal) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.expected = max(0, g.expected-1)
-	if p.alone = g.open < entriesAtOnce; p.alone {
+	p.alone = g.open < entriesAtOnce
+	if p.alone {
 		g.open++
 		g.committing++
 	} else {
@@ -75,11 +81,13 @@ func (g *group) enter(p *proposal) bool {
 	return p.alone
 }
 
-// complete reports whether the next entry should wait no longer. It cannot overtake one that is being committed,
-// so meanwhile it waits for callers that were just answered: each of them would otherwise miss a sync.
+// complete reports whether the next log entry should be proposed now. An entry cannot overtake an entry that
+// is still being committed, so it uses that time to wait for callers that just got their result and may write
+// again. Otherwise each of those callers would have to wait for one more disk sync.
 func (g *group) complete() bool { return g.committing == 0 || g.expected == 0 || g.size >= maxShared }
 
-// committed notes the end of an entry, before its callers are answered.
+// committed records that the commit of a log entry has finished. It is called before the entry's callers get
+// their result.
 func (g *group) committed(callers int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -89,7 +97,8 @@ func (g *group) committed(callers int) {
 	g.gathered.Broadcast()
 }
 
-// next returns the proposals that share the next entry. If there are none, the caller's entry was the last.
+// next returns the waiting transactions that are batched into the next raft log entry. If no transactions are
+// waiting, next releases the caller's slot for committing log entries.
 func (g *group) next() []*proposal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,7 +106,8 @@ func (g *group) next() []*proposal {
 		g.gathered.Wait()
 	}
 	var shared []*proposal
-	if shared, g.waiting = share(g.waiting); len(shared) == 0 {
+	shared, g.waiting = share(g.waiting)
+	if len(shared) == 0 {
 		g.open--
 		return nil
 	}
@@ -111,7 +121,7 @@ func (g *group) next() []*proposal {
 	return shared
 }
 
-// idle gives up the caller's place if no proposal waits, and reports whether it did.
+// idle releases the caller's slot for a log entry if no proposal is waiting, and reports whether it did so.
 func (g *group) idle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -122,7 +132,8 @@ func (g *group) idle() bool {
 	return true
 }
 
-// leave reports whether a proposal was still waiting. It then gets into no entry.
+// leave removes a proposal from the queue, and reports whether the proposal was still waiting. A removed
+// proposal is never written to the log.
 func (g *group) leave(p *proposal) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,8 +146,9 @@ func (g *group) leave(p *proposal) bool {
 	return false
 }
 
-// share divides proposals into those that can share an entry and the rest. In an entry, all conditions are
-// checked before anything changes. So none of its transactions may depend on what another one changes.
+// share splits proposals into those that can be batched into one log entry and the rest. Within an entry, all
+// version checks run before any change is applied, so no transaction in a batch may depend on an object that
+// another transaction in the batch changes.
 func share(waiting []*proposal) (shared, rest []*proposal) {
 	written, size := map[key]bool{}, 0
 	for _, p := range waiting {
@@ -163,7 +175,7 @@ func (p *proposal) touches(written map[key]bool) bool {
 	return false
 }
 
-// commit brings a transaction into the log and returns the result.
+// commit writes a transaction to the raft log and returns the result.
 func (s *Store) commit(ctx context.Context, changes []Change, text []byte) error {
 	p := &proposal{ctx: ctx, changes: changes, text: text, ended: make(chan error, 1)}
 	if s.group.enter(p) {
@@ -182,16 +194,17 @@ func (s *Store) commit(ctx context.Context, changes []Change, text []byte) error
 	case s.group.leave(p):
 		return ctx.Err()
 	case p.alone:
-		return <-p.ended // the proposer knows whether it was proposed
+		return <-p.ended // Wait for the proposer's result, because only the proposer knows whether the transaction was proposed.
 	}
 	return &UnknownOutcomeError{Cause: ctx.Err()}
 }
 
-// proposeAll proposes the transactions that wait, and then those that have come meanwhile.
+// proposeAll proposes the waiting transactions, and continues with transactions that arrive in the meantime
+// until none are left.
 func (s *Store) proposeAll() {
 	for next := s.group.next(); len(next) > 0; next = s.group.next() {
 		var err error
-		if next = s.answerOutdated(next); len(next) > 0 {
+		if next = s.rejectOutdated(next); len(next) > 0 {
 			ctx, done := whileAnyWaits(next)
 			err = s.proposer.Apply(ctx, s.entry(next...))
 			done()
@@ -207,8 +220,9 @@ func (s *Store) proposeAll() {
 	}
 }
 
-// answerOutdated ends transactions that conflict with what was applied since they began, and returns the others.
-func (s *Store) answerOutdated(all []*proposal) (others []*proposal) {
+// rejectOutdated fails the transactions that conflict with changes applied since they began, and returns the
+// remaining transactions.
+func (s *Store) rejectOutdated(all []*proposal) (others []*proposal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range all {
@@ -221,12 +235,13 @@ func (s *Store) answerOutdated(all []*proposal) (others []*proposal) {
 	return others
 }
 
-// refused reports whether an entry changed nothing because the state did not allow one of its changes.
+// refused reports whether a log entry had no effect because one of its changes conflicted with the current state.
 func refused(err error) bool {
 	return errors.Is(err, ErrConflict) || errdefs.IsAlreadyExists(err)
 }
 
-// proposeEach proposes transactions one by one, so that those which are refused do not affect the others.
+// proposeEach proposes each transaction in its own log entry, so that a rejected transaction does not affect
+// the others.
 func (s *Store) proposeEach(all []*proposal) {
 	var each sync.WaitGroup
 	for _, p := range all {
@@ -235,7 +250,7 @@ func (s *Store) proposeEach(all []*proposal) {
 	each.Wait()
 }
 
-// whileAnyWaits returns a context that ends when all callers have stopped waiting.
+// whileAnyWaits returns a context that is canceled when the callers of all the proposals have stopped waiting.
 func whileAnyWaits(all []*proposal) (ctx context.Context, done func()) {
 	if len(all) == 1 {
 		return all[0].ctx, func() {}
@@ -259,7 +274,7 @@ func whileAnyWaits(all []*proposal) (ctx context.Context, done func()) {
 	}
 }
 
-// entry returns the entry of the log for transactions.
+// entry encodes transactions as one raft log entry.
 func (s *Store) entry(all ...*proposal) []byte {
 	texts := make([][]byte, len(all))
 	for i, p := range all {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// slowLog is a log whose entries are committed when the test allows it.
+// slowLog is a fake raft log that commits an entry only when the test allows it.
 type slowLog struct {
 	*Store
 	gate chan struct{}
@@ -53,7 +53,8 @@ func (l *slowLog) put(ctx context.Context, objects ...api.Object) error {
 	})
 }
 
-// TestSharedEntry: of transactions that share an entry, one that is refused does not affect the others.
+// TestSharedEntry checks that a refused transaction does not affect the other transactions in the same raft
+// log entry.
 func TestSharedEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, errs := newSlowLog(), make([]error, 20)
@@ -63,7 +64,7 @@ func TestSharedEntry(t *testing.T) {
 			synctest.Wait()
 		}
 		for i := range errs {
-			write(i, fmt.Sprint("web", i/2*2)) // each name twice
+			write(i, fmt.Sprint("web", i/2*2)) // each name is used twice
 		}
 		close(l.gate)
 		clients.Wait()
@@ -91,7 +92,8 @@ func TestSharedEntry(t *testing.T) {
 	})
 }
 
-// TestSharedObject: transactions that change the same object do not share an entry, and none is lost.
+// TestSharedObject checks that transactions that change the same object do not share a raft log entry, and
+// that no update is lost.
 func TestSharedObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSlowLog()
@@ -118,7 +120,7 @@ func TestSharedObject(t *testing.T) {
 	})
 }
 
-// TestGivenUp: a caller that gives up learns whether its change may still take effect.
+// TestGivenUp checks that a caller whose context is canceled learns whether its change may still take effect.
 func TestGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSlowLog()
@@ -142,7 +144,7 @@ func TestGivenUp(t *testing.T) {
 		ctx, cancel = context.WithCancel(t.Context())
 		proposed, other := write(ctx, "proposed"), write(t.Context(), "other")
 		l.gate <- struct{}{}
-		synctest.Wait() // the two share an entry that is not committed yet
+		synctest.Wait() // the two writes share a log entry that is not committed yet
 		cancel()
 		synctest.Wait()
 		if !errdefs.IsUnknown(*proposed) {
@@ -159,8 +161,8 @@ func TestGivenUp(t *testing.T) {
 	})
 }
 
-// TestAnsweredCallersShareAgain: while another entry is being committed, the next one waits for the callers
-// that a shared entry has just answered, and no longer than that.
+// TestAnsweredCallersShareAgain checks the batching of writes. While another log entry is being committed,
+// the next entry waits for the callers of a just-committed shared entry to write again, and no longer.
 func TestAnsweredCallersShareAgain(t *testing.T) {
 	for _, returning := range []int{3, 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -183,10 +185,10 @@ func TestAnsweredCallersShareAgain(t *testing.T) {
 				synctest.Wait()
 			}
 			write(entriesAtOnce + 3)
-			commitOldest() // the three share the next entry
+			commitOldest() // the three waiting writes share the next entry
 			write(1)
 			commitOldest()
-			commitOldest() // they are answered, and the single one is being committed
+			commitOldest() // the three writes return, and the single write is being committed
 			write(returning)
 			if got, want := l.group.committing, map[int]int{3: 2, 1: 1}[returning]; got != want {
 				t.Errorf("%d of three have written again: %d entries are being committed, want %d", returning, got, want)

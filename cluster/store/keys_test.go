@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestKeys(t *testing.T) {

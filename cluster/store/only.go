@@ -1,24 +1,14 @@
 package store
 
-import "shoal/internal/api"
+import "shoal/cluster/api"
 
-// Only returns the view without the objects that see rejects, in every table: readers find no trace of them. Only
-// Table.Len and the keys of indexes still include them. It costs nothing until it is read.
+// Only returns a view that hides, in every table, the objects for which the function see returns false. Only
+// Table.Len and the keys of indexes still include the hidden objects. Filtering has no cost until the view is
+// read.
 func (v *View) Only(see func(api.Object) bool) *View {
 	out := *v
-	for _, filter := range out.filters() {
-		*filter = see
+	for i := range kinds {
+		kinds[i].slot(&out).see = see
 	}
 	return &out
-}
-
-// filters returns the filter of each table. The compiler checks their number.
-func (v *View) filters() [tableCount]*func(api.Object) bool {
-	return [...]*func(api.Object) bool{
-		&v.Clusters.see, &v.Nodes.see, &v.Services.see, &v.Revisions.see, &v.Tasks.see, &v.Networks.see,
-		&v.Secrets.see, &v.Configs.see, &v.Chunks.see, &v.Registries.see, &v.ContainerAttachments.see,
-		&v.Tokens.see, &v.Roles.see, &v.Quotas.see, &v.Policies.see, &v.Verdicts.see,
-		&v.Audits.see, &v.AuditBlocks.see, &v.AuditDeliveries.see, &v.Volumes.see, &v.Receivers.see,
-		&v.StackPreviews.see, &v.GitStacks.see, &v.Hooks.see,
-	}
 }

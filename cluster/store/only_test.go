@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestOnlyFiltersEveryTable(t *testing.T) {
@@ -16,10 +16,10 @@ func TestOnlyFiltersEveryTable(t *testing.T) {
 		}
 		tables++
 		if view.Field(i).FieldByName("see").IsNil() {
-			t.Errorf("table %s is not filtered: add it to View.filters", view.Type().Field(i).Name)
+			t.Errorf("table %s is not filtered: add it to kinds", view.Type().Field(i).Name)
 		}
 	}
-	if tables != tableCount {
-		t.Errorf("checked %d tables, want %d", tables, tableCount)
+	if tables != len(kinds) {
+		t.Errorf("checked %d tables, want %d", tables, len(kinds))
 	}
 }

@@ -6,10 +6,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// RegistryLimit returns the limit for a node's connections to registries that a limited caller has named.
+// RegistryLimit returns the restrictions on a node's outbound connections to registries that were specified
+// by a caller with limited permissions.
 func (v *View) RegistryLimit(nodeID string, registries ...string) *api.OutboundLimit {
 	limit := &api.OutboundLimit{}
 	for _, registry := range registries {
@@ -22,7 +23,8 @@ func (v *View) RegistryLimit(nodeID string, registries ...string) *api.OutboundL
 	return limit
 }
 
-// ImageLimit is RegistryLimit for the registries of a spec's images. It returns nil unless they are guarded.
+// ImageLimit returns the restrictions on a node's outbound connections to the registries of a service spec's
+// images; see RegistryLimit. It returns nil, meaning no restriction, unless guarded is true.
 func (v *View) ImageLimit(nodeID string, spec *swarm.ServiceSpec, guarded bool) *api.OutboundLimit {
 	if !guarded {
 		return nil
@@ -34,8 +36,9 @@ func (v *View) ImageLimit(nodeID string, spec *swarm.ServiceSpec, guarded bool) 
 	return v.RegistryLimit(nodeID, registries...)
 }
 
-// publishesOnLoopback reports whether a TCP port on a node's loopback address belongs to a service. A port in host
-// mode does only while a task runs on that node: otherwise, anybody could claim the port of another program.
+// publishesOnLoopback reports whether a TCP port on a node's loopback address belongs to a service. A port
+// that is published in host mode counts only while a task of the service runs on that node. Otherwise any
+// user could claim the port of another program.
 func (v *View) publishesOnLoopback(nodeID string, port uint16) bool {
 	key := PortKey("tcp", uint32(port))
 	if s, ok := v.Services.One(ByPort, key); ok {
@@ -43,7 +46,8 @@ func (v *View) publishesOnLoopback(nodeID string, port uint16) bool {
 	}
 	isPort := func(p swarm.PortConfig) bool { return PortKey(string(p.Protocol), p.PublishedPort) == key }
 	for s := range v.Services.By(ByHost, key) {
-		// This runs for each task of a limited caller, and a reverse proxy on port 443 has a task on every node.
+		// Iterate over the node's tasks rather than the service's tasks. This code runs for each task of a
+		// caller with limited permissions, and a reverse proxy on port 443 has a task on every node.
 		for t := range v.Tasks.By(ByNode, nodeID) {
 			if t.ServiceID != s.ID || t.Status.State != swarm.TaskStateRunning || !slices.ContainsFunc(t.Status.PortStatus.Ports, isPort) {
 				continue

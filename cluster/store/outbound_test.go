@@ -7,10 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// BenchmarkRegistryLimit has a global service on port 443 in host mode, which is also the port of most registries.
+// BenchmarkRegistryLimit uses a global service that publishes port 443 in host mode. Most registries use the
+// same port.
 func BenchmarkRegistryLimit(b *testing.B) {
 	const nodes = 1000
 	ports := []swarm.PortConfig{{Protocol: "tcp", PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}}

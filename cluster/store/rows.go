@@ -9,22 +9,25 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/tidwall/btree"
 
-	"shoal/internal/api"
-	"shoal/internal/leanjson"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/leanjson"
 )
 
-// rows is a table for code that knows the kind of object only at run time.
+// rows is an untyped table, for code that knows the kind of object only at run time.
 type rows struct {
 	kind    api.Kind
-	blank   func() api.Object // a new object of the kind
+	blank   func() api.Object // blank returns a new, empty object of the table's kind.
 	byID    *btree.Map[string, api.Object]
 	indexes []index
-	entries []*btree.BTreeG[entry] // per index
+	entries []*btree.BTreeG[entry] // entries holds one B-tree per index.
 
-	fresh map[string]api.Object // of a transaction, by ID: objects that are not in the trees yet, see add
+	// fresh holds the objects that a transaction has written but that are not in the B-trees yet, by ID; see add.
+	fresh map[string]api.Object
 
-	borrowed bool        // the trees are those of the original, see copy
-	copying  *sync.Mutex // held while trees are copied, which changes bookkeeping in them; one for all copies
+	borrowed bool // borrowed is true while the B-trees are still shared with the original table; see copy.
+	// copying is held while B-trees are copied, because copying modifies their internal bookkeeping. All
+	// copies of a table share this mutex.
+	copying *sync.Mutex
 }
 
 type index struct {
@@ -33,10 +36,10 @@ type index struct {
 	keys   func(api.Object) []string
 }
 
-// entry is the ID of an object under one of its keys in an index. Both strings are the
-// object's own, so an entry costs no memory besides its place in the tree. It does not
-// have the object: most changes of an object leave its keys as they are, and then write
-// no index.
+// entry is an index entry: one of an object's keys, and the object's ID. Both strings are shared with the
+// object, so an entry needs no memory beyond its slot in the B-tree. An entry does not point to the object,
+// because most updates leave an object's keys unchanged, and such updates then do not have to write to any
+// index.
 type entry struct{ key, id string }
 
 func (e entry) before(o entry) bool {
@@ -46,8 +49,8 @@ func (e entry) before(o entry) bool {
 	return e.id < o.id
 }
 
-// degree keeps the nodes of the trees small: every transaction copies those that it
-// writes, and the tasks of a service are all over the tree.
+// degree is the degree of the B-trees. It keeps tree nodes small, because every transaction copies the nodes
+// that it writes to, and the tasks of one service are spread over the whole tree.
 const degree = 16
 
 func newRows(kind api.Kind, blank func() api.Object, indexes []index) *rows {
@@ -58,15 +61,16 @@ func newRows(kind api.Kind, blank func() api.Object, indexes []index) *rows {
 	return r
 }
 
-// copy returns a copy for writing, which shares all nodes that it does not change. The
-// original must not be written any more.
+// copy returns a writable copy of the table, which shares all unmodified B-tree nodes with the original. The
+// original must not be written to afterwards.
 func (r *rows) copy() *rows {
 	c := *r
 	c.fresh, c.borrowed = nil, true
 	return &c
 }
 
-// ownTrees must precede each change of the trees. Many transactions need none, see add.
+// ownTrees makes private copies of shared B-trees, and must be called before each change to the trees. Many
+// transactions never change the trees; see add.
 func (r *rows) ownTrees() {
 	if !r.borrowed {
 		return
@@ -90,7 +94,7 @@ func (r *rows) get(id string) (api.Object, bool) {
 // same unique key.
 func (r *rows) put(o api.Object) error {
 	if o.Kind() != r.kind {
-		return fmt.Errorf("a %s does not go into the table of %s objects", o.Kind(), r.kind)
+		return fmt.Errorf("cannot store a %s in the table of %s objects", o.Kind(), r.kind)
 	}
 	id := o.GetMeta().ID
 	for i := range r.indexes {
@@ -134,10 +138,9 @@ func (r *rows) first(i int, key string) (found api.Object) {
 	return found
 }
 
-// by calls yield with the objects that have a key in an index, in order of ID, until it
-// returns false.
+// by calls yield for each object that has the given key in an index, in order of ID, until yield returns false.
 func (r *rows) by(i int, key string, yield func(api.Object) bool) {
-	r.settle()
+	r.flushFresh()
 	r.entries[i].Ascend(entry{key: key}, func(at entry) bool {
 		if at.key != key {
 			return false
@@ -148,7 +151,7 @@ func (r *rows) by(i int, key string, yield func(api.Object) bool) {
 }
 
 func (r *rows) remove(id string) {
-	r.settle()
+	r.flushFresh()
 	r.ownTrees()
 	old, ok := r.byID.Delete(id)
 	if !ok {

@@ -4,18 +4,19 @@ import (
 	"slices"
 	"unique"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// share makes a decoded object use the strings of the objects that it refers to. Each
-// would otherwise be a copy, and a cluster may have 100,000 tasks of one service.
+// share saves memory by making a decoded task reuse the strings of the objects that it refers to. Otherwise
+// each task would have its own copies of these strings, and one service may have 100,000 tasks.
 func (v *View) share(o api.Object) {
 	t, ok := o.(*api.Task)
 	if !ok {
 		return
 	}
 	t.DesiredState, t.Status.State = api.SharedState(t.DesiredState), api.SharedState(t.Status.State)
-	t.Status.Message = unique.Make(t.Status.Message).Value() // most tasks have the same few
+	// Most tasks have one of a few status messages, so the string is interned.
+	t.Status.Message = unique.Make(t.Status.Message).Value()
 	t.ServiceID = sharedID(&v.Services, t.ServiceID)
 	t.Revision = sharedID(&v.Revisions, t.Revision)
 	t.NodeID = sharedID(&v.Nodes, t.NodeID)
@@ -35,7 +36,8 @@ func (v *View) share(o api.Object) {
 	}
 }
 
-// sharedID returns the ID as the object has it, or as it is if there is none.
+// sharedID returns the ID string of the stored object with this ID, so that the string's memory is shared. If
+// there is no such object, it returns id unchanged.
 func sharedID[T api.Object](t *Table[T], id string) string {
 	if id == "" {
 		return ""

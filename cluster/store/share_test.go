@@ -7,11 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestTasksShareStrings checks that a stored task has no copies of the IDs that it
-// refers to, after a transaction as after a restored snapshot.
+// TestTasksShareStrings checks that a stored task shares the memory of the ID strings that it refers to, both
+// after a transaction and after a snapshot restore.
 func TestTasksShareStrings(t *testing.T) {
 	s := New()
 	task := &api.Task{

@@ -11,15 +11,16 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/internal/api"
-	"shoal/internal/leanjson"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/leanjson"
 )
 
-// A snapshot is a stream of JSON values: a header, every object, and an end with
-// their count, which reveals a truncated snapshot. Objects are written one by one,
-// so the size of the cluster is not limited.
+// A snapshot is a stream of JSON values: a header, every object, and an end marker with the number of
+// objects, which makes a truncated snapshot detectable. Objects are written one at a time, so the format does
+// not limit the size of the cluster.
 
-// snapshotFormat must be raised when older versions could not read a snapshot.
+// snapshotFormat is the version of the snapshot format. It must be incremented whenever older releases would
+// be unable to read a snapshot.
 const snapshotFormat = 1
 
 type snapshotHeader struct {
@@ -109,14 +110,15 @@ func readSnapshot(r io.Reader) (*View, error) {
 		return nil, err
 	}
 	if h.Format != snapshotFormat {
-		return nil, fmt.Errorf("format %d, but this version of shoal reads only %d", h.Format, snapshotFormat)
+		return nil, fmt.Errorf("the snapshot has format %d, but this version of shoal reads only format %d", h.Format, snapshotFormat)
 	}
 	v := newView()
 	v.Index = h.Index
 	batch := make([]snapshotItem, decodeAtOnce*runtime.GOMAXPROCS(0))
 	for count := 0; ; {
 		read := 0
-		for last := false; read < len(batch) && err == nil && !last; { // more may never come
+		// Stop at the end marker, because a further read might block forever.
+		for last := false; read < len(batch) && err == nil && !last; {
 			if batch[read].line, err = nextLine(lines, batch[read].line[:0]); err == nil {
 				last = bytes.HasPrefix(batch[read].line, []byte(lastLine))
 				read++
@@ -130,7 +132,7 @@ func readSnapshot(r io.Reader) (*View, error) {
 			}
 			if item.table == nil {
 				if item.count != count {
-					return nil, fmt.Errorf("%d objects instead of %d", count, item.count)
+					return nil, fmt.Errorf("the snapshot contains %d objects instead of %d", count, item.count)
 				}
 				return v, nil
 			}
@@ -146,7 +148,7 @@ func readSnapshot(r io.Reader) (*View, error) {
 	}
 }
 
-// nextLine appends the next line to a buffer. Every line of a snapshot has an end.
+// nextLine appends the next line of a snapshot to a buffer. Every line of a snapshot must end with a newline.
 func nextLine(r *bufio.Reader, to []byte) ([]byte, error) {
 	for {
 		part, err := r.ReadSlice('\n')
@@ -162,17 +164,17 @@ func nextLine(r *bufio.Reader, to []byte) ([]byte, error) {
 	}
 }
 
-// snapshotItem is a line of a snapshot and what it contains: an object for a table, or the
-// end with the number of objects.
+// snapshotItem is one line of a snapshot and its decoded content: either an object for a table, or the end
+// marker with the number of objects.
 type snapshotItem struct {
 	line   []byte
-	table  *rows // nil at the end
+	table  *rows // table is nil for the end marker.
 	object api.Object
 	count  int
 	err    error
 }
 
-// decodeItems decodes lines on all processors.
+// decodeItems decodes snapshot lines in parallel on all CPUs.
 func (v *View) decodeItems(items []snapshotItem) {
 	var work sync.WaitGroup
 	for part := range slices.Chunk(items, decodeAtOnce) {
@@ -200,7 +202,7 @@ func (i *snapshotItem) decode(v *View) (err error) {
 		return err
 	}
 	if !end.End {
-		return errors.New("a line is neither an object nor the end")
+		return errors.New("a line of the snapshot is neither an object nor the end marker")
 	}
 	i.count = end.Count
 	return nil

@@ -1,7 +1,6 @@
-// Package store has the cluster's objects in memory, with indexes, cheap snapshots
-// and a feed of changes. It does not depend on raft: a Proposer brings each
-// transaction to Apply. Without a Proposer a transaction is applied at once, so
-// that code that uses the store can be tested without a cluster.
+// Package store keeps the cluster's objects in memory, with indexes, cheap snapshots and a feed of changes.
+// It does not depend on raft: a Proposer delivers each transaction to Apply. Without a Proposer, a
+// transaction is applied immediately, so that code that uses the store can be tested without a cluster.
 package store
 
 import (
@@ -15,40 +14,40 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// MaxTxn bounds an encoded transaction, in bytes. Raft copies an entry to every
-// manager within a heartbeat's time; a larger one would delay the heartbeats behind
-// it.
+// MaxTxn is the maximum size of an encoded transaction, in bytes. Raft can copy an entry of this size to
+// every manager within one heartbeat interval. A larger entry would delay the heartbeats that are queued
+// behind it.
 const MaxTxn = 512 << 10
 
-// maxFrame is the most that an encoded transaction has besides its changes.
+// maxFrame is the maximum size in bytes of an encoded transaction's envelope, that is, everything except its changes.
 const maxFrame = 64
 
-// conflictRetries bounds how often Update runs its function again. Each conflict
-// means that another transaction succeeded.
+// conflictRetries limits how often Update reruns its function after a conflict. Each conflict means that
+// another transaction succeeded.
 const conflictRetries = 50
 
-// Proposer brings an encoded transaction to Apply on every manager, and returns the
-// result of Apply on this one. An error of kind errdefs.ErrUnknown means that the
-// transaction may take effect, now or later; after any other error it does not.
+// Proposer delivers an encoded transaction to Store.Apply on every manager, and returns the result of Apply
+// on the local manager. An error of kind errdefs.ErrUnknown means that the transaction may take effect, now
+// or later. After any other error, the transaction does not take effect.
 type Proposer interface {
 	Apply(ctx context.Context, data []byte) error
 }
 
 // Store is the replicated state. All methods are safe for concurrent use.
 type Store struct {
-	proposer Proposer // nil applies locally
+	proposer Proposer // If proposer is nil, transactions are applied locally.
 	now      func() time.Time
 
-	mu    sync.Mutex // guards live and the copying of it
+	mu    sync.Mutex // mu guards the live field, including while it is copied.
 	live  *View
-	view  atomic.Pointer[View] // copy of live; nil after live has changed
+	view  atomic.Pointer[View] // view is a cached copy of live. It is reset to nil when live changes.
 	feeds []*Feed
 
 	group group
-	empty *View // its tables decode objects without the lock
+	empty *View // empty is an empty View whose tables are used to decode objects without holding the lock.
 
 	observe Observer // may be nil
 }
@@ -92,8 +91,9 @@ func (s *Store) viewLocked() *View {
 	return v
 }
 
-// Node returns a node as View would. After a View, the next entry has to copy what it changes: a
-// follower that only looks up its peers is spared that.
+// Node returns the same node as a lookup in View would, but without creating a View. Creating a View forces
+// the next log entry to copy the data that it changes. A follower that only looks up its peers avoids that
+// cost.
 func (s *Store) Node(id string) (*api.Node, bool) {
 	if v := s.view.Load(); v != nil {
 		return v.Nodes.Get(id)
@@ -109,13 +109,12 @@ func (s *Store) begin() *Tx {
 	return &Tx{View: *base, base: base}
 }
 
-// Rehearse returns a transaction that is never committed.
+// Rehearse returns a transaction for a dry run, which is never committed.
 func (s *Store) Rehearse() *Tx { return s.begin() }
 
-// Update runs fn, commits its writes atomically, and returns after they were
-// applied here. If another transaction comes first, fn runs again on the newer
-// state, so it must have no side effects. If fn returns an error, Update returns
-// that and writes nothing.
+// Update runs fn, commits its writes atomically, and returns after they have been applied on this node. If a
+// conflicting transaction commits first, fn runs again on the newer state, so fn must have no side effects.
+// If fn returns an error, Update returns that error and writes nothing.
 func (s *Store) Update(ctx context.Context, fn func(tx *Tx) error) error {
 	var err error
 	for range conflictRetries {
@@ -130,7 +129,9 @@ func (s *Store) try(ctx context.Context, fn func(tx *Tx) error) error {
 	tx := s.begin()
 	tx.alone = true
 	if err := fn(tx); err != nil {
-		tx.settle() // it may show the caller what to do before another attempt
+		// Make the failed transaction's state (View) safe to read, because the caller may still read it to
+		// decide what to do before another attempt.
+		tx.settle()
 		return err
 	}
 	if !tx.writes() {
@@ -146,19 +147,18 @@ func (s *Store) try(ctx context.Context, fn func(tx *Tx) error) error {
 	return s.commit(ctx, tx.changes, text)
 }
 
-// ErrTooLarge means that a transaction does not fit into one raft entry. Bulk
-// writers must split theirs; a single object of that size is refused.
+// ErrTooLarge means that a transaction does not fit into one raft entry. Callers that write in bulk must
+// split their transactions. A single object of that size is rejected.
 var ErrTooLarge = errdefs.ErrInvalidArgument.WithMessage("transaction too large")
 
-// Apply applies a committed transaction. Raft calls it in the order of the log, on
-// every manager, so it must not depend on time or randomness. If the transaction is
-// outdated, it changes nothing; the error is for its proposer and does not mean a
-// failure of the log.
+// Apply applies a committed transaction. Raft calls it in log order on every manager, so it must not depend
+// on time or randomness. An outdated transaction changes nothing. The error in that case is meant for the
+// transaction's proposer, and does not mean that the raft log has failed.
 func (s *Store) Apply(index uint64, data []byte) error {
 	return s.apply(data, func() uint64 { return index })
 }
 
-// apply calls next for the index under the lock.
+// apply applies an encoded transaction. It calls next while holding the lock to get the transaction's index.
 func (s *Store) apply(data []byte, next func() uint64) error {
 	txn, err := decodeTxn(data)
 	if err != nil {
@@ -173,8 +173,8 @@ func (s *Store) apply(data []byte, next func() uint64) error {
 	defer s.mu.Unlock()
 	index := next()
 	defer func() { s.live.Index = index }()
-	// Clear it before the first notify: a reader that is notified and asks for a
-	// View must wait for the lock, and not get the old one.
+	// Clear the cached View before the first notification. A reader that is notified and asks for a View must
+	// wait for the lock instead of getting the old View.
 	s.view.Store(nil)
 	if err := s.check(txn.Changes); err != nil {
 		return err
@@ -197,11 +197,11 @@ func (s *Store) apply(data []byte, next func() uint64) error {
 	return nil
 }
 
-// unreadable means that a committed entry cannot be decoded. If this manager
-// skipped it, its state would differ from the others'.
+// unreadable is the error for a committed log entry that cannot be decoded. If this manager skipped the
+// entry, its state would differ from that of the other managers.
 type unreadable struct{ error }
 
-// Unreadable marks the error for the caller of Apply.
+// Unreadable is a marker method that lets the caller of Apply recognize this error.
 func (*unreadable) Unreadable() {}
 
 func (u *unreadable) Unwrap() error { return u.error }
@@ -226,7 +226,7 @@ func (s *Store) decode(txn *Txn) ([]api.Object, error) {
 	return objects, nil
 }
 
-// check returns ErrConflict if an object has another version than changes were based on.
+// check returns ErrConflict if an object's current version differs from the version that a change was based on.
 func (s *Store) check(changes []Change) error {
 	for _, c := range changes {
 		t, err := s.live.table(c.Kind)
@@ -244,7 +244,7 @@ func (s *Store) check(changes []Change) error {
 	return nil
 }
 
-// change applies one change, and returns the object as it was.
+// change applies one change, and returns the object as it was before the change.
 func (s *Store) change(index uint64, at time.Time, c Change, o api.Object) (was api.Object, err error) {
 	if c.Op == OpCheck {
 		return nil, nil
@@ -259,7 +259,7 @@ func (s *Store) change(index uint64, at time.Time, c Change, o api.Object) (was 
 		h := o.GetMeta()
 		h.Version, h.CreatedAt, h.UpdatedAt = index, at, at
 		if existed {
-			// The indexes keep the old string of the ID.
+			// Reuse the existing ID string, because the indexes still refer to that string.
 			h.ID, h.CreatedAt = old.GetMeta().ID, old.GetMeta().CreatedAt
 		}
 		s.live.share(o)
@@ -273,16 +273,16 @@ func (s *Store) change(index uint64, at time.Time, c Change, o api.Object) (was 
 	return old, nil
 }
 
-// undo reverts changes, given the objects as they were.
+// undo reverts changes. olds holds the objects as they were before the changes.
 func (s *Store) undo(changes []Change, olds []api.Object) {
 	for i, c := range slices.Backward(changes) {
-		t, _ := s.live.table(c.Kind) // change has found it
+		t, _ := s.live.table(c.Kind) // The lookup cannot fail, because Store.change has already found this table.
 		switch {
 		case c.Op == OpCheck:
 		case olds[i] == nil:
 			t.remove(c.ID)
 		default:
-			_ = t.put(olds[i]) // cannot fail: it was there a moment ago
+			_ = t.put(olds[i]) // This call cannot fail, because the object was in the table a moment ago.
 		}
 	}
 }

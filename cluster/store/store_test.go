@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func service(id, name string, ports ...uint32) *api.Service {
@@ -101,8 +101,8 @@ func TestUniqueKeys(t *testing.T) {
 	}
 }
 
-// TestDeposedLeader applies an entry that was written for an older version of its
-// object: it must change nothing.
+// TestDeposedLeader applies a log entry that was written for an older version of its object. The entry must
+// change nothing.
 func TestDeposedLeader(t *testing.T) {
 	s := New()
 	mustUpdate(t, s, func(tx *Tx) error { return tx.Put(service("a", "web")) })
@@ -129,8 +129,8 @@ func TestDeposedLeader(t *testing.T) {
 	}
 }
 
-// TestLateUniqueness: two concurrent transactions use the same name. The second
-// must fail completely.
+// TestLateUniqueness checks that if two concurrent transactions use the same name, the second transaction
+// fails completely.
 func TestLateUniqueness(t *testing.T) {
 	s := New()
 	var entries [][]byte
@@ -303,8 +303,7 @@ func BenchmarkUpdate(b *testing.B) {
 	}
 }
 
-// TestObserver: the observer is called for each change that took effect, and for no
-// other.
+// TestObserver checks that the observer is called for each change that took effect, and for no other change.
 func TestObserver(t *testing.T) {
 	s := New()
 	var heard []string
@@ -334,9 +333,9 @@ func TestObserver(t *testing.T) {
 	}
 }
 
-// TestUnreadable: an entry of a newer version that this one cannot decode stops it,
-// whatever part is unknown. If it only refused the entry, this manager's state
-// would differ from the others'.
+// TestUnreadable checks that a manager stops at a log entry from a newer release that it cannot decode,
+// whichever part is unknown. If the manager only skipped the entry, its state would differ from that of the
+// other managers.
 func TestUnreadable(t *testing.T) {
 	for name, data := range map[string]string{
 		"no transaction":                `{"Changes":`,

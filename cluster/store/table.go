@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // Index is a secondary index of a table: Keys returns the keys of an object. A
@@ -16,22 +16,14 @@ type Index[T api.Object] struct {
 	Keys   func(T) []string
 }
 
-// Table has the objects of one kind, in order of ID, with their indexes. It only adds the
-// type: the compiler would otherwise copy the trees for each kind, into every package.
-type Table[T api.Object] struct {
-	*rows
-	see func(api.Object) bool // hides objects from readers; nil for none, see View.Only
-}
+// Table holds the objects of one kind, in order of ID, with their indexes. It is only a typed wrapper around
+// rows. Otherwise the compiler would instantiate the B-tree code for each kind, in every package.
+type Table[T api.Object] struct{ slot }
 
-func newTable[E any, T interface {
-	*E
-	api.Object
-}](kind api.Kind, indexes ...Index[T]) Table[T] {
-	untyped := make([]index, len(indexes))
-	for i, x := range indexes {
-		untyped[i] = index{x.Name, x.Unique, func(o api.Object) []string { return x.Keys(o.(T)) }}
-	}
-	return Table[T]{rows: newRows(kind, func() api.Object { return T(new(E)) }, untyped)}
+// slot is the untyped content of a Table: the stored objects and an optional filter.
+type slot struct {
+	*rows
+	see func(api.Object) bool // see is a filter that hides objects from readers, or nil if nothing is hidden; see View.Only.
 }
 
 func (t *Table[T]) hidden(o api.Object) bool { return t.see != nil && !t.see(o) }
@@ -46,7 +38,7 @@ func (t *Table[T]) Get(id string) (T, bool) {
 	return o.(T), true
 }
 
-// Len returns the number of objects, with those that View.Only hides.
+// Len returns the number of objects, including the objects that View.Only hides.
 func (t *Table[T]) Len() int { return t.count() }
 
 // All iterates over the objects in order of ID.
@@ -55,7 +47,7 @@ func (t *Table[T]) All() iter.Seq[T] { return t.Prefix("") }
 // Prefix iterates over the objects whose ID begins with p.
 func (t *Table[T]) Prefix(p string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		t.settle()
+		t.flushFresh()
 		t.byID.Ascend(p, func(id string, o api.Object) bool {
 			return strings.HasPrefix(id, p) && (t.hidden(o) || yield(o.(T)))
 		})
@@ -91,4 +83,31 @@ func (r *rows) index(name string) int {
 		}
 	}
 	panic(fmt.Sprintf("store: table %s has no index %q", r.kind, name))
+}
+
+// Keys iterates over the distinct keys of an index, in order. Its cost does not depend on how many objects
+// share a key. It panics if there is no such index.
+func (t *Table[T]) Keys(index string) iter.Seq[string] {
+	i := t.index(index)
+	return func(yield func(string) bool) {
+		t.flushFresh()
+		e := t.entries[i]
+		for from, more := "", true; more; {
+			more = false
+			e.Ascend(entry{key: from}, func(at entry) bool {
+				from, more = at.key+"\x00", yield(at.key) // Appending a zero byte gives the smallest string that sorts after the key.
+				return false
+			})
+		}
+	}
+}
+
+// KeysFrom iterates over the keys of an index in lexical order, starting at the key from. It yields each key
+// with the ID of its object.
+func (t *Table[T]) KeysFrom(index, from string) iter.Seq2[string, string] {
+	i := t.index(index)
+	return func(yield func(key, id string) bool) {
+		t.flushFresh()
+		t.entries[i].Ascend(entry{key: from}, func(e entry) bool { return yield(e.key, e.id) })
+	}
 }

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestTend: do is called at once, after a change, and after the duration that its
+// TestTend checks that the callback is called immediately, after each change, and after the duration that its
 // last call returned.
 func TestTend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
-	"shoal/internal/leanjson"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/leanjson"
 )
 
 // Op is the operation of a Change.
@@ -23,11 +23,11 @@ type Op string
 const (
 	OpPut    Op = "put"
 	OpDelete Op = "delete"
-	OpCheck  Op = "check" // changes nothing, but the transaction fails if the version has changed
+	OpCheck  Op = "check" // OpCheck changes nothing, but makes the transaction fail if the object's version has changed.
 )
 
-// Change is the part of a transaction for one object. It is valid only while the
-// object has version PrevVersion (0: does not exist).
+// Change is the part of a transaction that affects one object. It is valid only while the object has version
+// PrevVersion. A PrevVersion of 0 means that the object must not exist.
 type Change struct {
 	Kind        api.Kind
 	Op          Op
@@ -38,11 +38,12 @@ type Change struct {
 
 // Txn is one raft entry: it takes effect completely or not at all.
 type Txn struct {
-	At      time.Time // the leader's clock; Apply uses no other
+	At      time.Time // At is the time on the leader's clock. Apply uses no other clock.
 	Changes []Change
 }
 
-// encodeTxn returns a Txn in JSON. Each text has some of its changes, from encodeChanges.
+// encodeTxn returns a Txn encoded as JSON. Each element of texts holds some of the transaction's changes, as
+// encoded by encodeChanges.
 func encodeTxn(at time.Time, texts ...[]byte) []byte {
 	size := 64
 	for _, text := range texts {
@@ -59,8 +60,9 @@ func encodeTxn(at time.Time, texts ...[]byte) []byte {
 	return append(out, "]}"...)
 }
 
-// encodeChanges returns what json.Marshal does, without brackets, and without checking and compacting the
-// objects again, which takes longer than all the rest.
+// encodeChanges returns the same JSON as json.Marshal, without the enclosing brackets. Unlike json.Marshal,
+// it does not validate and compact the already encoded objects again, which would take longer than all the
+// other work.
 func encodeChanges(changes []Change) []byte {
 	size := 0
 	for _, c := range changes {
@@ -88,21 +90,23 @@ func encodeChanges(changes []Change) []byte {
 // attempts.
 var ErrConflict = fmt.Errorf("changed by another request in the meantime: %w", errdefs.ErrConflict)
 
-// Tx is a transaction in progress: a writable View that includes its own writes.
-// Only one goroutine may use it, until the function that received it returns.
+// Tx is a transaction in progress: a writable View that includes its own writes. Only one goroutine may use a
+// Tx, and only until the function that received it returns.
 type Tx struct {
 	View
 	base    *View
 	changes []Change
-	touched map[key]int // index into changes; nil while they are few
-	alone   bool        // nobody else reads its View yet
+	touched map[key]int // touched maps each object to its position in changes. It is nil while there are only a few changes.
+	alone   bool        // alone is true while no other code reads the transaction's View.
 }
 
-// settle makes the View safe for several readers.
+// settle makes the transaction's View safe for concurrent readers.
 func (tx *Tx) settle() {
 	tx.alone = false
-	for _, t := range tx.tables() {
-		(*t).settle()
+	for i := range kinds {
+		if tx.own&(1<<i) != 0 { // Only the tables that this transaction has written to need to be flushed.
+			kinds[i].slot(&tx.View).flushFresh()
+		}
 	}
 }
 
@@ -111,8 +115,9 @@ type key struct {
 	id   string
 }
 
-// Next returns a transaction on the state that this one has reached, and that must not change
-// any more. Neither can be committed then: it shows what changes would lead to, one by one.
+// Next returns a new transaction that starts from the state that this transaction has reached. This
+// transaction must not be changed afterwards, and neither transaction can be committed. Next is used for dry
+// runs that show the effect of changes one at a time.
 func (tx *Tx) Next() *Tx {
 	tx.settle()
 	return &Tx{View: *tx.copy(), base: &tx.View}
@@ -151,10 +156,10 @@ func encode(o api.Object) ([]byte, error) {
 	return bytes.Clone(text), err
 }
 
-// buffers are for texts whose length is not known before they are written.
+// buffers is a pool of buffers for encoding JSON whose length is not known in advance.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// Delete removes an object. If that does not exist, it does nothing.
+// Delete removes an object. It does nothing if the object does not exist.
 func (tx *Tx) Delete(kind api.Kind, id string) error {
 	t, err := tx.writable(kind)
 	if err != nil {
@@ -168,8 +173,8 @@ func (tx *Tx) Delete(kind api.Kind, id string) error {
 	return nil
 }
 
-// Check makes the transaction depend on an object that it has read: if that changes
-// before the commit, the transaction runs again.
+// Check makes the transaction depend on an object that it has read. If the object changes before the commit,
+// the transaction runs again.
 func (tx *Tx) Check(o api.Object) {
 	k := key{o.Kind(), o.GetMeta().ID}
 	if _, ok := tx.find(k); !ok {
@@ -177,8 +182,8 @@ func (tx *Tx) Check(o api.Object) {
 	}
 }
 
-// record keeps one change per object: the last one, with the version that the
-// object had when the transaction began.
+// record adds a change to the transaction. The transaction keeps only the last change of each object,
+// together with the version that the object had when the transaction began.
 func (tx *Tx) record(c Change) {
 	if t, err := tx.base.table(c.Kind); err == nil {
 		if o, ok := t.get(c.ID); ok {
@@ -189,7 +194,8 @@ func (tx *Tx) record(c Change) {
 		tx.changes[i] = c
 		return
 	}
-	if tx.changes = append(tx.changes, c); len(tx.changes) <= fewChanges {
+	tx.changes = append(tx.changes, c)
+	if len(tx.changes) <= fewChanges {
 		return
 	}
 	if tx.touched == nil {
@@ -200,7 +206,7 @@ func (tx *Tx) record(c Change) {
 	}
 }
 
-// fewChanges are searched faster than a map is made.
+// fewChanges is the number of changes up to which a linear search is faster than building a map.
 const fewChanges = 8
 
 // find returns the position of an object's change.
@@ -223,8 +229,8 @@ func (tx *Tx) writes() bool {
 	return false
 }
 
-// Changed iterates over the objects that the transaction writes so far: as they were, nil
-// if new, and as they will be, nil if deleted.
+// Changed iterates over the objects that the transaction has written so far. It yields each object's old
+// state (nil if the object is new) and new state (nil if the object is deleted).
 func (tx *Tx) Changed() iter.Seq2[api.Object, api.Object] {
 	return func(yield func(was, is api.Object) bool) {
 		for _, c := range tx.changes {

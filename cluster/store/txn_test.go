@@ -9,11 +9,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestTxnEncoding compares the encoding of a transaction with that of the standard
-// library: other managers and later releases read it with that.
+// TestTxnEncoding compares the encoding of a transaction with the standard library's encoding, because other
+// managers and later releases decode it with the standard library.
 func TestTxnEncoding(t *testing.T) {
 	txn := &Txn{At: time.Date(2026, 1, 2, 3, 4, 5, 678, time.UTC), Changes: []Change{
 		{Kind: "task", Op: OpPut, ID: "t1", PrevVersion: 7, Object: json.RawMessage(`{"ID":"t1"}`)},
@@ -54,7 +54,8 @@ func TestTxnEncoding(t *testing.T) {
 	}
 }
 
-// TestSharedSpec: services and revisions are the same as without the shortcut for their specs.
+// TestSharedSpec checks that the shortcut for shared specs produces the same services and revisions as normal
+// decoding.
 func TestSharedSpec(t *testing.T) {
 	spec := swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: `a "Spec":{`, Labels: map[string]string{"}": `\`}},
@@ -96,7 +97,8 @@ func TestSharedSpec(t *testing.T) {
 	}
 }
 
-// TestOneChangePerObject: however many objects a transaction writes, each has one change, the last.
+// TestOneChangePerObject checks that a transaction keeps only the last change to each object, however many
+// objects it writes.
 func TestOneChangePerObject(t *testing.T) {
 	tx := New().Rehearse()
 	for n := 1; n <= 3*fewChanges; n++ {

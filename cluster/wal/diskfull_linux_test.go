@@ -57,7 +57,7 @@ func TestDiskFull(t *testing.T) {
 			if len(acknowledged) < 10 {
 				t.Fatalf("only %d entries fitted", len(acknowledged))
 			}
-			// After the failure the store accepts nothing, and raft does not panic.
+			// After the failure, the store accepts no more writes, but raft must not panic.
 			if err := s.Set([]byte("LastVoteCand"), []byte("x")); err == nil {
 				t.Fatal("a failed store took a vote")
 			}
@@ -74,7 +74,7 @@ func TestDiskFull(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// The entry that failed may be there or not; all others must be.
+			// The entry whose write failed may or may not be in the log. All other entries must be there.
 			if len(got) > len(acknowledged)+1 {
 				t.Fatalf("%d entries came out of %d", len(got), len(acknowledged))
 			}
@@ -94,8 +94,8 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// TestNoRoomToRepair opens a log with an unfinished write while the disk is full. Nothing is
-// damaged, and nobody must be told so.
+// TestNoRoomToRepair opens a log with an unfinished write while the disk is full. The log is not corrupt, so
+// the error must not say that it is.
 func TestNoRoomToRepair(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a small filesystem needs root")
@@ -120,7 +120,7 @@ func TestNoRoomToRepair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The last sector of a write of half a megabyte, in a file whose other space is not reserved.
+	// Simulate the last sector of a half-megabyte write, in a file whose other space is not allocated.
 	const last = 512 << 10
 	if err := errors.Join(f.Truncate(end), f.Truncate(step)); err != nil {
 		t.Fatal(err)

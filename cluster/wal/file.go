@@ -13,26 +13,25 @@ import (
 	"shoal/cluster/seal"
 )
 
-// step is how much space a file gets at a time. Writing to space that a file already has
-// needs no change of the filesystem's own records, which costs more than the write. So the
-// size of a file is always a multiple of it.
+// step is the increment by which the log file grows, so the file size is always a multiple of step. Writing
+// to space that is already allocated needs no update of filesystem metadata, which would cost more than the
+// write itself.
 const step = 1 << 20
 
-// keptBuffer is how much memory a file keeps for the next write.
+// keptBuffer is the largest write buffer, in bytes, that a file keeps for reuse in the next write.
 const keptBuffer = 256 << 10
 
-// file is the log file: a header, and frames up to end.
+// file is the raft log file. It consists of a header, followed by frames up to the offset in the end field.
 type file struct {
 	*os.File
 	key  *seal.Key
 	id   string
 	size int64
 	end  int64
-	out  []byte // frames of the next write
+	out  []byte // out buffers the frames for the next write.
 }
 
-// createFile creates a file without frames, and replaces what is left of an interrupted
-// attempt.
+// createFile creates a log file without frames. It overwrites any file left by an interrupted attempt.
 func createFile(path string, key *seal.Key) (*file, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -61,8 +60,8 @@ func createFile(path string, key *seal.Key) (*file, error) {
 	return out, nil
 }
 
-// openFile opens the file of the node that owns this data key, verifies all of it, and
-// returns what it has. What a crash has left of an unfinished write is removed.
+// openFile opens the log file of the node that owns this data key, verifies the whole file, and returns its
+// content. It removes any partial write that a crash left behind.
 func openFile(path string, key *seal.Key) (*file, *content, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -88,8 +87,8 @@ func (f *file) load(path string) (*content, error) {
 	if err := lockFile(f.File, path); err != nil {
 		return nil, err
 	}
-	// What an earlier process wrote counts only if it is on disk now. After a failed write,
-	// Linux keeps the data in its cache, and takes it for written.
+	// Data from an earlier process counts only if it is really on disk, so drop the page cache first. After a
+	// failed write, Linux keeps the data in its cache and treats it as written.
 	if err := f.forgetCached(); err != nil {
 		return nil, fmt.Errorf("raft log %s: %w", path, err)
 	}
@@ -100,7 +99,7 @@ func (f *file) load(path string) (*content, error) {
 	}
 	f.size = info.Size()
 	if f.size == 0 || f.size%step != 0 {
-		return nil, damaged(fmt.Errorf("it was cut short, to %d bytes", f.size))
+		return nil, damaged(fmt.Errorf("the file was truncated to %d bytes", f.size))
 	}
 	in := bufio.NewReaderSize(io.NewSectionReader(f, 0, f.size), 256<<10)
 	header := make([]byte, headerSize)
@@ -143,11 +142,11 @@ func (f *file) load(path string) (*content, error) {
 		f.end += frameLength(h.size)
 	}
 	if f.end < least {
-		return nil, damaged(fmt.Errorf("at byte %d: what was there is gone", f.end))
+		return nil, damaged(fmt.Errorf("at byte %d: data that had been written to disk is missing", f.end))
 	}
 	if err := f.cutTail(); errors.Is(err, errDamaged) {
 		return nil, damaged(err)
-	} else if err != nil { // the log is whole: the disk may be full
+	} else if err != nil { // The log itself is intact. The cause may be a full disk.
 		return nil, fmt.Errorf("remove an unfinished write from raft log %s: %w", path, err)
 	}
 	return c, nil
@@ -157,7 +156,7 @@ func (f *file) place(at int64) seal.Place {
 	return seal.Place{Kind: seal.KindLog, Name: f.id, Index: uint64(at)}
 }
 
-// add adds a record to the next write.
+// add buffers a record for the next write.
 func (f *file) add(record []byte) frame {
 	at := f.end + int64(len(f.out))
 	start := len(f.out)
@@ -169,7 +168,7 @@ func (f *file) add(record []byte) frame {
 	return frame{at: at, size: h.size}
 }
 
-// flush writes what was added. It is durable after the next sync.
+// flush writes the buffered records to the file. They are durable after the next sync.
 func (f *file) flush() error {
 	end := f.end + int64(len(f.out))
 	if end > f.size {
@@ -181,14 +180,16 @@ func (f *file) flush() error {
 		return err
 	}
 	f.end = end
-	if f.out = f.out[:0]; cap(f.out) > keptBuffer {
+	f.out = f.out[:0]
+	if cap(f.out) > keptBuffer {
 		f.out = nil
 	}
 	return nil
 }
 
-// grow makes room up to end. If the disk has less than that, the file gets its size
-// nevertheless: the write then fails, or it needs less than a whole step.
+// grow extends the file to cover the offset end. If the disk does not have enough free space, the file size
+// is increased anyway. The following write then either fails, or succeeds because it needs less than a whole
+// step.
 func (f *file) grow(end int64) error {
 	size := (end + step - 1) / step * step
 	if err := allocate(f.File, f.size, size-f.size); err != nil {
@@ -201,7 +202,7 @@ func (f *file) grow(end int64) error {
 	return f.mark()
 }
 
-// mark notes that everything up to now is on disk.
+// mark records in the file header that all data up to the current end of the log is on disk.
 func (f *file) mark() error {
 	_, err := f.WriteAt(encodeMark(f.end), markAt)
 	return err

@@ -16,23 +16,24 @@ import (
 	"shoal/cluster/seal"
 )
 
-// The file begins with a header, padded with zeros:
+// The log file begins with a header, padded with zeros. The numbers are sizes in bytes:
 //
 //	magic 8 | length 4 | crc32c 4 | stamp, JSON
 //
-// In the last sector of the header is a position up to which everything was on disk at some
-// time, with its checksum. It is written again when the file gets more space and when it is
-// closed, so that a log that lost its newest entries does not pass for a shorter one.
+// The last sector of the header holds the mark: a file offset up to which all data is known to have reached
+// the disk, with a checksum. The mark is rewritten when the file grows and when it is closed, so that a log
+// that has lost its newest entries is not mistaken for a shorter log.
 //
-// Frames follow, each with one sealed record. One write appends one frame or several,
-// and one sync makes it durable:
+// Frames follow the header, each with one encrypted record. One write appends one or more frames, and one
+// sync makes the write durable:
 //
 //	length of the record 4 | distance to the first frame of the write 4 | crc64 8 | record | padding
 //
-// The checksum covers the frame's position and the two numbers before it. The padding to
-// 8 bytes is not zero: no part of a frame can pass for one that was never written.
+// The checksum covers the frame's file offset and the two numbers before the checksum. Frames are padded to a
+// multiple of 8 bytes with nonzero bytes, so that no part of a frame can be mistaken for space that was never
+// written.
 //
-// A record has one change or several:
+// A record contains one or more changes:
 //
 //	kind 1 | length 4 | content
 const (
@@ -43,25 +44,30 @@ const (
 	changeHead = 5
 )
 
-// formatVersion must be raised when the previous release could not read the new files.
+// formatVersion is the version of the log file format. It must be incremented whenever the previous release
+// would be unable to read the new files.
 const formatVersion = 1
 
-// Kinds of changes.
+// These are the kinds of changes that a record can contain.
 const (
-	changeEntry  = 1 // append an entry: index 8, term 8, type 1, appended at 8, length of the extensions 4, data, extensions
-	changeRange  = 2 // keep only the entries of a range: first 8, last 8
-	changeStable = 3 // set all stable values: JSON
+	// changeEntry appends a log entry. Its layout, with sizes in bytes, is: index 8, term 8, type 1, append
+	// time 8, length of the extensions 4, data, extensions.
+	changeEntry = 1
+	// changeRange keeps only the log entries in a range. Its layout, with sizes in bytes, is: first index 8,
+	// last index 8.
+	changeRange  = 2
+	changeStable = 3 // changeStable sets all values of raft's stable store. Its content is JSON.
 )
 
 const entryHead = 8 + 8 + 1 + 8 + 4
 
-// stamp identifies the owner of a file, and the key that opens it.
+// stamp identifies the node that owns a log file, and the data key that decrypts the file.
 type stamp struct {
 	Format    int
 	ClusterID string
 	NodeID    string
 	KeyID     string
-	FileID    string // random, so that no frame fits into another file of the same node
+	FileID    string // FileID is random, so that a frame from one file is not valid in another file of the same node.
 }
 
 func encodeHeader(s stamp) ([]byte, error) {
@@ -82,7 +88,7 @@ func encodeHeader(s stamp) ([]byte, error) {
 func decodeHeader(b []byte) (s stamp, err error) {
 	size := binary.BigEndian.Uint32(b[8:])
 	if string(b[:8]) != magic || size > markAt-16 {
-		return s, errors.New("it has no valid header")
+		return s, errors.New("the file has no valid header")
 	}
 	text := b[16 : 16+size]
 	if binary.BigEndian.Uint32(b[12:]) != crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)) {
@@ -94,7 +100,7 @@ func decodeHeader(b []byte) (s stamp, err error) {
 	return s, nil
 }
 
-// check compares the owner of a file with that of the key.
+// check verifies that a log file has the current format and belongs to the same node and cluster as the data key.
 func (s stamp) check(path string, key *seal.Key) error {
 	owner := key.Owner()
 	switch {
@@ -102,16 +108,19 @@ func (s stamp) check(path string, key *seal.Key) error {
 		return fmt.Errorf("raft log %s has format %d, this release reads format %d; run the release that wrote it: %w",
 			path, s.Format, formatVersion, errdefs.ErrFailedPrecondition)
 	case s.ClusterID != owner.ClusterID || s.NodeID != owner.NodeID:
-		return fmt.Errorf("raft log %s is of node %s in cluster %s, this is node %s in cluster %s; move the data directory away, or give each daemon its own --data-dir: %w",
+		return fmt.Errorf("raft log %s belongs to node %s in cluster %s, but this is node %s in cluster %s; "+
+			"move the data directory away, or give each daemon its own --data-dir: %w",
 			path, s.NodeID, s.ClusterID, owner.NodeID, owner.ClusterID, errdefs.ErrFailedPrecondition)
 	case s.KeyID != key.ID():
-		return fmt.Errorf("raft log %s is sealed with data key %s, the one beside it is %s; restore the data directory from one backup, or move it away and join again: %w",
+		return fmt.Errorf("raft log %s is encrypted with data key %s, but the key file next to it has key %s; "+
+			"restore the data directory from a single backup, or move it away and join again: %w",
 			path, s.KeyID, key.ID(), errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
 
-// encodeMark returns the mark for a position.
+// encodeMark encodes the mark in the log file's header: the file offset up to which all data is known to be
+// on disk, followed by a checksum.
 func encodeMark(end int64) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(end))
 	return binary.BigEndian.AppendUint64(b, crc64.Checksum(b, crcTable))
@@ -126,10 +135,10 @@ func decodeMark(b []byte) (end int64, err error) {
 
 var crcTable = crc64.MakeTable(crc64.ECMA)
 
-// head is what a frame says of itself.
+// head is the header of a frame in the log file.
 type head struct {
-	size uint32 // of the record
-	back uint32 // distance to the first frame of the same write
+	size uint32 // size is the size of the record in bytes.
+	back uint32 // back is the distance in bytes to the first frame of the same write.
 }
 
 func (h head) sum(at int64) uint64 {
@@ -146,7 +155,7 @@ func (h head) put(b []byte, at int64) {
 	binary.BigEndian.PutUint64(b[8:], h.sum(at))
 }
 
-// parseHead reads the head of a frame at a position, and reports whether there is one.
+// parseHead parses the frame header at a file offset, and reports whether the header is valid.
 func parseHead(b []byte, at int64) (head, bool) {
 	h := head{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
 	return h, h.size > seal.Overhead && int64(h.back) <= at && binary.BigEndian.Uint64(b[8:]) == h.sum(at)
@@ -191,10 +200,10 @@ func appendEntry(b []byte, e *raft.Log) []byte {
 	return append(append(b, e.Data...), e.Extensions...)
 }
 
-// decodeEntry keeps references to b.
+// decodeEntry decodes a raft log entry. The result refers to the memory of b and does not copy it.
 func decodeEntry(b []byte) (e raft.Log, err error) {
 	if len(b) < entryHead || int64(binary.BigEndian.Uint32(b[25:])) > int64(len(b)-entryHead) {
-		return e, errors.New("an entry's lengths do not add up")
+		return e, errors.New("the length fields of a log entry are inconsistent")
 	}
 	e = raft.Log{Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:]), Type: raft.LogType(b[16])}
 	if ns := binary.BigEndian.Uint64(b[17:]); ns != 0 {
@@ -213,7 +222,7 @@ func decodeEntry(b []byte) (e raft.Log, err error) {
 func eachChange(record []byte, visit func(kind byte, content []byte) error) error {
 	for len(record) > 0 {
 		if len(record) < changeHead || int64(binary.BigEndian.Uint32(record[1:])) > int64(len(record)-changeHead) {
-			return errors.New("a record's lengths do not add up")
+			return errors.New("the length fields of a record are inconsistent")
 		}
 		end := changeHead + int(binary.BigEndian.Uint32(record[1:]))
 		if err := visit(record[0], record[changeHead:end:end]); err != nil {

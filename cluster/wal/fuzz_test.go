@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// FuzzOpen overwrites parts of a valid file and truncates it: Open must refuse it
-// by name, or it must be complete, correct and writable.
+// FuzzOpen overwrites parts of a valid log file and truncates it. Open must either fail with an error that
+// names the file, or return a complete, correct and writable log.
 func FuzzOpen(f *testing.F) {
 	dir := fastDir(f)
 	path := filepath.Join(dir, "raft.wal")

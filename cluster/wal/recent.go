@@ -7,21 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Followers need the entries that were written last, and a restart reads all in order. So the
-// newest entries stay in memory, within limits, and the entries of the record that was read last.
+// Followers need the most recently written log entries, and a restart reads all entries in order. The cache
+// therefore holds the newest entries, up to these limits, and the entries of the most recently read record.
 const (
 	recentEntries = 512
 	recentSize    = 1 << 20
 )
 
-// recent is guarded by the store's lock, which those hold who read.
+// recent is a cache of log entries. It is guarded by the store's lock, which readers also hold.
 type recent struct {
-	newest []raft.Log // successive, up to the last one
-	size   int        // of their data
+	newest []raft.Log // newest holds consecutive entries, ending with the last entry of the log.
+	size   int        // size is the total size of the data of the entries in newest.
 
 	reading sync.Mutex
 	from    frame
-	entries []raft.Log // of the record in from
+	// entries holds the log entries of the most recently read record. The from field has that record's
+	// location in the file.
+	entries []raft.Log
 }
 
 func (r *recent) add(entries []*raft.Log) {
@@ -31,7 +33,8 @@ func (r *recent) add(entries []*raft.Log) {
 	}
 	for len(r.newest) > recentEntries || r.size > recentSize {
 		r.size -= len(r.newest[0].Data)
-		r.newest[0] = raft.Log{} // the array stays until the slice has grown beyond it
+		// Clear the element to free its data, because the backing array stays in memory until the slice outgrows it.
+		r.newest[0] = raft.Log{}
 		r.newest = r.newest[1:]
 	}
 }
@@ -44,7 +47,7 @@ func (r *recent) get(index uint64, e *raft.Log) bool {
 	return true
 }
 
-// keep forgets entries that were removed.
+// keep drops cached entries that were removed from the log.
 func (r *recent) keep(left indexes) {
 	from, to := 0, len(r.newest)
 	for from < to && !left.has(r.newest[from].Index) {
@@ -58,7 +61,8 @@ func (r *recent) keep(left indexes) {
 	r.newest = slices.Clone(r.newest[from:to])
 }
 
-// forgetRead is called when another file has taken the place of the one that was read.
+// forgetRead drops the cached record. It is called when a new log file has replaced the file that the record
+// was read from.
 func (r *recent) forgetRead() { r.from, r.entries = frame{}, nil }
 
 // read returns the entries of a record.

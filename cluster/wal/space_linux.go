@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allocate reserves space behind a file's end. It is no error if the filesystem cannot do
-// that, or has not enough: writing then takes the space that it needs.
+// allocate reserves disk space beyond the end of a file. It does not return an error if the filesystem does
+// not support reservations or is too full, because a later write allocates the space that it needs.
 func allocate(f *os.File, at, length int64) error {
 	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, at, length)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EINTR) {
@@ -17,7 +17,8 @@ func allocate(f *os.File, at, length int64) error {
 	return err
 }
 
-// forgetCached brings what is in the kernel's cache to the disk, and has it read again from there.
+// forgetCached flushes the file to disk and drops it from the kernel's page cache, so that it is read from
+// the disk again.
 func (f *file) forgetCached() error {
 	if err := f.sync(); err != nil {
 		return err
@@ -25,7 +26,7 @@ func (f *file) forgetCached() error {
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
 
-// sync waits until everything written is on disk, with the file's size.
+// sync waits until all written data and the file's size are on disk.
 func (f *file) sync() error {
 	for {
 		if err := unix.Fdatasync(int(f.Fd())); !errors.Is(err, unix.EINTR) {

@@ -1,7 +1,7 @@
-// Package wal stores raft's log and its few stable values in one append-only file that belongs
-// to one node of one cluster. Everything is sealed with the node's data key.
+// Package wal stores raft's log and the few values of raft's stable store in one append-only file, which
+// belongs to one node of one cluster. All data is encrypted with the node's data key.
 //
-// Each write needs one sync. Open reads the whole file, and refuses it if anything is wrong.
+// Each write needs one sync. Open reads the whole file, and rejects the file if any part of it is invalid.
 package wal
 
 import (
@@ -18,11 +18,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
+	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/seal"
-	"shoal/internal/atomicfile"
 )
 
-// DamagedError means that a file is damaged. Its message has the remedy.
+// DamagedError means that a raft log file is corrupted. Its message tells the user how to recover.
 type DamagedError struct {
 	Path   string
 	Reason error
@@ -34,20 +34,25 @@ func (e *DamagedError) Error() string {
 
 func (e *DamagedError) Unwrap() []error { return []error{e.Reason, errdefs.ErrDataLoss} }
 
-// Store is raft's log store and stable store. A write that returns without an error
-// is on disk. After a failed write the content of the disk is unknown, so the store
-// stops working: every later call returns that first error, and the next Open checks
-// the file.
+// Store is raft's log store and stable store. A write that returns without an error is on disk. After a
+// failed write, the content of the disk is unknown, so the store stops working: every later call returns that
+// first error, and the next Open verifies the file.
 type Store struct {
+	// OnCompactionError, if set, is called when the file could not be rewritten to free disk space. The store keeps
+	// working with the old file. Set it before the first write. It must not call the store.
+	OnCompactionError func(error)
+
 	path   string
 	key    *seal.Key
 	onFail func(error)
 
-	// writing is held until what was written is on disk: raft compacts the log on one
+	// writing is held until the written data is on disk. It is needed because raft compacts the log on one
 	// goroutine while it appends on another.
 	writing sync.Mutex
-	record  []byte // the next one to write
-	filling bool   // the file is not in use yet, and is synced once at the end
+	record  []byte // record is the buffer for the next record to write.
+	// filling is true while a new file is being populated. The file is not in use yet, and is synced only
+	// once, at the end.
+	filling bool
 
 	mu      sync.RWMutex
 	file    *file
@@ -62,16 +67,16 @@ var (
 	_ raft.MonotonicLogStore = (*Store)(nil)
 )
 
-// termKey is the one stable value that makes raft panic if it cannot be written.
+// termKey is the key of the current term in raft's stable store. It is the only value for which a failed
+// write makes raft panic.
 const termKey = "CurrentTerm"
 
-// maxRecord is the size from which entries of one write get a record of their own.
+// maxRecord is the record size at which the remaining entries of a write continue in a new record.
 const maxRecord = 64 << 10
 
-// Create creates the log file of the node that owns this data key. fill, if not
-// nil, writes its first content. The file gets its final name only when everything
-// is on disk. So an existing log is complete, and an empty or missing one is a
-// fault and never that of a new node.
+// Create creates the log file of the node that owns this data key. If fill is not nil, it writes the file's
+// initial content. The file gets its final name only when everything is on disk. An existing log is therefore
+// always complete, and an empty or missing log indicates a fault and never a new node.
 func Create(path string, key *seal.Key, fill func(*Store) error) error {
 	if _, err := os.Lstat(path); err == nil {
 		return fmt.Errorf("create raft log %s: %w", path, errdefs.ErrAlreadyExists)
@@ -86,7 +91,7 @@ func Create(path string, key *seal.Key, fill func(*Store) error) error {
 	return nil
 }
 
-// replace writes a new file in place of the one with this name, if there is one.
+// replace writes a new log file at path, replacing any existing file.
 func replace(path string, key *seal.Key, fill func(*Store) error) (*file, content, error) {
 	name := path + ".new"
 	f, err := createFile(name, key)
@@ -98,7 +103,7 @@ func replace(path string, key *seal.Key, fill func(*Store) error) (*file, conten
 		err = fill(s)
 	}
 	if err == nil {
-		err = s.failed // SetUint64 does not tell
+		err = s.failed // Check the stored failure, because SetUint64 does not report every write error.
 	}
 	if err == nil {
 		err = f.mark()
@@ -118,11 +123,11 @@ func replace(path string, key *seal.Key, fill func(*Store) error) (*file, conten
 	return f, s.content, nil
 }
 
-// renamedError means that the new file has its name, perhaps not for ever.
+// renamedError means that the new file was renamed into place, but the rename may not survive a crash.
 type renamedError struct{ error }
 
-// Open opens the log of the node that owns this data key, and verifies all of it. onFail
-// is called once if a write fails later.
+// Open opens the log of the node that owns this data key, and verifies the whole file. onFail is called once
+// if a later write fails.
 func Open(path string, key *seal.Key, onFail func(error)) (*Store, error) {
 	f, c, err := openFile(path, key)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -261,8 +266,8 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	return s.compact()
 }
 
-// compact writes a new file with what is left if most of the old one is gone. If it cannot, the
-// old one stays in use until the next attempt.
+// compact rewrites the remaining entries into a new file if most of the old file consists of deleted entries.
+// If the new file cannot be written, the old file stays in use until the next attempt.
 func (s *Store) compact() error {
 	if s.file.end < 2*s.content.used()+step {
 		return nil
@@ -276,6 +281,11 @@ func (s *Store) compact() error {
 		return s.fail(fmt.Errorf("write raft log %s: %w", s.path, err))
 	}
 	if err != nil {
+		// Do not return the compaction error to raft, because the entries have been removed successfully.
+		// After an error, a follower would reject the leader's new entries.
+		if s.OnCompactionError != nil {
+			s.OnCompactionError(fmt.Errorf("compact raft log %s: %w", s.path, err))
+		}
 		return nil
 	}
 	s.mu.Lock()
@@ -314,14 +324,14 @@ func (s *Store) copyTo(to *Store) error {
 	return nil
 }
 
-// Set stores one stable value.
+// Set stores one value in raft's stable store.
 func (s *Store) Set(key, value []byte) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.setStable(s.with(string(key), value))
 }
 
-// with returns the stable values with one changed.
+// with returns a copy of the stable store's values in which one value is changed.
 func (s *Store) with(key string, value []byte) map[string][]byte {
 	next := map[string][]byte{key: bytes.Clone(value)}
 	s.mu.RLock()
@@ -334,8 +344,8 @@ func (s *Store) with(key string, value []byte) map[string][]byte {
 	return next
 }
 
-// setStable stores all stable values in one record. With a record each, one could get
-// lost, and raft would believe that it had not voted.
+// setStable writes all values of the stable store in one record. If each value had its own record, one record
+// could get lost, and raft would believe that it had not voted.
 func (s *Store) setStable(values map[string][]byte) error {
 	record, err := appendStable(nil, values)
 	if err != nil {
@@ -345,9 +355,8 @@ func (s *Store) setStable(values map[string][]byte) error {
 	return s.write(func(c *content) { c.stable = maps.Clone(values) })
 }
 
-// AppendInTerm appends one entry and sets the current term to the entry's,
-// atomically. The entry must follow the last one; if the log is empty, it may have
-// any index.
+// AppendInTerm atomically appends one entry and sets the current term to the entry's term. The entry must
+// directly follow the last entry. If the log is empty, the entry may have any index.
 func (s *Store) AppendInTerm(e *raft.Log) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -367,19 +376,18 @@ func (s *Store) AppendInTerm(e *raft.Log) error {
 	})
 }
 
-// Get returns a stable value, empty if it was never set.
+// Get returns a value from raft's stable store. The value is empty if it was never set.
 func (s *Store) Get(key []byte) ([]byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return append([]byte(nil), s.content.stable[string(key)]...), s.failed
 }
 
-// SetUint64 stores one stable number.
+// SetUint64 stores one number in raft's stable store.
 //
-// raft panics if it cannot save a new term. So on a store that has failed,
-// SetUint64 reports success for the term. That is safe: the store accepts no vote
-// and no entry any more, so the node can neither elect nor acknowledge anything in
-// that term, and onFail has told its owner to stop it.
+// Raft panics if it cannot save a new term, so SetUint64 reports success for the term even if the store has
+// failed. This is safe because a failed store accepts no more votes or entries, so the node can neither vote
+// nor acknowledge anything in that term, and onFail has already told the store's owner to stop the node.
 func (s *Store) SetUint64(key []byte, value uint64) error {
 	err := s.Set(key, binary.BigEndian.AppendUint64(nil, value))
 	if err != nil && string(key) == termKey {
@@ -388,20 +396,20 @@ func (s *Store) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// GetUint64 returns a stable number, 0 if it was never set.
+// GetUint64 returns a number from raft's stable store, or 0 if it was never set.
 func (s *Store) GetUint64(key []byte) (uint64, error) {
 	v, err := s.Get(key)
 	if err != nil || len(v) == 0 {
 		return 0, err
 	}
 	if len(v) != 8 {
-		return 0, &DamagedError{Path: s.path, Reason: fmt.Errorf("%s: wrong length", key)}
+		return 0, &DamagedError{Path: s.path, Reason: fmt.Errorf("the stored value %s has the wrong length", key)}
 	}
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// write brings the records that were added to the file to the disk, and then changes the
-// content. The caller holds s.writing. After any failure the store stops working.
+// write flushes the buffered records to disk, and then updates the in-memory content. The caller holds
+// s.writing. After any failure, the store stops working.
 func (s *Store) write(change func(*content)) error {
 	s.mu.RLock()
 	failed := s.failed
@@ -438,7 +446,7 @@ func (s *Store) fail(err error) error {
 	return err
 }
 
-// Close closes the file. The caller has ended all other calls.
+// Close closes the log file. The caller must make sure that no other call is in progress.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	failed := s.failed

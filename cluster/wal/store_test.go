@@ -40,8 +40,8 @@ func openStore(t testing.TB, path string) *Store {
 	return s
 }
 
-// fastDir returns a directory in memory if possible: damage tests try many times,
-// and do not depend on the disk.
+// fastDir returns an in-memory directory if possible, because the corruption tests run many iterations and do
+// not depend on the disk.
 func fastDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "wal")
@@ -140,8 +140,7 @@ func TestStoreKeepsEverythingAcrossReopen(t *testing.T) {
 		t.Fatalf("a value never set = %d, %v", n, err)
 	}
 
-	// The oldest are removed after a snapshot, the newest when a new leader
-	// replaces them.
+	// Raft removes the oldest entries after a snapshot, and the newest entries when a new leader replaces them.
 	for _, del := range [][2]uint64{{1, 120}, {290, 300}} {
 		if err := s.DeleteRange(del[0], del[1]); err != nil {
 			t.Fatal(err)
@@ -175,8 +174,8 @@ func TestStoreKeepsEverythingAcrossReopen(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestAppendDuringCompaction: raft appends and compacts concurrently, and neither
-// may affect the other's end of the log.
+// TestAppendDuringCompaction covers raft appending and compacting concurrently. Neither operation may affect
+// the other end of the log.
 func TestAppendDuringCompaction(t *testing.T) {
 	path := filepath.Join(fastDir(t), "raft.wal")
 	s := newStore(t, path)
@@ -281,8 +280,8 @@ func TestCreateInterruptedLeavesNothing(t *testing.T) {
 	mustClose(t, newStore(t, path))
 }
 
-// TestOpenAfterDamage changes a valid file at random. Each time Open must refuse it
-// by name, or it must be complete, correct and writable.
+// TestOpenAfterDamage corrupts a valid log file at random. Each time, Open must either fail with an error
+// that names the file, or return a complete, correct and writable log.
 func TestOpenAfterDamage(t *testing.T) {
 	dir := fastDir(t)
 	path := filepath.Join(dir, "raft.wal")
@@ -431,7 +430,7 @@ func TestDamageUnderARunningStoreIsNoticed(t *testing.T) {
 			if err := s.StoreLogs(entries(rand.New(rand.NewPCG(4, 4)), last+1, last+100, 500)); err != nil {
 				t.Fatal(err)
 			}
-			s.recent.newest = nil // read them from the file
+			s.recent.newest = nil // clear the cache, so that entries are read from the file
 			if err := damage(); err != nil {
 				t.Fatal(err)
 			}
@@ -451,14 +450,14 @@ func TestDamageUnderARunningStoreIsNoticed(t *testing.T) {
 	}
 }
 
-// TestFramesDoNotMove copies frames within a file and between files of one node: they are valid
-// only where they were written.
+// TestFramesDoNotMove copies frames within a log file and between log files of one node. A frame must only be
+// valid at the position where it was written.
 func TestFramesDoNotMove(t *testing.T) {
 	dir := fastDir(t)
 	fill := func(name string) (path string, content []byte, second int64) {
 		path = filepath.Join(dir, name)
 		s := newStore(t, path)
-		for i := uint64(1); i <= 3; i++ { // of one length
+		for i := uint64(1); i <= 3; i++ { // all entries have the same length
 			if err := s.StoreLog(&raft.Log{Index: i, Term: 1, Data: []byte("content")}); err != nil {
 				t.Fatal(err)
 			}
@@ -480,7 +479,8 @@ func TestFramesDoNotMove(t *testing.T) {
 	} {
 		moved := bytes.Clone(ours)
 		copy(moved[second:], from)
-		head{size: uint32(length - frameHead - 1)}.put(moved[second:], second) // valid, as if somebody had meant it
+		// write a valid frame header, as deliberate tampering would
+		head{size: uint32(length - frameHead - 1)}.put(moved[second:], second)
 		if err := os.WriteFile(path, moved, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -493,7 +493,8 @@ func TestFramesDoNotMove(t *testing.T) {
 func TestAppendInTerm(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.wal")
 	s := newStore(t, path)
-	if err := s.AppendInTerm(&raft.Log{Index: 40, Term: 9, Type: raft.LogConfiguration}); err != nil { // behind a snapshot
+	// the entry follows a snapshot
+	if err := s.AppendInTerm(&raft.Log{Index: 40, Term: 9, Type: raft.LogConfiguration}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.AppendInTerm(&raft.Log{Index: 41, Term: 11}); err != nil {
@@ -520,7 +521,7 @@ func TestAppendInTerm(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestReadsFromTheFile reads entries in any order that have left the memory.
+// TestReadsFromTheFile reads, in any order, entries that are no longer cached in memory.
 func TestReadsFromTheFile(t *testing.T) {
 	s := newStore(t, filepath.Join(fastDir(t), "raft.wal"))
 	defer mustClose(t, s)
@@ -545,8 +546,8 @@ func TestReadsFromTheFile(t *testing.T) {
 	}
 }
 
-// TestCompactionFreesSpace writes and removes much more than stays: the file remains small, and
-// has what was kept.
+// TestCompactionFreesSpace writes and removes many more entries than it keeps. The file must stay small and
+// still contain the kept entries.
 func TestCompactionFreesSpace(t *testing.T) {
 	path := filepath.Join(fastDir(t), "raft.wal")
 	s := newStore(t, path)
@@ -582,8 +583,38 @@ func TestCompactionFreesSpace(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestUnfinishedWrite opens files as a crash leaves them during a write, with any of its sectors
-// missing. Everything before that write must be there, and of the write at most a beginning.
+// TestFailedCompactionIsReported blocks the name of the new file. The store must report that, and keep working.
+func TestFailedCompactionIsReported(t *testing.T) {
+	path := filepath.Join(fastDir(t), "raft.wal")
+	s := newStore(t, path)
+	var reported []error
+	s.OnCompactionError = func(err error) { reported = append(reported, err) }
+	if err := os.MkdirAll(filepath.Join(path+".new", "occupied"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	rng := rand.New(rand.NewPCG(12, 12))
+	last := uint64(0)
+	for s.file.end < 2*step {
+		if err := s.StoreLogs(entries(rng, last+1, last+1000, 1000)); err != nil {
+			t.Fatal(err)
+		}
+		last += 1000
+	}
+	before := s.file.end
+	if err := s.DeleteRange(1, last-2); err != nil || len(reported) != 1 {
+		t.Fatalf("removing entries returned %v and reported %v, want no error and one report", err, reported)
+	}
+	if err := os.RemoveAll(path + ".new"); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.DeleteRange(1, last-1); err != nil || len(reported) != 1 || s.file.end >= before {
+		t.Errorf("the next attempt returned %v, reported %v and left %d of %d bytes", err, reported, s.file.end, before)
+	}
+	mustClose(t, s)
+}
+
+// TestUnfinishedWrite opens log files as a crash during a write would leave them, with any sectors of that
+// write missing. Everything before the write must be there, and at most a prefix of the write itself.
 func TestUnfinishedWrite(t *testing.T) {
 	dir := fastDir(t)
 	path := filepath.Join(dir, "raft.wal")

@@ -6,22 +6,22 @@ import (
 	"io"
 )
 
-// A crash may leave a part of the last write, which nobody was told had succeeded. It is
-// removed at the next start. But the same place may have an acknowledged write that the disk
-// has damaged since, and that must not get lost silently. Two things tell them apart:
-//   - One write begins only after the one before it is on disk. So if a later write follows,
-//     this one was acknowledged.
-//   - Disks write whole sectors. What is missing of an unfinished write are sectors that are
-//     still zero, as they were when the file got its space. No frame has zero sectors: what it
-//     contains is encrypted.
+// A crash may leave a partial last write, which was never acknowledged. Such a write is removed at the next
+// start. But the end of the file could also hold an acknowledged write that the disk has corrupted since, and
+// that write must not be dropped silently. Two facts distinguish the cases:
+//   - A write begins only after the previous write is on disk. So if a later write follows an invalid write,
+//     the invalid write was acknowledged.
+//   - Disks write whole sectors. The missing parts of an unfinished write are sectors that are still all
+//     zeros, as they were when the space was allocated. A complete frame has no all-zero sectors, because its
+//     content is encrypted.
 
 const sector = 512
 
-// errDamaged is returned for bytes that no crash leaves.
-var errDamaged = errors.New("what is there was written completely, and has changed since")
+// errDamaged is returned for invalid data that a crash cannot have caused.
+var errDamaged = errors.New("the data was written completely, but has been corrupted since")
 
-// cutTail removes an unfinished write behind the last valid frame, or returns an error if it is
-// damage.
+// cutTail removes an unfinished write after the last valid frame. It returns an error if the data there is
+// corruption rather than an unfinished write.
 func (f *file) cutTail() error {
 	rest := io.NewSectionReader(f, f.end, f.size-f.end)
 	used, err := usedLength(rest)
@@ -31,7 +31,8 @@ func (f *file) cutTail() error {
 	if err := unfinished(rest, f.end); err != nil {
 		return fmt.Errorf("at byte %d: %w", f.end, err)
 	}
-	// In ascending order, so that the rest stays an unfinished write if this is interrupted.
+	// Overwrite with zeros in ascending order, so that the remaining data still looks like an unfinished
+	// write if this loop is interrupted.
 	zeros := make([]byte, 64<<10)
 	for at := int64(0); at < used; at += int64(len(zeros)) {
 		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), used-at)], f.end+at); err != nil {
@@ -55,8 +56,8 @@ func usedLength(r *io.SectionReader) (used int64, err error) {
 	return used, err
 }
 
-// unfinished checks that what follows the last valid frame, which ends at a position of the
-// file, is one write that lacks sectors.
+// unfinished checks that the data after the last valid frame is a single write with missing sectors. end is
+// the file offset at which the last valid frame ends.
 func unfinished(rest *io.SectionReader, end int64) error {
 	err := eachBlock(rest, frameHead, func(at int64, b []byte) error {
 		for i := 0; i+frameHead <= len(b); i += 8 {
@@ -80,7 +81,7 @@ func unfinished(rest *io.SectionReader, end int64) error {
 			return err
 		}
 		if int64(len(b)) < frameLength(h.size) {
-			return nil // the file did not get its new size
+			return nil // The crash happened before the file's new size reached the disk.
 		}
 	}
 	if !lacksSector(b, end) {
@@ -89,7 +90,7 @@ func unfinished(rest *io.SectionReader, end int64) error {
 	return nil
 }
 
-// lacksSector reports whether the part of any sector that belongs to b is zero.
+// lacksSector reports whether, for any disk sector that b overlaps, all bytes of b in that sector are zero.
 func lacksSector(b []byte, at int64) bool {
 	for len(b) > 0 {
 		n := min(int64(len(b)), sector-at%sector)
@@ -110,7 +111,7 @@ func isZero(b []byte) bool {
 	return true
 }
 
-// eachBlock reads everything in blocks, each with the first bytes of the next.
+// eachBlock reads all of r in blocks. Each block also includes the first overlap bytes of the next block.
 func eachBlock(r *io.SectionReader, overlap int, visit func(at int64, b []byte) error) error {
 	const block = 256 << 10
 	b := make([]byte, min(int64(block+overlap), r.Size()))

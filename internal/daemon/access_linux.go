@@ -13,16 +13,18 @@ import (
 	timetypes "github.com/docker/docker/api/types/time"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
 	"shoal/lb/router"
 	"shoal/task/remote"
 )
 
-// endedFormat has a fixed width, so that times sort as texts.
+// endedFormat is the format of the time at which a request finished. It has a fixed width, so that timestamps
+// sort correctly as strings.
 const endedFormat = "2006-01-02T15:04:05.000000000Z07:00"
 
-// accessLog returns what reads the requests that the router with this directory led to a service.
-// The router lists each when it has ended, so they are in the order of these times.
+// accessLog returns a function that reads a service's HTTP access log from the reverse proxy's directory. The
+// proxy logs each request when it finishes, so the entries are ordered by completion time.
 func accessLog(dir, node string) remote.AccessLog {
 	return func(ctx context.Context, o api.AccessOptions, w io.Writer) error {
 		line, err := accessLine(o.Format, node)
@@ -33,14 +35,14 @@ func accessLog(dir, node string) remote.AccessLog {
 		if err != nil {
 			return err
 		}
-		if _, err := w.Write(nil); err != nil { // the first request may take long to arrive
+		if _, err := w.Write(nil); err != nil { // start the response now, because the first logged request may take long to arrive
 			return err
 		}
 		buf := bufio.NewWriterSize(w, 64<<10)
 		out := stdcopy.NewStdWriter(buf, stdcopy.Stdout)
 		for e, err := range router.ReadAccess(ctx, dir, o.Service, time.Time{}, tail, o.Follow) {
 			if err != nil {
-				return errors.Join(fmt.Errorf("read the list of requests: %w", err), buf.Flush())
+				return errors.Join(fmt.Errorf("read the access log: %w", err), buf.Flush())
 			}
 			ended := e.Time.Add(time.Duration(e.Seconds * float64(time.Second)))
 			if ended.Before(since) {
@@ -58,7 +60,8 @@ func accessLog(dir, node string) remote.AccessLog {
 	}
 }
 
-// accessLine returns the function that writes a request in a format. JSON names the node, too.
+// accessLine returns a function that formats an access log entry in the given format. The JSON format also
+// includes the node's name.
 func accessLine(format, node string) (func(*router.Entry) string, error) {
 	switch format {
 	case api.AccessCommon:
@@ -72,18 +75,18 @@ func accessLine(format, node string) (func(*router.Entry) string, error) {
 			return text[:len(text)-1] + `,"node":` + string(name) + "}"
 		}, err
 	}
-	return nil, fmt.Errorf("this node does not know the format %q of requests; upgrade it", format)
+	return nil, fmt.Errorf("this node does not support the access log format %q; upgrade it", format)
 }
 
 func accessRange(o api.AccessOptions) (since time.Time, tail int, err error) {
 	if o.Since != "" {
-		text, err := timetypes.GetTimestamp(o.Since, time.Now())
+		text, err := parse.Timestamp(o.Since, time.Now())
 		if err != nil {
-			return since, 0, fmt.Errorf("since: %w", err)
+			return since, 0, fmt.Errorf("invalid value for since: %w", err)
 		}
 		seconds, nanos, err := timetypes.ParseTimestamps(text, 0)
 		if err != nil {
-			return since, 0, fmt.Errorf("since: %w", err)
+			return since, 0, fmt.Errorf("invalid value for since: %w", err)
 		}
 		since = time.Unix(seconds, nanos)
 	}
@@ -91,7 +94,7 @@ func accessRange(o api.AccessOptions) (since time.Time, tail int, err error) {
 		return since, -1, nil
 	}
 	if tail, err = strconv.Atoi(o.Tail); err != nil {
-		return since, 0, fmt.Errorf("tail: %w", err)
+		return since, 0, fmt.Errorf("invalid value for tail: %w", err)
 	}
 	return since, tail, nil
 }

@@ -10,11 +10,12 @@ import (
 
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb/router"
 )
 
-// TestAccessLog reads a router's file in all formats. Of a request that took long, its end counts.
+// TestAccessLog reads the reverse proxy's access log file in all output formats. The timestamp that counts
+// for a slow request is the time when the request ended.
 func TestAccessLog(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "access"), 0o700); err != nil {
@@ -58,7 +59,8 @@ func TestAccessLog(t *testing.T) {
 	if err := read(t.Context(), api.AccessOptions{Service: "id", Format: "new", Tail: "1"}, &out); err == nil || !strings.Contains(err.Error(), `"new"`) {
 		t.Errorf("an unknown format: %v", err)
 	}
-	// The leader must not take the end of the daemon for that of the log.
+	// A followed log must end with an error when the daemon shuts down, so that the leader does not mistake
+	// the shutdown for the end of the log.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := read(ctx, api.AccessOptions{Service: "id", Format: api.AccessJSON, Tail: "0", Follow: true}, &out); err == nil {

@@ -6,11 +6,29 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/internal/doctor"
 	"shoal/network/floating"
 )
 
-// linkProbe returns those of some addresses that another machine on this host's link has.
+// addressFeatures returns the capability flag that tells the managers that this node can hold floating IPs
+// outside its own subnets. The flag is returned only if the daemon runs with --address-command.
+func addressFeatures(cfg Config) []api.Feature {
+	if cfg.AddressCommand == "" {
+		return nil
+	}
+	return []api.Feature{api.FeatureAddressCommand}
+}
+
+// withLostAddresses adds a "shoal doctor" finding for each of this node's IP addresses that the host no longer has.
+func (n *node) withLostAddresses(all []doctor.Finding) []doctor.Finding {
+	for _, lost := range n.LostAddresses() {
+		all = doctor.LostAddress(lost).AddTo(all, hostname())
+	}
+	return all
+}
+
+// linkProbe returns which of the given IP addresses another machine on this host's local network already uses.
 type linkProbe func(context.Context, []netip.Prefix) []api.TakenAddr
 
 func newLinkProbe(cfg Config, log *zap.Logger) linkProbe {
@@ -19,7 +37,8 @@ func newLinkProbe(cfg Config, log *zap.Logger) linkProbe {
 	}
 }
 
-// Taken implements control.LinkProber for a cluster that this node is about to create: it is the only one to ask.
+// Taken implements control.LinkProber for a cluster that this node is about to create. This node is the only
+// node that can probe at that point.
 func (probe linkProbe) Taken(ctx context.Context, all []netip.Prefix, nodeIDs []string) map[string][]api.TakenAddr {
 	answers := map[string][]api.TakenAddr{}
 	for _, id := range nodeIDs {

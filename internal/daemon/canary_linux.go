@@ -3,14 +3,13 @@ package daemon
 import (
 	"context"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb/router"
 )
 
-// canaryFigures returns a function that counts the HTTP requests which this node led to the new
-// version of a service.
-func canaryFigures(r *router.Router) func(context.Context, api.CanaryQuestion) (api.CanaryFigures, error) {
-	return func(ctx context.Context, q api.CanaryQuestion) (f api.CanaryFigures, err error) {
+// canaryMetrics returns a function that counts the HTTP requests that this node routed to a service's canary.
+func canaryMetrics(r *router.Router) func(context.Context, api.CanaryQuestion) (api.CanaryMetrics, error) {
+	return func(ctx context.Context, q api.CanaryQuestion) (f api.CanaryMetrics, err error) {
 		all, err := r.Stats(ctx)
 		for _, s := range all {
 			if s.Service != q.Service || s.New == nil {
@@ -23,7 +22,8 @@ func canaryFigures(r *router.Router) func(context.Context, api.CanaryQuestion) (
 				}
 			}
 			for i, n := range s.New.Durations {
-				// The bounds are coarse: a request counts as slow if it surely was.
+				// The histogram buckets are coarse, so a request counts as slow only if its bucket's lower
+				// bound reaches the latency limit.
 				if q.Latency > 0 && i > 0 && router.DurationBounds[i-1] >= q.Latency {
 					f.Slow += n
 				}

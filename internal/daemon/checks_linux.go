@@ -1,11 +1,12 @@
 package daemon
 
 import (
-	"shoal/cluster/membership"
+	"shoal/internal/membership"
 	"shoal/service/serviceapi"
 )
 
-// Checks returns what a client needs to plan the move of another cluster before there is a daemon to ask.
+// Checks returns the validation functions that a client needs to plan the import of another cluster before
+// any shoal daemon is running.
 func Checks() ObjectChecks {
 	return ObjectChecks{
 		Service: serviceapi.CheckService, Network: serviceapi.CheckNetwork, Secret: serviceapi.CheckSecret, Config: serviceapi.CheckConfig,

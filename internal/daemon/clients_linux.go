@@ -5,23 +5,25 @@ import (
 	"net/netip"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/session"
-	"shoal/internal/api"
 	"shoal/lb"
 	"shoal/network/netkit"
 )
 
 const (
-	// clientsEvery is how often the counters are read from which services have clients here.
+	// clientsEvery is how often the node reads the counters that show which services have clients on this node.
 	clientsEvery = time.Second
-	// clientsPause times the duration of the last reading is the least pause before the next.
+	// clientsPause is a multiplier: the pause between two counter readings is at least this many times the
+	// duration of the last reading.
 	clientsPause = 100
 )
 
-// reportClients tells the leader which services clients reach through this node: in a large
-// cluster, it does not know all of their tasks before. See session.ManyNodes.
+// reportClients tells the leader which services have clients that connect through this node. In a large
+// cluster, the node receives the complete task list of a service only after this report. See
+// session.ManyNodes.
 func (m *mesh) reportClients(ctx context.Context, state func() *api.NodeState, report func(services []string)) error {
-	var reached lb.Reached // nil until the node can tell
+	var reached lb.Reached // the services that clients have connected to through this node; nil until they are known
 	next := time.NewTimer(clientsEvery)
 	defer next.Stop()
 	for {
@@ -38,8 +40,8 @@ func (m *mesh) reportClients(ctx context.Context, state func() *api.NodeState, r
 	}
 }
 
-// earlierClients returns the services that may have clients before this daemon has counted
-// any: all, if the kernel still has connections from before its start.
+// earlierClients returns the services that may have clients before this daemon has counted any. If the kernel
+// may still have connections from before the daemon started, the result is all services.
 func earlierClients() []string {
 	if left, err := netkit.LeftoverInterfaces(); err == nil && len(left) == 0 {
 		return nil
@@ -47,13 +49,14 @@ func earlierClients() []string {
 	return []string{session.AnyService}
 }
 
-// clients returns the services to report. In a small cluster that is any, which costs nothing
-// there. So the node lacks no task if the cluster was large before, and its subsets remain, or
-// if it becomes large while the node is cut off. A metered node always tells: changes of
-// other services can then wait.
+// clients returns the services to report as having clients on this node. In a small cluster it reports all
+// services, which costs nothing there. As a result, the node knows every task even if the cluster used to be
+// large and still sends subsets of tasks, or if the cluster becomes large while the node is disconnected. A
+// node on a metered connection always reports specific services, so that updates about other services can be
+// delayed.
 func (m *mesh) clients(ctx context.Context, state *api.NodeState, reached *lb.Reached) []string {
 	if len(state.Peers) < session.ManyNodes && !state.Node.Metered() {
-		*reached = nil // connections begin unseen
+		*reached = nil // new connections are not tracked in this mode
 		return []string{session.AnyService}
 	}
 	routed, known := m.routed(ctx, state)
@@ -71,19 +74,19 @@ func (m *mesh) clients(ctx context.Context, state *api.NodeState, reached *lb.Re
 	return reached.Add(state, services)
 }
 
-// connected returns the services that clients are connected to since before this daemon
-// started. The counters lack some of them: an HTTP router that was replaced by an upgrade takes
-// its own along, and finishes its connections for hours.
+// connected returns the services with client connections that predate this daemon's start. The counters miss
+// some of these connections: a reverse proxy process that an upgrade has replaced keeps its own counters, and
+// may serve its open connections for hours.
 func (m *mesh) connected(state *api.NodeState) ([]string, error) {
 	if m.networkless != "" {
-		return nil, nil // connections end with the daemon
+		return nil, nil // on a node without cluster networks, connections do not survive a daemon restart
 	}
 	open := map[netip.Addr]bool{}
 	err := m.flows(state, func(f netkit.Flow) { open[f.Answers] = true })
 	return lb.Connected(state, open), err
 }
 
-// routed returns the services that the HTTP router has answered for.
+// routed returns the services for which the built-in reverse proxy has handled requests.
 func (m *mesh) routed(ctx context.Context, state *api.NodeState) (services map[string]bool, ok bool) {
 	services = map[string]bool{}
 	routes := false

@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/session"
-	"shoal/internal/api"
 	"shoal/lb"
 )
 
-// counted is a plane that has counted connections.
+// counted is a fake load balancer data plane that returns fixed connection counts.
 type counted struct {
 	lb.Plane
 	traffic map[lb.PortID]lb.Traffic
@@ -22,8 +22,9 @@ type counted struct {
 
 func (c counted) Traffic() (map[lb.PortID]lb.Traffic, error) { return c.traffic, nil }
 
-// TestReportInSmallClusters: while the cluster is small, a node reports any service. So it knows
-// all tasks if the cluster was large before, and when it comes back to one that has grown.
+// TestReportInSmallClusters checks that a node in a small cluster reports itself as a client of every
+// service, even of services without traffic. As a result, the node knows all tasks if the cluster was large
+// before, and also when the node reconnects to a cluster that has grown.
 func TestReportInSmallClusters(t *testing.T) {
 	of := func(nodes int) *api.NodeState {
 		s := &api.NodeState{Peers: map[string]api.Peer{}, Endpoints: map[string]*api.Endpoint{}}

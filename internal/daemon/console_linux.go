@@ -11,31 +11,33 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cli/console"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/build"
 	"shoal/cluster/rpc"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/build"
+	"shoal/internal/console"
 	"shoal/internal/httpapi"
 )
 
-// pathConsole is where managers answer browsers that have asked other nodes. These say nothing of who
-// asks, and so cannot give anybody rights: see httpapi.Visitors.
-const pathConsole = "/shoal/console"
+// consoleMount is the URL path prefix at which managers serve the web console requests that other nodes
+// forward from browsers. The forwarding node does not vouch for the user's identity, so it cannot grant any
+// permissions; see httpapi.Visitors.
+var consoleMount = rpc.Mount{Prefix: "/shoal/console", Who: rpc.Nodes, Where: rpc.AnyNode}
 
-// browsers answers what the node's router gets for the console's address: on a manager itself, elsewhere
-// by asking one. The router outlives memberships.
-type browsers struct {
-	own       http.Handler // set before the first request
+// consoleHandler handles the requests that the node's reverse proxy receives for the web console's domain. A
+// manager serves them itself, and any other node forwards them to a manager. The reverse proxy keeps running
+// when the node joins or leaves a cluster.
+type consoleHandler struct {
+	own       http.Handler // serves the web console on this node while the node is a manager; set before the first request
 	isManager func() bool
-	managers  atomic.Pointer[rpc.AnyManager] // nil without a cluster
+	managers  atomic.Pointer[rpc.AnyManager] // nil if the node is not in a cluster
 }
 
-// serve has the node's own API answer while it is a manager.
-func (b *browsers) serve(api http.Handler, n *node, info build.Info, log *zap.Logger) error {
+// serve sets up the web console on top of the node's own API, for use while the node is a manager.
+func (b *consoleHandler) serve(api http.Handler, n *node, info build.Info, log *zap.Logger) error {
 	b.isManager = func() bool { return n.Replica() != nil }
 	site, err := console.NewSite(console.SiteConfig{
-		API: httpapi.Visitors(api), Build: info, Log: log,
+		API: httpapi.AsNetworkClients(api), Build: info, Log: log,
 		Host: func() string {
 			if c := n.Replica(); c != nil && c.View().Cluster() != nil {
 				return c.View().Cluster().Console()
@@ -49,11 +51,11 @@ func (b *browsers) serve(api http.Handler, n *node, info build.Info, log *zap.Lo
 			return nil
 		},
 	})
-	b.own = withHooks(site, httpapi.Visitors(api))
+	b.own = withHooks(site, httpapi.AsNetworkClients(api))
 	return err
 }
 
-// withHooks has the API answer the calls of hooks at the console's address.
+// withHooks routes webhook calls on the web console's domain to the API, and all other requests to the console.
 func withHooks(site, visitors http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if call, _ := path.Match(api.HookPath("*"), r.URL.Path); !call || r.Method != http.MethodPost {
@@ -67,7 +69,7 @@ func withHooks(site, visitors http.Handler) http.Handler {
 }
 
 // ServeHTTP implements http.Handler.
-func (b *browsers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *consoleHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if b.isManager() {
 		b.own.ServeHTTP(w, r)
 		return
@@ -77,12 +79,12 @@ func (b *browsers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		unreachable(w, r, nil)
 		return
 	}
-	// The body is streamed, so the manager applies its own size limits, and answers as it would to a direct request.
+	// The body is streamed, so the manager applies its own size limits and responds as it would to a direct request.
 	(&httputil.ReverseProxy{
 		Transport: managers, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0), ErrorHandler: unreachable,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "https", "manager"
-			p.Out.URL.Path, p.Out.URL.RawPath = pathConsole+p.In.URL.Path, ""
+			p.Out.URL.Path, p.Out.URL.RawPath = consoleMount.Prefix+p.In.URL.Path, ""
 			p.Out.Host = p.In.Host
 		},
 	}).ServeHTTP(w, r)
@@ -93,14 +95,14 @@ func unreachable(w http.ResponseWriter, r *http.Request, _ error) {
 	if r.Method == http.MethodGet {
 		w.Header().Set("Refresh", "3")
 	}
-	http.Error(w, "503: this node reaches no manager. The page loads again by itself.", http.StatusServiceUnavailable)
+	http.Error(w, "503: this node cannot reach any manager. The page reloads automatically.", http.StatusServiceUnavailable)
 }
 
-// join has managers answer until ctx ends.
-func (b *browsers) join(ctx context.Context, c *rpc.Client) error {
+// join forwards web console requests to the managers until ctx is canceled.
+func (b *consoleHandler) join(ctx context.Context, c *rpc.Client) error {
 	managers := rpc.NewAnyManager(c, func(r *http.Response) bool {
 		return r.Header.Get("Content-Security-Policy") != "" || r.StatusCode == http.StatusSwitchingProtocols
-	}) // as all answers of the console have
+	}) // every response from the web console has this header
 	b.managers.Store(managers)
 	defer b.managers.CompareAndSwap(managers, nil)
 	managers.Run(ctx)

@@ -3,13 +3,13 @@ package daemon
 import (
 	"context"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/plugin"
 	"shoal/task/docker"
 )
 
-// containerPorts implements plugin.Ports: the engine knows which ports are free, and the mesh leads
-// them to containers.
+// containerPorts implements plugin.Ports. The Docker executor finds free ports, and the routing mesh forwards
+// those ports to containers.
 type containerPorts struct {
 	*mesh
 	engine *docker.Executor

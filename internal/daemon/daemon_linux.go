@@ -16,30 +16,31 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cli/console"
 	"shoal/cluster"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
 	"shoal/cluster/ca"
-	"shoal/cluster/membership"
-	"shoal/internal/api"
-	"shoal/internal/audit"
+	"shoal/cluster/lib/notify"
+	"shoal/internal/console"
+	"shoal/internal/daemon/features"
 	"shoal/internal/doctor/collect"
 	"shoal/internal/events"
 	"shoal/internal/httpapi"
+	"shoal/internal/membership"
 	"shoal/internal/metrics"
-	"shoal/internal/notify"
-	"shoal/internal/policy/facts"
 	"shoal/internal/sockets"
 	"shoal/lb/proxy"
 	"shoal/network/floating"
 	"shoal/network/inuse"
 	"shoal/network/netkit"
+	"shoal/service/policy/facts"
 	"shoal/task/docker"
 	"shoal/task/imagegc"
 	"shoal/task/usage"
 )
 
-// Run runs a node until ctx ends, which is no error, or until an essential part fails.
-// It leaves containers and the mesh as they are: the next run takes them over.
+// Run runs a node until ctx is canceled, which is not an error, or until an essential component fails. It
+// leaves the containers and the routing mesh running, and the next run takes them over.
 func Run(ctx context.Context, cfg Config) (err error) {
 	log, err := newLogger(cfg.LogLevel)
 	if err != nil {
@@ -58,7 +59,8 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		if err := checkNoLeftovers(); err != nil {
 			return err
 		}
-		log.Warn("cluster networks are not available on this node; tasks that need one run on other nodes, and published ports are forwarded there", zap.String("why", bare))
+		log.Warn("cluster networks are not available on this node; tasks that need a cluster network run on other nodes, and "+
+			"published ports are forwarded to those nodes", zap.String("why", bare))
 	}
 	lock, err := cluster.LockDir(cfg.DataDir)
 	if err != nil {
@@ -70,7 +72,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	user := proxy.New(log.Named("proxy"), userspace(cfg.DataPlane), asked.Add)
 	certs := newCertificates()
 	images := imagegc.OpenRecord(filepath.Join(cfg.DataDir, "pulled-images.json"), log)
-	viewers := &browsers{}
+	viewers := &consoleHandler{}
 	web := newRouter(cfg.DataDir, cfg.Socket, certs, asked.Add, viewers, log.Named("router"))
 	routing := newMesh(cfg.DataPlane, bare, user, web, asked, log.Named("mesh"))
 	engine := docker.New(docker.Config{
@@ -81,31 +83,62 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = errors.Join(err, engine.Close()) }()
 
 	g, ctx := errgroup.WithContext(ctx)
-	hub := events.NewHub() // outlives memberships, as its readers do
+	hub := events.NewHub() // The event hub keeps running when the node joins or leaves a cluster, because its subscribers do too.
 	machine := membership.Machine{
 		InUse:     func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
-		Features:  features(cfg.MetricsAddr, routing, log),
+		Features:  append(supportedFeatures(cfg.MetricsAddr, routing, log), addressFeatures(cfg)...),
 		Underlay:  checkUnderlay,
 		HostAddrs: floating.HostAddrs,
 		Links:     newLinkProbe(cfg, log),
 	}
 	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
-	watched := &monitored{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}
+	watched := &prometheusHandler{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}
 	figures := metrics.New(cfg.Build.Version, watched.facts)
 	monitor := watched.handler(figures)
 	journal := audit.NewCollector()
-	handler, err := httpapi.New(httpapi.Config{Journal: journal, Monitor: monitor, Node: n, Logs: n, Execs: n, Doctor: n, Published: n.published(routing), Events: hub, DockerHost: cfg.DockerHost, APIAddr: cfg.APIAddr, DNS: []string{netkit.Gateway.String()}, Build: cfg.Build, Log: log, Console: func(api http.Handler) (http.Handler, error) {
-		return console.New(console.Config{API: api, Build: cfg.Build, Log: log})
-	}})
+	handler, err := httpapi.New(httpapi.Config{
+		Endpoints:  features.Endpoints(),
+		Journal:    journal,
+		Monitor:    monitor,
+		Node:       n,
+		Logs:       n,
+		Execs:      n,
+		Doctor:     n,
+		Published:  n.published(routing),
+		Events:     hub,
+		DockerHost: cfg.DockerHost,
+		APIAddr:    cfg.APIAddr,
+		DNS:        []string{netkit.Gateway.String()},
+		Build:      cfg.Build,
+		Log:        log,
+		Console: func(api http.Handler) (http.Handler, error) {
+			return console.New(console.Config{API: api, Build: cfg.Build, Log: log})
+		},
+	})
 	if err != nil {
 		return err
 	}
 	if err := viewers.serve(handler, n, cfg.Build, log); err != nil {
 		return err
 	}
-	h := &host{cfg: cfg, features: machine.Features, engine: engine, mesh: routing, certificates: certs, browsers: viewers, events: hub, api: handler, journal: journal, metrics: figures, images: images, disk: &engineDisk{find: engine.DataDir}, history: usage.NewHistory(), log: log}
-	// Listen before the node starts, so that a second daemon fails before it has done
-	// anything. Requests wait until the node is ready.
+	h := &host{
+		cfg:          cfg,
+		features:     machine.Features,
+		engine:       engine,
+		mesh:         routing,
+		certificates: certs,
+		browsers:     viewers,
+		events:       hub,
+		api:          handler,
+		journal:      journal,
+		metrics:      figures,
+		images:       images,
+		disk:         &engineDisk{find: engine.DataDir},
+		history:      usage.NewHistory(),
+		log:          log,
+	}
+	// Open the API sockets before the node starts, so that a second daemon fails before it changes anything.
+	// Requests wait until the node is ready.
 	served, err := sockets.Open(paths, socketHolder(cfg.DataDir), log)
 	if err != nil {
 		return err
@@ -145,7 +178,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 
 	if ctx.Err() == nil {
-		sayReady(cfg, log)
+		announceReady(cfg, log)
 	}
 	if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		log.Error("shoal failed", zap.Error(err))
@@ -162,7 +195,7 @@ func closeIfOpen(l net.Listener) error {
 	return l.Close()
 }
 
-func sayReady(cfg Config, log *zap.Logger) {
+func announceReady(cfg Config, log *zap.Logger) {
 	log.Info("shoal is up", zap.String("version", cfg.Build.Version), zap.Int("pid", os.Getpid()),
 		zap.String("api", cfg.Socket), zap.String("engine", cfg.DockerHost), zap.String("data-plane", cfg.DataPlane), zap.String("data", cfg.DataDir))
 	if _, err := sd.SdNotify(false, sd.SdNotifyReady); err != nil {
@@ -179,8 +212,8 @@ func newLogger(level string) (*zap.Logger, error) {
 	return zap.New(zapcore.NewCore(logEncoder(), zapcore.Lock(os.Stderr), l)), nil
 }
 
-// runDir returns a directory in memory, such as that for the secrets and configs of this daemon's
-// tasks. Other daemons on this host have other data directories.
+// runDir returns the path of an in-memory directory, such as the one for the secrets and configs of this
+// daemon's tasks. The path depends on the data directory, so that several daemons on one host do not collide.
 func runDir(name, dataDir string) string {
 	sum := sha256.Sum256([]byte(dataDir))
 	return "/run/shoal/" + name + "-" + hex.EncodeToString(sum[:4])

@@ -6,47 +6,47 @@ import (
 	"context"
 	"errors"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/doctor"
 )
 
-// ServeWireGuard returns an error: a node needs Linux.
+// ServeWireGuard returns an error, because a node requires Linux.
 func ServeWireGuard(context.Context, string) error {
-	return errors.New("this is for Linux")
+	return errors.New("this command runs on Linux only")
 }
 
-// ServeRouter returns an error, too.
+// ServeRouter returns an error, because the reverse proxy requires Linux.
 func ServeRouter(context.Context, string) error {
-	return errors.New("this is for Linux")
+	return errors.New("this command runs on Linux only")
 }
 
-// HoldSockets returns an error, too.
+// HoldSockets returns an error, because the daemon requires Linux.
 func HoldSockets(context.Context, string) error {
-	return errors.New("this is for Linux")
+	return errors.New("this command runs on Linux only")
 }
 
-// WatchLeases returns an error, too.
+// WatchLeases returns an error, because the lease watchdog requires Linux.
 func WatchLeases(string) error {
-	return errors.New("this is for Linux")
+	return errors.New("this command runs on Linux only")
 }
 
-// Examine returns an error, too.
+// Examine returns an error, because the host checks require Linux.
 func Examine(context.Context, string, string) ([]doctor.Finding, error) {
-	return nil, errors.New("this is for Linux")
+	return nil, errors.New("this command runs on Linux only")
 }
 
-// Run returns an error: a node needs Linux. The client works on every system.
+// Run returns an error, because a node requires Linux. The client works on every operating system.
 func Run(context.Context, Config) error {
 	return errors.New(`"shoal daemon" runs on Linux only; use --host to reach a node from here`)
 }
 
-// Checks returns none: what they check is moved by nodes.
+// Checks returns no validation functions, because importing a cluster requires a node, which runs only on Linux.
 func Checks() ObjectChecks { return ObjectChecks{} }
 
-// FetchCommit returns an error: managers do that.
+// FetchCommit returns an error, because only managers fetch git commits, and they require Linux.
 func FetchCommit(context.Context, api.GitFetch) (api.GitCommit, error) {
-	return api.GitCommit{}, errors.New("this is for Linux")
+	return api.GitCommit{}, errors.New("this command runs on Linux only")
 }
 
-// EnterCommit returns an error, too.
-func EnterCommit(string) (string, error) { return "", errors.New("this is for Linux") }
+// EnterCommit returns an error, because deploying a git commit requires Linux.
+func EnterCommit(string) (string, error) { return "", errors.New("this command runs on Linux only") }

@@ -1,24 +1,25 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/membership"
-	"shoal/cluster/nodenet"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/session"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/internal/membership"
+	"shoal/internal/nodenet"
 	"shoal/network/floating"
 	"shoal/network/inuse"
 	"shoal/network/netkit"
 	"shoal/task/docker"
 )
 
-// describer keeps this node's description at the managers up to date.
+// describer sends this node's description to the managers and keeps it up to date.
 type describer struct {
 	id          membership.Identity
 	features    []api.Feature
@@ -34,15 +35,16 @@ type describer struct {
 	log         *zap.Logger
 }
 
-// features returns what this daemon can do, among it where it serves metrics.
-func features(metricsAddr string, routing *mesh, log *zap.Logger) []api.Feature {
+// supportedFeatures returns the capabilities that this daemon reports to the managers. If the daemon serves
+// metrics over the network, one entry also contains the metrics address.
+func supportedFeatures(metricsAddr string, routing *mesh, log *zap.Logger) []api.Feature {
 	all := api.Features()
 	if routing.holds {
 		all = append(all, api.FeatureWake)
 	}
 	if routing.networkless == "" {
 		if err := netkit.CheckIPv6(); err != nil {
-			log.Info("containers of this node get no IPv6 addresses", zap.NamedError("why", err))
+			log.Info("containers on this node will not get IPv6 addresses", zap.NamedError("why", err))
 		} else {
 			all = append(all, api.FeatureIPv6)
 		}
@@ -68,10 +70,11 @@ func (d *describer) run(ctx context.Context) error {
 	ipv6 := notify.NewChan()
 	watch.Go(func() {
 		if err := netkit.WatchIPv6(ctx, ipv6.Notify); ctx.Err() == nil {
-			d.log.Warn("cannot watch this host's IPv6 addresses; changes are noticed late", zap.Error(err))
+			d.log.Warn("cannot watch this host's IPv6 addresses; changes will be detected with a delay", zap.Error(err))
 		}
 	})
 	h := session.Hello{Addr: d.id.AdvertiseAddr, DataPath: d.id.DataPathAddr, Networkless: d.networkless, Features: d.features}
+	h.Machine = thisMachine()
 	known, looked, held := false, false, d.networkless != ""
 	for {
 		select {
@@ -82,6 +85,7 @@ func (d *describer) run(ctx context.Context) error {
 			describeEngine(&h, w)
 		case <-d.renewed:
 		case <-d.net.WireGuardChanged():
+		case <-d.net.ProblemChanged():
 		case <-d.nodenet.EndpointsChanged():
 		case <-ipv6:
 			d.describeSecond(&h)
@@ -93,27 +97,29 @@ func (d *describer) run(ctx context.Context) error {
 			d.describeSecond(&h)
 		}
 		if !known || !looked || !held {
-			continue // the first description must be complete
+			continue // wait until the first node description is complete
 		}
 		h.Description.TLSInfo, h.WireGuard, h.Ranges = d.credentials.TLSInfo(), d.net.WireGuard(), d.inUse.Ranges()
 		h.HostAddrs, h.HeldAddrs = d.floating.HostAddrs(), d.floating.HeldAddrs()
+		h.Networkless = cmp.Or(d.networkless, d.net.Problem())
 		h.Endpoints = d.nodenet.Endpoints()
-		d.outbox.Hello(h) // sent only if it differs from the last one
+		d.outbox.Hello(h) // The node description is sent to the leader only if it differs from the previous description.
 	}
 }
 
-// describeSecond adds the addresses of the other IP version. After an error, the last ones stay.
+// describeSecond adds the node's addresses of the other IP version (IPv4 or IPv6) to its description. After
+// an error, the previous addresses are kept.
 func (d *describer) describeSecond(h *session.Hello) {
 	second, err := d.id.Second()
 	if err != nil {
-		d.log.Warn("cannot find this node's address of the other IP version", zap.Error(err))
+		d.log.Warn("cannot find this node's second IP address for dual-stack networking", zap.Error(err))
 		return
 	}
 	h.Second = second
 }
 
-// describeEngine adds an engine's status to the description. The engine's last
-// description stays until there is a new one.
+// describeEngine adds the Docker engine's status to the node description. The engine's previous description
+// is kept until a new one is available.
 func describeEngine(h *session.Hello, e docker.EngineStatus) {
 	h.EngineSilent, h.EngineError = e.Problem()
 	if e.Description != nil {

@@ -16,21 +16,21 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/clusterapi"
 	"shoal/cluster/gossip"
-	"shoal/cluster/membership"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/events"
+	"shoal/internal/membership"
 	"shoal/internal/metrics"
-	"shoal/internal/secret"
+	"shoal/service/clusterapi"
 )
 
-// FuzzStranger sends arbitrary data without a certificate to the endpoints that accept
-// such requests. Without the token, no request may create a node.
+// FuzzStranger sends arbitrary data without a client certificate to the endpoints that accept unauthenticated
+// requests. No request may create a node without the join token.
 func FuzzStranger(f *testing.F) {
 	root, err := ca.NewRoot("c1", time.Now())
 	if err != nil {
@@ -75,11 +75,11 @@ func FuzzStranger(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add("POST", membership.PathJoin, good)
-	f.Add("POST", membership.PathExpired, proof)
-	f.Add("POST", membership.PathJoin, []byte(`{"Token":"SWMTKN-1--","Addr":"[::1]:0"}`))
+	f.Add("POST", membership.JoinCall.Path, good)
+	f.Add("POST", membership.ExpiredCall.Path, proof)
+	f.Add("POST", membership.JoinCall.Path, []byte(`{"Token":"SWMTKN-1--","Addr":"[::1]:0"}`))
 	f.Add("GET", rpc.PathAPI+"/../join", []byte{})
-	f.Add("POST", membership.PathLeave, []byte("null"))
+	f.Add("POST", membership.LeaveCall.Path, []byte("null"))
 	f.Fuzz(func(t *testing.T, method, path string, body []byte) {
 		r, err := http.NewRequest(method, "https://cluster", bytes.NewReader(body))
 		if err != nil {

@@ -18,16 +18,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/membership"
 	"shoal/cluster/rpc"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/api"
+	"shoal/internal/membership"
 )
 
-// TestEndpointRules repeats the rule of every endpoint, so that none is relaxed by
-// accident.
+// TestEndpointRules lists the expected access rule of every node-to-node endpoint, so that no rule is relaxed
+// by accident.
 func TestEndpointRules(t *testing.T) {
 	f := newFleet(t)
 	m := f.start("m1", cluster.Bootstrap, allEndpoints)
@@ -37,6 +37,7 @@ func TestEndpointRules(t *testing.T) {
 	}{
 		"POST /shoal/session":           {rpc.Nodes, rpc.Leader},
 		"POST /shoal/session/call/{id}": {rpc.Nodes, rpc.Leader},
+		"POST /shoal/identity":          {rpc.Nodes, rpc.Leader},
 		"POST /shoal/join":              {rpc.Anyone, rpc.Leader},
 		"POST /shoal/renew":             {rpc.Nodes, rpc.Leader},
 		"POST /shoal/renew-expired":     {rpc.Anyone, rpc.Leader},
@@ -75,14 +76,14 @@ func TestEndpointRules(t *testing.T) {
 	}
 }
 
-// peer is a client that connects to the port between nodes.
+// peer is a test client that connects to the port for node-to-node traffic.
 type peer struct {
 	name  string
-	creds *ca.Credentials // nil if it has no certificate
-	rank  rpc.Who         // the highest rule that it passes
-	why   string          // why it reaches no endpoint
-	// raft and gossip report whether these protocols accept it; alone, whether raft
-	// does without a leader, when this manager's log may be outdated.
+	creds *ca.Credentials // nil if the client has no certificate
+	rank  rpc.Who         // the strictest access rule that the client satisfies
+	why   string          // the expected error, if the client may not reach any endpoint
+	// raft and gossip are true if the respective protocol accepts the client. alone is true if raft accepts
+	// the client while there is no leader, when the manager's log may be outdated.
 	raft, alone, gossip bool
 }
 
@@ -91,7 +92,7 @@ func (p *peer) config(protocol string) *tls.Config {
 		return &tls.Config{InsecureSkipVerify: true, NextProtos: []string{protocol}}
 	}
 	c := p.creds.ClientConfig(protocol, ca.Peer{})
-	c.VerifyConnection = nil // an attacker does not verify the server
+	c.VerifyConnection = nil // An attacker would not verify the server's certificate.
 	return c
 }
 
@@ -105,7 +106,7 @@ func (p *peer) transport(addr string) *cluster.Transport {
 	})
 }
 
-// expected returns the result that call returns according to the rule.
+// expected returns the result that this client should get from an endpoint, according to the endpoint's access rule.
 func (p *peer) expected(e rpc.Endpoint, leads bool) string {
 	switch {
 	case p.why != "":
@@ -120,7 +121,7 @@ func (p *peer) expected(e rpc.Endpoint, leads bool) string {
 	return "200 reached"
 }
 
-// forged contains headers that could be mistaken for an identity.
+// forged contains HTTP headers that a server could mistake for proof of the client's identity.
 var forged = http.Header{
 	"X-Forwarded-For":         {"127.0.0.1"},
 	"Forwarded":               {"for=m1;by=m1"},
@@ -150,14 +151,22 @@ func call(ctx context.Context, rt http.RoundTripper, method, path string, header
 	return fmt.Sprint(resp.StatusCode, " ", strings.TrimSpace(string(body)), " ", err)
 }
 
-// allEndpoints returns a manager's endpoints, with stubs for those of other parts.
+// allEndpoints returns all endpoints of a manager, with stub handlers for the endpoints that other components
+// provide.
 func allEndpoints(m *manager) []rpc.Endpoint {
-	nothing := func(*http.Request) (any, error) { return struct{}{}, nil }
-	return m.endpoints(nothing, nothing, nil, nil, http.NotFoundHandler(), http.NotFoundHandler())
+	common := unusedWorkerEndpoints()
+	for i := range common {
+		common[i].Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") })
+	}
+	return m.endpoints(common, http.NotFoundHandler(), http.NotFoundHandler())
 }
 
-// probes returns the endpoints with their rules, and handlers that report that they
-// were reached.
+// unusedWorkerEndpoints returns a worker's endpoints, with handlers that must not be called.
+func unusedWorkerEndpoints() []rpc.Endpoint {
+	return workerEndpoints(nil, membership.FollowedEpoch{}, nil, nil, nil)
+}
+
+// probes returns a manager's endpoints with their real access rules, but with handlers that only respond "reached".
 func probes(m *manager) []rpc.Endpoint {
 	es := allEndpoints(m)
 	for i := range es {
@@ -166,7 +175,7 @@ func probes(m *manager) []rpc.Endpoint {
 	return es
 }
 
-// requests returns the methods and the path that match an endpoint.
+// requests returns the HTTP methods and a URL path that match an endpoint.
 func requests(e rpc.Endpoint) (methods []string, path string) {
 	methods, path = []string{e.Method}, strings.Replace(e.Pattern, "{id}", "c0ffee", 1)
 	if e.Method == "" {
@@ -175,7 +184,7 @@ func requests(e rpc.Endpoint) (methods []string, path string) {
 	return methods, strings.Replace(path, "{rest...}", "v1.44/nodes", 1)
 }
 
-// matrix is a cluster of two managers, with peers of every kind.
+// matrix is a test cluster of two managers, with clients that have every kind of credentials.
 type matrix struct {
 	*fleet
 	m1, m2 *ship
@@ -196,9 +205,9 @@ func newMatrix(t *testing.T) *matrix {
 
 	now, foreign := time.Now(), newRoot(t)
 	const (
-		removed = "403 node gone is not admitted: it was removed from the cluster"
-		later   = "403 node later is not admitted: it was removed from the cluster"
-		barred  = "no answer" // the TLS handshake fails; the tests of the port check the error
+		removed = "403 node gone is not allowed to connect: it was removed from the cluster"
+		later   = "403 node later is not allowed to connect: it was removed from the cluster"
+		barred  = "no answer" // The TLS handshake fails. The tests of the cluster port check the exact error.
 	)
 	x.peers = []*peer{
 		{name: "no certificate", rank: rpc.Anyone},
@@ -219,8 +228,8 @@ func newMatrix(t *testing.T) *matrix {
 	return x
 }
 
-// check sends requests with every peer and header to all endpoints of one manager. On a busy
-// machine, leadership changes by itself: what was answered meanwhile does not count.
+// check sends requests to all endpoints of one manager, with every combination of client and headers. On a
+// busy machine the leader can change unexpectedly, and responses received during such a change are ignored.
 func (x *matrix) check(s *ship, when string, leads, led bool) {
 	x.t.Helper()
 	var wrong []string
@@ -242,20 +251,21 @@ func (x *matrix) check(s *ship, when string, leads, led bool) {
 	}
 }
 
-// leadBy waits until a manager leads.
+// leadBy transfers leadership to the manager s and waits until s is the leader.
 func (x *matrix) leadBy(s *ship) {
 	x.t.Helper()
 	waitFor(x.t, "the right manager leads", func() bool {
 		for _, other := range []*ship{x.m1, x.m2} {
 			if other != s && other.Leading() {
-				_ = other.raft.TransferLeadership(x.context(), "") // there are only two
+				_ = other.raft.TransferLeadership(x.context(), "") // There are only two managers, so leadership goes to s.
 			}
 		}
 		return s.Leading()
 	})
 }
 
-// answers returns what a manager answers wrongly.
+// answers calls every endpoint of a manager as every client, and returns the responses that differ from the
+// expected ones.
 func (x *matrix) answers(s *ship, leads, led bool) (wrong []string) {
 	addr := s.port.Addr().String()
 	for _, p := range x.peers {
@@ -265,7 +275,8 @@ func (x *matrix) answers(s *ship, leads, led bool) (wrong []string) {
 			for _, method := range methods {
 				for kind, header := range map[string]http.Header{"": nil, ", with forged headers": forged} {
 					want, got := p.expected(e, leads), call(x.context(), rt, method, path, header)
-					if p.expected(e, true) != "200 reached" && strings.Contains(got, "reached") { // whoever leads
+					// A forbidden endpoint must never be reached, regardless of which manager is the leader.
+					if p.expected(e, true) != "200 reached" && strings.Contains(got, "reached") {
 						x.t.Errorf("%s%s: %s %s: %q", p.name, kind, method, path, got)
 					}
 					if !strings.HasPrefix(got, want) || (want != "200 reached" && strings.Contains(got, "reached")) {
@@ -304,8 +315,8 @@ func (x *matrix) answers(s *ship, leads, led bool) (wrong []string) {
 	return wrong
 }
 
-// letIn reports whether the port keeps an idle connection open. One that should be refused
-// gets more time for that: the machine may be busy.
+// letIn reports whether the cluster port keeps an idle connection open. If the connection is expected to be
+// refused, letIn waits longer, because the machine may be busy.
 func letIn(addr string, config *tls.Config, expected bool) bool {
 	conn, err := tls.Dial("tcp", addr, config)
 	if err != nil {
@@ -322,14 +333,14 @@ func letIn(addr string, config *tls.Config, expected bool) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// TestWhoMayCallWhat checks every endpoint with every kind of peer, on the leader, on a
-// follower, and on a manager without a leader.
+// TestWhoMayCallWhat calls every endpoint with every kind of client. It does so on the leader, on a follower,
+// and on a manager that has no leader.
 func TestWhoMayCallWhat(t *testing.T) {
 	x := newMatrix(t)
 	x.check(x.m1, "on the leader", true, true)
 	x.check(x.m2, "on a follower", false, true)
 	x.m1.stop()
-	// m1 transfers leadership; m2 leads until it notices that it has no quorum.
+	// When m1 stops, it transfers leadership to m2. m2 stays the leader until it notices that it has no quorum.
 	alone := 0
 	waitFor(t, "m2 knows no leader, and stays so", func() bool {
 		alone++
@@ -341,8 +352,8 @@ func TestWhoMayCallWhat(t *testing.T) {
 	x.check(x.m2, "without a leader", false, false)
 }
 
-// TestNobodyGetsThroughDuringALeaderChange sends requests continuously while leadership
-// changes: forbidden endpoints are never reached.
+// TestNobodyGetsThroughDuringALeaderChange sends requests continuously while the leader changes, and checks
+// that no request reaches a forbidden endpoint.
 func TestNobodyGetsThroughDuringALeaderChange(t *testing.T) {
 	x := newMatrix(t)
 	ctx, cancel := context.WithCancel(x.context())
@@ -365,8 +376,8 @@ func TestNobodyGetsThroughDuringALeaderChange(t *testing.T) {
 		}
 	}
 	for range 4 {
-		// On a busy machine leadership also changes by itself, so the current leader
-		// transfers it.
+		// On a busy machine the leader can also change unexpectedly, so ask whichever manager is currently
+		// the leader to transfer leadership.
 		waitFor(t, "the leader hands over", func() bool {
 			for _, s := range []*ship{x.m1, x.m2} {
 				if s.Leading() && s.raft.TransferLeadership(x.context(), "") == nil {
@@ -381,8 +392,7 @@ func TestNobodyGetsThroughDuringALeaderChange(t *testing.T) {
 	asking.Wait()
 }
 
-// TestADemotedManagerIsHeardNoMore checks that a raft stream that was opened before the
-// demotion is closed.
+// TestADemotedManagerIsHeardNoMore checks that a raft stream that a manager opened before its demotion is closed.
 func TestADemotedManagerIsHeardNoMore(t *testing.T) {
 	x := newMatrix(t)
 	for _, p := range x.peers {
@@ -417,9 +427,8 @@ func TestADemotedManagerIsHeardNoMore(t *testing.T) {
 	}
 }
 
-// TestAManagerOfYesterdayStaysOut: managers that start have the state of their last
-// snapshot until there is a leader. They must not accept a former manager because of
-// it.
+// TestAManagerOfYesterdayStaysOut checks that a starting manager does not accept a former manager based on
+// outdated state. Until a leader is elected, a starting manager only has the state of its last snapshot.
 func TestAManagerOfYesterdayStaysOut(t *testing.T) {
 	for name, snapshot := range map[string]bool{"without a snapshot": false, "with one of when it was a manager": true} {
 		t.Run(name, func(t *testing.T) {
@@ -475,8 +484,8 @@ func TestAManagerOfYesterdayStaysOut(t *testing.T) {
 	}
 }
 
-// TestAManagerThatWasAwayIsBroughtUpToDate checks a manager that was down while all
-// others were replaced by nodes that it does not know.
+// TestAManagerThatWasAwayIsBroughtUpToDate checks that a manager catches up after it was down while all other
+// managers were replaced by nodes that it does not know.
 func TestAManagerThatWasAwayIsBroughtUpToDate(t *testing.T) {
 	f := newFleet(t)
 	ships := map[string]*ship{"a": f.start("a", cluster.Bootstrap, probes)}
@@ -525,7 +534,8 @@ func TestAManagerThatWasAwayIsBroughtUpToDate(t *testing.T) {
 	away := ships["away"]
 	leads().put(t, f.context(), f.asRole("w1", swarm.NodeRoleWorker))
 	waitFor(t, "it has all of the state", func() bool { return away.role("w1") != "" })
-	if err := away.raft.Snapshot(f.context()); err != nil { // so that it starts with a state
+	// Take a snapshot so that the manager has cluster state when it restarts.
+	if err := away.raft.Snapshot(f.context()); err != nil {
 		t.Fatal(err)
 	}
 	away.stop()
@@ -542,8 +552,8 @@ func TestAManagerThatWasAwayIsBroughtUpToDate(t *testing.T) {
 	})
 }
 
-// TestAStrangerGetsOneThingAtATime checks that without a certificate, a second
-// concurrent request closes the connection, which also ends the first.
+// TestAStrangerGetsOneThingAtATime checks that a second concurrent request on an unauthenticated connection
+// closes the connection, which also aborts the first request.
 func TestAStrangerGetsOneThingAtATime(t *testing.T) {
 	f := newFleet(t)
 	m := f.start("m1", cluster.Bootstrap, allEndpoints)
@@ -551,9 +561,9 @@ func TestAStrangerGetsOneThingAtATime(t *testing.T) {
 	stranger := &peer{}
 	rt := stranger.transport(m.port.Addr().String())
 	defer rt.CloseIdleConnections()
-	body, rest := io.Pipe() // it never ends by itself
+	body, rest := io.Pipe() // This request body stays open until the test closes it.
 	defer rest.Close()
-	req, err := http.NewRequestWithContext(f.context(), http.MethodPost, "https://cluster"+membership.PathJoin, body)
+	req, err := http.NewRequestWithContext(f.context(), http.MethodPost, "https://cluster"+membership.JoinCall.Path, body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -565,7 +575,7 @@ func TestAStrangerGetsOneThingAtATime(t *testing.T) {
 		}
 		ended <- err
 	}()
-	if _, err := rest.Write([]byte(`{"Addr":"`)); err != nil { // the first request is under way
+	if _, err := rest.Write([]byte(`{"Addr":"`)); err != nil { // Once this write returns, the first request is in progress.
 		t.Fatal(err)
 	}
 	waitFor(t, "a second request fails", func() bool {
@@ -577,8 +587,8 @@ func TestAStrangerGetsOneThingAtATime(t *testing.T) {
 	}
 }
 
-// TestBodiesOfNoAndOfHugeLength checks that neither leads to a certificate, or bypasses
-// a rule.
+// TestBodiesOfNoAndOfHugeLength checks that a request body with no length or a huge length neither obtains a
+// certificate nor bypasses an access rule.
 func TestBodiesOfNoAndOfHugeLength(t *testing.T) {
 	f := newFleet(t)
 	m := f.start("m1", cluster.Bootstrap, allEndpoints)
@@ -587,7 +597,7 @@ func TestBodiesOfNoAndOfHugeLength(t *testing.T) {
 	before := m.raft.Stats().LastIndex
 	addr := m.port.Addr().String()
 	for _, p := range []*peer{{name: "no certificate"}, {name: "worker", creds: issue(t, f.root, "w1", ca.RoleWorker, time.Now())}} {
-		for _, path := range []string{membership.PathJoin, membership.PathRenew, membership.PathExpired, membership.PathLock, rpc.PathAPI + "/nodes"} {
+		for _, path := range []string{membership.JoinCall.Path, membership.RenewCall.Path, membership.ExpiredCall.Path, membership.LockCall.Path, rpc.PathAPI + "/nodes"} {
 			for name, body := range map[string]io.Reader{
 				"none":          nil,
 				"empty":         http.NoBody,
@@ -615,8 +625,9 @@ func TestBodiesOfNoAndOfHugeLength(t *testing.T) {
 	}
 }
 
-// TestALeavingManagerIsOutWhenItHasItsAnswer: it stops then, and the rest of two managers
-// has a quorum only if raft no longer counts it.
+// TestALeavingManagerIsOutWhenItHasItsAnswer checks that a leaving manager is removed from raft before it
+// receives the response to its leave request. The manager stops after the response, and in a cluster of two
+// managers the remaining one would otherwise lose quorum.
 func TestALeavingManagerIsOutWhenItHasItsAnswer(t *testing.T) {
 	f := newFleet(t)
 	m1, m2 := f.start("m1", cluster.Bootstrap, allEndpoints), f.start("m2", cluster.Join, allEndpoints)
@@ -631,7 +642,7 @@ func TestALeavingManagerIsOutWhenItHasItsAnswer(t *testing.T) {
 	leads.Go(func() { _ = m1.Lead(ctx) })
 	rt := (&peer{creds: issue(t, f.root, "m2", ca.RoleManager, time.Now())}).transport(m1.port.Addr().String())
 	defer rt.CloseIdleConnections()
-	if got := call(f.context(), rt, http.MethodPost, membership.PathLeave, nil); got != "200 {} <nil>" {
+	if got := call(f.context(), rt, http.MethodPost, membership.LeaveCall.Path, nil); got != "200 {} <nil>" {
 		t.Fatal(got)
 	}
 	if servers := m1.raft.Stats().Servers; len(servers) != 1 {

@@ -16,17 +16,17 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/membership"
 	"shoal/cluster/rpc"
-	"shoal/internal/api"
 	"shoal/internal/doctor/collect"
+	"shoal/internal/membership"
 	"shoal/task/images"
 	"shoal/task/volume"
 )
 
-// TestWhoMayCallAWorker sends requests for all endpoints of workers and managers to a
-// worker, with every kind of peer.
+// TestWhoMayCallAWorker sends requests for all worker and manager endpoints to a worker node, with every kind
+// of client.
 func TestWhoMayCallAWorker(t *testing.T) {
 	f := newFleet(t)
 	now, foreign := time.Now(), newRoot(t)
@@ -38,14 +38,14 @@ func TestWhoMayCallAWorker(t *testing.T) {
 		"m1": {NodeID: "m1", Manager: true}, "w1": {NodeID: "w1"}, "demoted": {NodeID: "demoted"},
 	}})
 
-	own := workerEndpoints(nil, nil, nil, nil)
-	paths := []string{collect.PathProbe, membership.PathEpoch, images.PathDescribe, images.PathSend, volume.PathCopy}
+	own := unusedWorkerEndpoints()
+	paths := []string{collect.ProbeCall.Path, membership.EpochCall.Path, images.DescribeCall.Path, images.SendCall.Path, volume.CopyStream.Path}
 	if len(own) != len(paths) {
 		t.Errorf("a worker answers %+v", own)
 	}
 	for i := range own {
 		who := rpc.Nodes
-		if paths[i] == membership.PathEpoch {
+		if paths[i] == membership.EpochCall.Path {
 			who = rpc.Certified
 		}
 		if own[i].Method+" "+own[i].Pattern != "POST "+paths[i] || own[i].Who != who || own[i].Where != rpc.AnyNode {
@@ -53,11 +53,11 @@ func TestWhoMayCallAWorker(t *testing.T) {
 		}
 		own[i].Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "reached") })
 	}
-	// Endpoints that do not belong on a worker, as if added by mistake.
+	// Add endpoints that a worker should not have, to simulate a programming mistake.
 	own = append(own,
-		rpc.On(http.MethodPost, "/stray/join", rpc.Anyone, rpc.AnyNode, own[0].Handler),
-		rpc.On(http.MethodPost, "/stray/lock", rpc.OnlyManagers, rpc.AnyNode, own[0].Handler),
-		rpc.On(http.MethodPost, "/stray/session", rpc.Nodes, rpc.Leader, own[0].Handler),
+		rpc.Stream{Path: "/stray/join", Who: rpc.Anyone, Where: rpc.AnyNode}.Handle(own[0].Handler),
+		rpc.Stream{Path: "/stray/lock", Who: rpc.OnlyManagers, Where: rpc.AnyNode}.Handle(own[0].Handler),
+		rpc.Stream{Path: "/stray/session", Who: rpc.Nodes, Where: rpc.Leader}.Handle(own[0].Handler),
 	)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -89,7 +89,7 @@ func TestWhoMayCallAWorker(t *testing.T) {
 		for kind, header := range map[string]http.Header{"": nil, ", with forged headers": forged} {
 			for _, path := range paths {
 				want := want
-				if want == removed && path == membership.PathEpoch {
+				if want == removed && path == membership.EpochCall.Path {
 					want = member
 				}
 				if got := call(f.context(), rt, http.MethodPost, path, header); !strings.HasPrefix(got, want) || want != member && strings.Contains(got, "reached") {
@@ -126,7 +126,7 @@ func TestWhoMayCallAWorker(t *testing.T) {
 			continue
 		}
 		rt := p.transport(addr)
-		if got := call(f.context(), rt, http.MethodPost, collect.PathProbe, nil); want != member || !strings.HasPrefix(got, removed) {
+		if got := call(f.context(), rt, http.MethodPost, collect.ProbeCall.Path, nil); want != member || !strings.HasPrefix(got, removed) {
 			t.Errorf("removed meanwhile: %q", got)
 		}
 		rt.CloseIdleConnections()

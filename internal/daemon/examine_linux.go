@@ -10,7 +10,7 @@ import (
 	"shoal/internal/doctor/collect"
 )
 
-// Examine checks this host while its daemon does not run.
+// Examine runs the "shoal doctor" checks on this host when the shoal daemon is not running.
 func Examine(ctx context.Context, dataDir, dockerHost string) ([]doctor.Finding, error) {
 	engine, err := client.NewClientWithOpts(client.WithHost(dockerHost), client.WithAPIVersionNegotiation())
 	if err != nil {

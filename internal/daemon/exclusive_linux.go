@@ -7,16 +7,16 @@ import (
 	"shoal/task/lease"
 )
 
-// WatchLeases runs the process that ends exclusive tasks whose lease has run out; see lease.Watch.
+// WatchLeases runs the watchdog process that stops exclusive tasks whose lease has expired; see lease.Watch.
 func WatchLeases(dir string) error { return lease.Watch(dir) }
 
-// leaseHost returns where the leases of the daemon with a data directory are.
+// leaseHost returns the lease directory and watchdog command for the daemon that uses dataDir.
 func leaseHost(dataDir string) lease.Host {
 	return lease.Host{Dir: runDir("leases", dataDir), Command: []string{os.Args[0], "system", "watchdog"}}
 }
 
-// renewLeases renews the leases of a node's exclusive tasks, if this manager still leads. An entry in the log
-// proves that.
+// renewLeases renews the leases of a node's exclusive tasks, but only if this manager is still the leader. It
+// proves its leadership by committing an entry to the raft log.
 func (m *manager) renewLeases(ctx context.Context, nodeID string, taskIDs []string) []string {
 	if m.raft.Barrier(ctx) != nil {
 		return nil

@@ -13,31 +13,31 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/gossip"
-	"shoal/cluster/membership"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/events"
+	"shoal/internal/membership"
 	"shoal/internal/metrics"
-	"shoal/internal/secret"
 )
 
-// fleet is a set of managers without engines, with real ports and real raft.
+// fleet is a set of test managers that use real network ports and real raft, but no container engines.
 type fleet struct {
 	t    *testing.T
 	root *ca.Root
 	dir  string
 
-	since uint64 // length of the log when the next certificates are issued
+	since uint64 // raft log index to record in the next certificates that are issued
 
 	mu    sync.Mutex
 	addrs map[string]string
 }
 
-// ship is one of the managers.
+// ship is one manager of a test cluster.
 type ship struct {
 	*manager
 	id   string
@@ -69,14 +69,14 @@ func (f *fleet) context() context.Context {
 	return ctx
 }
 
-// issue issues a certificate as the cluster's root does; those of another root are
-// foreign.
+// issue issues a node certificate signed by the given root CA. A root other than the cluster's yields a
+// certificate that the cluster does not trust.
 func issue(t testing.TB, root *ca.Root, nodeID string, role ca.Role, at time.Time) *ca.Credentials {
 	t.Helper()
 	return issueSince(t, root, nodeID, role, at, 0)
 }
 
-// issueSince issues a certificate for a given length of the managers' log.
+// issueSince issues a node certificate that records since as the raft log index at the time of issue.
 func issueSince(t testing.TB, root *ca.Root, nodeID string, role ca.Role, at time.Time, since uint64) *ca.Credentials {
 	t.Helper()
 	csr, key, err := ca.NewRequest()
@@ -103,8 +103,7 @@ func (f *fleet) resolve(id string) (string, error) {
 	return "", fmt.Errorf("no address for %s", id)
 }
 
-// start runs a manager whose endpoints have their real rules; the caller provides the
-// handlers.
+// start runs a manager whose endpoints have their real access rules. The caller provides the handlers.
 func (f *fleet) start(id string, how cluster.Start, endpoints func(*manager) []rpc.Endpoint) *ship {
 	f.t.Helper()
 	return f.run(id, how, seal.NewKey(seal.Owner{ClusterID: "c1", NodeID: id}), endpoints)
@@ -152,7 +151,7 @@ func (f *fleet) run(id string, how cluster.Start, key *seal.Key, endpoints func(
 	return &ship{m, id, node.Port, key, stop}
 }
 
-// put writes objects through a leading manager.
+// put writes objects to the cluster store. The manager must be the leader.
 func (s *ship) put(t testing.TB, ctx context.Context, objects ...api.Object) {
 	t.Helper()
 	err := s.store.Update(ctx, func(tx *store.Tx) error {
@@ -168,7 +167,7 @@ func (s *ship) put(t testing.TB, ctx context.Context, objects ...api.Object) {
 	}
 }
 
-// asRole returns a node object with a role.
+// asRole returns a node object with the given role.
 func (f *fleet) asRole(id string, role swarm.NodeRole) *api.Node {
 	addr, _ := f.resolve(id)
 	return &api.Node{Meta: api.Meta{ID: id}, Spec: swarm.NodeSpec{Role: role}, Role: role, Addr: addr}

@@ -4,12 +4,12 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// flows calls do with each tracked connection. Containers count by their IPv4 addresses, whichever of theirs
-// a connection uses.
+// flows calls the callback for each tracked connection. Containers are always identified by their IPv4
+// addresses, even if the connection uses IPv6.
 func (m *mesh) flows(state *api.NodeState, do func(netkit.Flow)) error {
 	if err := netkit.IPv4.Flows(do); err != nil || state == nil || !m.ServesIPv6() {
 		return err

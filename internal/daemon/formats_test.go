@@ -11,8 +11,8 @@ import (
 
 func TestFormats(t *testing.T) {
 	routes := map[string]string{}
-	for _, e := range append((&manager{}).endpoints(nil, nil, nil, nil, nil, nil), workerEndpoints(nil, nil, nil, nil)...) {
+	for _, e := range append((&manager{}).endpoints(unusedWorkerEndpoints(), nil, nil), unusedWorkerEndpoints()...) {
 		routes[e.Method+" "+strings.TrimSuffix(e.Pattern, "{rest...}")] = ""
 	}
-	golden.Check(t, map[string]any{"routes": routes}) // between nodes
+	golden.Check(t, map[string]any{"routes": routes}) // HTTP routes of the node-to-node API
 }

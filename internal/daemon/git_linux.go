@@ -19,28 +19,28 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/git"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/internal/httpapi"
+	"shoal/service/git"
 	"shoal/service/gitapi"
 )
 
-// Commits are fetched and deployed by processes of their own: see service/gitapi/DESIGN.md. Each reads its request
-// from stdin, and writes its answer to stdout.
+// Git commits are fetched and deployed in separate processes; see service/gitapi/DESIGN.md. Each process
+// reads its request from stdin, and writes its response to stdout.
 
 const (
-	// commitSocket is the API's socket, beside the files of a commit.
+	// commitSocket is the name of the API socket that is placed next to a commit's files.
 	commitSocket = "api.sock"
 	nobody       = 65534
-	// commitMemory limits each process.
+	// commitMemory is the memory limit of each process that fetches or deploys a commit.
 	commitMemory = 2 << 30
-	// commitGrace is how long a deployment may take to end.
+	// commitGrace is how long a canceled deployment process has to exit before it is killed.
 	commitGrace = 3 * time.Second
 )
 
-// runOwn runs a command of this very program, even if its file was replaced since.
-func runOwn(ctx context.Context, request, answer any, stderr io.Writer, args ...string) error {
+// runSelfCommand runs a subcommand of the currently running executable, even if the file has since been replaced on disk.
+func runSelfCommand(ctx context.Context, request, answer any, stderr io.Writer, args ...string) error {
 	in, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -49,7 +49,9 @@ func runOwn(ctx context.Context, request, answer any, stderr io.Writer, args ...
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", append([]string{"system"}, args...)...)
 	cmd.Args[0], cmd.Stdin, cmd.Stdout, cmd.Stderr = "shoal", bytes.NewReader(in), &out, stderr
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, commitGrace
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the daemon, whose successor finishes the work
+	// Ctrl-C must reach only the daemon, not this child process. After a restart, the daemon finishes the
+	// interrupted git deployment.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Run(); err != nil {
 		return err
 	}
@@ -62,22 +64,23 @@ type repositories struct{}
 func (repositories) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit, err error) {
 	var said bytes.Buffer
 	if f.Dir != "" {
-		if err := os.MkdirAll(filepath.Dir(filepath.Dir(f.Dir)), 0o700); err != nil { // what is below is for everybody to read
+		// restrict the parent directory, because the files below it are world-readable
+		if err := os.MkdirAll(filepath.Dir(filepath.Dir(f.Dir)), 0o700); err != nil {
 			return found, err
 		}
 	}
-	err = runOwn(ctx, f, &found, &said, "fetch")
+	err = runSelfCommand(ctx, f, &found, &said, "fetch")
 	why, _, _ := strings.Cut(said.String(), "\n")
 	switch {
 	case err != nil && ctx.Err() != nil:
-		err = errors.New("the server does not answer in time")
+		err = errors.New("the git server did not respond in time")
 	case err != nil:
 		err = errors.New(cmp.Or(why[:min(len(why), 500)], err.Error()))
 	}
 	return found, err
 }
 
-// FetchCommit is the process of repositories.Fetch.
+// FetchCommit is the main function of the child process that repositories.Fetch starts.
 func FetchCommit(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	if err := limitProcess(); err != nil {
 		return api.GitCommit{}, err
@@ -87,51 +90,55 @@ func FetchCommit(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 }
 
 func limitProcess() error {
-	// It must not inherit the daemon's protection. Not every /proc lets it say so.
+	// The child process must not inherit the daemon's protection from the OOM killer. The error is ignored,
+	// because /proc does not allow this write on every system.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("500"), 0)
-	return os.NewSyscallError("limit the memory", unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: commitMemory, Max: commitMemory}))
+	return os.NewSyscallError("set the memory limit", unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: commitMemory, Max: commitMemory}))
 }
 
-// deployCommit has a process deploy the files in a directory, and answers its requests as those of a caller.
+// deployCommit starts a process that deploys the files in a directory, and serves that process's API requests
+// with the permissions of the given caller.
 func (h *host) deployCommit(ctx context.Context, dir string, job api.GitJob, as access.Caller, out io.Writer) api.GitResult {
-	l, err := listenIn(dir)
+	l, err := listenIn(dir, commitSocket)
 	if err != nil {
 		return api.GitResult{ExitCode: 1, Error: "open a socket for the deployment: " + err.Error()}
 	}
-	serving, stop := context.WithCancel(context.WithoutCancel(ctx)) // the process has its last words
+	// keep serving after cancellation, so that the process can make its final requests
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
 	go func() { served <- httpapi.Serve(serving, l, httpapi.OnBehalf(h.api, as), h.log) }()
 	var result api.GitResult
-	if err := runOwn(ctx, job, &result, out, "deploy", dir); err != nil {
-		result = api.GitResult{ExitCode: 1, Error: "the deployment has ended without a result: " + cmp.Or(ctx.Err(), err).Error(), Began: true}
+	if err := runSelfCommand(ctx, job, &result, out, "deploy", dir); err != nil {
+		result = api.GitResult{ExitCode: 1, Error: "the deployment process exited without a result: " + cmp.Or(ctx.Err(), err).Error(), Began: true}
 	}
 	stop()
 	if err := <-served; err != nil {
-		h.log.Warn("cannot answer the deployment of a commit", zap.Error(err))
+		h.log.Warn("cannot serve the API for the deployment of a git commit", zap.Error(err))
 	}
 	return result
 }
 
-// listenIn opens commitSocket for everybody who gets into a directory, however long its path is.
-func listenIn(dir string) (net.Listener, error) {
+// listenIn listens on a socket in a directory, even if the directory's path is too long for a Unix
+// socket. Any user who can enter the directory can connect.
+func listenIn(dir, name string) (net.Listener, error) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
 	defer d.Close()
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), commitSocket)})
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), name)})
 	if err != nil {
 		return nil, err
 	}
-	l.SetUnlinkOnClose(false) // the number will be another file's
-	if err := os.Chmod(filepath.Join(dir, commitSocket), 0o666); err != nil {
+	l.SetUnlinkOnClose(false) // the path has a file descriptor number, which will be reused for another file
+	if err := os.Chmod(filepath.Join(dir, name), 0o666); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
 }
 
-// EnterCommit leaves this process with nothing of the machine but a directory of deployCommit. It changes to the
-// commit's files, and returns the address of the API.
+// EnterCommit sandboxes this process, so that it can access only the directory that deployCommit prepared. It
+// changes the working directory to the commit's files, and returns the address of the API.
 func EnterCommit(dir string) (host string, err error) {
 	os.Clearenv()
 	for _, step := range []func() error{

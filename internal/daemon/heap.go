@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// Go lets the heap grow by as much as is in use before it collects garbage. That is the right
-// price for little memory, but the leader of a very large cluster has a gigabyte in use.
+// By default, Go lets the heap double before it collects garbage. That is a good trade-off for a small heap,
+// but not for the leader of a very large cluster, which has a gigabyte in use.
 
 const (
-	usualHeap    = 192 << 20 // up to here, Go's default applies
+	usualHeap    = 192 << 20 // up to this heap size, Go's default GOGC applies
 	usualPercent = 100
-	leastPercent = 15 // with less, collecting would take most of a busy leader's time
-	percentStep  = 5  // each change stops the process for a moment
+	leastPercent = 15 // with a lower GOGC, garbage collection would take most of a busy leader's CPU time
+	percentStep  = 5  // change GOGC in coarse steps, because each change briefly pauses the process
 
-	// A small heap would be collected many times per second while the process allocates much. Until that
-	// is over, it may have the garbage of a second, up to this.
+	// With a high allocation rate, a small heap would be collected many times per second. While the rate is
+	// high, the heap may accumulate one second's worth of garbage, up to this many bytes.
 	busyGarbage = 192 << 20
-	leastHeap   = 16 << 20 // a smaller one counts as this, as it may soon be larger
+	leastHeap   = 16 << 20 // a smaller heap is treated as this size, because it may grow soon
 )
 
-// gcPercent returns by how much a heap may grow before the next collection, see GOGC. A large
-// one may have as much garbage as a usual one, or leastPercent. rate is how many bytes are
-// allocated per second.
+// gcPercent returns the percentage by which the heap may grow before the next garbage collection; see GOGC. A
+// heap larger than usualHeap may accumulate only as many bytes of garbage as a heap of that size, but the
+// percentage is never lower than leastPercent. rate is the number of bytes allocated per second.
 func gcPercent(inUse, rate uint64) int {
 	if inUse <= usualHeap {
 		return usualPercent * int(max(1, min(rate, busyGarbage)/max(inUse, leastHeap)))
@@ -34,7 +34,8 @@ func gcPercent(inUse, rate uint64) int {
 	return max(leastPercent, percent/percentStep*percentStep)
 }
 
-// limitHeap applies gcPercent until ctx ends, unless the user has set how Go collects garbage.
+// limitHeap keeps adjusting the garbage collector's target percentage (GOGC) to the heap size until ctx is
+// canceled. It changes nothing if the user has set GOGC or GOMEMLIMIT.
 func limitHeap(ctx context.Context) error {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil

@@ -2,8 +2,9 @@ package daemon
 
 import "testing"
 
-// TestGCPercent: small heaps may double, as usual; the larger one is, the less of it may be
-// garbage, down to a limit. A small one that changes quickly may have more.
+// TestGCPercent checks the garbage collector's target. A small heap may double, which is Go's default. The
+// larger the heap, the smaller the share of garbage allowed, down to a minimum. A small heap with a high
+// allocation rate may grow by more.
 func TestGCPercent(t *testing.T) {
 	for _, c := range []struct {
 		inUse, rate uint64

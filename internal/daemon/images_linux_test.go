@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestImagesSize: an engine that is slow or fails costs no scrape its figure.
+// TestImagesSize checks that a metrics scrape still reports the total image size when the engine is slow or fails.
 func TestImagesSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0

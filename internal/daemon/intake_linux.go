@@ -11,18 +11,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/gossip"
-	"shoal/cluster/membership"
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
+	"shoal/internal/membership"
+	"shoal/network/overlay"
 	"shoal/task/images"
 	"shoal/task/stay"
 )
 
-// intake passes the desired state from the managers to the parts of this node, in
-// order.
-type intake struct {
+// stateApplier passes the desired state from the managers to this node's components, in the right order.
+type stateApplier struct {
 	plan    membership.Plan
 	state   *atomic.Pointer[api.NodeState]
 	peers   *peers
@@ -37,13 +37,15 @@ type intake struct {
 	log     *zap.Logger
 }
 
-// apply applies a new state: first the overlay network, then the mesh that uses it,
-// then the tasks, so that a task that is to stop gets no new connections when it learns
-// of that. After an error it still may.
-func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
+// apply applies a new desired state: first to the overlay network, then to the routing mesh that uses it, and
+// then to the tasks. With this order, a task no longer gets new connections by the time it is told to stop.
+// If apply returns an error, such a task may still get connections.
+func (in *stateApplier) apply(ctx context.Context, s *api.NodeState) error {
 	start := time.Now()
 	defer func() { in.took.Observe(time.Since(start).Seconds()) }()
-	in.keeper.Set(s) // first: it waits for resume, and prevents a later one
+	// Pass the new state first to the component that saves it on disk. This call waits until any older state
+	// from disk has been applied, and prevents that older state from being applied later.
+	in.keeper.Set(s)
 	in.state.Store(s)
 	in.local.nodenet.SetState(s, in.plan.Record.Get().Epoch)
 	if len(s.GossipKeys) > 0 {
@@ -57,23 +59,25 @@ func (in *intake) apply(ctx context.Context, s *api.NodeState) error {
 	served := in.serve(ctx, s)
 	in.images.SetLimit(s.ImageLimit)
 	in.local.worker.Set(s)
+	in.peers.managers.Update(s.Node, s.Peers)
 	in.once.Do(func() { close(in.heard) })
 	in.note(s)
 	return served
 }
 
-// resume applies the state that this node kept, while no manager answers.
-func (in *intake) resume(ctx context.Context, s *api.NodeState) {
+// resume applies the desired state that this node saved on disk. It is used while no manager is reachable.
+func (in *stateApplier) resume(ctx context.Context, s *api.NodeState) {
 	in.state.Store(s)
 	in.peers.hosts.Refresh()
-	_ = in.serve(ctx, s) // it has logged the error, and the mesh retries
+	_ = in.serve(ctx, s) // serve has already logged the error, and the routing mesh retries automatically.
 }
 
-// serve passes a state to the parts that lead clients to tasks. It returns the mesh's error.
-func (in *intake) serve(ctx context.Context, s *api.NodeState) error {
-	// Errors at the end of the daemon are not reported: the next run starts with the
-	// complete state.
-	if err := in.local.net.Set(ctx, s); err != nil && ctx.Err() == nil {
+// serve passes a desired state to the components that route client traffic to tasks. It returns the routing
+// mesh's error.
+func (in *stateApplier) serve(ctx context.Context, s *api.NodeState) error {
+	// Errors are not logged while the daemon is shutting down, because the next start applies the complete
+	// state again.
+	if err := in.local.net.Set(ctx, s); err != nil && ctx.Err() == nil && !overlay.IsUnusable(err) {
 		in.log.Error("cannot update the overlay; retrying", zap.Error(err))
 	}
 	if err := in.local.plugin.Set(s); err != nil && ctx.Err() == nil {
@@ -89,10 +93,9 @@ func (in *intake) serve(ctx context.Context, s *api.NodeState) error {
 	return served
 }
 
-// note saves the managers' addresses, and reports when the managers want this node in
-// another role, or at another address.
-func (in *intake) note(s *api.NodeState) {
-	in.peers.managers.Update(s.Node, s.Peers)
+// note saves the managers' addresses from a new state. It also signals when the managers want this node to
+// change its role or move to another address.
+func (in *stateApplier) note(s *api.NodeState) {
 	saved, managers := in.plan.Record.Get(), in.peers.managers.List()
 	joined := saved.Joining && in.hasLog()
 	if joined || !slices.Equal(saved.Managers, managers) {
@@ -107,19 +110,19 @@ func (in *intake) note(s *api.NodeState) {
 	if u := s.Node.Underlay; u.Step == api.MoveNow && !saved.Underlay.On() {
 		select {
 		case in.plan.Moves <- membership.Move{NodeID: saved.NodeID, Underlay: s.Underlay, Addr: u.Addr}:
-		default: // already reported
+		default: // The move has already been signaled.
 		}
 	}
 	if wanted := wantedRole(s.Node, in.plan.Role()); wanted != in.plan.Role() {
 		select {
 		case in.plan.Roles <- wanted:
-		default: // already reported
+		default: // The role change has already been signaled.
 		}
 	}
 }
 
-// hasLog reports whether a manager's log is on disk.
-func (in *intake) hasLog() bool {
+// hasLog reports whether this node is a manager whose raft log exists on disk.
+func (in *stateApplier) hasLog() bool {
 	if in.peers.node.Raft == nil {
 		return false
 	}
@@ -131,8 +134,8 @@ func (in *intake) hasLog() bool {
 	}
 }
 
-// wantedRole returns the role in which a node should run. A manager that is to be
-// demoted stays one until raft has removed it, which its Role shows.
+// wantedRole returns the role in which a node should run. A manager that is being demoted stays a manager
+// until it has been removed from raft, which the node's Role field shows.
 func wantedRole(n *api.Node, now swarm.NodeRole) swarm.NodeRole {
 	if n.Spec.Role == swarm.NodeRoleManager {
 		return swarm.NodeRoleManager

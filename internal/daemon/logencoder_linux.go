@@ -18,8 +18,8 @@ func logEncoder() zapcore.Encoder {
 	return zapcore.NewConsoleEncoder(config)
 }
 
-// printedValues logs the values of zap.Any and zap.Reflect as fmt prints them. By default zap logs their JSON, which
-// has the content of every secret.Value in them.
+// printedValues makes zap.Any and zap.Reflect log values the way fmt prints them. By default zap logs these
+// values as JSON, which would expose the content of every secret.Value inside them.
 type printedValues struct{ to io.Writer }
 
 func (p printedValues) Encode(value any) error {

@@ -2,36 +2,161 @@ package daemon
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/clusterapi"
-	"shoal/cluster/gossip"
-	"shoal/cluster/membership"
-	"shoal/cluster/nodenet"
+	"shoal/cluster"
+	"shoal/cluster/acme"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/rpc"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/alert"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/doctor/collect"
-	"shoal/internal/httpapi"
-	"shoal/internal/policy/facts"
-	"shoal/network/networkapi"
-	"shoal/network/plugin"
-	"shoal/service/admission"
-	"shoal/service/fileapi"
-	"shoal/service/hookapi"
-	"shoal/service/releaseapi"
-	"shoal/service/serviceapi"
-	"shoal/task/images"
-	"shoal/task/volume"
+	"shoal/internal/daemon/features"
+	"shoal/internal/events"
+	"shoal/internal/membership"
+	"shoal/internal/metrics"
+	"shoal/internal/nodenet"
+	"shoal/service"
+	"shoal/service/control"
+	"shoal/service/feature"
+	"shoal/service/git"
+	"shoal/service/gitapi"
+	"shoal/service/imagecopies"
+	"shoal/service/policy/facts"
+	"shoal/service/routeapi"
+	"shoal/service/volumes"
+	"shoal/task/remote"
 )
+
+// manager contains the components that a manager runs in addition to those of a worker.
+type manager struct {
+	*membership.Manager
+	store     *store.Store
+	raft      *cluster.Raft
+	sessions  *session.Server       // serves the nodes' sessions while this manager is the leader
+	service   *service.Orchestrator // reconciles services while this manager is the leader
+	scaler    *service.Autoscaler   // adjusts the replica counts of services while this manager is the leader
+	control   *control.Control
+	nodes     *remote.Nodes
+	parts     features.Parts // the components that feature modules, such as volumes and certificates, use on this manager
+	forward   *rpc.Forwarder
+	rules     rpc.Rules
+	registrar nodenet.Registrar
+	events    *events.Hub
+}
+
+func newManager(
+	plan membership.Plan, p *peers, identify func(*http.Request) (string, error),
+	hub *events.Hub, figures *metrics.Metrics, log *zap.Logger,
+) *manager {
+	id := plan.Record.Get()
+	m := &manager{store: p.store, raft: p.node.Raft, events: hub}
+	followedEpoch := plan.FollowedEpoch(log)
+	asked := notify.NewSet()
+	m.store.Observe(hub.Observe)
+	m.sessions = session.NewServer(session.ServerConfig{
+		Store:    p.store,
+		Identify: identify,
+		Leader:   p.client.Leader,
+		Hosts:    p.hosts,
+		Asked:    asked,
+		Claim:    func() (uint64, []byte) { return m.Claim() },
+		Replaced: func(by []byte) { followedEpoch.Receive(by) },
+		Renew:    m.renewLeases,
+		Machine:  thisMachine(),
+		Log:      log,
+	})
+	m.service = service.New(service.Config{
+		Store:      p.store,
+		Planned:    func(took time.Duration) { figures.Plan.Observe(took.Seconds()) },
+		Recovered:  id.Forced || id.Restored,
+		MayReturn:  func(v *store.View, s *api.Service) error { return m.control.MayRollBack(v, s) },
+		OnRollback: func(tx *store.Tx, was, is *api.Service) error { return m.control.RecordRollback(tx, was, is) },
+		Log:        log,
+	})
+	m.scaler = service.NewAutoscaler(service.AutoscalerConfig{Store: p.store, Usage: m.sessions.Usage, Asked: asked, Log: log})
+	members := &membership.Managers{Self: id.NodeID, Store: p.store, Raft: p.node.Raft, Hosts: p.hosts, Known: p.managers}
+	registries := facts.New()
+	m.nodes = &remote.Nodes{Sessions: m.sessions, Store: p.store, Log: log, Manifests: registries}
+	m.parts = m.newFeatureParts(id.NodeID, log)
+	m.control = m.newControl(members, registries, log)
+	m.Manager = membership.NewManager(membership.ManagerConfig{
+		Managers:      members,
+		Record:        plan.Record,
+		FollowedEpoch: followedEpoch,
+		KeyStore:      plan.KeyStore,
+		Control:       m.control,
+		Client:        p.client,
+		Connected:     m.sessions.Connected,
+		OnRecovery:    volumes.AfterRecovery,
+		Log:           log,
+	})
+	m.forward = rpc.NewForwarder(p.client)
+	m.rules = rpc.ManagerRules(p.node, p.store, p.client, m.Leading)
+	return m
+}
+
+// newFeatureParts constructs the manager components that feature modules use, such as the volume controller
+// and the certificate manager. They must be constructed before the object that implements the cluster API
+// (Control), because that object uses some of them.
+func (m *manager) newFeatureParts(nodeID string, log *zap.Logger) features.Parts {
+	domains := routeapi.NewHosts(m.store)
+	return features.Parts{
+		NodeID:      nodeID,
+		Volumes:     volumes.New(m.store, m.nodes, log),
+		ImageCopies: imagecopies.New(m.store, m.nodes, log),
+		Domains:     domains,
+		Certificates: acme.New(acme.Config{
+			Store:    m.store,
+			Wanted:   domains.Wanted,
+			Changed:  domains.Changed,
+			Settings: domains.Settings,
+			Log:      log.Named("certificates"),
+		}),
+		AuditKeeper: audit.NewCompactor(m.store, log),
+		AuditSender: audit.NewSender(m.store, log),
+		Git:         gitapi.Leader{Every: gitapi.Every, SetStatus: git.SetStatus},
+		Links:       m.nodes,
+		Disks:       m.nodes.FileSystems,
+		Partitioned: m.sessions.Partitioned,
+		Log:         log,
+	}
+}
+
+func (m *manager) newControl(members control.Members, registries control.ImageFacts, log *zap.Logger) *control.Control {
+	return control.New(control.Config{
+		Store:         m.store,
+		Ports:         m.nodes,
+		Images:        m.nodes,
+		Usage:         m.nodes,
+		Disks:         m.nodes,
+		Paths:         m.nodes,
+		Links:         m.nodes,
+		Canaries:      m.nodes,
+		Traffic:       m.nodes,
+		PortProber:    m.nodes,
+		Volumes:       m.nodes,
+		Builders:      m.nodes,
+		Members:       members,
+		Autoscaling:   m.scaler.Autoscaling,
+		Certificates:  m.parts.Certificates,
+		Resolver:      net.DefaultResolver,
+		Facts:         registries,
+		Repositories:  repositories{},
+		Transferred:   m.parts.Volumes.Progress,
+		ImageProblems: m.parts.ImageCopies.Problems,
+		Log:           log,
+	})
+}
 
 func (m *manager) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
@@ -46,22 +171,24 @@ func (m *manager) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// lead runs what only the leader does.
+// lead runs the background jobs that only the leader runs. A job that fails is restarted without affecting
+// the other jobs.
 func (m *manager) lead(ctx context.Context) error {
-	operation := func(run func(context.Context, *control.Control) error) func(context.Context) error {
-		return func(ctx context.Context) error { return run(ctx, m.control) }
+	core := []reconcile.Job{
+		{Name: "node sessions", Run: m.sessions.Run},
+		{Name: "orchestrator", Run: m.service.Run},
+		{Name: "autoscaler", Run: m.scaler.Run},
+		{Name: "usage reports", Run: m.nodes.FollowUsage},
 	}
-	return m.Lead(ctx, m.sessions.Run, m.service.Run, m.scaler.Run, m.volumes.Run, m.nodes.FollowUsage, m.hosts.Run, m.certs.Run, m.control.RecordRefused, m.keeper.Run, m.sender.Run,
-		operation(clusterapi.RotateRoot), operation(clusterapi.MoveNodes), operation(fileapi.CollectFiles), operation(admission.CollectVerdicts), operation(serviceapi.FollowCanaries), operation(networkapi.RestoreIPv6), operation(releaseapi.Run),
-		clusterapi.NodeRemover{Control: m.control, Partitioned: m.sessions.Partitioned}.Run,
-		func(ctx context.Context) error { return gossip.RotateKeys(ctx, m.store) },
-		func(ctx context.Context) error { return serviceapi.FollowImages(ctx, m.control, facts.New()) },
-		m.commits.Run, hookapi.Leader{Control: m.control, Registries: facts.New(), Pause: hookapi.Pause}.Run,
-		alert.Watcher{Control: m.control, Disks: m.nodes.FileSystems}.Run, m.addresses)
+	return m.Lead(ctx, slices.Concat(core, m.features().Jobs(m.control))...)
 }
 
-// publishLeaderEvents reports each change of leaders. The first known leader is no
-// change.
+// features returns the daemon's feature modules, such as volumes, builds and alerts, set up to use this
+// manager's components.
+func (m *manager) features() feature.List { return features.All(m.parts) }
+
+// publishLeaderEvents publishes an event for each leader change. Learning of the first leader does not count
+// as a change.
 func (m *manager) publishLeaderEvents(ctx context.Context) error {
 	for was := ""; ; {
 		is, err := m.raft.NextLeader(ctx, was)
@@ -78,15 +205,16 @@ func (m *manager) publishLeaderEvents(ctx context.Context) error {
 	}
 }
 
-// hasSession reports whether this manager leads and has a session with a node.
+// hasSession reports whether this manager is the leader and has an open session with the given node.
 func (m *manager) hasSession(nodeID string) bool {
 	return m.Leading() && slices.Contains(m.sessions.Connected(), nodeID)
 }
 
-// isReplaced reports whether this node is a manager that others have replaced.
+// isReplaced reports whether this node is a manager that other managers have replaced.
 func (m *manager) isReplaced() bool { return m != nil && m.Replaced() != nil }
 
-// ownCluster returns what a manager needs to sign its own certificate; nil on a worker.
+// ownCluster returns a function that provides the cluster object, which a manager needs to sign its own
+// certificate. It returns nil on a worker.
 func (m *manager) ownCluster() func() (*api.Cluster, error) {
 	if m == nil {
 		return nil
@@ -105,59 +233,9 @@ func (m *manager) clusterOnDisk() (*api.Cluster, error) {
 	state := store.New()
 	if err := m.raft.LoadFromDisk(state); err != nil {
 		if errdefs.IsNotFound(err) {
-			return nil, nil // it had only started to join
+			return nil, nil // The manager had only started to join, so it has no state on disk yet.
 		}
 		return nil, err
 	}
 	return state.View().Cluster(), nil
-}
-
-// answerer answers one request of another node.
-type answerer func(r *http.Request) (any, error)
-
-// endpoints returns all HTTP endpoints of a manager's port.
-func (m *manager) endpoints(probe, epoch answerer, own *images.Source, data *volume.Agent, api, console http.Handler) []rpc.Endpoint {
-	api = http.StripPrefix(rpc.PathAPI, httpapi.Forwarded(api))
-	post, get := http.MethodPost, http.MethodGet
-	return []rpc.Endpoint{
-		rpc.On(post, session.PathSession, rpc.Nodes, rpc.Leader, m.sessions),
-		rpc.On(post, session.PathCall+"{id}", rpc.Nodes, rpc.Leader, m.sessions),
-		rpc.On(post, membership.PathJoin, rpc.Anyone, rpc.Leader, rpc.Screened(rpc.Answer(m.AnswerJoin), m.ScreenJoin)),
-		rpc.On(post, membership.PathToken, rpc.Anyone, rpc.Leader, rpc.Answer(m.AnswerToken)),
-		rpc.On(post, membership.PathRenew, rpc.Nodes, rpc.Leader, rpc.Answer(m.AnswerRenew)),
-		rpc.On(post, membership.PathExpired, rpc.Anyone, rpc.Leader, rpc.Answer(m.AnswerExpired)),
-		rpc.On(post, membership.PathLeave, rpc.Nodes, rpc.Leader, rpc.Answer(m.AnswerLeave)),
-		rpc.On(post, nodenet.PathRegister, rpc.Nodes, rpc.AnyNode, rpc.Answer(m.answerRegister)),
-		rpc.On(post, plugin.PathAttach, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerAttach)),
-		rpc.On(post, plugin.PathDetach, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerDetach)),
-		rpc.On(post, plugin.PathName, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerName)),
-		rpc.On(post, pathCertificate, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerCertificate)),
-		rpc.On(post, pathAudit, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerAudit)),
-		rpc.On(post, pathTargets, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerTargets)),
-		rpc.On(post, pathNeededImages, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerNeededImages)),
-		rpc.On(post, pathImageSources, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerImageSources)),
-		rpc.On(post, pathImageTurn, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerImageTurn)),
-		rpc.On(post, pathImagePermit, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerImagePermit)),
-		rpc.On(post, pathCopyPermit, rpc.Nodes, rpc.Leader, rpc.Answer(m.answerCopyPermit)),
-		rpc.On(get, membership.PathProgress, rpc.OnlyManagers, rpc.AnyNode, rpc.Answer(m.AnswerProgress)),
-		rpc.On(get, membership.PathLock, rpc.OnlyManagers, rpc.AnyNode, rpc.Answer(m.AnswerLock)),
-		rpc.On(post, collect.PathProbe, rpc.Nodes, rpc.AnyNode, rpc.Answer(probe)),
-		rpc.On(post, membership.PathEpoch, rpc.Certified, rpc.AnyNode, rpc.Answer(epoch)),
-		rpc.On(post, images.PathDescribe, rpc.Nodes, rpc.AnyNode, rpc.Answer(own.Describe)),
-		rpc.On(post, images.PathSend, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(own.Send)),
-		rpc.On(post, volume.PathCopy, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(data.Receive)),
-		rpc.On("", rpc.PathAPI+"/{rest...}", rpc.OnlyManagers, rpc.AnyNode, api),
-		rpc.On("", pathConsole+"/{rest...}", rpc.Nodes, rpc.AnyNode, http.StripPrefix(pathConsole, console)),
-	}
-}
-
-// workerEndpoints returns all HTTP endpoints of a worker's port.
-func workerEndpoints(probe, epoch answerer, own *images.Source, data *volume.Agent) []rpc.Endpoint {
-	return []rpc.Endpoint{
-		rpc.On(http.MethodPost, collect.PathProbe, rpc.Nodes, rpc.AnyNode, rpc.Answer(probe)),
-		rpc.On(http.MethodPost, membership.PathEpoch, rpc.Certified, rpc.AnyNode, rpc.Answer(epoch)),
-		rpc.On(http.MethodPost, images.PathDescribe, rpc.Nodes, rpc.AnyNode, rpc.Answer(own.Describe)),
-		rpc.On(http.MethodPost, images.PathSend, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(own.Send)),
-		rpc.On(http.MethodPost, volume.PathCopy, rpc.Nodes, rpc.AnyNode, http.HandlerFunc(data.Receive)),
-	}
 }

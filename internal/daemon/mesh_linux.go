@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 	"shoal/lb/nft"
 	"shoal/lb/proxy"
@@ -23,11 +23,12 @@ const (
 	planeProxy = "proxy"
 )
 
-// choosePlane chooses the data plane: the kernel if it supports that.
+// choosePlane chooses the data plane for published ports. In auto mode it prefers nftables, and falls back to
+// the userspace proxy if the kernel does not support nftables.
 func choosePlane(want, networkless string, log *zap.Logger) (string, error) {
 	switch {
 	case want == planeNFT && networkless != "":
-		return "", fmt.Errorf("--data-plane nft is not possible on this node: %s; give it that, or choose auto or proxy", networkless)
+		return "", fmt.Errorf("--data-plane nft is not possible on this node: %s; grant the daemon this capability, or choose auto or proxy", networkless)
 	case want != planeAuto:
 		return want, nil
 	case networkless != "":
@@ -38,7 +39,7 @@ func choosePlane(want, networkless string, log *zap.Logger) (string, error) {
 		log.Warn("cannot test the kernel's features; using nftables", zap.Error(err))
 	}
 	for module, why := range missing {
-		if strings.HasPrefix(module, "nf") { // the other modules are for networks
+		if strings.HasPrefix(module, "nf") { // Only the netfilter modules matter here. The other modules are for overlay networks.
 			log.Warn("published ports are served in userspace, as nftables does not work here", zap.String("module", module), zap.String("reason", why))
 			return planeProxy, nil
 		}
@@ -46,35 +47,36 @@ func choosePlane(want, networkless string, log *zap.Logger) (string, error) {
 	return planeNFT, nil
 }
 
-// mesh is the routing mesh of a node. The kernel serves what it can, userspace the
-// other ports.
+// mesh is a node's routing mesh. The kernel serves all the published ports that it can, and a userspace proxy
+// serves the remaining ports.
 type mesh struct {
 	*lb.Mesh
-	networkless string // why this node has no cluster networks; "" if it has
+	networkless string // why this node does not support cluster networks; "" if it does
 	user        *proxy.Plane
 	http        *router.Router
-	asked       *notify.Set // services without tasks that clients connect to, by ID
-	holds       bool        // connections to these can wait
+	asked       *notify.Set // IDs of services that are scaled to zero and that clients are trying to connect to
+	holds       bool        // whether connections to services scaled to zero can be held until a task starts
 
-	// Run keeps the kernel's part in its configured state. The userspace part runs as
-	// long as the process, so that a change of the node's role interrupts no
-	// connection.
+	// Run keeps the kernel's part of the routing mesh in its configured state. The userspace proxy runs for
+	// the lifetime of the process instead, so that a change of the node's role does not interrupt
+	// connections.
 	Run func(ctx context.Context) error
 }
 
-// userspace returns a function that reports whether userspace serves a port.
+// userspace returns a function that reports whether the userspace proxy, instead of the kernel, serves a
+// published port.
 func userspace(plane string) func(lb.Port) bool {
 	return func(p lb.Port) bool { return plane == planeProxy || p.ProxyProtocol }
 }
 
 func newMesh(dataPlane, networkless string, user *proxy.Plane, http *router.Router, asked *notify.Set, log *zap.Logger) *mesh {
 	if networkless != "" {
-		return &mesh{Mesh: lb.New(lb.CompileRelay, user), networkless: networkless, user: user, http: http, asked: asked, holds: true, Run: rest}
+		return &mesh{Mesh: lb.New(lb.CompileRelay, user), networkless: networkless, user: user, http: http, asked: asked, holds: true, Run: waitUntilCanceled}
 	}
 	left := userspace(dataPlane)
 	hold, err := netkit.HoldRule()
 	if err != nil {
-		log.Info("services with a range such as shoal.autoscale=0-5 keep a replica because of this node", zap.NamedError("why", err))
+		log.Info("this node prevents scaling to zero: services with a range such as shoal.autoscale=0-5 keep one replica", zap.NamedError("why", err))
 	}
 	var run []func(context.Context) error
 	kernel := func(f netkit.Family) []lb.Plane {
@@ -83,8 +85,10 @@ func newMesh(dataPlane, networkless string, user *proxy.Plane, http *router.Rout
 		run = append(run, plane.Run, meter.Run)
 		return []lb.Plane{plane, meter}
 	}
-	// Userspace and the HTTP router serve clients of both IP versions, and reach tasks by IPv4.
-	all := lb.New(lb.Compile, append(kernel(netkit.IPv4), user, routesPlane{http})...).WithIPv6(kernel(netkit.IPv6)...).WithTunnels(netkit.CarriesIPv6)
+	// The userspace proxy and the built-in reverse proxy accept both IPv4 and IPv6 clients, and connect to
+	// tasks over IPv4.
+	all := lb.New(lb.Compile, append(kernel(netkit.IPv4), user, routesPlane{http})...)
+	all = all.WithIPv6(user.BesideIPv6(kernel(netkit.IPv6)...)...).WithTunnels(netkit.CarriesIPv6)
 	return &mesh{Mesh: all, user: user, http: http, asked: asked, holds: hold != nil, Run: func(ctx context.Context) error {
 		g, ctx := errgroup.WithContext(ctx)
 		for _, r := range run {
@@ -94,13 +98,14 @@ func newMesh(dataPlane, networkless string, user *proxy.Plane, http *router.Rout
 	}}
 }
 
-// routesPlane is the HTTP router as a data plane. What it cannot serve is no difference from the
-// table: others have its ports.
+// routesPlane adapts the built-in reverse proxy to the data plane interface. It never reports drift from the
+// load balancing table: if the proxy cannot serve a route, the cause is that something else uses its ports.
 type routesPlane struct{ *router.Router }
 
 func (routesPlane) Differs() (string, error) { return "", nil }
 
-// forwardAsked passes on which services without tasks clients connect to, until ctx ends.
+// forwardAsked calls wake with the services that are scaled to zero and that clients are trying to connect
+// to, until ctx is canceled.
 func (m *mesh) forwardAsked(ctx context.Context, wake func(services []string)) error {
 	for {
 		select {

@@ -7,33 +7,31 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/internal/metrics"
 	"shoal/lb/router"
 	"shoal/service/serviceapi"
 	"shoal/task/docker"
 )
 
-// pathTargets is where the leader tells other nodes what Prometheus should scrape. The body
-// is the address that Prometheus asks from.
-const pathTargets = "/shoal/targets"
-
 const (
-	// targetsTime limits the request to the leader.
+	// targetsTime is the timeout for asking the leader for the Prometheus scrape targets.
 	targetsTime = 5 * time.Second
-	// pingTime is how long an engine that is up may take to answer.
+	// pingTime is how long Docker Engine may take to answer a ping before the metrics report it as down.
 	pingTime = 1500 * time.Millisecond
-	// routesTime is how long the router may take to answer.
+	// routesTime is the timeout for reading statistics from the built-in reverse proxy.
 	routesTime = time.Second
 )
 
-// monitored answers Prometheus, on the API's socket and over the network.
-type monitored struct {
+// prometheusHandler serves Prometheus requests, both on the API socket and over the network.
+type prometheusHandler struct {
 	node   *node
 	engine *docker.Executor
 	images *imagesSize
@@ -42,15 +40,15 @@ type monitored struct {
 }
 
 // handler serves the paths that need no authentication.
-func (p *monitored) handler(m http.Handler) http.Handler {
+func (p *prometheusHandler) handler(m http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", m)
-	mux.Handle("GET "+pathTargets, http.HandlerFunc(p.serveTargets))
+	mux.Handle("GET "+serviceapi.TargetsCall.Path, http.HandlerFunc(p.serveTargets))
 	return mux
 }
 
-// facts returns what this daemon knows, for one scrape.
-func (p *monitored) facts(ctx context.Context) metrics.Facts {
+// facts collects this daemon's current values for one Prometheus scrape.
+func (p *prometheusHandler) facts(ctx context.Context) metrics.Facts {
 	ping, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
 	f := metrics.Facts{EngineUp: p.engine.Ping(ping) == nil}
@@ -61,14 +59,15 @@ func (p *monitored) facts(ctx context.Context) metrics.Facts {
 	if m == nil {
 		return f
 	}
-	f.Routes = routeFigures(ctx, m.state(), p.router)
-	f.Paths = m.pathFigures(ctx)
+	f.Routes = routeMetrics(ctx, m.state(), p.router)
+	f.Paths = m.pathMetrics(ctx)
 	u := m.usage.Sample(ctx)
 	f.Usage, f.Tasks, f.Session = &u, tasksOf(m.state(), m.usage.Reports()), new(m.session.up.Load())
 	if m.manager == nil {
 		return f
 	}
-	leading := m.manager.Usable(ctx) // asks a quorum
+	f.JobFailures = m.manager.JobFailures()
+	leading := m.manager.Usable(ctx) // This confirms the leadership with a quorum of managers.
 	if s := m.manager.raft.Stats(); s.State != "" {
 		f.Raft = &metrics.Raft{Leading: leading, Term: s.Term, LastIndex: s.LastIndex, Applied: s.AppliedIndex}
 	}
@@ -99,8 +98,9 @@ func tasksOf(state *api.NodeState, reports map[string]api.TaskReport) map[string
 	return out
 }
 
-// routeFigures returns the figures of HTTP routes. The router is asked only if there are any.
-func routeFigures(ctx context.Context, state *api.NodeState, r *router.Router) []metrics.Route {
+// routeMetrics returns the metrics of the HTTP routes. It only queries the built-in reverse proxy if there
+// are routes.
+func routeMetrics(ctx context.Context, state *api.NodeState, r *router.Router) []metrics.Route {
 	names := routedServices(state)
 	if len(names) == 0 {
 		return nil
@@ -109,7 +109,7 @@ func routeFigures(ctx context.Context, state *api.NodeState, r *router.Router) [
 	defer cancel()
 	stats, err := r.Stats(ctx)
 	if err != nil {
-		return nil // the router's problems are reported elsewhere
+		return nil // Problems with the built-in reverse proxy are reported elsewhere.
 	}
 	return routesOf(stats, names)
 }
@@ -127,7 +127,8 @@ func routedServices(state *api.NodeState) map[string]string {
 	return names
 }
 
-// routesOf names the services of routes. One that was just removed has no name any more.
+// routesOf converts route statistics to metrics that are labeled with service names. It skips a service that
+// was just removed, because its name is no longer known.
 func routesOf(stats []router.RouteStats, names map[string]string) (out []metrics.Route) {
 	for _, s := range stats {
 		name := names[s.Service]
@@ -146,7 +147,7 @@ func routesOf(stats []router.RouteStats, names map[string]string) (out []metrics
 	return out
 }
 
-// summary counts what only the leader knows.
+// summary returns the cluster-wide counts of sessions, nodes and tasks, which only the leader knows.
 func (m *manager) summary() *metrics.Cluster {
 	v := m.store.View()
 	c := &metrics.Cluster{Sessions: len(m.sessions.Connected()), Nodes: map[string]int{}}
@@ -174,21 +175,21 @@ func (m *manager) summary() *metrics.Cluster {
 }
 
 // serveTargets answers Prometheus's HTTP service discovery.
-func (p *monitored) serveTargets(w http.ResponseWriter, r *http.Request) {
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // none on the socket
+func (p *prometheusHandler) serveTargets(w http.ResponseWriter, r *http.Request) {
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // Requests on the Unix socket have no remote IP address.
 	ctx, cancel := context.WithTimeout(r.Context(), targetsTime)
 	defer cancel()
 	groups, err := p.targets(ctx, from.Addr().Unmap())
 	if err != nil {
 		// Prometheus keeps its last list when it gets an error.
-		http.Error(w, "what to scrape is unknown: "+err.Error(), http.StatusServiceUnavailable)
+		http.Error(w, "cannot determine the scrape targets: "+err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(groups) // fails only if the client disconnected
 }
 
-func (p *monitored) targets(ctx context.Context, from netip.Addr) ([]api.TargetGroup, error) {
+func (p *prometheusHandler) targets(ctx context.Context, from netip.Addr) ([]api.TargetGroup, error) {
 	groups := []api.TargetGroup{}
 	switch m := p.node.current(); {
 	case m == nil:
@@ -197,7 +198,8 @@ func (p *monitored) targets(ctx context.Context, from netip.Addr) ([]api.TargetG
 	case m.manager != nil && m.manager.Usable(ctx):
 		groups = serviceapi.Targets(m.manager.control, from)
 	default:
-		if err := m.peers.client.AskLeader(ctx, pathTargets, from, &groups); err != nil {
+		var err error
+		if groups, err = serviceapi.TargetsCall.Ask(ctx, m.peers.client.ToLeader, from); err != nil {
 			return nil, err
 		}
 	}
@@ -207,9 +209,9 @@ func (p *monitored) targets(ctx context.Context, from netip.Addr) ([]api.TargetG
 	return groups, nil
 }
 
-// loopback returns the metrics address if only programs on this host reach it: the managers
-// do not know of it.
-func (p *monitored) loopback() string {
+// loopback returns the metrics address if it is a loopback address, and "" otherwise. The managers do not
+// know about such an address, because only programs on this host can reach it.
+func (p *prometheusHandler) loopback() string {
 	host, _, _ := net.SplitHostPort(p.addr)
 	if ip, err := netip.ParseAddr(host); host == "localhost" || err == nil && ip.IsLoopback() {
 		return p.addr
@@ -222,11 +224,55 @@ func hostname() string {
 	return name
 }
 
-// answerTargets answers another node's request at pathTargets.
-func (m *manager) answerTargets(r *http.Request) (any, error) {
-	var from netip.Addr
-	if err := json.NewDecoder(r.Body).Decode(&from); err != nil {
-		return nil, errdefs.ErrInvalidArgument.WithMessage("unreadable address: " + err.Error())
+// imagesEvery is the minimum interval between two measurements of the disk space used by images, and also the
+// timeout of a measurement.
+const imagesEvery = 10 * time.Minute
+
+// imagesSize caches the disk space used by Docker Engine's images. It is measured in the background, because
+// with many images the measurement takes longer than a Prometheus scrape may take.
+type imagesSize struct {
+	measure func(context.Context) (uint64, error)
+	asked   notify.Chan
+
+	mu   sync.Mutex
+	size *uint64 // the last measurement that succeeded; nil if there was none
+}
+
+func newImagesSize(measure func(context.Context) (uint64, error)) *imagesSize {
+	return &imagesSize{measure: measure, asked: notify.NewChan()}
+}
+
+// get returns the last measurement, and triggers a new measurement if one is due.
+func (i *imagesSize) get() *uint64 {
+	i.asked.Notify()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.size
+}
+
+// run measures the size of the images whenever get has been called, at most once per interval, until ctx is canceled.
+func (i *imagesSize) run(ctx context.Context) error {
+	for {
+		select {
+		case <-i.asked:
+		case <-ctx.Done():
+			return nil
+		}
+		i.update(ctx)
+		if !notify.Sleep(ctx, imagesEvery) {
+			return nil
+		}
 	}
-	return serviceapi.Targets(m.control, from), nil
+}
+
+func (i *imagesSize) update(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, imagesEvery)
+	defer cancel()
+	size, err := i.measure(ctx)
+	if err != nil {
+		return // Old Docker Engine versions do not support this measurement. Other errors are retried at the next interval.
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.size = &size
 }

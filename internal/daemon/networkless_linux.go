@@ -8,13 +8,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// A daemon that may not change the host's network only gets tasks that need no cluster
-// network. Published ports work on its node as on any other: it forwards clients to
-// nodes with tasks.
+// A daemon that is not allowed to change the host's network configuration only gets tasks that need no
+// cluster network. Published ports still work on its node, because the daemon forwards clients to the nodes
+// that run the tasks.
 
 // networkless returns why this node cannot have cluster networks, or "".
 func networkless() string {
@@ -24,28 +24,31 @@ func networkless() string {
 	return ""
 }
 
-// checkNoLeftovers returns an error on a host where a daemon with CAP_NET_ADMIN has
-// run. Its rules would still send clients to tasks that have moved, bypassing this
-// daemon, and stale routes to tasks could not be removed.
+// checkNoLeftovers returns an error if an earlier daemon with CAP_NET_ADMIN has left network configuration on
+// this host. The old rules would bypass this daemon and send clients to tasks that have moved, and this
+// daemon could not remove the stale routes.
 func checkNoLeftovers() error {
 	names, err := netkit.LeftoverInterfaces()
 	if err != nil {
 		return err
 	}
 	if len(names) > 0 {
-		return fmt.Errorf("the cluster's networks are on this host (%s), and without CAP_NET_ADMIN the daemon can neither change nor remove them: "+
-			"start it with CAP_NET_ADMIN; to have it without, \"shoal swarm leave\" then, or restart the host", strings.Join(names, ", "))
+		return fmt.Errorf("this host still has the cluster's network interfaces (%s), and without CAP_NET_ADMIN the daemon can "+
+			"neither change nor remove them: start the daemon with CAP_NET_ADMIN; "+
+			"to run without it, first run \"shoal swarm leave\" with that capability, or restart the host", strings.Join(names, ", "))
 	}
 	return nil
 }
 
-// network connects tasks with each other.
+// network is the overlay network that connects tasks with each other.
 type network interface {
 	DropUntilConfigured() error
 	Set(ctx context.Context, s *api.NodeState) error
 	Run(ctx context.Context) error
 	Clear(ctx context.Context) error
 	Differences() ([]string, error)
+	Problem() string
+	ProblemChanged() <-chan struct{}
 	Closed(task netip.Addr) error
 	WireGuard() api.WireGuard
 	WireGuardChanged() <-chan struct{}
@@ -62,7 +65,7 @@ type nameServer interface {
 	Problem() string
 }
 
-// Stubs for nodes without networks.
+// These are no-op implementations for nodes that do not support cluster networks.
 type (
 	noNetwork    struct{}
 	noNameServer struct{}
@@ -70,23 +73,25 @@ type (
 
 func (noNetwork) DropUntilConfigured() error                         { return nil }
 func (noNetwork) Set(context.Context, *api.NodeState) error          { return nil }
-func (noNetwork) Run(ctx context.Context) error                      { return rest(ctx) }
+func (noNetwork) Run(ctx context.Context) error                      { return waitUntilCanceled(ctx) }
 func (noNetwork) Clear(context.Context) error                        { return nil }
 func (noNetwork) Differences() ([]string, error)                     { return nil, nil }
+func (noNetwork) Problem() string                                    { return "" }
+func (noNetwork) ProblemChanged() <-chan struct{}                    { return nil }
 func (noNetwork) Closed(netip.Addr) error                            { return nil }
 func (noNetwork) WireGuard() api.WireGuard                           { return api.WireGuard{} }
 func (noNetwork) WireGuardChanged() <-chan struct{}                  { return nil }
 func (noNetwork) OpenUnderlay(context.Context, uint16, uint16) error { return nil }
-func (noNetwork) RotateKeys(ctx context.Context) error               { return rest(ctx) }
+func (noNetwork) RotateKeys(ctx context.Context) error               { return waitUntilCanceled(ctx) }
 
 func (noNameServer) Set(*api.NodeState)            {}
 func (noNameServer) Mute(string, bool)             {}
-func (noNameServer) Run(ctx context.Context) error { return rest(ctx) }
+func (noNameServer) Run(ctx context.Context) error { return waitUntilCanceled(ctx) }
 func (noNameServer) Clear() error                  { return nil }
 func (noNameServer) Problem() string               { return "" }
 
-// rest waits until ctx ends.
-func rest(ctx context.Context) error {
+// waitUntilCanceled waits until ctx ends.
+func waitUntilCanceled(ctx context.Context) error {
 	<-ctx.Done()
 	return ctx.Err()
 }

@@ -12,27 +12,28 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/membership"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
 	"shoal/internal/doctor"
 	"shoal/internal/doctor/collect"
 	"shoal/internal/httpapi"
+	"shoal/internal/membership"
 	"shoal/lb"
+	"shoal/service/control"
 )
 
-// node answers the API's requests for this machine. Init, Join, Leave and Unlock are
-// methods of membership.Node, the others need the current member, if any.
+// node handles the API requests that concern this machine. Init, Join, Leave and Unlock come from the
+// embedded membership.Node. The other methods use the running cluster member, if there is one.
 type node struct {
 	*membership.Node
 	machine   *collect.Machine
 	dataPlane string
 }
 
-// current returns the running member, nil if there is none.
+// current returns the running cluster member. It returns nil if there is none, or if this machine was
+// rejected as a clone of another node.
 func (n *node) current() *member {
 	r, _ := n.Node.Current()
-	if r == nil {
+	if r == nil || r.Member.(*member).guard.problem() != "" {
 		return nil
 	}
 	return r.Member.(*member)
@@ -40,7 +41,7 @@ func (n *node) current() *member {
 
 var errNotIn = errdefs.ErrUnavailable.WithMessage("This node is not part of a swarm")
 
-// Status returns what this node knows of itself.
+// Status returns this node's own view of its status in the cluster.
 func (n *node) Status() httpapi.NodeStatus {
 	s := httpapi.NodeStatus{State: swarm.LocalNodeStateInactive, DataPlane: n.dataPlane}
 	r, id := n.Node.Current()
@@ -56,7 +57,13 @@ func (n *node) Status() httpapi.NodeStatus {
 		return s
 	}
 	m := r.Member.(*member)
-	if outer := m.nodenet.Endpoints(); len(outer) > 0 { // clients and new nodes are not in the WireGuard network
+	if problem := m.guard.problem(); problem != "" {
+		s.State, s.Err = swarm.LocalNodeStateError, problem
+		return s
+	}
+	// Report the node's IP address outside the WireGuard network, because clients and new nodes are not part
+	// of that network.
+	if outer := m.nodenet.Endpoints(); len(outer) > 0 {
 		s.NodeAddr = outer[0].Addr().String()
 	}
 	s.ControlAvailable = m.manager != nil
@@ -90,6 +97,9 @@ func (n *node) Diagnose(ctx context.Context) []doctor.Finding {
 	case r == nil && again != nil:
 		f.State, f.NodeID, f.Since = doctor.Pending, again.NodeID, time.Now()
 	case r == nil:
+	case r.Member.(*member).guard.problem() != "":
+		guard := r.Member.(*member).guard
+		return doctor.Refused(guard.problem(), membership.RefusalPath(guard.dataDir))
 	case r.Parts().Locked != nil:
 		f.State, f.NodeID = doctor.Locked, r.Parts().Record.Get().NodeID
 	default:
@@ -99,10 +109,10 @@ func (n *node) Diagnose(ctx context.Context) []doctor.Finding {
 		}
 		facts = r.Member.(*member).facts
 	}
-	return n.machine.Diagnose(ctx, f, facts)
+	return n.withLostAddresses(n.machine.Diagnose(ctx, f, facts))
 }
 
-// Control returns the API operations while this node leads.
+// Control returns the cluster API operations if this node is the leader, and nil otherwise.
 func (n *node) Control() *control.Control {
 	if m := n.current(); m != nil && m.manager != nil && m.manager.Usable(context.Background()) {
 		return m.manager.control
@@ -110,8 +120,8 @@ func (n *node) Control() *control.Control {
 	return nil
 }
 
-// Replica returns the operations on this manager's own copy of the state, once it has
-// one.
+// Replica returns the cluster API operations on this manager's own copy of the cluster state, or nil if it
+// has no copy yet.
 func (n *node) Replica() *control.Control {
 	if m := n.current(); m != nil && m.manager != nil && m.manager.store.View().Cluster() != nil {
 		return m.manager.control
@@ -119,7 +129,7 @@ func (n *node) Replica() *control.Control {
 	return nil
 }
 
-// Forward returns a proxy to the leader, on a manager that does not lead.
+// Forward returns a handler that proxies requests to the leader. It is used on managers that are not the leader.
 func (n *node) Forward() http.Handler {
 	m := n.current()
 	if m == nil || m.manager == nil {
@@ -150,8 +160,8 @@ func (n *node) Networks() []*api.Network {
 	return nil
 }
 
-// RegistryAuth implements httpapi.Node. Managers have the credentials in their own copy
-// of the state.
+// RegistryAuth implements httpapi.Node. Managers read the registry credentials from their own copy of the
+// cluster state.
 func (n *node) RegistryAuth(image string) string {
 	m := n.current()
 	if m == nil || m.manager == nil {
@@ -160,8 +170,9 @@ func (n *node) RegistryAuth(image string) string {
 	return m.manager.store.View().RegistryAuth(image)
 }
 
-// published returns a function that finds the ports of this node that the mesh leads to the container at an
-// address: those of a standalone container, or a task's in host mode.
+// published returns a function that finds the ports on this node that the routing mesh forwards to the
+// container with a given IP address. These are the published ports of a standalone container, or the host
+// mode ports of a task.
 func (n *node) published(routing *mesh) func(netip.Addr) []api.Port {
 	return func(at netip.Addr) []api.Port {
 		ports := routing.Published(at)

@@ -3,12 +3,12 @@ package daemon
 import (
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// listenerOn returns the process of this host that listens on a port, or "". With ipv6, one that listens on
-// IPv6 alone counts, too.
+// listenerOn describes the process on this host that listens on a port, or returns "" if there is none. If
+// ipv6 is true, a process that listens only on IPv6 also counts.
 func listenerOn(p api.Port, ipv6 bool) (string, error) {
 	owner, taken, err := netkit.PortOwner(p.Protocol, p.Published, p.HostIPs...)
 	if err == nil && !taken && ipv6 && len(p.HostIPs) == 0 {
@@ -20,27 +20,27 @@ func listenerOn(p api.Port, ipv6 bool) (string, error) {
 	return owner.String(), nil
 }
 
-// holder is a part of the mesh that listens on ports itself.
-type holder interface {
+// portListener is a component of the routing mesh that opens listening sockets itself.
+type portListener interface {
 	Holds(protocol string, port uint16) bool
 }
 
-// portOwnerOutsideMesh returns the process other than the mesh that listens on a port.
-// For ports of tasks, the managers ensure that each has one owner. ipv6 reports whether the mesh serves
-// clients on IPv6.
-func portOwnerOutsideMesh(ipv6 func() bool, mesh ...holder) func(api.Port) (string, error) {
+// portOwnerOutsideMesh returns a function that finds the process listening on a port, ignoring the routing
+// mesh's own listeners. The managers already prevent conflicts between the ports of tasks. ipv6 reports
+// whether the mesh serves IPv6 clients.
+func portOwnerOutsideMesh(ipv6 func() bool, mesh ...portListener) func(api.Port) (string, error) {
 	return func(p api.Port) (string, error) {
-		if slices.ContainsFunc(mesh, func(h holder) bool { return h.Holds(p.Protocol, p.Published) }) {
+		if slices.ContainsFunc(mesh, func(h portListener) bool { return h.Holds(p.Protocol, p.Published) }) {
 			return "", nil
 		}
 		return listenerOn(p, ipv6())
 	}
 }
 
-// listenersOutside returns the ports that processes listen on, without those of a part of the
-// mesh. Those of the HTTP router are listed: they rarely change, and it is a process that would
-// have to be asked each time.
-func listenersOutside(ipv6 func() bool, mesh holder) func() (api.HeldPorts, error) {
+// listenersOutside returns a function that lists the ports that processes on this host listen on, except for
+// the ports of the given routing mesh component. The ports of the built-in reverse proxy stay in the list,
+// because they rarely change and excluding them would need a request to its process each time.
+func listenersOutside(ipv6 func() bool, mesh portListener) func() (api.HeldPorts, error) {
 	return func() (api.HeldPorts, error) {
 		first, last, err := netkit.OutgoingPorts()
 		if err != nil {

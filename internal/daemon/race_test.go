@@ -2,6 +2,6 @@
 
 package daemon
 
-// raceDetector skips the simulations: before Go 1.27 a synctest bubble can crash under
-// the race detector.
+// raceDetector is true when the race detector is on, which skips the simulation tests. Before Go 1.27, a
+// synctest bubble can crash under the race detector.
 const raceDetector = true

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errhttp"
 
+	"shoal/cluster/api"
 	"shoal/cluster/rpc"
-	"shoal/internal/api"
 	"shoal/internal/httpapi"
 	"shoal/task/remote"
 )
@@ -28,7 +28,7 @@ func (n *node) TaskLogs(ctx context.Context, nodeID, taskID string, opts api.Log
 	return m.leaderLogs(ctx, taskID, opts)
 }
 
-// AccessLog reads the HTTP requests that a node's router led to a service.
+// AccessLog reads the log of HTTP requests that a node's built-in reverse proxy routed to a service.
 func (n *node) AccessLog(ctx context.Context, nodeID string, o api.AccessOptions) (io.ReadCloser, error) {
 	m := n.current()
 	if m == nil || m.manager == nil {
@@ -59,14 +59,14 @@ func (m *member) leaderLogs(ctx context.Context, taskID string, opts api.LogOpti
 	if json.NewDecoder(io.LimitReader(resp.Body, rpc.MaxBody)).Decode(&refusal) != nil || refusal.Message == "" {
 		refusal.Message = resp.Status
 	}
-	return nil, fmt.Errorf("%s%w", refusal.Message, quiet{errhttp.ToNative(resp.StatusCode)})
+	return nil, fmt.Errorf("%s%w", refusal.Message, errorKindOnly{errhttp.ToNative(resp.StatusCode)})
 }
 
-// quiet adds the kind to an error, but no text.
-type quiet struct{ error }
+// errorKindOnly wraps an error kind so that it can be matched with errors.Is without adding text to the message.
+type errorKindOnly struct{ error }
 
-func (quiet) Error() string   { return "" }
-func (q quiet) Unwrap() error { return q.error }
+func (errorKindOnly) Error() string   { return "" }
+func (q errorKindOnly) Unwrap() error { return q.error }
 
 // TaskExec runs a command in a task on the task's node.
 func (n *node) TaskExec(ctx context.Context, nodeID, taskID string, opts api.ExecOptions) (io.ReadWriteCloser, error) {

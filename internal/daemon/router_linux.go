@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -14,12 +13,12 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/acme"
 	"shoal/lb/router"
+	"shoal/service/routeapi"
 )
 
-// ServeRouter runs the HTTP router in a process of its own; see router.Serve. The daemon starts
-// it with routerCommand and its directory.
+// ServeRouter runs the built-in reverse proxy in a separate process; see router.Serve. The daemon starts that
+// process with routerCommand and the proxy's directory.
 func ServeRouter(ctx context.Context, dir string) error {
 	return router.Serve(ctx, dir, func(format string, args ...any) {
 		fmt.Fprintf(os.Stderr, "router: "+format+"\n", args...)
@@ -35,62 +34,35 @@ func newRouter(dataDir, api string, certificates router.Certificates, ask func(s
 	if exe, err := os.Executable(); err == nil {
 		command = append([]string{exe}, routerCommand...)
 	}
-	if abs, err := filepath.Abs(api); err == nil { // the process has another working directory
+	// Use an absolute path, because the reverse proxy's process has a different working directory.
+	if abs, err := filepath.Abs(api); err == nil {
 		api = abs
 	}
 	return router.New(router.Config{Dir: routerDir(dataDir), API: api, Command: command, Certificates: certificates, Ask: ask, Console: console, Log: log})
 }
 
-// pathCertificate is where the leader answers questions of the nodes' routers.
-const pathCertificate = "/shoal/certificate"
+// certificateSource is a function that answers the built-in reverse proxy's requests for TLS certificates and
+// ACME challenge responses.
+type certificateSource func(context.Context, routeapi.CertificateQuestion) (routeapi.CertificateAnswer, error)
 
-// certificateQuestion is a question of a node's router: for the certificate of a name, or for the
-// answer to an authority's challenge.
-type certificateQuestion struct {
-	Name     string
-	Protocol string `json:",omitempty"` // see router.Certificates
-	Token    string `json:",omitempty"` // of a challenge
+// certificates forwards the reverse proxy's certificate requests to the leader. The proxy keeps running while
+// the node is not in a cluster, and its requests get no response during that time.
+type certificates struct {
+	questions chan pendingCertificateRequest
 }
 
-type certificateAnswer struct {
-	acme.Answer
-	Challenge string `json:",omitempty"`
-}
-
-// answerCertificate answers a question of a node's router.
-func (m *manager) answerCertificate(r *http.Request) (any, error) {
-	var (
-		q certificateQuestion
-		a certificateAnswer
-	)
-	err := json.NewDecoder(r.Body).Decode(&q)
-	switch {
-	case err != nil:
-		return nil, errdefs.ErrInvalidArgument.WithMessage("unreadable question for a certificate: " + err.Error())
-	case q.Token != "":
-		a.Challenge, err = m.certs.Challenge(r.Context(), q.Name, q.Token)
-	default:
-		a.Answer, err = m.certs.Certificate(r.Context(), q.Name, q.Protocol)
-	}
-	return a, err
-}
-
-// certificates takes the router's questions to the leader. The router outlives memberships; while
-// there is none, nobody answers.
-type certificates struct{ questions chan openQuestion }
-
-type openQuestion struct {
+type pendingCertificateRequest struct {
 	ctx context.Context
-	certificateQuestion
-	answer chan<- error // after into is set
-	into   *certificateAnswer
+	routeapi.CertificateQuestion
+	answer chan<- error // receives the result after the response has been written to the into field
+	into   *routeapi.CertificateAnswer
 }
 
-func newCertificates() *certificates { return &certificates{make(chan openQuestion)} }
+func newCertificates() *certificates { return &certificates{make(chan pendingCertificateRequest)} }
 
 // Certificate implements router.Certificates.
 func (c *certificates) Certificate(ctx context.Context, name, protocol string) (*tls.Certificate, time.Duration, error) {
-	a, err := c.ask(ctx, certificateQuestion{Name: name, Protocol: protocol})
+	a, err := c.ask(ctx, routeapi.CertificateQuestion{Name: name, Protocol: protocol})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -103,30 +75,30 @@ func (c *certificates) Certificate(ctx context.Context, name, protocol string) (
 
 // Challenge implements router.Certificates.
 func (c *certificates) Challenge(ctx context.Context, host, token string) (string, error) {
-	a, err := c.ask(ctx, certificateQuestion{Name: host, Token: token})
+	a, err := c.ask(ctx, routeapi.CertificateQuestion{Name: host, Token: token})
 	return a.Challenge, err
 }
 
-func (c *certificates) ask(ctx context.Context, q certificateQuestion) (a certificateAnswer, err error) {
+func (c *certificates) ask(ctx context.Context, q routeapi.CertificateQuestion) (a routeapi.CertificateAnswer, err error) {
 	answer := make(chan error, 1)
 	select {
-	case c.questions <- openQuestion{ctx, q, answer, &a}:
+	case c.questions <- pendingCertificateRequest{ctx, q, answer, &a}:
 	case <-ctx.Done():
-		return a, errdefs.ErrUnavailable.WithMessage("no manager can be asked")
+		return a, errdefs.ErrUnavailable.WithMessage("no manager is available")
 	}
-	return a, <-answer // it ends with ctx
+	return a, <-answer // This does not block forever, because the request ends when ctx is done.
 }
 
 // leaderPause is the time between two attempts to ask the leader.
 const leaderPause = 200 * time.Millisecond
 
-// refused reports whether an error is the leader's answer, and not a failure to ask it.
-func refused(err error) bool {
+// isLeaderRejection reports whether an error is a rejection from the leader, as opposed to a failure to reach the leader.
+func isLeaderRejection(err error) bool {
 	return errdefs.IsInvalidArgument(err) || errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err) || errdefs.IsInternal(err)
 }
 
-// run answers questions by asking the leader, until ctx ends.
-func (c *certificates) run(ctx context.Context, leader func(ctx context.Context, path string, in, out any) error) error {
+// run forwards the reverse proxy's certificate requests to the leader, until ctx is canceled.
+func (c *certificates) run(ctx context.Context, leader certificateSource) error {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	for {
@@ -138,14 +110,15 @@ func (c *certificates) run(ctx context.Context, leader func(ctx context.Context,
 				until, stop := context.WithCancel(q.ctx)
 				defer stop()
 				defer context.AfterFunc(ctx, stop)()
-				err := leader(until, pathCertificate, q.certificateQuestion, q.into)
-				for err != nil && !refused(err) && until.Err() == nil { // there may be no leader yet
+				a, err := leader(until, q.CertificateQuestion)
+				for err != nil && !isLeaderRejection(err) && until.Err() == nil { // Retry, because the cluster may not have a leader yet.
 					select {
 					case <-until.Done():
 					case <-time.After(leaderPause):
-						err = leader(until, pathCertificate, q.certificateQuestion, q.into)
+						a, err = leader(until, q.CertificateQuestion)
 					}
 				}
+				*q.into = a
 				q.answer <- err
 			})
 		}

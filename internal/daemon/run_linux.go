@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/ca"
-	"shoal/cluster/membership"
 	"shoal/internal/doctor/collect"
+	"shoal/internal/membership"
 	"shoal/task/stay"
 )
 
@@ -21,19 +21,20 @@ import (
 type member struct {
 	parts membership.Parts
 	*local
-	peers   *peers        // nil while locked
-	manager *manager      // nil on a worker, and while locked
-	facts   *collect.Node // nil while locked
-	renewer *ca.Renewer   // nil while locked
-	keeper  *stay.Keeper  // nil while locked
-	removed func() string // says what to do if the node was removed; nil while locked
+	peers   *peers        // nil while the manager is locked (autolock)
+	manager *manager      // nil on a worker, and while the manager is locked (autolock)
+	facts   *collect.Node // nil while the manager is locked (autolock)
+	renewer *ca.Renewer   // nil while the manager is locked (autolock)
+	keeper  *stay.Keeper  // nil while the manager is locked (autolock)
+	removed func() string // returns advice for the user if the node was removed from the cluster; nil while the manager is locked
+	guard   *cloneGuard   // nil while the manager is locked (autolock)
 	work    []func(context.Context) error
 }
 
 func (m *member) Parts() *membership.Parts { return &m.parts }
 
-// Listen opens the network driver's socket. It must come before anything slow, because
-// an engine that is starting waits for it.
+// Listen opens the network driver's socket. Call it before anything slow, because Docker Engine waits for
+// this socket while it starts.
 func (m *member) Listen() error {
 	if err := m.net.DropUntilConfigured(); err != nil {
 		m.log.Error("cannot set the default firewall rules; containers are unfiltered until the managers send the first state", zap.Error(err))
@@ -41,9 +42,9 @@ func (m *member) Listen() error {
 	return m.plugin.Listen()
 }
 
-// Run runs the member until ctx ends or a part fails.
+// Run runs the node's cluster components until ctx is canceled or a component fails.
 func (m *member) Run(ctx context.Context) (err error) {
-	// The driver stops last: containers that are starting meanwhile need it.
+	// The network driver stops last, because containers that start during the shutdown need it.
 	driver, stop := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
 	go func() { served <- m.plugin.Run(driver) }()
@@ -51,6 +52,14 @@ func (m *member) Run(ctx context.Context) (err error) {
 		stop()
 		err = errors.Join(err, <-served)
 	}()
+	if m.guard != nil {
+		return m.guard.run(ctx, m.runParts)
+	}
+	return m.runParts(ctx)
+}
+
+// runParts runs everything but the network driver.
+func (m *member) runParts(ctx context.Context) error {
 	if err := m.startUnderlay(ctx); err != nil {
 		return err
 	}
@@ -72,7 +81,7 @@ func (m *member) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// work returns the functions that run all the time, besides the driver.
+// work returns the long-running functions of the node's local components, except for the network driver.
 func (l *local) work() []func(context.Context) error {
 	work := []func(context.Context) error{l.worker.Run, l.nodenet.Run, l.net.Run, l.mesh.Run, l.nameServer.Run, l.usage.Record}
 	if l.mesh.networkless == "" {
@@ -89,7 +98,7 @@ func (l *local) online(yes bool) {
 	l.session.online(yes)
 }
 
-// mute sets whether this node sends another node's tasks no new connections.
+// mute stops or resumes sending new connections from this node to the tasks on another node.
 func (l *local) mute(nodeID string, yes bool) {
 	l.nameServer.Mute(nodeID, yes)
 	if err := l.mesh.Mute(context.Background(), nodeID, yes); err != nil {
@@ -97,7 +106,7 @@ func (l *local) mute(nodeID string, yes bool) {
 	}
 }
 
-// Clear removes everything of the cluster from this machine, after Run has ended.
+// Clear removes the cluster's containers, networks and other state from this machine. Call it after Run has returned.
 func (m *member) Clear(ctx context.Context) error {
 	var errs []error
 	// The engine calls the driver when it removes containers and networks.
@@ -108,11 +117,18 @@ func (m *member) Clear(ctx context.Context) error {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = m.plugin.Run(pctx) // failures cause an error of the engine below
+		_ = m.plugin.Run(pctx) // If the network driver fails, the Docker Engine call below returns an error.
 	}()
 	clusterID := m.parts.Record.Get().ClusterID
 	if err := m.engine.RemoveAll(ctx, clusterID); errdefs.IsUnavailable(err) {
-		errs = append(errs, fmt.Errorf("the engine does not answer: containers of this cluster remain on it; remove them with: docker rm -f $(docker ps -aq --filter label=com.shoal.cluster.id=%s): %w", clusterID, err))
+		errs = append(
+			errs,
+			fmt.Errorf(
+				"the engine does not answer: containers of this cluster remain on it; remove them with: docker rm -f $(docker ps -aq --filter label=com.shoal.cluster.id=%s): %w",
+				clusterID,
+				err,
+			),
+		)
 	} else if err != nil {
 		errs = append(errs, fmt.Errorf("remove the cluster's containers: %w", err))
 	}

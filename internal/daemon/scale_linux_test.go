@@ -24,24 +24,25 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/clusterapi"
 	"shoal/cluster/gossip"
-	"shoal/cluster/membership"
+	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/events"
+	"shoal/internal/membership"
 	"shoal/internal/metrics"
-	"shoal/internal/secret"
+	"shoal/service/clusterapi"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 )
 
-// TestScale measures what changes cost a leader, for "make bench-scale": the product's
-// manager with its raft log on disk, its TLS port and its sessions in this process, and
-// workers without engines in another.
+// TestScale measures the cost of cluster changes on the leader, for "make bench-scale". This process runs the
+// real manager with its raft log on disk, its TLS port and its sessions. A second process runs simulated
+// workers without container engines.
 func TestScale(t *testing.T) {
 	counts := os.Getenv("SHOAL_SCALE_NODES")
 	if counts == "" {
@@ -53,7 +54,7 @@ func TestScale(t *testing.T) {
 	}
 	scenarios := strings.Split(os.Getenv("SHOAL_SCALE_SCENARIOS"), ",")
 	go func() { _ = limitHeap(t.Context()) }()
-	costs := map[string][][2]float64{} // by scenario: nodes, milliseconds of processor time
+	costs := map[string][][2]float64{} // for each scenario, pairs of node count and CPU time in milliseconds
 	for _, n := range strings.Split(counts, ",") {
 		nodes, err := strconv.Atoi(n)
 		if err != nil {
@@ -97,32 +98,32 @@ type scaleBench struct {
 	root    *ca.Root
 	key     *seal.Key
 	addr    string
-	running atomic.Int64 // tasks
-	started atomic.Int64 // tasks, ever
+	running atomic.Int64 // number of running tasks
+	started atomic.Int64 // total number of tasks started so far
 	leader  *scaleLeader
 	cmd     *exec.Cmd
 	in      io.WriteCloser
 	out     *json.Decoder
 	ids     []string
 	large   string // ID of the large service
-	image   string // of new services
-	live    uint64 // the most that was in use after a garbage collection, in bytes
-	publish bool   // services publish a port
+	image   string // image used for new services
+	live    uint64 // peak live heap after a garbage collection, in bytes
+	publish bool   // whether the benchmark's services publish a port
 	ports   uint32
-	idle    float64 // processor seconds a second
+	idle    float64 // CPU seconds per second that the idle leader uses
 }
 
-// scaleLeader is the manager's process, from its start to its end.
+// scaleLeader represents one run of the benchmark's manager, from start to stop.
 type scaleLeader struct {
 	*manager
 	stop func()
-	// again ends the manager's leadership; it leads again at once, with the state in
-	// memory, as another manager would.
+	// again is a channel that ends the manager's leadership. The manager immediately becomes leader again
+	// with the state in memory, which simulates a takeover by another manager.
 	again chan struct{}
 }
 
-// scaleImageName has a digest, which clients add if a registry has the image. For an image that
-// none has, as in the scenario "local", the leader asks all nodes.
+// scaleImageName is an image reference with a digest, which clients add if the image is in a registry. For an
+// image that is in no registry, as in the "local" scenario, the leader queries all nodes.
 var scaleImageName = "registry.example/web:1.2.3@sha256:" + strings.Repeat("0123456789abcdef", 4)
 
 func newScaleBench(t *testing.T, nodes, per int) *scaleBench {
@@ -164,7 +165,7 @@ func (b *scaleBench) put(objects ...api.Object) {
 	(&ship{manager: b.leader.manager}).put(b.t, b.t.Context(), objects...)
 }
 
-// start starts the manager, and returns when it leads.
+// start starts the manager and waits until it is the leader.
 func (b *scaleBench) start(how cluster.Start) {
 	p := &peers{managers: rpc.NewManagers(nil), hosts: gossip.New(gossip.Config{NodeID: "m1", ClusterID: "c1"}), store: store.New()}
 	resolve := func(string) (string, error) { return b.addr, nil }
@@ -192,7 +193,7 @@ func (b *scaleBench) start(how cluster.Start) {
 		}
 	})
 	work.Go(func() {
-		_ = rpc.Serve(ctx, p.node.Port, l.rules, l.endpoints(nil, nil, nil, nil, nil, nil), zap.NewNop())
+		_ = rpc.Serve(ctx, p.node.Port, l.rules, l.endpoints(unusedWorkerEndpoints(), nil, nil), zap.NewNop())
 	})
 	work.Go(func() {
 		_ = p.node.Raft.RunAsLeader(ctx, func(ctx context.Context) error {
@@ -205,7 +206,10 @@ func (b *scaleBench) start(how cluster.Start) {
 					}
 					end()
 				}()
-				_ = l.Serve(term, l.sessions.Run, l.service.Run, func(ctx context.Context) error { return fileapi.CollectFiles(ctx, l.control) })
+				_ = l.Serve(term,
+					reconcile.Job{Name: "node sessions", Run: l.sessions.Run},
+					reconcile.Job{Name: "orchestrator", Run: l.service.Run},
+					reconcile.Job{Name: "old secrets and configs", Run: func(ctx context.Context) error { return fileapi.CollectFiles(ctx, l.control) }})
 				end()
 			}
 			return ctx.Err()
@@ -249,7 +253,7 @@ func (b *scaleBench) end() {
 	b.leader.stop()
 }
 
-// workers sends a command to the workers.
+// workers sends a command to the process that simulates the workers, and returns that process's counters.
 func (b *scaleBench) workers(c scaleCommand) (n scaleCounts) {
 	b.t.Helper()
 	if err := json.NewEncoder(b.in).Encode(c); err != nil {
@@ -279,17 +283,18 @@ func processorTime() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// scaleRepeats is how often small changes are made. Their mean counts: heartbeats come in bursts,
-// which only some of the changes meet.
+// scaleRepeats is the number of times that the benchmark repeats a small change. The mean is reported,
+// because heartbeats arrive in bursts that coincide with only some of the changes.
 const scaleRepeats = 20
 
-// measure runs a scenario, prints its line, and returns the leader's processor time in
-// milliseconds, without what it takes when idle.
+// measure runs a benchmark scenario and prints its result line. It returns the leader's CPU time in
+// milliseconds, minus the idle CPU usage.
 func (b *scaleBench) measure(name string) float64 {
 	b.t.Helper()
 	type cost struct{ cpu, wall, bytes float64 }
 	var all []cost
-	// What can wait comes with a heartbeat, and counts. With repeated changes, it counts for a later one.
+	// The leader sends non-urgent updates with a later heartbeat, so wait long enough to include their cost.
+	// If the change is repeated, that cost is counted in a later repetition.
 	quiet := usualBeat*time.Duration(2+min(b.nodes/400, 3)) + 100*time.Millisecond
 	if slices.Contains([]string{"one", "local", "record", "crash"}, name) {
 		quiet = 250 * time.Millisecond
@@ -383,7 +388,7 @@ func (b *scaleBench) measure(name string) float64 {
 	return mean.cpu
 }
 
-// watchHeap notes the most that is in use until stop, and writes what it is.
+// watchHeap records the peak live heap size and writes a heap profile of the peak, until stop is called.
 func (b *scaleBench) watchHeap(name string) (stop func()) {
 	done := make(chan struct{})
 	var work sync.WaitGroup
@@ -398,7 +403,8 @@ func (b *scaleBench) watchHeap(name string) (stop func()) {
 			case <-tick.C:
 			}
 			rtmetrics.Read(live)
-			if b.live = max(b.live, live[0].Value.Uint64()); b.live > written+written/20 {
+			b.live = max(b.live, live[0].Value.Uint64())
+			if b.live > written+written/20 {
 				written = b.live
 				heapProfile("leader", name+"-peak")
 			}
@@ -407,7 +413,7 @@ func (b *scaleBench) watchHeap(name string) (stop func()) {
 	return func() { close(done); work.Wait() }
 }
 
-// peakMemory returns the most memory that this process ever had resident.
+// peakMemory returns the peak resident memory of this process in bytes.
 func peakMemory() int64 {
 	var r unix.Rusage
 	_ = unix.Getrusage(unix.RUSAGE_SELF, &r)
@@ -456,7 +462,7 @@ func (b *scaleBench) victim() string {
 	return ""
 }
 
-// update replaces all tasks of the large service, a tenth at a time.
+// update replaces all tasks of the benchmark's large service, 10% of the tasks at a time.
 func (b *scaleBench) update() {
 	b.t.Helper()
 	s, _ := b.leader.store.View().Services.Get(b.large)

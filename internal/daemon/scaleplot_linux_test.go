@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// plot draws processor time over nodes as an SVG with logarithmic axes, a line for each
-// scenario.
+// plot draws CPU time against the number of nodes as an SVG chart with logarithmic axes and one line per scenario.
 func plot(order []string, costs map[string][][2]float64) string {
 	const width, height, left, right, top, bottom = 720.0, 420.0, 70.0, 90.0, 30.0, 50.0
 	colors := []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#56b4e9", "#e69f00", "#000000", "#999999", "#8c564b", "#9467bd"}
@@ -53,7 +52,7 @@ func plot(order []string, costs map[string][][2]float64) string {
 		for _, p := range costs[name] {
 			line = append(line, fmt.Sprintf("%.1f,%.1f", x(p[0]), y(p[1])))
 		}
-		free = max(free+13, y(last(costs[name]))+4) // labels do not cover each other
+		free = max(free+13, y(last(costs[name]))+4) // Keep the labels from overlapping.
 		fmt.Fprintf(&b, `<polyline points="%s" fill="none" stroke="%s" stroke-width="2"/><text x="%.1f" y="%.1f" fill="%s">%s</text>`+"\n",
 			strings.Join(line, " "), color, width-right+8, free, color, html.EscapeString(name))
 	}

@@ -10,15 +10,15 @@ import (
 	"shoal/cluster/ca"
 )
 
-// The scenario "record" measures the least that a change costs which all nodes need: the leader encrypts one
-// record for each of them, and writes it. The connections are the benchmark's own.
+// The "record" scenario measures the minimum cost of a change that must reach all nodes: the leader encrypts
+// and writes one TLS record per node. The scenario uses separate connections that the benchmark opens.
 
 const (
 	recordProtocol = "record"
-	recordSize     = 600 // what one more published service takes
+	recordSize     = 600 // bytes needed to announce one additional published service
 )
 
-// connectRecords opens a connection to the workers' process for each node.
+// connectRecords opens one connection per node to the process that simulates the workers.
 func (b *scaleBench) connectRecords() (all []net.Conn) {
 	b.t.Helper()
 	config := issue(b.t, b.root, "m1", ca.RoleManager, time.Now()).ServerConfig(recordProtocol)
@@ -59,7 +59,8 @@ func (b *scaleBench) sendRecords(to []net.Conn) {
 	}
 }
 
-// readRecords connects the workers' process to the leader's, and reads until that ends.
+// readRecords opens connections from the workers' process to the leader's process, and discards what it reads
+// until the connections close.
 func readRecords(addr string, connections int) error {
 	for range connections {
 		conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{recordProtocol}})

@@ -13,35 +13,37 @@ import (
 	"sync"
 )
 
-// A worker tells the next leader what it has of what several nodes need, as nodes do: see
-// digest.go in package session. Most workers are sent the same frames, which are decoded once.
+// Like a real node, a simulated worker sends a new leader a digest of the shared cluster state that the
+// worker already has; see digest.go in package session. Most workers receive identical frames, so each frame
+// is decoded only once.
 
-// scaleHas is what the leader has sent to a worker of that.
+// scaleHas tracks the shared cluster state that the leader has sent to a simulated worker.
 type scaleHas struct {
 	mu    sync.Mutex
-	all   map[string]*scaleSum // by kind and ID
-	begun bool                 // this session has sent something
+	all   map[string]*scaleSum // hash of each object, by kind and ID
+	begun bool                 // whether the leader has sent anything in this session
 	sum   scaleSum
 }
 
-// scaleSum is the hash of a frame, or the sum of several.
+// scaleSum is the hash of a session frame, or the sum of several such hashes.
 type scaleSum [4]uint64
 
-// scaleChange is what a frame says of one object.
+// scaleChange is the change to one object that a session frame describes.
 type scaleChange struct {
 	key             string
-	is              *scaleSum // nil: it is gone
-	welcome, resume bool      // instead of an object
+	is              *scaleSum // new hash of the object; nil if the object was removed
+	welcome, resume bool      // set if the frame is a welcome or resume message instead of an object change
 }
 
-// scaleFrames are the latest decoded frames, by hash.
+// scaleFrames caches recently decoded session frames by their hash.
 type scaleFrames struct {
 	mu   sync.Mutex
 	seed maphash.Seed
 	all  map[uint64][]scaleChange
 }
 
-// maxScaleFrames bounds the memory of the workers' process.
+// maxScaleFrames is the maximum number of cached frames. It limits the memory use of the process that
+// simulates the workers.
 const maxScaleFrames = 10_000
 
 func (f *scaleFrames) changes(line []byte) ([]scaleChange, error) {
@@ -59,7 +61,7 @@ func (f *scaleFrames) changes(line []byte) ([]scaleChange, error) {
 	return changes, err
 }
 
-// scaleItem has what identifies an object in a frame.
+// scaleItem holds the fields that identify an object in a session frame.
 type scaleItem struct {
 	NodeID, TaskID, ServiceID string
 	Backend                   struct{ TaskID string }
@@ -163,12 +165,14 @@ func (h *scaleHas) set(key string, is *scaleSum) {
 			h.sum[i] += is[i]
 		}
 	}
-	if h.all[key] = is; is == nil {
+	h.all[key] = is
+	if is == nil {
 		delete(h.all, key)
 	}
 }
 
-// digest returns nil before anything was sent.
+// digest returns the hash sum of the shared state that the worker has received, or nil if the worker has
+// received nothing yet.
 func (h *scaleHas) digest() *scaleSum {
 	h.mu.Lock()
 	defer h.mu.Unlock()

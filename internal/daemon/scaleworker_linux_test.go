@@ -25,13 +25,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/session"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// scaleWorkersEnv makes the test binary the process of TestScale's workers.
+// scaleWorkersEnv is the environment variable that makes the test binary run the simulated workers of
+// TestScale instead of the tests.
 const scaleWorkersEnv = "SHOAL_SCALE_WORKERS"
 
 func TestMain(m *testing.M) {
@@ -44,30 +45,32 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// scaleSpec is the first line that the workers' process reads.
+// scaleSpec is the configuration of the process that simulates the workers. It is the first line of that
+// process's input.
 type scaleSpec struct {
 	Addr, ManagerID string
 	RootCert, Key   []byte
 	IDs             []string
 }
 
-// scaleCommand is each further line. The process answers each with its counts.
+// scaleCommand is a command for the process that simulates the workers. Every input line after the first is
+// one command, and the process replies to each with its counters.
 type scaleCommand struct {
-	Start   int           // how many workers run from now on
-	Fail    string        // a task that ends with an error
-	Kill    []string      // workers that are gone for good
-	Quiet   time.Duration // answer when nothing was received for so long
-	Profile string        // the scenario that begins, for its profile
-	Records string        // where to open as many connections as there are workers; see readRecords
+	Start   int           // number of workers that should run from now on
+	Fail    string        // ID of a task that should fail
+	Kill    []string      // IDs of workers to stop permanently
+	Quiet   time.Duration // reply only after no frame was received for this long
+	Profile string        // name of the scenario that is starting, used to name its CPU profile
+	Records string        // address to which one connection per worker is opened; see readRecords
 }
 
-// scaleCounts are of all workers since the start.
+// scaleCounts holds counters summed over all simulated workers since the process started.
 type scaleCounts struct {
-	Bytes    int64 // received
-	Frames   int64 // received, without heartbeats
-	Sessions int64 // begun
+	Bytes    int64 // bytes received
+	Frames   int64 // frames received, excluding heartbeats
+	Sessions int64 // sessions started
 	Open     int64
-	// Quiet is when the last frame came.
+	// Quiet is the time when the last frame was received.
 	Quiet time.Time
 }
 
@@ -76,15 +79,15 @@ type scaleWorkers struct {
 	counts   struct{ bytes, frames, sessions, open, last atomic.Int64 }
 	mu       sync.Mutex
 	workers  map[string]*scaleWorker
-	tasks    map[string]*scaleWorker // by task
+	tasks    map[string]*scaleWorker // the worker that runs each task, by task ID
 	stopping context.Context
 	frames   scaleFrames
-	first    *scaleHas // of the first worker
+	first    *scaleHas // shared state that the first worker has received
 }
 
-// scaleWorker speaks the protocol of a node's session, and reports each task as its
-// state is wanted. It parses only what concerns the node itself: thousands of them share
-// a machine with the leader that is measured.
+// scaleWorker is a simulated worker that speaks the node session protocol and reports every task as having
+// reached its desired state. It parses only the frames about its own node, because thousands of simulated
+// workers share a machine with the leader that is being measured.
 type scaleWorker struct {
 	all    *scaleWorkers
 	id     string
@@ -92,12 +95,12 @@ type scaleWorker struct {
 	cancel context.CancelFunc
 	out    chan any
 	has    *scaleHas
-	reads  bool // what it has; others have the same
+	reads  bool // whether this worker tracks the shared state it receives; other workers assume that they have the same state
 }
 
-// maxScaleReaders is how many workers there may be for each to remember what it was sent. More
-// would need too much memory, and take what the first has for theirs: true as long as no large
-// service publishes a port.
+// maxScaleReaders is the maximum number of simulated workers for which each worker tracks the state it has
+// received. With more workers that would need too much memory, so all workers use the first worker's state.
+// That is correct as long as no large service publishes a port.
 const maxScaleReaders = 2000
 
 func runScaleWorkers(in io.Reader, out io.Writer) error {
@@ -155,8 +158,7 @@ func runScaleWorkers(in io.Reader, out io.Writer) error {
 	}
 }
 
-// profile writes where this process spends its time until stop, if SHOAL_SCALE_PROFILE
-// names a directory.
+// profile records a CPU profile of this process until stop is called, if SHOAL_SCALE_PROFILE names a directory.
 func profile(who, scenario string) (stop func()) {
 	dir := os.Getenv("SHOAL_SCALE_PROFILE")
 	if dir == "" {
@@ -175,7 +177,7 @@ func profile(who, scenario string) (stop func()) {
 	}
 }
 
-// heapProfile writes what this process has in memory, like profile.
+// heapProfile writes a heap profile of this process, if SHOAL_SCALE_PROFILE names a directory.
 func heapProfile(who, scenario string) {
 	dir := os.Getenv("SHOAL_SCALE_PROFILE")
 	if dir == "" {
@@ -206,7 +208,8 @@ func (w *scaleWorkers) start(root *ca.Root, number int) error {
 	}
 	ctx, cancel := context.WithCancel(w.stopping)
 	n := &scaleWorker{all: w, id: id, number: number, cancel: cancel, out: make(chan any, 4096), reads: number == 0 || len(w.spec.IDs) <= maxScaleReaders}
-	if n.has = w.first; n.reads {
+	n.has = w.first
+	if n.reads {
 		n.has = &scaleHas{}
 	}
 	if number == 0 {
@@ -225,7 +228,7 @@ func (w *scaleWorkers) start(root *ca.Root, number int) error {
 	return nil
 }
 
-// scaleConn counts what a worker receives.
+// scaleConn is a connection that counts the bytes that a simulated worker receives.
 type scaleConn struct {
 	net.Conn
 	n *atomic.Int64
@@ -237,11 +240,11 @@ func (c scaleConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// session runs one session until it ends. It reports whether it began.
+// session runs one session with the leader until the session ends. It reports whether the session was established.
 func (n *scaleWorker) session(ctx context.Context, config *tls.Config) (began bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// The port limits connections of one address.
+	// The cluster port limits the connections per source IP address, so each worker uses its own loopback address.
 	own := net.IPv4(127, byte(1+n.number/62500), byte(n.number/250%250), byte(1+n.number%250))
 	raw, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: own}}).DialContext(ctx, "tcp", n.all.spec.Addr)
 	if err != nil {
@@ -274,12 +277,12 @@ func (n *scaleWorker) session(ctx context.Context, config *tls.Config) (began bo
 	return true
 }
 
-// beats is how often the leader wants heartbeats; 0 is as usual.
+// beats is the heartbeat interval that the leader requests. 0 means the default interval.
 type beats time.Duration
 
 const usualBeat = 500 * time.Millisecond
 
-// answers are sent together, as nodes do.
+// answers is a batch of replies to the leader. Like a real node, the simulated worker sends them together.
 type answers []any
 
 func (n *scaleWorker) write(ctx context.Context, w io.Writer, own net.IP, has *scaleSum) {
@@ -325,10 +328,10 @@ func (n *scaleWorker) report(task string, state swarm.TaskState) {
 	n.out <- map[string]any{"Report": r}
 }
 
-// scaleImage is what all workers have under any name.
+// scaleImage is the image that every simulated worker reports for any image name.
 var scaleImage = api.NodeImage{ID: "sha256:" + strings.Repeat("0123456789abcdef", 4), Created: time.Unix(1e9, 0), Tagged: time.Unix(1e9, 0), Platform: "linux/amd64", Ports: []uint16{80}}
 
-// scaleFrame has the fields of a leader's frame that a worker acts on.
+// scaleFrame holds the fields of a frame from the leader that a simulated worker acts on.
 type scaleFrame struct {
 	Task *struct {
 		Task struct {
@@ -349,7 +352,8 @@ type scaleFrame struct {
 
 var beatFrame = []byte(`{"Beat"`)
 
-// line returns the next frame, or nothing if it is long: no worker acts on such.
+// line returns the next frame from the leader. It may return an empty result for a long frame, because
+// simulated workers do not act on long frames.
 func (n *scaleWorker) line(from *bufio.Reader) (line []byte, err error) {
 	if n.reads {
 		if line, err = from.ReadBytes('\n'); err != nil || bytes.HasPrefix(line, beatFrame) {
@@ -401,7 +405,7 @@ func (n *scaleWorker) read(lines *bufio.Reader) {
 		case f.Heartbeat > 0:
 			n.out <- beats(f.Interval)
 		case f.Call != nil:
-			a := map[string]any{"ID": f.Call.ID, "Value": nil} // no process holds a port
+			a := map[string]any{"ID": f.Call.ID, "Value": nil} // A nil value tells the leader that no process is using a port.
 			if f.Call.Method == "image" {
 				a["Value"] = scaleImage
 			}

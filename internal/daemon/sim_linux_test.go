@@ -24,29 +24,28 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"shoal/cluster"
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/api"
 	"shoal/cluster/gossip"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 	"shoal/internal/test/sim"
+	"shoal/service/clusterapi"
 )
 
-// Environment variables of the simulations. simSeedEnv runs only one seed, simRunsEnv
-// times. A seed determines the clients, the faults and the network, but not the order
-// in which Go runs simultaneous events.
+// Environment variables for the simulation tests. simSeedEnv selects a single seed, and simRunsEnv sets how
+// often that seed runs. A seed determines the behavior of the clients, the faults and the network, but not
+// the order in which Go schedules simultaneous events.
 const (
 	simSeedEnv = "SHOAL_SIM_SEED"
 	simRunsEnv = "SHOAL_SIM_RUNS"
 )
 
-// simEnough is how many failures end the test.
+// simEnough is the number of failed simulation runs after which the test stops.
 const simEnough = 10
 
-// TestLinearizable runs clients against all managers of a cluster, while managers are
-// killed, partitioned, paused, or transfer leadership. A single order of events must
-// explain all answers.
+// TestLinearizable runs clients against all managers of a cluster while managers are killed, partitioned or
+// paused, or transfer leadership. All responses must be consistent with a single order of operations.
 func TestLinearizable(t *testing.T) {
 	var all simTotals
 	runs := seeds(t, 200, 20, func(t *testing.T, seed uint64, dir string) { runSim(t, seed, dir, &all) })
@@ -54,8 +53,8 @@ func TestLinearizable(t *testing.T) {
 	all.check(t, runs)
 }
 
-// seeds runs a simulation with many seeds, or as set in the environment, and returns
-// their number.
+// seeds runs a simulation once for each of many seeds, or as the environment variables specify. It returns
+// the number of runs.
 func seeds(t *testing.T, runs, short int, run func(t *testing.T, seed uint64, dir string)) int {
 	if raceDetector {
 		t.Skip("synctest and the race detector do not go together before Go 1.27")
@@ -89,7 +88,7 @@ func seeds(t *testing.T, runs, short int, run func(t *testing.T, seed uint64, di
 		}
 		ok := t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			dir := simTemp(t)
-			// raft draws its timeouts from the global source.
+			// The raft library takes its random timeouts from the global random source.
 			//lint:ignore SA1019 there is no other way to the global source
 			mathrand.Seed(int64(seed))
 			synctest.Test(t, func(t *testing.T) { run(t, seed, dir) })
@@ -107,7 +106,7 @@ func seeds(t *testing.T, runs, short int, run func(t *testing.T, seed uint64, di
 	return runs
 }
 
-// simTotals adds up the runs, to verify that they contain enough events.
+// simTotals sums the statistics of all simulation runs, to verify that the runs covered enough events.
 type simTotals struct {
 	runs, terms, woken, sent, lost, repeated int
 	outcomes                                 map[sim.Outcome]int
@@ -126,7 +125,7 @@ func (s *simTotals) String() string {
 	return b.String()
 }
 
-// check expects every kind of outcome and fault in a complete set of runs.
+// check verifies that every kind of operation outcome and fault occurred in a full set of simulation runs.
 func (s *simTotals) check(t *testing.T, runs int) {
 	if runs < 20 || t.Failed() {
 		return
@@ -146,12 +145,12 @@ func (s *simTotals) check(t *testing.T, runs int) {
 	}
 }
 
-// simWorld is one run.
+// simWorld holds the state of one simulation run.
 type simWorld struct {
 	t       *testing.T
 	seed    uint64
 	dir     string
-	rng     *rand.Rand // for the faults
+	rng     *rand.Rand // random source for choosing faults
 	net     *sim.Network
 	history *sim.History
 	hosts   map[string]*simHost
@@ -159,12 +158,12 @@ type simWorld struct {
 	names   []string
 	workers []*simWorker
 	holders *simHolders     // nil unless an exclusive service is tested
-	over    context.Context // ends with the run
-	rest    sync.WaitGroup  // everything that must end before the run does
-	// returning counts killed or paused managers that will come back.
+	over    context.Context // canceled when the simulation run ends
+	rest    sync.WaitGroup  // goroutines that must finish before the simulation run ends
+	// returning counts the killed or paused managers that have yet to be restarted or resumed.
 	returning sync.WaitGroup
 	terms     atomic.Int64
-	woken     atomic.Int64 // leaders that were paused
+	woken     atomic.Int64 // number of times that a leader was paused
 	begin     time.Time
 	story     []string
 	said      said
@@ -203,7 +202,7 @@ func runSim(t *testing.T, seed uint64, dir string, all *simTotals) {
 	w.add(all)
 }
 
-// found creates a cluster of managers.
+// found bootstraps a simulated cluster of n managers.
 func (w *simWorld) found(n int) {
 	for i := range n {
 		id := fmt.Sprint("n", i+1)
@@ -254,7 +253,7 @@ func (w *simWorld) found(n int) {
 	}
 }
 
-// heal ends all faults.
+// heal ends all injected faults.
 func (w *simWorld) heal() {
 	w.returning.Wait()
 	w.net.Mend()
@@ -262,8 +261,8 @@ func (w *simWorld) heal() {
 	w.tell("healed")
 }
 
-// settle reads everything once more, which shows whether all acknowledged writes are
-// there, and waits until the states of all managers are identical, byte for byte.
+// settle reads every service again to verify that no acknowledged write was lost. It then waits until the
+// states of all managers are identical, byte for byte.
 func (w *simWorld) settle() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -331,25 +330,26 @@ func (w *simWorld) judge() {
 	w.t.Log("what raft said last:\n" + w.said.tail())
 }
 
-// since formats a time relative to the start of the run.
+// since formats a log timestamp relative to the start of the simulation run.
 func (w *simWorld) since(at time.Time, enc zapcore.PrimitiveArrayEncoder) {
 	enc.AppendString(fmt.Sprintf("%7.3f", at.Sub(w.begin).Seconds()))
 }
 
-// said keeps the last lines of the logs.
+// said is a buffer that keeps the most recent log lines.
 type said struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-// saidLines is how many lines are kept: enough to show why a run failed.
+// saidLines is the number of log lines to keep. It is enough to show why a simulation run failed.
 const saidLines = 300
 
 // Write implements io.Writer.
 func (s *said) Write(line []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lines = append(s.lines, string(line)); len(s.lines) > 2*saidLines {
+	s.lines = append(s.lines, string(line))
+	if len(s.lines) > 2*saidLines {
 		s.lines = append(s.lines[:0], s.lines[saidLines:]...)
 	}
 	return len(line), nil
@@ -361,7 +361,7 @@ func (s *said) tail() string {
 	return strings.Join(s.lines[max(0, len(s.lines)-saidLines):], "")
 }
 
-// end stops everything that runs.
+// end stops all managers and other goroutines of the simulation.
 func (w *simWorld) end() {
 	for _, h := range w.order {
 		if l := h.alive(); l != nil {

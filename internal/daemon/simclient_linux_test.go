@@ -19,14 +19,14 @@ import (
 // simLabel is the service label that holds the value that clients write.
 const simLabel = "value"
 
-// simClient sends one request after the other, to any manager.
+// simClient is a simulated API client that sends requests one at a time, each to a random manager.
 type simClient struct {
 	w    *simWorld
 	n    int
-	only bool // it only reads
+	only bool // the client only sends read requests
 	rng  *rand.Rand
 	next int
-	seen map[string]sim.Answer // last result read
+	seen map[string]sim.Answer // last result that the client read, by service name
 }
 
 func (c *simClient) run(ctx context.Context) {
@@ -36,7 +36,7 @@ func (c *simClient) run(ctx context.Context) {
 		what := c.rng.IntN(100)
 		l := h.alive()
 		if l == nil {
-			continue // connection refused
+			continue // The manager is down, so the connection would be refused.
 		}
 		switch seen, ok := c.seen[name]; {
 		case what < 30, c.only && what < 80:
@@ -58,10 +58,10 @@ func (c *simClient) value() string {
 	return fmt.Sprintf("%d-%d", c.n, c.next)
 }
 
-// simPatience is how long a client waits for an answer.
+// simPatience is the timeout for a simulated client's request.
 const simPatience = 2 * time.Second
 
-// do sends a request to one manager. ok is false if no answer arrived.
+// do sends a request to one manager. The boolean result is false if no response arrived.
 func (c *simClient) do(ctx context.Context, l *simLife, method, path string, body any) (*httptest.ResponseRecorder, bool) {
 	ctx, cancel := context.WithTimeout(ctx, simPatience)
 	defer cancel()
@@ -94,7 +94,7 @@ func (c *simClient) do(ctx context.Context, l *simLife, method, path string, bod
 	return nil, false
 }
 
-// outcome interprets an answer of the API.
+// outcome classifies an API response as one of the outcomes that the simulation records.
 func (c *simClient) outcome(w *httptest.ResponseRecorder) sim.Outcome {
 	var e struct{ Message string }
 	if w.Code < 300 {
@@ -125,7 +125,8 @@ func (c *simClient) get(ctx context.Context, l *simLife, name string) bool {
 	end := c.w.history.Begin(c.n, l.h.id, sim.Call{Kind: sim.Get, Name: name})
 	a := sim.Answer{}
 	if w, ok := c.do(ctx, l, http.MethodGet, "/services/"+name, nil); ok {
-		if a.Outcome = c.outcome(w); a.Outcome == sim.Done {
+		a.Outcome = c.outcome(w)
+		if a.Outcome == sim.Done {
 			var s swarm.Service
 			c.decode(w, &s)
 			a = simRead(s)

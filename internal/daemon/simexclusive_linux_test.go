@@ -11,15 +11,15 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/test/sim"
 	"shoal/service/serviceapi"
 )
 
-// TestExclusive runs an exclusive service while managers and nodes are partitioned, paused and
-// killed, their clocks are wrong, and an operator changes the service. No two of its containers
-// may ever run at the same time, and one must run in the end.
+// TestExclusive runs an exclusive service while managers and nodes are partitioned, paused and killed, their
+// clocks are skewed, and an operator changes the service. Two containers of the service must never run at the
+// same time, and one container must be running at the end.
 func TestExclusive(t *testing.T) {
 	const seedsToRun, wanted = 44, 1000
 	all := map[string]int{}
@@ -50,8 +50,8 @@ func TestExclusive(t *testing.T) {
 	}
 }
 
-// TestNotExclusive shows that TestExclusive would notice: without the label, the same faults
-// lead to two containers.
+// TestNotExclusive verifies that TestExclusive can detect a violation. Without the label that makes the
+// service exclusive, the same faults cause two containers to run at the same time.
 func TestNotExclusive(t *testing.T) {
 	found := 0
 	runs := seeds(t, 4, 4, func(t *testing.T, seed uint64, dir string) {
@@ -65,8 +65,8 @@ func TestNotExclusive(t *testing.T) {
 	}
 }
 
-// TestRenewalNeedsQuorum: a leader renews nothing from the moment that it is cut off, although it
-// takes itself for the leader a little longer.
+// TestRenewalNeedsQuorum checks that a leader stops renewing leases as soon as it is partitioned from the
+// other managers, even though it briefly still considers itself the leader.
 func TestRenewalNeedsQuorum(t *testing.T) {
 	seeds(t, 1, 1, func(t *testing.T, seed uint64, dir string) {
 		w, end := exclusiveWorld(t, seed, dir)
@@ -86,7 +86,8 @@ func TestRenewalNeedsQuorum(t *testing.T) {
 	})
 }
 
-// exclusiveWorld returns three managers and three workers that keep leases.
+// exclusiveWorld returns a simulated cluster of three managers and three workers that support leases for
+// exclusive tasks.
 func exclusiveWorld(t *testing.T, seed uint64, dir string) (_ *simWorld, end func()) {
 	over, stop := context.WithCancel(context.Background())
 	w := &simWorld{
@@ -116,7 +117,7 @@ func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map
 	ctx, cancel := context.WithCancel(w.over)
 	var owner sync.WaitGroup
 	owner.Go(func() { o.run(ctx) })
-	// A replacement takes seconds: after each burst of faults, there must be time for one.
+	// Replacing a task takes several seconds, so leave time for a replacement after each burst of faults.
 	for range 22 {
 		w.trouble(2*time.Second, exclusiveFaults)
 		_ = w.sleep(w.over, time.Duration(w.rng.Int64N(int64(6*time.Second))))
@@ -139,18 +140,19 @@ func runExclusive(t *testing.T, seed uint64, dir string, exclusive bool, all map
 	return w
 }
 
-// simHolders is the history of a lock that each container takes for as long as it runs.
+// simHolders records when each container of the exclusive service ran, as if each container held a lock while
+// running.
 type simHolders struct {
 	begin time.Time
 
 	mu    sync.Mutex
-	spans []simSpan // in the order of their starts
+	spans []simSpan // periods during which containers ran, ordered by start time
 }
 
 type simSpan struct {
 	task     string
 	on       *simWorker
-	from, to time.Duration // to is 0 while it runs
+	from, to time.Duration // start and end of the period; to is 0 while the container is running
 }
 
 func (h *simHolders) record(on *simWorker, task string, running bool) {
@@ -167,7 +169,7 @@ func (h *simHolders) record(on *simWorker, task string, running bool) {
 	}
 }
 
-// overlap describes two containers that ran at the same time; "" if there were none.
+// overlap describes two containers that ran at the same time. It returns "" if no containers overlapped.
 func (h *simHolders) overlap() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -179,7 +181,7 @@ func (h *simHolders) overlap() string {
 	return ""
 }
 
-// last returns the node on which a container started last; nil before the first.
+// last returns the node on which a container was started most recently, or nil if no container has started yet.
 func (h *simHolders) last() *simWorker {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -189,7 +191,8 @@ func (h *simHolders) last() *simWorker {
 	return h.spans[len(h.spans)-1].on
 }
 
-// simOwner changes the service and its nodes. Most of its requests fail, or have an unknown outcome.
+// simOwner is a simulated operator who changes the exclusive service and its nodes. Most of the operator's
+// requests fail or have an unknown outcome.
 type simOwner struct {
 	w         *simWorld
 	rng       *rand.Rand
@@ -214,7 +217,7 @@ func (o *simOwner) spec() swarm.ServiceSpec {
 	return s
 }
 
-// change makes one request of a kind; one that is not listed only makes sure that the service exists.
+// change sends one request of the given kind. For an unknown kind, change only ensures that the service exists.
 func (o *simOwner) change(ctx context.Context, kind int) {
 	l := o.w.leader().alive()
 	if l == nil {
@@ -241,7 +244,8 @@ func (o *simOwner) change(ctx context.Context, kind int) {
 	}
 }
 
-// drain makes all nodes but one active; those that were removed join again.
+// drain drains the given worker and makes all other workers active. Workers that were removed from the
+// cluster are added again.
 func (o *simOwner) drain(ctx context.Context, l *simLife, drained *simWorker) error {
 	return l.m.store.Update(ctx, func(tx *store.Tx) error {
 		for _, n := range o.w.workers {
@@ -261,7 +265,7 @@ func (o *simOwner) drain(ctx context.Context, l *simLife, drained *simWorker) er
 	})
 }
 
-// removeNode does what "node rm --force" does, unless a node is missing already.
+// removeNode removes a node as "node rm --force" does, unless another node has already been removed.
 func (o *simOwner) removeNode(ctx context.Context, l *simLife, n *simWorker) error {
 	if n == nil || l.m.store.View().Nodes.Len() < len(o.w.order)+len(o.w.workers) {
 		return o.drain(ctx, l, nil)
@@ -269,7 +273,8 @@ func (o *simOwner) removeNode(ctx context.Context, l *simLife, n *simWorker) err
 	return l.m.store.Update(ctx, func(tx *store.Tx) error { return tx.Delete(api.KindNode, n.id) })
 }
 
-// recovers reports whether the service's task comes to run, both for the managers and on its node.
+// recovers waits for the service's task to run. It reports whether the task ends up running both in the
+// managers' state and on its node.
 func (o *simOwner) recovers() bool {
 	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); _ = o.w.sleep(o.w.over, time.Second) {
 		l := o.w.leader().alive()

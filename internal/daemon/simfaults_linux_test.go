@@ -7,15 +7,15 @@ import (
 	"shoal/cluster"
 )
 
-// simFault is a fault with its relative frequency. do returns what it did, "" if it
-// could do nothing.
+// simFault is a fault that a simulation can inject, with its relative frequency. do injects the fault and
+// returns a description, or "" if the fault could not be injected.
 type simFault struct {
 	name   string
 	weight int
 	do     func(w *simWorld) string
 }
 
-// simFaults are the faults of managers.
+// simFaults lists the faults that the simulations inject into managers.
 var simFaults = []simFault{
 	{"kill the leader", 10, func(w *simWorld) string { return w.killOne(w.leader()) }},
 	{"kill any", 5, func(w *simWorld) string { return w.killOne(w.any()) }},
@@ -35,7 +35,7 @@ var simFaults = []simFault{
 	{"clock jump", 5, (*simWorld).clock},
 }
 
-// trouble causes faults for a time.
+// trouble injects random faults for the duration d.
 func (w *simWorld) trouble(d time.Duration, faults []simFault) {
 	total := 0
 	for _, f := range faults {
@@ -57,7 +57,7 @@ func (w *simWorld) trouble(d time.Duration, faults []simFault) {
 	}
 }
 
-// leader returns a manager that considers itself the leader, or any other.
+// leader returns a manager that considers itself the leader. If there is none, it returns an arbitrary manager.
 func (w *simWorld) leader() *simHost {
 	for _, h := range w.order {
 		if l := h.alive(); l != nil {
@@ -71,7 +71,7 @@ func (w *simWorld) leader() *simHost {
 
 func (w *simWorld) any() *simHost { return w.order[w.rng.IntN(len(w.order))] }
 
-// pick chooses n hosts.
+// pick returns n randomly chosen hosts.
 func (w *simWorld) pick(n int) []*simHost {
 	var out []*simHost
 	for _, i := range w.rng.Perm(len(w.order))[:n] {
@@ -88,7 +88,7 @@ func simIDs(hosts []*simHost) string {
 	return s
 }
 
-// killOne kills a host, if a quorum remains, and restarts it later.
+// killOne kills a manager and restarts it later. It does nothing if the cluster would lose quorum.
 func (w *simWorld) killOne(h *simHost) string {
 	dead := 0
 	for _, o := range w.order {
@@ -106,7 +106,7 @@ func (w *simWorld) killOne(h *simHost) string {
 
 func (w *simWorld) killUntil(h *simHost, back time.Duration) {
 	h.kill()
-	w.net.Resume(h.id) // a paused process that is killed is gone
+	w.net.Resume(h.id) // Killing a paused process also ends the pause.
 	w.returning.Go(func() {
 		_ = w.sleep(context.Background(), back)
 		h.start(cluster.Restart).serve()
@@ -122,7 +122,7 @@ func (w *simWorld) killAll() string {
 	return "at once"
 }
 
-// split partitions some hosts from the rest, in both directions.
+// split partitions the given hosts from all other hosts, in both directions.
 func (w *simWorld) split(some []*simHost) string {
 	w.net.Mend()
 	in := map[string]bool{}
@@ -175,7 +175,7 @@ func (w *simWorld) oneWay() string {
 	return h.id + " is not heard"
 }
 
-// bridge leaves one host connected to two halves that cannot reach each other.
+// bridge splits the hosts into two halves that cannot reach each other, and leaves one host connected to both halves.
 func (w *simWorld) bridge() string {
 	w.net.Mend()
 	order := w.pick(len(w.order))
@@ -233,12 +233,12 @@ func (w *simWorld) handOver() string {
 	w.rest.Go(func() {
 		ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
 		defer cancel()
-		_ = l.m.raft.TransferLeadership(ctx, "") // may fail because of other faults
+		_ = l.m.raft.TransferLeadership(ctx, "") // The leadership transfer may fail because of other injected faults.
 	})
 	return "by " + h.id
 }
 
-// sluggish slows down a host's application of log entries.
+// sluggish makes a random manager apply raft log entries slowly.
 func (w *simWorld) sluggish() string {
 	h := w.any()
 	l := h.alive()
@@ -250,7 +250,7 @@ func (w *simWorld) sluggish() string {
 	return h.id + " takes " + d.String()
 }
 
-// clock changes a host's clock by an offset, or corrects it.
+// clock skews the clock of a random host, or corrects the clock.
 func (w *simWorld) clock() string {
 	h := w.any()
 	l := h.alive()

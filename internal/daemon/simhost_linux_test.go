@@ -25,43 +25,44 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/gossip"
-	"shoal/cluster/membership"
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/control"
+	"shoal/internal/daemon/features"
 	"shoal/internal/events"
 	"shoal/internal/httpapi"
+	"shoal/internal/membership"
 	"shoal/internal/metrics"
 	"shoal/internal/test/sim"
+	"shoal/service/control"
 )
 
 const simCluster = "simulated"
 
-// simHost is a host with a manager, alive or dead.
+// simHost is a simulated host with a manager, which may be running or killed.
 type simHost struct {
 	w     *simWorld
 	id    string
 	key   *seal.Key
-	disk  string // disk of the current life; while dead, the copy that it will restart from
+	disk  string // data directory of the running manager; after a kill, the copy from which the manager will restart
 	lives int
 
 	mu   sync.Mutex
-	life *simLife // nil while dead
+	life *simLife // nil while the manager is not running
 }
 
-// simLife is a manager from its start to its end: the real product, except for the port
-// and the parts that workers have, too.
+// simLife is one run of a simulated manager, from start to stop. It uses the production code, except for the
+// cluster port and the components that also run on workers.
 type simLife struct {
 	h         *simHost
 	ctx       context.Context
 	cancel    context.CancelFunc
 	m         *manager
 	transport *sim.Transport
-	api       http.Handler  // for the other managers
-	skew      atomic.Int64  // offset of its clock
-	slow      atomic.Int64  // how long it takes to apply an entry
-	ended     chan struct{} // closed when raft has ended
+	api       http.Handler  // serves API requests that other managers forward
+	skew      atomic.Int64  // offset of the manager's clock
+	slow      atomic.Int64  // delay before the manager applies each raft log entry
+	ended     chan struct{} // closed when raft has shut down
 	leading   atomic.Int32
 }
 
@@ -71,7 +72,7 @@ func (h *simHost) alive() *simLife {
 	return h.life
 }
 
-// start starts a manager.
+// start starts the manager on this simulated host.
 func (h *simHost) start(start cluster.Start) *simLife {
 	t := h.w.t
 	h.lives++
@@ -85,7 +86,7 @@ func (h *simHost) start(start cluster.Start) *simLife {
 			l.transport = h.w.net.Transport(h.id)
 			return l.transport, nil
 		},
-		// Frequent snapshots, so that returning managers need one.
+		// Take snapshots frequently, so that managers that rejoin have to catch up from a snapshot.
 		SnapshotEntries: 40, TrailingEntries: 10, SnapshotCheck: time.Second,
 	})
 	p.node = &cluster.Node{Raft: r}
@@ -94,7 +95,9 @@ func (h *simHost) start(start cluster.Start) *simLife {
 	p.client = rpc.NewClient(rpc.ClientConfig{Self: self, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: rpc.Resolver(p.hosts, p.store, p.managers)})
 	plan := membership.Plan{Record: membership.NewRecord(h.disk, membership.Identity{NodeID: h.id, ClusterID: simCluster, AdvertiseAddr: self.Addr})}
 	l.m = newManager(plan, p, simIdentify, events.NewHub(), metrics.New("test", nil), zap.NewNop())
-	handler, err := httpapi.New(httpapi.Config{Node: simNode{Node: nil, l: l}, DockerHost: "unix:///nonexistent", Log: zap.NewNop()})
+	handler, err := httpapi.New(httpapi.Config{
+		Endpoints: features.Endpoints(), Node: simNode{Node: nil, l: l}, DockerHost: "unix:///nonexistent", Log: zap.NewNop(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +127,7 @@ func (h *simHost) start(start cluster.Start) *simLife {
 	return l
 }
 
-// again restarts a manager that ended itself for that purpose.
+// again restarts a manager that shut itself down in order to be restarted.
 func (h *simHost) again(l *simLife) {
 	h.w.count("a manager started itself again")
 	h.mu.Lock()
@@ -134,7 +137,7 @@ func (h *simHost) again(l *simLife) {
 	h.start(cluster.Restart).serve()
 }
 
-// serve runs the leader's work whenever this manager leads.
+// serve runs the leader's background work whenever this manager is the leader.
 func (l *simLife) serve() {
 	h := l.h
 	linger := rand.New(rand.NewPCG(h.w.seed, uint64(h.lives)<<8|uint64(h.id[1])))
@@ -146,7 +149,7 @@ func (l *simLife) serve() {
 			defer l.leading.Add(-1)
 			h.w.terms.Add(1)
 			err := l.m.lead(ctx)
-			if linger.IntN(2) == 0 { // its work takes some time to end
+			if linger.IntN(2) == 0 { // Simulate a leader whose work takes some time to stop.
 				_ = l.pause(l.ctx, time.Duration(linger.Int64N(int64(300*time.Millisecond))))
 			}
 			return err
@@ -154,7 +157,7 @@ func (l *simLife) serve() {
 	})
 }
 
-// pause waits for a duration, and longer while the host is paused.
+// pause sleeps for the duration d, and then blocks for as long as the host is paused.
 func (l *simLife) pause(ctx context.Context, d time.Duration) error {
 	if d > 0 {
 		_ = l.h.w.sleep(ctx, d)
@@ -191,9 +194,10 @@ func (h *simHost) copyDisk() string {
 	return dir
 }
 
-// logger pauses raft on a paused host when it logs that it has lost contact with its
-// followers, before it steps down. Pauses are dangerous because a process may wake up
-// believing that it still leads; timers that continue during the pause would hide that.
+// logger returns a logger that blocks raft on a paused host when raft logs that it has lost contact with its
+// followers, just before it steps down. A pause is dangerous because the process may resume while it still
+// believes that it is the leader. Timers that keep running during the simulated pause would otherwise hide
+// that case.
 func (l *simLife) logger() *zap.Logger {
 	lines := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "m", TimeKey: "t", EncodeTime: l.h.w.since})
 	core := zapcore.NewCore(lines, zapcore.AddSync(&l.h.w.said), zap.InfoLevel)
@@ -201,25 +205,25 @@ func (l *simLife) logger() *zap.Logger {
 		if e.Message == "failed to contact" && l.h.w.net.Paused(l.h.id) {
 			l.h.w.woken.Add(1)
 			if err := l.h.w.net.Gate(l.ctx, l.h.id); err == nil {
-				_ = l.pause(l.ctx, 50*time.Millisecond) // others are scheduled first
+				_ = l.pause(l.ctx, 50*time.Millisecond) // Let other goroutines run before raft steps down.
 			}
 		}
 		return nil
 	}))
 }
 
-// simMachine pauses with its host.
+// simMachine is a raft state machine that blocks while its host is paused.
 type simMachine struct {
 	*store.Store
 	l *simLife
 }
 
 func (m simMachine) Apply(index uint64, data []byte) error {
-	_ = m.l.pause(m.l.ctx, time.Duration(m.l.slow.Load())) // a dead host's state does not matter
+	_ = m.l.pause(m.l.ctx, time.Duration(m.l.slow.Load())) // Ignore the error, because the state of a killed host does not matter.
 	return m.Store.Apply(index, data)
 }
 
-// simProposer uses the host's clock, with its offset.
+// simProposer proposes raft log entries with timestamps from the host's skewed clock.
 type simProposer struct {
 	*cluster.Raft
 	l *simLife
@@ -239,7 +243,7 @@ func (p simProposer) Apply(ctx context.Context, data []byte) error {
 	}
 	err := p.Raft.Apply(ctx, data)
 	if err != nil && p.l.slow.Load() > 0 {
-		// This host learns late that it lost leadership: its leader's work continues
+		// Simulate a manager that notices late that it has lost leadership, so that its leader work continues
 		// for a while.
 		_ = p.l.pause(p.l.ctx, simReluctance)
 	}
@@ -248,7 +252,7 @@ func (p simProposer) Apply(ctx context.Context, data []byte) error {
 
 const simReluctance = 1500 * time.Millisecond
 
-// simNode is the part of httpapi.Node that the tests need.
+// simNode implements the methods of httpapi.Node that the simulation tests need.
 type simNode struct {
 	httpapi.Node
 	l *simLife
@@ -258,29 +262,29 @@ func (n simNode) Control() *control.Control {
 	if !n.l.m.Usable(context.Background()) {
 		return nil
 	}
-	// A host may be paused between the proof that it leads and reading the state.
+	// A host may be paused after it has verified its leadership and before it reads the cluster state.
 	_ = n.l.h.w.net.Gate(n.l.ctx, n.l.h.id)
 	return n.l.m.control
 }
 
-// Forward returns nil: enter has forwarded the requests already.
+// Forward returns nil, because simLife.enter has already forwarded requests to the leader.
 func (n simNode) Forward() http.Handler { return nil }
 
 func (n simNode) Status() httpapi.NodeStatus {
 	return httpapi.NodeStatus{State: swarm.LocalNodeStateActive, ControlAvailable: true}
 }
 
-// enter returns the handler for a client's request: this manager's if it leads,
-// otherwise a proxy to the leader.
+// enter returns the handler for a client's request. That is this manager's own API handler if the manager is
+// the leader, and otherwise a proxy to the leader.
 func (l *simLife) enter() http.Handler {
 	nodeID, self := l.m.raft.Leader()
 	if nodeID == "" || self {
-		return l.api // it returns an error if it does not lead
+		return l.api // The API handler returns an error if this manager is not the leader.
 	}
 	return httpapi.Proxy(simRoute{l, nodeID}, "http://"+nodeID)
 }
 
-// simRoute forwards requests between managers.
+// simRoute is an HTTP transport that forwards requests between managers over the simulated network.
 type simRoute struct {
 	l  *simLife
 	to string
@@ -305,7 +309,7 @@ func (r simRoute) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	answers := make(chan answer, 1)
 	r.l.h.w.rest.Go(func() {
-		// A request under way arrives even if its client has given up.
+		// A request that is already in flight is delivered even if the client has canceled it.
 		ctx, cancel := context.WithTimeout(target.ctx, 10*time.Second)
 		defer cancel()
 		if err := net.Carry(ctx, from, r.to); err != nil {
@@ -338,8 +342,8 @@ func (r simRoute) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func simAddr(id string) string { return id + ":2377" }
 
-// simTemp returns the directory of a run's disks: in memory if possible, as their speed
-// is not tested.
+// simTemp returns a temporary directory for the disks of a simulation run. The directory is in memory if
+// possible, because disk speed is not being tested.
 func simTemp(t *testing.T) string {
 	dir, err := os.MkdirTemp("/dev/shm", "shoal-sim-")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"shoal/task/lease"
 )
 
-// exclusiveFaults are the faults of managers, and those of the node that runs an exclusive task.
+// exclusiveFaults lists the manager faults plus the faults of the node that runs an exclusive task.
 var exclusiveFaults = append(slices.Clone(simFaults),
 	onHolder("node cut off", 14, (*simWorker).unplug),
 	onHolder("daemon paused", 10, func(n *simWorker, d time.Duration) { n.pauseFor(n.id, d) }),
@@ -38,7 +38,7 @@ var exclusiveFaults = append(slices.Clone(simFaults),
 			if holder := w.holders.last(); holder != nil {
 				holder.engine.endAll()
 			}
-			_ = w.sleep(context.Background(), 3*time.Second) // its replacement may come here
+			_ = w.sleep(context.Background(), 3*time.Second) // The replacement task may be scheduled on this node in the meantime.
 			n.unplug(d)
 			w.net.Resume(n.id + startsOf)
 		})
@@ -50,14 +50,14 @@ var exclusiveFaults = append(slices.Clone(simFaults),
 	}},
 )
 
-// partitionsAndPauses are the faults of these kinds among them.
+// partitionsAndPauses names the faults in exclusiveFaults that are network partitions or process pauses.
 var partitionsAndPauses = []string{
 	"cut the leader off", "cut a minority off", "leader in the minority", "one-way", "bridge", "pause the leader", "pause any",
 	"node cut off", "daemon paused", "answers delayed", "engine paused", "watchdog killed, node cut off", "a start hangs, node cut off",
 }
 
-// onHolder returns a fault of the node whose container started last. It lasts up to twice as long as the
-// longest lease.
+// onHolder returns a fault that affects the node whose container started most recently. The fault lasts up to
+// twice as long as the longest lease.
 func onHolder(name string, weight int, do func(n *simWorker, d time.Duration)) simFault {
 	return simFault{name, weight, func(w *simWorld) string {
 		n, d := w.holders.last(), time.Duration(w.rng.Int64N(int64(20*time.Second)))
@@ -72,11 +72,12 @@ func onHolder(name string, weight int, do func(n *simWorker, d time.Duration)) s
 	}}
 }
 
-// Parts of a node that can be paused, after its ID. That alone is its daemon.
+// Suffixes that are appended to a node ID to name a component of the node that can be paused. The node ID
+// without a suffix names the node's daemon.
 const (
-	answersOf = "/answers" // of the leader about leases
+	answersOf = "/answers" // the leader's responses to lease renewals
 	engineOf  = "/engine"
-	startsOf  = "/starts" // those that the engine has been asked for
+	startsOf  = "/starts" // container starts that were already requested from the engine
 )
 
 func (n *simWorker) pauseFor(part string, d time.Duration) {
@@ -85,7 +86,7 @@ func (n *simWorker) pauseFor(part string, d time.Duration) {
 	n.w.net.Resume(part)
 }
 
-// gate waits while the node's daemon, or another of its parts, is paused.
+// gate blocks while the node's daemon or the given component of the node is paused.
 func (n *simWorker) gate(ctx context.Context, part string) error {
 	if err := n.w.net.Gate(ctx, n.id+part); err != nil {
 		return err
@@ -93,7 +94,8 @@ func (n *simWorker) gate(ctx context.Context, part string) error {
 	return n.w.net.Gate(ctx, n.id)
 }
 
-// withLeases gives a worker what exclusive tasks need, with the places where it can be paused.
+// withLeases configures a simulated worker with the leases that exclusive tasks need, and adds the points at
+// which the worker can be paused.
 func (n *simWorker) withLeases(ctx context.Context, c *task.Config, renew func(context.Context, []string) ([]string, error)) {
 	c.Executor = pausableEngine{n.engine, n}
 	c.Leases = lease.NewKeeper(lease.Config{
@@ -108,7 +110,8 @@ func (n *simWorker) withLeases(ctx context.Context, c *task.Config, renew func(c
 	})
 }
 
-// pausableMachine keeps a paused daemon from doing the work of the watchdog.
+// pausableMachine blocks lease operations while the daemon is paused, so that a paused daemon cannot do the
+// watchdog's job.
 type pausableMachine struct {
 	lease.Machine
 	gate func()
@@ -124,7 +127,7 @@ type pausableEngine struct {
 	n *simWorker
 }
 
-// Start is carried out however late that is, also if the daemon has ended by then.
+// Start starts the container no matter how long the engine delays the request, even if the daemon has exited by then.
 func (e pausableEngine) Start(ctx context.Context, id string) error {
 	done, over := make(chan error, 1), e.w.over
 	e.w.rest.Go(func() {

@@ -15,13 +15,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/test/sim"
 )
 
-// updateFaults are the faults of managers, except for wrong clocks, and those of nodes
-// that run tasks.
+// updateFaults lists the manager faults, except for clock skew, plus the faults of nodes that run tasks.
 var updateFaults = append(slices.DeleteFunc(slices.Clone(simFaults), func(f simFault) bool { return f.name == "clock jump" }),
 	simFault{"node lost", 12, func(w *simWorld) string {
 		return w.onWorker(func(n *simWorker, d time.Duration) { n.crash(d) })
@@ -38,7 +37,7 @@ var updateFaults = append(slices.DeleteFunc(slices.Clone(simFaults), func(f simF
 			n.engine.Back()
 		})
 	}},
-	simFault{"engine away", 8, func(w *simWorld) string { // its containers keep running
+	simFault{"engine away", 8, func(w *simWorld) string { // The engine is unavailable, but its containers keep running.
 		return w.onWorker(func(n *simWorker, d time.Duration) {
 			n.engine.Away()
 			_ = n.w.sleep(context.Background(), d)
@@ -57,7 +56,7 @@ var updateFaults = append(slices.DeleteFunc(slices.Clone(simFaults), func(f simF
 	}},
 )
 
-// onWorker causes a fault on a node, one at a time.
+// onWorker injects a fault into a random worker. Each worker has at most one fault at a time.
 func (w *simWorld) onWorker(do func(n *simWorker, d time.Duration)) string {
 	n := w.workers[w.rng.IntN(len(w.workers))]
 	d := time.Second + time.Duration(w.rng.Int64N(int64(25*time.Second)))
@@ -71,10 +70,10 @@ func (w *simWorld) onWorker(do func(n *simWorker, d time.Duration)) string {
 	return fmt.Sprintf("%s, for up to %s", n.id, d)
 }
 
-// TestUpdatesUnderFaults updates services of all modes, with good and bad images, while
-// managers and nodes fail. After all faults, each service has the last requested
-// revision, or the previous one, depending on its settings, and nothing in between; and
-// the nodes run what the managers expect.
+// TestUpdatesUnderFaults updates services of all modes, with working and broken images, while managers and
+// nodes fail. After the faults end, each service must be entirely at the last requested revision or entirely
+// at the previous one, depending on its update settings. The nodes must run the tasks that the managers
+// expect.
 func TestUpdatesUnderFaults(t *testing.T) {
 	all := map[string]int{}
 	runs := seeds(t, 30, 5, func(t *testing.T, seed uint64, dir string) { runUpdates(t, seed, dir, all) })
@@ -120,7 +119,7 @@ func runUpdates(t *testing.T, seed uint64, dir string, all map[string]int) {
 	for _, o := range operators {
 		<-o.ended
 	}
-	w.trouble(10*time.Second, updateFaults) // so that the last updates are affected, too
+	w.trouble(10*time.Second, updateFaults) // Keep injecting faults so that the last updates are affected too.
 	w.heal()
 
 	wrong := w.settles(operators)
@@ -140,8 +139,8 @@ func runUpdates(t *testing.T, seed uint64, dir string, all map[string]int) {
 	w.end()
 }
 
-// settles waits until everything is as expected, and returns what is not if that takes
-// too long.
+// settles waits until the cluster reaches the expected state. On timeout, it returns a description of the
+// remaining differences.
 func (w *simWorld) settles(operators []*simOperator) (wrong string) {
 	for end := time.Now().Add(20 * time.Minute); time.Now().Before(end); {
 		_ = w.sleep(context.Background(), 2*time.Second)
@@ -163,7 +162,7 @@ func (w *simWorld) settles(operators []*simOperator) (wrong string) {
 	return wrong
 }
 
-// ghosts returns a difference between what a node runs and what the managers expect.
+// ghosts describes the differences between the containers that the nodes run and the tasks that the managers expect.
 func (w *simWorld) ghosts(v *store.View) (wrong string) {
 	for _, n := range w.workers {
 		runs := n.engine.running()
@@ -182,7 +181,7 @@ func (w *simWorld) ghosts(v *store.View) (wrong string) {
 	return wrong
 }
 
-// look describes the nodes, the services and their tasks.
+// look returns a text description of the nodes, the services and their tasks.
 func (w *simWorld) look() string {
 	v := w.leader().alive().m.store.View()
 	var b strings.Builder
@@ -199,7 +198,7 @@ func (w *simWorld) look() string {
 	return b.String()
 }
 
-// simOperator changes one service now and then.
+// simOperator is a simulated operator who updates one service at random intervals.
 type simOperator struct {
 	*simClient
 	rng        *rand.Rand
@@ -209,11 +208,11 @@ type simOperator struct {
 	end        string
 }
 
-// simAsked is a requested change.
+// simAsked records one service update that the simulated operator requested.
 type simAsked struct {
 	image   string
-	known   bool // it was applied
-	refused bool // it was rejected
+	known   bool // the update is known to have been applied
+	refused bool // the update was rejected
 }
 
 func (o *simOperator) run(ctx context.Context) {
@@ -228,7 +227,7 @@ func (o *simOperator) run(ctx context.Context) {
 	}
 }
 
-// change requests another version of the service, of any kind.
+// change requests a random update of the service.
 func (o *simOperator) change(ctx context.Context, l *simLife) string {
 	r, ok := o.do(ctx, l, http.MethodGet, "/services/"+o.name, nil)
 	if !ok {
@@ -262,7 +261,7 @@ func (o *simOperator) change(ctx context.Context, l *simLife) string {
 	return fmt.Sprintf("to %s, %s: %s", a.image, settings, outcome)
 }
 
-// spec returns the nth version.
+// spec returns the service spec for the nth update.
 func (o *simOperator) spec(n int) swarm.ServiceSpec {
 	fates := []string{"good", "good", "good", "crash", "late", "rejected", "stuck"}
 	s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: o.name}}
@@ -295,7 +294,7 @@ func (o *simOperator) spec(n int) swarm.ServiceSpec {
 	return s
 }
 
-// judge returns what is wrong with the service after everything has settled.
+// judge checks the service after the cluster has converged. It describes the problem, or returns "" if there is none.
 func (o *simOperator) judge(v *store.View) string {
 	s, ok := v.Services.One(store.ByName, o.name)
 	if !ok {
@@ -331,14 +330,15 @@ func (o *simOperator) judge(v *store.View) string {
 	good := fateOf(image) == "good"
 	switch state {
 	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused:
-		// A container of a good image may have been killed during the monitor time.
-		if action != swarm.UpdateFailureActionPause && !strings.Contains(s.UpdateStatus.Message, "rolling back is not possible") {
+		// Even with a working image, a container may have been killed during the update's monitor period.
+		keptOld := action == swarm.UpdateFailureActionContinue && strings.HasSuffix(s.UpdateStatus.Message, "the old task was not stopped")
+		if action != swarm.UpdateFailureActionPause && !keptOld && !strings.Contains(s.UpdateStatus.Message, "rolling back is not possible") {
 			return "it is paused, and its settings do not say so: " + s.UpdateStatus.Message
 		}
 		return ""
 	case swarm.UpdateStateCompleted, swarm.UpdateStateRollbackCompleted:
-		// An image that runs longer than the monitor time counts as good. A crash may
-		// also be reported too late to count.
+		// An image that runs for longer than the update's monitor period counts as working. A crash may also
+		// be reported too late to fail the update.
 		runs := good || fateOf(image) == "late" || fateOf(image) == "crash"
 		if !runs && action != swarm.UpdateFailureActionContinue && s.Previous != nil {
 			return "a bad image stands"
@@ -348,8 +348,8 @@ func (o *simOperator) judge(v *store.View) string {
 	return fmt.Sprintf("it is %s", state)
 }
 
-// asks reports whether an image may be the last requested one, or the one before if
-// that was rolled back.
+// asks reports whether image could be the most recently requested image or, if that update was rolled back,
+// the previous image.
 func (o *simOperator) asks(image string, back bool) bool {
 	for i := len(o.asked) - 1; i >= 0; i-- {
 		a := o.asked[i]
@@ -366,13 +366,13 @@ func (o *simOperator) asks(image string, back bool) bool {
 	return false
 }
 
-// earlier reports whether an image may have been in use before the nth change, by
-// request or by rollback.
+// earlier reports whether image could have been in use before the nth update, because of a request or a rollback.
 func (o *simOperator) earlier(n int, image string) bool {
 	return slices.ContainsFunc(o.asked[:n], func(a simAsked) bool { return a.image == image && !a.refused })
 }
 
-// whole returns what the service's slots lack.
+// whole checks that every slot of the service has the expected task. It describes the problem, or returns ""
+// if there is none.
 func (o *simOperator) whole(v *store.View, s *api.Service, running bool) string {
 	want := len(o.w.workers)
 	if r := s.Spec.Mode.Replicated; r != nil {
@@ -400,7 +400,7 @@ func (o *simOperator) whole(v *store.View, s *api.Service, running bool) string 
 	return ""
 }
 
-// jobDone returns what a job still has to do.
+// jobDone describes the work that a job has not completed yet, or returns "" if the job is complete.
 func (o *simOperator) jobDone(v *store.View, s *api.Service) string {
 	done := map[string]bool{}
 	for t := range v.Tasks.By(store.ByService, s.ID) {

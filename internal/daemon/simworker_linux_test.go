@@ -17,29 +17,29 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/test/sim"
 	"shoal/task"
 	"shoal/task/docker"
 	"shoal/task/fake"
 )
 
-// simWorker is a worker node: the real worker and session, with a simulated engine. Its
-// host can be disconnected, lost and restarted.
+// simWorker is a simulated worker node. It uses the real task worker and session code with a simulated
+// container engine. Its host can be disconnected, crashed and restarted.
 type simWorker struct {
 	w      *simWorld
 	id     string
 	engine *simEngine
-	busy   atomic.Bool // a fault is under way
+	busy   atomic.Bool // an injected fault is in progress
 
 	mu    sync.Mutex
 	cut   bool
-	ways  map[*simWay]bool // to managers
+	ways  map[*simWay]bool // open connections to managers
 	guess int              // index of the next manager to ask for the leader
 	hint  string           // ID of the reported leader
-	stop  func()           // stops its daemon
+	stop  func()           // stops the worker's daemon
 }
 
 func newSimWorker(w *simWorld, id string) *simWorker {
@@ -52,7 +52,7 @@ func newSimWorker(w *simWorld, id string) *simWorker {
 	return n
 }
 
-// start starts its daemon.
+// start starts the simulated worker's daemon.
 func (n *simWorker) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	outbox := session.NewOutbox()
@@ -89,7 +89,7 @@ func (n *simWorker) restart() {
 	n.start()
 }
 
-// crash stops the host with everything that runs on it, and restarts it.
+// crash stops the simulated host with its daemon and containers, and restarts the host after the duration back.
 func (n *simWorker) crash(back time.Duration) {
 	n.stop()
 	n.engine.Away()
@@ -100,7 +100,7 @@ func (n *simWorker) crash(back time.Duration) {
 	n.start()
 }
 
-// unplug disconnects the host for a time; its containers keep running.
+// unplug disconnects the host from the network for the duration d. The host's containers keep running.
 func (n *simWorker) unplug(d time.Duration) {
 	n.mu.Lock()
 	n.cut = true
@@ -114,7 +114,8 @@ func (n *simWorker) unplug(d time.Duration) {
 	n.mu.Unlock()
 }
 
-// leader returns a connection to the reported leader, or to the next manager.
+// leader returns a connection to the manager that was last reported as the leader. If no leader was reported,
+// it tries the next manager.
 func (n *simWorker) leader(context.Context) (session.Transport, string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -131,7 +132,7 @@ func (n *simWorker) leader(context.Context) (session.Transport, string, error) {
 	return &simWay{from: n, to: l}, "http://" + id, nil
 }
 
-// simWay carries one session between a worker and a manager.
+// simWay is a simulated connection that carries one session between a worker and a manager.
 type simWay struct {
 	from *simWorker
 	to   *simLife
@@ -140,8 +141,8 @@ type simWay struct {
 	ends []func(error)
 }
 
-// RoundTrip returns as soon as the manager starts to answer, and continues in both
-// directions.
+// RoundTrip returns as soon as the manager starts its response. The request and response bodies then continue
+// to stream.
 func (s *simWay) RoundTrip(req *http.Request) (*http.Response, error) {
 	n := s.from
 	n.mu.Lock()
@@ -183,7 +184,7 @@ func (s *simWay) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// pausedWriter sends nothing while a worker's daemon is paused.
+// pausedWriter blocks writes while a worker's daemon is paused.
 type pausedWriter struct {
 	io.Writer
 	gate func() error
@@ -227,7 +228,7 @@ func (s simStream) Close() error { return errors.Join(s.ReadCloser.Close(), s.Pi
 
 const simNodeHeader = "Sim-Node"
 
-// simIdentify trusts the origin that a request states.
+// simIdentify returns the node ID from a request header without verifying it, in place of certificate authentication.
 func simIdentify(r *http.Request) (string, error) {
 	if id := r.Header.Get(simNodeHeader); id != "" {
 		return id, nil
@@ -253,7 +254,7 @@ func (s *simWay) end(err error) {
 	}
 }
 
-// simAnswer is the manager's side of the session.
+// simAnswer is the HTTP response writer on the manager's side of a simulated session.
 type simAnswer struct {
 	way    *simWay
 	ctx    context.Context
@@ -278,7 +279,7 @@ func (a *simAnswer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)), nil
 }
 
-// simConn is the connection of a session.
+// simConn is the hijacked connection of a simulated session.
 type simConn struct {
 	*simAnswer
 	net.Conn
@@ -293,7 +294,7 @@ func (c simConn) SetDeadline(t time.Time) error {
 func (c simConn) SetReadDeadline(t time.Time) error  { return c.simAnswer.SetReadDeadline(t) }
 func (c simConn) SetWriteDeadline(t time.Time) error { return c.simAnswer.SetWriteDeadline(t) }
 
-// Write blocks while its host is paused.
+// Write sends data to the worker. It blocks while the manager's host is paused.
 func (a *simAnswer) Write(p []byte) (int, error) {
 	a.begin(http.StatusOK)
 	if err := a.way.from.w.net.Gate(a.ctx, a.way.to.h.id); err != nil {
@@ -312,15 +313,15 @@ func (a *simAnswer) SetWriteDeadline(time.Time) error {
 	return a.pipe.CloseWithError(io.ErrUnexpectedEOF)
 }
 
-// simEngine runs containers whose image determines their fate: the word before the
-// first dash.
+// simEngine is a simulated container engine. The part of the image name before the first dash determines how
+// a container behaves, for example whether it crashes.
 type simEngine struct {
 	*fake.Engine
 	w *simWorld
 
 	mu     sync.Mutex
-	images map[string]string // by task
-	tasks  map[string]string // by container
+	images map[string]string // image names by task ID
+	tasks  map[string]string // task IDs by container ID
 }
 
 func newSimEngine(w *simWorld, id string, runs func(taskID string, running bool)) *simEngine {
@@ -389,7 +390,7 @@ func (e *simEngine) Start(ctx context.Context, id string) error {
 	return nil
 }
 
-// end makes a container exit, if it still runs.
+// end makes a task's container exit with the given code, if the container is still running.
 func (e *simEngine) end(taskID string, code int) {
 	if c := e.Container(taskID); c != nil && c.Phase == task.Running {
 		e.Exit(taskID, code)
@@ -422,7 +423,7 @@ func (e *simEngine) running() map[string]bool {
 	return ids
 }
 
-// withWorkers adds nodes that run tasks. The managers run none.
+// withWorkers adds n worker nodes to the simulated cluster. The managers do not run tasks.
 func (w *simWorld) withWorkers(n int) {
 	synctest.Wait()
 	lead := w.leader().alive()

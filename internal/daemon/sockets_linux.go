@@ -10,9 +10,9 @@ import (
 	"shoal/internal/sockets"
 )
 
-// HoldSockets runs the process that has the API's sockets while there is no daemon; see
-// sockets.Hold. The daemon starts it with socketsCommand and its data directory, which tells
-// the processes of several daemons apart.
+// HoldSockets runs the helper process that keeps the API sockets open while the daemon is not running; see
+// sockets.Hold. The daemon starts it with socketsCommand and its data directory, which distinguishes the
+// helper processes of several daemons.
 func HoldSockets(ctx context.Context, _ string) error { return sockets.Hold(ctx) }
 
 var socketsCommand = []string{"system", "sockets"}
@@ -25,16 +25,18 @@ func socketHolder(dataDir string) sockets.Holder {
 	return sockets.Holder{Dir: dataDir, Command: append([]string{exe}, socketsCommand...)}
 }
 
-// apiPaths returns the paths of the API's sockets. The engine must have another one: the daemon
-// would forward requests to itself.
+// apiPaths returns the paths of the API sockets. Docker Engine's socket must have a different path, or the
+// daemon would forward requests to itself.
 func apiPaths(cfg Config) ([]string, error) {
 	paths := append([]string{cfg.Socket}, cfg.MoreSockets...)
 	engine, isSocket := strings.CutPrefix(cfg.DockerHost, "unix://")
 	for i, path := range paths {
 		if isSocket && resolved(path) == resolved(engine) {
-			return nil, fmt.Errorf("the API's socket (--socket) and the engine's (--docker-host, or DOCKER_HOST) are both %s: have the engine listen elsewhere, which \"shoal system docker-socket on\" does, or choose another path", path)
+			return nil, fmt.Errorf("shoal's API socket (--socket) and Docker Engine's socket (--docker-host, or DOCKER_HOST) are "+
+				"both %s: move the engine's socket with \"shoal system docker-socket on\", or choose another path", path)
 		}
-		// The process that holds the sockets has another working directory.
+		// Use an absolute path, because the helper process that keeps the sockets open has a different
+		// working directory.
 		if abs, err := filepath.Abs(path); err == nil && len(abs) < maxSocketPath {
 			paths[i] = abs
 		}
@@ -42,10 +44,11 @@ func apiPaths(cfg Config) ([]string, error) {
 	return paths, nil
 }
 
-// maxSocketPath is the size of the address of a Unix socket, with its final zero.
+// maxSocketPath is the maximum size of a Unix socket path, including the terminating zero byte.
 const maxSocketPath = 108
 
-// resolved follows symbolic links: /var/run is /run. The last part may not exist yet.
+// resolved returns the absolute path with symbolic links resolved, so that /var/run and /run compare as
+// equal. The last path element does not have to exist.
 func resolved(path string) string {
 	if p, err := filepath.EvalSymlinks(path); err == nil {
 		path = p

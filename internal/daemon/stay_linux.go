@@ -9,19 +9,19 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/acme"
-	"shoal/cluster/membership"
+	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
+	"shoal/internal/membership"
+	"shoal/service/routeapi"
 	"shoal/task/stay"
 )
 
-// leaderCall sends a request to the leader.
-type leaderCall = func(ctx context.Context, path string, in, out any) error
+// provisionalCertificateTTL is the longest cache time that the leader returns for a TLS certificate that it is about to replace.
+const provisionalCertificateTTL = time.Minute
 
-// provisional is how soon the leader wants to be asked again for a certificate that it is about to replace, at most.
-const provisional = time.Minute
-
-// newStayKeeper returns what keeps the node's state on disk. Its files are in directories that leaving removes.
-func (h *host) newStayKeeper(plan membership.Plan, l *local, leader leaderCall) *stay.Keeper {
+// newStayKeeper returns the component that saves the node's desired state on disk. Its files are in
+// directories that are removed when the node leaves the cluster.
+func (h *host) newStayKeeper(plan membership.Plan, l *local, leader rpc.Target) *stay.Keeper {
 	id, dir := plan.Record.Get(), h.cfg.DataDir
 	return stay.New(stay.Config{
 		Disk: stay.Disk{
@@ -32,37 +32,35 @@ func (h *host) newStayKeeper(plan membership.Plan, l *local, leader leaderCall) 
 			if !l.session.up.Load() {
 				return stay.Certificate{}, false, errdefs.ErrUnavailable
 			}
-			var a certificateAnswer
-			err := leader(ctx, pathCertificate, certificateQuestion{Name: name}, &a)
-			if err != nil && !refused(err) {
+			a, err := routeapi.CertificateCall.Ask(ctx, leader, routeapi.CertificateQuestion{Name: name})
+			if err != nil && !isLeaderRejection(err) {
 				err = errdefs.ErrUnavailable.WithMessage(err.Error())
 			}
-			return stay.Certificate{Chain: a.Chain, Key: a.Key}, a.Again > provisional, err
+			return stay.Certificate{Chain: a.Chain, Key: a.Key}, a.Again > provisionalCertificateTTL, err
 		},
 		Log: h.log,
 	})
 }
 
-// keptCertificateAfter is how long a client waits for the leader if the node has kept a certificate.
+// keptCertificateAfter is how long a TLS client waits for the leader before the node falls back to a
+// certificate saved on disk.
 const keptCertificateAfter = 3 * time.Second
 
-// orKeptCertificate answers the router's questions for certificates with those that the node has kept,
-// while the leader does not.
-func orKeptCertificate(leader leaderCall, keeper *stay.Keeper, online func() bool) leaderCall {
-	return func(ctx context.Context, path string, in, out any) error {
-		q := in.(certificateQuestion)
+// orKeptCertificate wraps the reverse proxy's certificate requests to the leader. While the leader does not
+// respond, it returns the certificates that the node has saved on disk.
+func orKeptCertificate(leader rpc.Target, keeper *stay.Keeper, online func() bool) certificateSource {
+	return func(ctx context.Context, q routeapi.CertificateQuestion) (routeapi.CertificateAnswer, error) {
 		c, ok := keeper.Certificate(q.Name)
 		if !ok || q.Protocol != "" || q.Token != "" {
-			return leader(ctx, path, in, out)
+			return routeapi.CertificateCall.Ask(ctx, leader, q)
 		}
 		if online() {
 			ctx, cancel := context.WithTimeout(ctx, keptCertificateAfter)
 			defer cancel()
-			if err := leader(ctx, path, in, out); err == nil || refused(err) {
-				return err
+			if a, err := routeapi.CertificateCall.Ask(ctx, leader, q); err == nil || isLeaderRejection(err) {
+				return a, err
 			}
 		}
-		*out.(*certificateAnswer) = certificateAnswer{Answer: acme.Answer{Chain: c.Chain, Key: c.Key, Again: provisional}}
-		return nil
+		return routeapi.CertificateAnswer{Answer: acme.Answer{Chain: c.Chain, Key: c.Key, Again: provisionalCertificateTTL}}, nil
 	}
 }

@@ -2,33 +2,38 @@ package daemon
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"net/http"
 	"path/filepath"
 
-	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/rpc"
-	"shoal/internal/api"
 	"shoal/task/docker"
 	"shoal/task/images"
 )
 
-// pathImageSources is where the leader says which nodes have an image.
-const pathImageSources = "/shoal/images"
+// imageSourcesCall is the RPC with which a node asks the leader which nodes have an image.
+var imageSourcesCall = rpc.Call[images.Wanted, []api.ImageSource]{
+	Path: "/shoal/images", Who: rpc.Nodes, Where: rpc.Leader, Unreadable: "unreadable request for an image",
+}
 
-// pathImageTurn is where the leader says whether a node should ask an image's registry.
-const pathImageTurn = "/shoal/image/turn"
+// imageTurnCall is the RPC with which a node asks the leader whether to pull an image from its registry or to
+// fetch it from another node.
+var imageTurnCall = rpc.Call[api.ImageTurnRequest, api.ImageTurn]{
+	Path: "/shoal/image/turn", Who: rpc.Nodes, Where: rpc.Leader, Unreadable: "unreadable request for an image",
+}
 
-// pathImagePermit is where the leader says whether a node may have an image.
-const pathImagePermit = "/shoal/image/permit"
+// imagePermitCall is the RPC that asks the leader whether a node is allowed to receive an image.
+var imagePermitCall = rpc.Call[images.Permission, rpc.None]{
+	Path: "/shoal/image/permit", Who: rpc.Nodes, Where: rpc.Leader, Unreadable: "unreadable request for an image",
+}
 
-// workerDir returns the directory with what the worker knows of its tasks and images.
+// workerDir returns the directory in which the worker stores its state about tasks and images.
 func workerDir(dataDir string) string { return filepath.Join(dataDir, "worker") }
 
-// newImageFetcher returns what gets images from other nodes.
+// newImageFetcher returns the component that downloads images from other nodes.
 func newImageFetcher(engine *docker.Executor, p *peers, log *zap.Logger) *images.Fetcher {
 	addr := func(s api.ImageSource) string {
 		if now, ok := p.hosts.Addr(s.NodeID); ok {
@@ -38,61 +43,35 @@ func newImageFetcher(engine *docker.Executor, p *peers, log *zap.Logger) *images
 	}
 	return images.New(images.Config{
 		Engine: engine, Log: log,
-		Find: func(ctx context.Context, w images.Wanted) (found []api.ImageSource, err error) {
-			err = p.client.AskLeader(ctx, pathImageSources, w, &found)
-			return found, err
+		Find: func(ctx context.Context, w images.Wanted) ([]api.ImageSource, error) {
+			return imageSourcesCall.Ask(ctx, p.client.ToLeader, w)
 		},
-		Turn: func(ctx context.Context, r api.ImageTurnRequest) (turn api.ImageTurn, err error) {
-			err = p.client.AskLeader(ctx, pathImageTurn, r, &turn)
-			return turn, err
+		Turn: func(ctx context.Context, r api.ImageTurnRequest) (api.ImageTurn, error) {
+			return imageTurnCall.Ask(ctx, p.client.ToLeader, r)
 		},
-		Ask: func(ctx context.Context, s api.ImageSource, path string, in, out any) error {
-			return p.client.Post(ctx, s.NodeID, addr(s), path, in, out)
+		Describe: func(ctx context.Context, s api.ImageSource, r images.Request) (api.ImageInfo, error) {
+			return images.DescribeCall.Ask(ctx, p.client.ToNode(s.NodeID, addr(s)), r)
 		},
-		Open: func(ctx context.Context, s api.ImageSource, path string, in any) (io.ReadCloser, error) {
-			return p.client.Open(ctx, s.NodeID, addr(s), path, in)
+		Open: func(ctx context.Context, s api.ImageSource, r images.Request) (io.ReadCloser, error) {
+			return images.SendCall.Open(ctx, p.client, s.NodeID, addr(s), r)
 		},
 	})
 }
 
-// newImageSource returns what gives images to other nodes.
+// newImageSource returns the component that serves images to other nodes.
 func newImageSource(engine *docker.Executor, dir string, p *peers, log *zap.Logger) *images.Source {
 	return images.NewSource(images.SourceConfig{
 		Engine: engine, Dir: dir, Log: log, Caller: rpc.Identify,
 		Permit: func(ctx context.Context, want images.Permission) error {
-			return p.client.AskLeader(ctx, pathImagePermit, want, new(struct{}))
+			return imagePermitCall.Tell(ctx, p.client.ToLeader, want)
 		},
 	})
 }
 
-func (m *manager) answerImagePermit(r *http.Request) (any, error) {
-	var p images.Permission
-	if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
-		return nil, errdefs.ErrInvalidArgument.WithMessage("unreadable request for an image: " + err.Error())
-	}
-	return struct{}{}, m.nodes.PermitImage(r.Context(), p.NodeID, p.ImageID)
+func (m *manager) answerImagePermit(r *http.Request, p images.Permission) (rpc.None, error) {
+	return rpc.None{}, m.nodes.PermitImage(r.Context(), p.NodeID, p.ImageID)
 }
 
-func (m *manager) answerImageTurn(r *http.Request) (any, error) {
-	nodeID, err := rpc.Identify(r)
-	if err != nil {
-		return nil, err
-	}
-	var turn api.ImageTurnRequest
-	if err := json.NewDecoder(r.Body).Decode(&turn); err != nil {
-		return nil, errdefs.ErrInvalidArgument.WithMessage("unreadable request for an image: " + err.Error())
-	}
-	return m.nodes.ImageTurn(r.Context(), nodeID, turn)
-}
-
-func (m *manager) answerImageSources(r *http.Request) (any, error) {
-	nodeID, err := rpc.Identify(r)
-	if err != nil {
-		return nil, err
-	}
-	var w images.Wanted
-	if err := json.NewDecoder(r.Body).Decode(&w); err != nil {
-		return nil, errdefs.ErrInvalidArgument.WithMessage("unreadable request for an image: " + err.Error())
-	}
-	return m.nodes.ImageSources(r.Context(), nodeID, w.Name, w.IDs)
+func (m *manager) answerImageSources(ctx context.Context, nodeID string, w images.Wanted) ([]api.ImageSource, error) {
+	return m.nodes.ImageSources(ctx, nodeID, w.Name, w.IDs)
 }

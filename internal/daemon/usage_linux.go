@@ -8,14 +8,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/lb/router"
 	"shoal/network/netkit"
 	"shoal/task/usage"
 )
 
-// newUsage returns the source of all figures about this node and its tasks.
+// newUsage returns the sampler that collects all usage metrics of this node and its tasks.
 func (h *host) newUsage(state func() *api.NodeState) *usage.Sampler {
 	return usage.New(usage.Config{
 		State: state, EngineDir: h.engine.DataDir, Flows: func(do func(netkit.Flow)) error { return h.mesh.flows(state(), do) }, Traffic: h.mesh.traffic(h.log),
@@ -23,8 +23,8 @@ func (h *host) newUsage(state func() *api.NodeState) *usage.Sampler {
 	})
 }
 
-// routeCounts returns a function that reads the totals of HTTP routes. It asks the router only if there
-// are any.
+// routeCounts returns a function that reads the request totals of the HTTP routes. It only queries the
+// built-in reverse proxy if there are routes.
 func routeCounts(state func() *api.NodeState, r *router.Router) func(context.Context) []usage.RouteCounts {
 	return func(ctx context.Context) []usage.RouteCounts {
 		out := []usage.RouteCounts{}
@@ -34,7 +34,7 @@ func routeCounts(state func() *api.NodeState, r *router.Router) func(context.Con
 		ctx, cancel := context.WithTimeout(ctx, routesTime)
 		defer cancel()
 		stats, err := r.Stats(ctx)
-		if err != nil || stats == nil { // it is starting
+		if err != nil || stats == nil { // The reverse proxy is still starting.
 			return nil
 		}
 		for _, s := range stats {
@@ -48,12 +48,12 @@ func routeCounts(state func() *api.NodeState, r *router.Router) func(context.Con
 	}
 }
 
-// traffic returns a function that reads what came in by published ports.
+// traffic returns a function that reads the traffic counters of the published ports.
 func (m *mesh) traffic(log *zap.Logger) func() map[usage.Port]api.PortTraffic {
 	return func() map[usage.Port]api.PortTraffic {
 		counted, err := m.Traffic()
 		if err != nil {
-			log.Warn("some published ports have no figures", zap.Error(err))
+			log.Warn("cannot read the traffic metrics of some published ports", zap.Error(err))
 		}
 		out := make(map[usage.Port]api.PortTraffic, len(counted))
 		for id, t := range counted {
@@ -63,7 +63,7 @@ func (m *mesh) traffic(log *zap.Logger) func() map[usage.Port]api.PortTraffic {
 	}
 }
 
-// reportTo returns a function that passes reports on tasks to several parts.
+// reportTo returns a function that passes task status reports to several receivers.
 func reportTo(parts ...func([]api.TaskReport)) func([]api.TaskReport) {
 	return func(reports []api.TaskReport) {
 		for _, p := range parts {

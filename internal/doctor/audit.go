@@ -5,21 +5,30 @@ import (
 	"time"
 )
 
-// AuditDelivery is how the audit log is sent on.
+// AuditDelivery is the status of forwarding the audit log to an external receiver.
 type AuditDelivery struct {
 	To      string
-	Problem string // why its receiver gets nothing; "" if it does
+	Problem string // why delivery to the receiver fails; "" if it works
 	Since   time.Time
-	Waiting uint64 // entries that it does not have yet
+	Waiting uint64 // number of entries that have not been delivered yet
 }
 
 func (f *findings) audit(d *AuditDelivery, now time.Time) {
 	switch {
 	case d == nil:
 	case d.Problem != "":
-		f.warn(CheckAudit, d.To, fmt.Sprintf("has got nothing for %s, and %d entries of the audit log wait: %s", span(now.Sub(d.Since)), d.Waiting, oneLine(d.Problem)),
-			`see that the leader reaches it; "shoal swarm update --audit-to" names another receiver. Entries wait as long as the log has room for them`)
+		f.warn(
+			CheckAudit,
+			d.To,
+			fmt.Sprintf(
+				"has received nothing for %s, and %d audit log entries are waiting to be sent: %s",
+				formatDuration(now.Sub(d.Since)),
+				d.Waiting,
+				oneLine(d.Problem),
+			),
+			`check that the leader can reach the audit log receiver, or set another receiver with "shoal swarm update --audit-to". Entries stay queued as long as the audit log has room for them`,
+		)
 	default:
-		f.ok(CheckAudit, d.To, "gets the audit log")
+		f.ok(CheckAudit, d.To, "receives the audit log")
 	}
 }

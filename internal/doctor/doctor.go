@@ -1,27 +1,34 @@
-// Package doctor finds what is wrong with a node, and what to do about it. It is pure:
-// the daemon gathers the facts, which takes seconds and changes nothing, and Diagnose
-// turns them into findings.
+// Package doctor determines what is wrong with a node and how to fix it. The package is pure. The daemon
+// gathers the facts, which takes a few seconds and changes nothing, and Diagnose turns the facts into
+// findings.
 //
-// A finding is a failure if something does not work, and a warning if it works but will
-// not last, or if the problem may be temporary. Otherwise it reports that a check
-// passed: every check produces a finding. Failures and warnings say what to do.
+// A finding is a failure if something does not work. It is a warning if something works now but will stop
+// working, or if the problem may be temporary. Otherwise the finding reports that a check passed, so every
+// check produces a finding. Failures and warnings include advice on what to do.
 package doctor
 
 import (
 	"slices"
 	"strings"
+
+	"shoal/cluster/endpoint"
 )
 
-// Level is the severity of a finding.
-type Level string
+// Finding, the result of one doctor check, and Level, the severity of a finding, are aliases of the types in
+// the HTTP API.
+type (
+	Finding = endpoint.Finding
+	Level   = endpoint.Level
+)
 
+// The levels of findings.
 const (
-	OK   Level = "ok"
-	Warn Level = "warn"
-	Fail Level = "fail"
+	OK   = endpoint.LevelOK
+	Warn = endpoint.LevelWarn
+	Fail = endpoint.LevelFail
 )
 
-// The checks, in the order in which they are listed.
+// These are the names of the doctor checks, in the order in which they are listed.
 const (
 	CheckCluster     = "cluster"
 	CheckEngine      = "engine"
@@ -30,6 +37,8 @@ const (
 	CheckCertificate = "certificate"
 	CheckPaths       = "paths"
 	CheckReach       = "reachability"
+	CheckTraffic     = "traffic"
+	CheckFirewall    = "firewall"
 	CheckClock       = "clock"
 	CheckRaft        = "raft"
 	CheckNodes       = "nodes"
@@ -46,16 +55,7 @@ const (
 	CheckAccess      = "access"
 )
 
-// Finding is the result of one check.
-type Finding struct {
-	Check   string
-	Level   Level
-	Subject string // the peer, port, file or other object that was checked
-	Text    string
-	Todo    string `json:",omitempty"` // empty if the check passed
-}
-
-// findings collects results.
+// findings collects the results of doctor checks.
 type findings []Finding
 
 func (f *findings) ok(check, subject, text string) {
@@ -63,14 +63,14 @@ func (f *findings) ok(check, subject, text string) {
 }
 
 func (f *findings) warn(check, subject, text, todo string) {
-	*f = append(*f, Finding{check, Warn, subject, text, todo})
+	*f = append(*f, Finding{Check: check, Level: Warn, Subject: subject, Text: text, Todo: todo})
 }
 
 func (f *findings) fail(check, subject, text, todo string) {
-	*f = append(*f, Finding{check, Fail, subject, text, todo})
+	*f = append(*f, Finding{Check: check, Level: Fail, Subject: subject, Text: text, Todo: todo})
 }
 
-// Diagnose evaluates the facts.
+// Diagnose evaluates the facts about a node and returns the findings of all checks.
 func Diagnose(f Facts) []Finding {
 	var out findings
 	out.cluster(f)
@@ -82,17 +82,26 @@ func Diagnose(f Facts) []Finding {
 		out.certificate(m.Certificate, f.Now)
 		if !out.removed(f.Name, m.Peers) {
 			out.dataPath(f.Name, m)
-			out.reach(f.Name, m.Conflict != "", out.paths(f.Name, m.Underlay, m.Peers))
+			out.reachability(f.Name, m.Conflict != "", out.paths(f.Name, m.Underlay, m.Peers))
+			out.networkProblems(f.Name, m)
+			out.traffic(f.Name, m)
+			out.firewall(m.Firewall)
 			out.clocks(m.Peers)
-			if !m.Underlay.isCutOff() { // the managers may be well, and must not be replaced
+			// Skip the raft check if this node is cut off. The managers may be healthy, so the doctor must
+			// not advise replacing them.
+			if !m.Underlay.isCutOff() {
 				out.raft(m)
 			}
 		}
 		out.nodes(m.Nodes, f.Now)
-		if m.Conflict != "" && len(m.Nodes) == 0 { // a manager has listed itself
+		// Report this node's IP address or key conflict only on a worker. On a manager, the check of all
+		// nodes has already reported the conflict.
+		if m.Conflict != "" && len(m.Nodes) == 0 {
 			out.conflict(f.Name, m.Conflict)
 		}
-		if m.Conflict == "" { // otherwise peers may not have its key
+		// If this node's IP address or key is rejected by the leader as a conflict, other nodes may not have
+		// this node's WireGuard key. The encryption check is skipped in that case.
+		if m.Conflict == "" {
 			out.encryption(m.Encryption, f.Now)
 		}
 		out.drift(m.Drift)
@@ -100,15 +109,18 @@ func Diagnose(f Facts) []Finding {
 		out.addresses(m.Addresses)
 		out.floating(m.Floating)
 		if m.NoIPv6 != "" {
-			out.warn(CheckAddresses, "IPv6", "containers of this node have none: "+m.NoIPv6, "remove the cause, then restart the daemon; or ignore this: they have IPv4")
+			out.warn(CheckAddresses, "IPv6", "containers on this node have no IPv6 addresses: "+m.NoIPv6, "fix the cause, then restart the "+
+				"daemon; or ignore this warning, because the containers still have IPv4")
 		}
 		out.names(m.Names)
 		out.audit(m.Audit, f.Now)
 		out.backup(m.Backup, f.Now)
 		out.volumes(m.Volumes, f.Now)
 		out.unprotected(m.Unprotected)
+		out.imageCopies(m.Images)
 		out.receivers(m.Receivers)
 		out.jobLeftovers(m.JobLeftovers)
+		out.failingRoutes(m.FailingRoutes)
 	}
 	return out
 }
@@ -118,5 +130,5 @@ func Failed(all []Finding) bool {
 	return slices.ContainsFunc(all, func(f Finding) bool { return f.Level == Fail })
 }
 
-// oneLine joins an error of several lines into one.
+// oneLine joins a multi-line error message into a single line.
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

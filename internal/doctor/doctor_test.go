@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 var (
@@ -16,7 +16,7 @@ var (
 	silent = Probe{Tried: true, Error: "no packet arrives"}
 )
 
-// healthy returns the facts of a manager with two peers and no problems.
+// healthy returns the diagnostic facts of a manager that has two peers and no problems.
 func healthy() Facts {
 	open := Direction{TCP: works, UDP: works, Tun: works}
 	peer := func(id, name, addr string) Peer {
@@ -41,7 +41,7 @@ func healthy() Facts {
 	}
 }
 
-// encryption returns facts without problems, modified by change.
+// encryption returns healthy diagnostic facts about network encryption, after applying change to them.
 func encryption(change func(*Encryption)) *Encryption {
 	e := &Encryption{KeySince: now.Add(-2 * time.Hour), Others: []Encrypted{{Name: "n2", Last: now.Add(-time.Minute)}, {Name: "n3"}}}
 	if change != nil {
@@ -79,11 +79,11 @@ func TestFindings(t *testing.T) {
 		spoil func(f *Facts)
 		check string
 		level Level
-		says  string // in the subject, text or todo
+		says  string // substring expected in the finding's subject, text or suggested fix
 	}{
-		"apart":   {func(f *Facts) { f.State, f.Member = NotInCluster, nil }, CheckCluster, OK, "in no cluster"},
-		"pending": {func(f *Facts) { f.State = Pending }, CheckCluster, Fail, "has not heard from the managers"},
-		"begins":  {func(f *Facts) { f.State, f.Since = Pending, f.Now.Add(-time.Second) }, CheckCluster, Warn, "just begun"},
+		"apart":   {func(f *Facts) { f.State, f.Member = NotInCluster, nil }, CheckCluster, OK, "not in a cluster"},
+		"pending": {func(f *Facts) { f.State = Pending }, CheckCluster, Fail, "has had no contact with the managers"},
+		"begins":  {func(f *Facts) { f.State, f.Since = Pending, f.Now.Add(-time.Second) }, CheckCluster, Warn, "just started"},
 		"locked":  {func(f *Facts) { f.State, f.Member = Locked, nil }, CheckCluster, Fail, "shoal swarm unlock"},
 
 		"engine gone":    {func(f *Facts) { f.Engine = Engine{Error: "dial:\n refused"} }, CheckEngine, Fail, "does not answer: dial: refused"},
@@ -111,16 +111,16 @@ func TestFindings(t *testing.T) {
 		"bridge filter":  {func(f *Facts) { f.Kernel.BridgeNF = true }, CheckKernel, OK, "br_netfilter"},
 
 		"removed": {func(f *Facts) {
-			f.Member.Peers[0].Outbound.TCP.Error = "403 node n1 is not admitted: it was removed from the cluster"
-		}, CheckReach, Fail, `run "shoal swarm leave" here`},
+			f.Member.Peers[0].Outbound.TCP.Error = "403 node n1 is not allowed to connect: it was removed from the cluster"
+		}, CheckReach, Fail, `run "shoal swarm leave" on this node`},
 		"another node there": {func(f *Facts) {
 			f.Member.Peers[0].Outbound.TCP.Error = "connect to 10.0.0.2:2377: peer is node x, expected b: permission denied"
 		}, CheckReach, Warn, `"shoal node rm --force b"`},
-		"follows others": {func(f *Facts) { f.Member.Peers[0].Gossip = "daemon down" }, CheckReach, Warn, `run "shoal doctor" there: it may be a manager with an old state`},
+		"follows others": {func(f *Facts) { f.Member.Peers[0].Gossip = "daemon down" }, CheckReach, Warn, `run "shoal doctor" on that node: that node may be a manager with an old state of the cluster`},
 		"nodes":          {func(*Facts) {}, CheckNodes, OK, "3 of 3 nodes: are Ready"},
 		"node down": {func(f *Facts) {
 			f.Member.Nodes[2] = Node{Name: "n3", Down: true, DownSince: now.Add(-3 * time.Minute), Message: "no heartbeat for 15s", Closed: "drained"}
-		}, CheckNodes, Fail, `if it is gone for good: "shoal node rm --force n3"`},
+		}, CheckNodes, Fail, `if the node is permanently lost, run "shoal node rm --force n3"`},
 		"since when": {func(f *Facts) {
 			f.Member.Nodes[2] = Node{Name: "n3", Down: true, DownSince: now.Add(-3 * time.Minute), Message: "no heartbeat for 15s"}
 		}, CheckNodes, Fail, "n3: is Down for 3 minutes: no heartbeat for 15s"},
@@ -130,17 +130,17 @@ func TestFindings(t *testing.T) {
 		}, CheckNodes, Fail, "systemctl start docker"},
 		"engine silent": {func(f *Facts) {
 			f.Member.Nodes[2].NoEngine, f.Member.Nodes[2].Message = true, "Docker engine does not answer"
-		}, CheckNodes, Warn, "n3: is given no tasks: Docker engine does not answer"},
+		}, CheckNodes, Warn, "n3: the node gets no new tasks: Docker engine does not answer"},
 		"address of another node": {func(f *Facts) {
-			f.Member.Nodes[2].Conflict = "data path address 192.0.2.1 is that of node n1: give it another"
-		}, CheckNodes, Fail, "n3: its data path address 192.0.2.1 is that of node n1"},
+			f.Member.Nodes[2].Conflict = "data path address 192.0.2.1 is also used by node n1: give it another"
+		}, CheckNodes, Fail, "n3: the node's data path address 192.0.2.1 is also used by node n1"},
 		"address of another node, on a worker": {func(f *Facts) {
-			f.Member.Nodes, f.Member.Conflict = nil, "data path address 192.0.2.1 is that of node n1: give it another"
+			f.Member.Nodes, f.Member.Conflict = nil, "data path address 192.0.2.1 is also used by node n1: give it another"
 		}, CheckNodes, Fail, "give it another"},
 		"node left": {func(f *Facts) { f.Member.Nodes[2] = Node{Name: "n3", Down: true, Left: true} }, CheckNodes, Warn, `"shoal node rm n3"`},
 		"drained for nothing": {
 			func(f *Facts) { f.Member.Nodes[2].HoldsUp = []string{"web", "api"} }, CheckNodes, Warn,
-			`n3: is drained, and could run tasks that wait for a node: of web, api`,
+			`n3: the node is drained, but could run unschedulable tasks of these services: web, api`,
 		},
 		"and what to do":   {func(f *Facts) { f.Member.Nodes[2].HoldsUp = []string{"web", "api"} }, CheckNodes, Warn, `"shoal node update --availability active n3"`},
 		"drain in the way": {func(f *Facts) { f.Member.Nodes[2].Staying = 2 }, CheckNodes, Warn, `"shoal node ps n3"`},
@@ -148,24 +148,24 @@ func TestFindings(t *testing.T) {
 			for range 20 {
 				f.Member.Nodes = append(f.Member.Nodes, Node{Name: "x", Down: true})
 			}
-		}, CheckNodes, Warn, "10 more: have something wrong"},
+		}, CheckNodes, Warn, "10 more: these nodes also have problems"},
 
 		"encrypted":       {func(f *Facts) { f.Member.Encryption = encryption(nil) }, CheckEncryption, OK, "this node's key: is 2 hours old"},
-		"spoke with":      {func(f *Facts) { f.Member.Encryption = encryption(nil) }, CheckEncryption, OK, "n2: last agreed on a key"},
-		"nothing to tell": {func(f *Facts) { f.Member.Encryption = encryption(nil) }, CheckEncryption, OK, "1 of 2 nodes: there was nothing"},
+		"spoke with":      {func(f *Facts) { f.Member.Encryption = encryption(nil) }, CheckEncryption, OK, "n2: the last WireGuard handshake was"},
+		"nothing to tell": {func(f *Facts) { f.Member.Encryption = encryption(nil) }, CheckEncryption, OK, "1 of 2 nodes: no encrypted traffic has been sent"},
 		"not possible":    {func(f *Facts) { f.Member.Encryption = &Encryption{Error: "no tun"} }, CheckEncryption, Fail, "cut off from other nodes: no tun"},
-		"key not known":   {func(f *Facts) { f.Member.Encryption = encryption(func(e *Encryption) { e.KeySince = time.Time{} }) }, CheckEncryption, Warn, "do not know it yet"},
+		"key not known":   {func(f *Facts) { f.Member.Encryption = encryption(func(e *Encryption) { e.KeySince = time.Time{} }) }, CheckEncryption, Warn, "do not know this node's WireGuard key yet"},
 		"key too old": {func(f *Facts) {
 			f.Member.Encryption = encryption(func(e *Encryption) { e.KeySince = now.Add(-72 * time.Hour) })
 		}, CheckEncryption, Warn, "3 days old"},
 		"other has none": {func(f *Facts) {
 			f.Member.Encryption = encryption(func(e *Encryption) { e.Others[0].NoKey = "no IPv6" })
-		}, CheckEncryption, Warn, "n2: cannot encrypt: no IPv6"},
-		"other is deaf": {func(f *Facts) { f.Member.Encryption = encryption(func(e *Encryption) { e.Others[1].Unsaid = true }) }, CheckEncryption, Fail, "n3: was sent something"},
+		}, CheckEncryption, Warn, "n2: the node cannot encrypt traffic: no IPv6"},
+		"other is deaf": {func(f *Facts) { f.Member.Encryption = encryption(func(e *Encryption) { e.Others[1].Unsaid = true }) }, CheckEncryption, Fail, "n3: encrypted packets were sent to the node"},
 		"wire closed": {func(f *Facts) {
 			p := &f.Member.Peers[0]
 			p.WirePort, p.Outbound.Wire, p.Inbound.Wire = 4790, silent, works
-		}, CheckReach, Fail, "let UDP 4790 in on n2"},
+		}, CheckReach, Fail, "allow UDP 4790 inbound on n2"},
 
 		"wire open": {func(f *Facts) {
 			p := &f.Member.Peers[0]
@@ -173,7 +173,7 @@ func TestFindings(t *testing.T) {
 		}, CheckReach, OK, "UDP 4789 and UDP 4790 both ways"},
 
 		"disk broken":               {func(f *Facts) { f.Disk.Error = "read-only" }, CheckDisk, Fail, "read-only"},
-		"no space":                  {func(f *Facts) { f.Disk.Error = "write x: no space left on device" }, CheckDisk, Fail, "make room"},
+		"no space":                  {func(f *Facts) { f.Disk.Error = "write x: no space left on device" }, CheckDisk, Fail, "free up disk space"},
 		"disk full":                 {func(f *Facts) { f.Disk.Free = 1 << 20 }, CheckDisk, Fail, "1MiB of 20GiB"},
 		"disk filling":              {func(f *Facts) { f.Disk.Free = 500 << 20 }, CheckDisk, Warn, "500MiB"},
 		"no inodes":                 {func(f *Facts) { f.Disk.FilesFree = 1 }, CheckDisk, Fail, "1 of 1000 inodes"},
@@ -184,35 +184,35 @@ func TestFindings(t *testing.T) {
 		"expired":          {func(f *Facts) { f.Member.Certificate.To = now.Add(-3 * time.Hour) }, CheckCertificate, Fail, "expired 3 hours ago"},
 		"not valid yet":    {func(f *Facts) { f.Member.Certificate.From = now.Add(5 * time.Minute) }, CheckCertificate, Fail, "in 5 minutes"},
 		"renewal overdue":  {func(f *Facts) { f.Member.Certificate.Renew = now.Add(-4 * time.Hour) }, CheckCertificate, Warn, "renewed 4 hours ago"},
-		"renewal just due": {func(f *Facts) { f.Member.Certificate.Renew = now.Add(-time.Minute) }, CheckCertificate, OK, "ends in 90 days"},
+		"renewal just due": {func(f *Facts) { f.Member.Certificate.Renew = now.Add(-time.Minute) }, CheckCertificate, OK, "expires in 90 days"},
 		"root ends":        {func(f *Facts) { f.Member.Certificate.RootsUntil = now.AddDate(0, 0, 9) }, CheckCertificate, Warn, "shoal swarm ca --rotate"},
 
-		"no common version": {func(f *Facts) { f.Member.Peers[0] = Peer{Hostname: "n2", DataPath: "[fd00::2]:4789", Apart: true} }, CheckReach, Fail, "n1 has IPv4 alone, and n2 IPv6 alone"},
+		"no common version": {func(f *Facts) { f.Member.Peers[0] = Peer{Hostname: "n2", DataPath: "[fd00::2]:4789", Apart: true} }, CheckReach, Fail, "n1 has only IPv4, and n2 has only IPv6"},
 		"TCP there":         {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "i/o timeout" }, CheckReach, Fail, "n1 -> n2: TCP 10.0.0.2:2377: i/o timeout"},
 		"daemon down":       {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "connection refused" }, CheckReach, Fail, "start the daemon on n2"},
 		"peer mute":         {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "x" }, CheckReach, Warn, "shoal doctor"},
-		"peer gone":         {func(f *Facts) { p := &f.Member.Peers[0]; p.Outbound.TCP.Error, p.Gossip = "x", "gone" }, CheckReach, Warn, "no sign of life"},
+		"peer gone":         {func(f *Facts) { p := &f.Member.Peers[0]; p.Outbound.TCP.Error, p.Gossip = "x", "gone" }, CheckReach, Warn, "the node's host does not answer gossip probes either"},
 		"all peers gone": {func(f *Facts) {
 			for i := range f.Member.Peers {
 				p := &f.Member.Peers[i]
 				p.Outbound.TCP.Error, p.Gossip = "x", "gone"
 			}
-		}, CheckReach, Fail, "n1: reaches none of the other 2 nodes"},
+		}, CheckReach, Fail, "n1: this node cannot reach any of the other 2 nodes"},
 		"peer gossips":   {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "x" }, CheckReach, OK, "UDP works both ways"},
-		"locked, maybe":  {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "connection refused" }, CheckReach, Fail, `"shoal swarm unlock" there`},
+		"locked, maybe":  {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "connection refused" }, CheckReach, Fail, `"shoal swarm unlock" on that manager`},
 		"TCP back":       {func(f *Facts) { f.Member.Peers[1].Inbound.TCP.Error = "refused" }, CheckReach, Fail, "n3 -> n1: TCP port: refused"},
 		"gossip there":   {func(f *Facts) { f.Member.Peers[0].Outbound.UDP = silent }, CheckReach, Fail, "n1 -> n2: UDP 10.0.0.2:2377 (gossip): no packet arrives"},
 		"gossip back":    {func(f *Facts) { f.Member.Peers[0].Inbound.UDP = silent }, CheckReach, Fail, "n2 -> n1: UDP port of gossip"},
-		"tunnel there":   {func(f *Facts) { f.Member.Peers[0].Outbound.Tun = silent }, CheckReach, Fail, "let UDP 4789 in on n2"},
-		"tunnel back":    {func(f *Facts) { f.Member.Peers[0].Inbound.Tun = silent }, CheckReach, Fail, "let UDP 4789 from n2 in on this host"},
+		"tunnel there":   {func(f *Facts) { f.Member.Peers[0].Outbound.Tun = silent }, CheckReach, Fail, "allow UDP 4789 inbound on n2"},
+		"tunnel back":    {func(f *Facts) { f.Member.Peers[0].Inbound.Tun = silent }, CheckReach, Fail, "allow inbound UDP 4789 from n2 on this host"},
 		"others open":    {func(f *Facts) { f.Member.Peers[0].Inbound.Tun = silent }, CheckReach, OK, "n3: TCP and UDP 2377 and UDP 4789 both ways"},
 		"UDP untried":    {func(f *Facts) { f.Member.Peers[0].Outbound.Tun = Probe{} }, CheckReach, Warn, "could not be checked on every port"},
 		"gossip differs": {func(f *Facts) { f.Member.Peers[0].Gossip = "daemon down" }, CheckReach, Warn, "gossip says: daemon down"},
 
 		"audit log waits": {func(f *Facts) {
 			f.Member.Audit = &AuditDelivery{To: "syslog://logs", Problem: "refused", Since: now.Add(-5 * time.Minute), Waiting: 12}
-		}, CheckAudit, Warn, "syslog://logs: has got nothing for 5 minutes, and 12 entries of the audit log wait: refused"},
-		"audit log is sent": {func(f *Facts) { f.Member.Audit = &AuditDelivery{To: "syslog://logs"} }, CheckAudit, OK, "gets the audit log"},
+		}, CheckAudit, Warn, "syslog://logs: has received nothing for 5 minutes, and 12 audit log entries are waiting to be sent: refused"},
+		"audit log is sent": {func(f *Facts) { f.Member.Audit = &AuditDelivery{To: "syslog://logs"} }, CheckAudit, OK, "receives the audit log"},
 
 		"clock ahead":          {func(f *Facts) { f.Member.Peers[0].Skew = 3 * time.Second }, CheckClock, Warn, "3s ahead of"},
 		"clock behind":         {func(f *Facts) { f.Member.Peers[1].Skew = -time.Hour }, CheckClock, Fail, "60 minutes behind"},
@@ -220,47 +220,47 @@ func TestFindings(t *testing.T) {
 		"way, not clock":       {func(f *Facts) { p := &f.Member.Peers[0]; p.Skew, p.Within = 2*time.Second, 1500*time.Millisecond }, CheckClock, OK, "2 of 2"},
 		"clock not asked":      {func(f *Facts) { f.Member.Peers[0].Within = 0 }, CheckClock, OK, "1 of 2"},
 		"no leader":            {func(f *Facts) { noLeader(f) }, CheckRaft, Fail, "--force-new-cluster"},
-		"leads":                {func(f *Facts) { f.Member.Raft.State, f.Member.Raft.Leader = "Leader", "a" }, CheckRaft, OK, "this node leads"},
+		"leads":                {func(f *Facts) { f.Member.Raft.State, f.Member.Raft.Leader = "Leader", "a" }, CheckRaft, OK, "this node is the leader"},
 		"worker's leader":      {func(f *Facts) { f.Member.Raft = nil }, CheckRaft, OK, "n2 leads"},
 		"behind":               {func(f *Facts) { f.Member.Peers[0].Applied = 99_999 }, CheckRaft, Warn, "99500 entries behind"},
 		"two managers":         {func(f *Facts) { f.Member.Raft.Voters = 2 }, CheckRaft, Warn, "two managers"},
 		"no session":           {func(f *Facts) { f.Member.Session = false }, CheckCluster, Fail, "no session"},
 		"meets an old manager": {func(f *Facts) { f.Member.Refused = "the manager at n2 has an old state" }, CheckCluster, Fail, "session: the manager at n2 has an old state"},
 		"is an old manager":    {func(f *Facts) { f.Member.Replaced = true }, CheckCluster, Fail, "shoal swarm leave --force"},
-		"state unknown":        {func(f *Facts) { f.Member.Drift = Drift{} }, CheckDrift, Warn, "have not said yet"},
-		"state kept":           {func(f *Facts) { f.Member.Drift.Kept = true }, CheckDrift, Warn, "from the state on its disk"},
+		"state unknown":        {func(f *Facts) { f.Member.Drift = Drift{} }, CheckDrift, Warn, "have not yet sent the desired state"},
+		"state kept":           {func(f *Facts) { f.Member.Drift.Kept = true }, CheckDrift, Warn, "using the state saved on its disk"},
 		"table deleted":        {func(f *Facts) { f.Member.Drift.Mesh = []string{"table is missing"} }, CheckDrift, Fail, "routing mesh: table is missing"},
 		"port taken":           {func(f *Facts) { f.Member.Drift.Routes = "tcp port 80 is held by nginx (pid 7)" }, CheckRoutes, Fail, "nginx (pid 7)"},
-		"own router":           {func(f *Facts) { f.Member.Drift.OwnRouter = api.OwnRouter("traefik", 80) }, CheckRoutes, OK, "to switch over, remove it"},
+		"own router":           {func(f *Facts) { f.Member.Drift.OwnRouter = api.OwnRouter("traefik", 80) }, CheckRoutes, OK, "to switch over, remove that service"},
 		"tunnel deleted":       {func(f *Facts) { f.Member.Drift.Network = []string{"tunnel is missing"} }, CheckDrift, Fail, "network: tunnel is missing"},
 		"task missing":         {func(f *Facts) { f.Member.Drift.Missing = []string{"t1"} }, CheckDrift, Warn, "t1"},
 		"container orphan":     {func(f *Facts) { f.Member.Drift.Superseded = []string{"c1"} }, CheckDrift, Warn, "docker rm -f c1"},
 		"no list":              {func(f *Facts) { f.Member.Drift.Error = "gone" }, CheckDrift, Warn, "gone"},
-		"port held":            {func(f *Facts) { f.Member.Ports = []HeldPort{{"8080/tcp", "nginx (pid 7)"}} }, CheckPorts, Warn, "8080/tcp: is published by a service, and held by nginx (pid 7)"},
+		"port held":            {func(f *Facts) { f.Member.Ports = []HeldPort{{"8080/tcp", "nginx (pid 7)"}} }, CheckPorts, Warn, "8080/tcp: the port is published by a service, and is also held by nginx (pid 7)"},
 
-		"addresses": {func(*Facts) {}, CheckAddresses, OK, "no network of the cluster has addresses"},
+		"addresses": {func(*Facts) {}, CheckAddresses, OK, "no cluster network overlaps with an IP range"},
 		"containers' addresses": {
 			func(f *Facts) { f.Member.Addresses = conflict(api.RangeContainers, 3, true) }, CheckAddresses, Fail,
-			`network ingress (10.0.0.0/24): this host uses 10.0.0.0/24 (Docker network bridge) itself: requests for a container there may reach one of 3 tasks with these addresses`,
+			`network ingress (10.0.0.0/24): this host already uses the overlapping range 10.0.0.0/24 (Docker network bridge): requests for a local container in that range may instead reach one of 3 tasks with IP addresses in the range`,
 		},
 		"how to get out of it":     {func(f *Facts) { f.Member.Addresses = conflict(api.RangeContainers, 3, true) }, CheckAddresses, Fail, `"shoal service update --force SERVICE"`},
-		"no way out":               {func(f *Facts) { f.Member.Addresses = conflict(api.RangeContainers, 0, false) }, CheckAddresses, Warn, "the network's tasks are not placed here"},
-		"names":                    {func(*Facts) {}, CheckNames, OK, "no name means services of several stacks"},
-		"saved in time":            {func(f *Facts) { f.Member.Backup = Backup{Last: now.Add(-3 * time.Hour), Every: 24 * time.Hour} }, CheckBackup, OK, "was saved 3 hours ago"},
-		"engine's disk":            {func(f *Facts) { f.Member.EngineDisk = engineDisk(85, 0, "") }, CheckDisk, OK, "/var/lib/docker: has the engine's images and containers, and is 85 % full: 15GiB free"},
+		"no way out":               {func(f *Facts) { f.Member.Addresses = conflict(api.RangeContainers, 0, false) }, CheckAddresses, Warn, "tasks on this network are not scheduled on this node"},
+		"names":                    {func(*Facts) {}, CheckNames, OK, "no service name is ambiguous between stacks"},
+		"saved in time":            {func(f *Facts) { f.Member.Backup = Backup{Last: now.Add(-3 * time.Hour), Every: 24 * time.Hour} }, CheckBackup, OK, "was backed up 3 hours ago"},
+		"engine's disk":            {func(f *Facts) { f.Member.EngineDisk = engineDisk(85, 0, "") }, CheckDisk, OK, "/var/lib/docker: the disk with the engine's images and containers is 85 % full: 15GiB free"},
 		"engine's disk full":       {func(f *Facts) { f.Member.EngineDisk = engineDisk(91, 0, "") }, CheckDisk, Warn, `"shoal swarm update --image-gc 80%"`},
 		"images are being removed": {func(f *Facts) { f.Member.EngineDisk = engineDisk(91, 80, "") }, CheckDisk, OK, "91 % full"},
-		"no image can be removed":  {func(f *Facts) { f.Member.EngineDisk = engineDisk(81, 80, "needed by\nservices: 4") }, CheckDisk, Warn, "to be removed from 80 % on, and none can be: needed by services: 4"},
+		"no image can be removed":  {func(f *Facts) { f.Member.EngineDisk = engineDisk(81, 80, "needed by\nservices: 4") }, CheckDisk, Warn, "should be removed above 80 % disk usage, but no image can be removed: needed by services: 4"},
 		"images have room, by now": {func(f *Facts) { f.Member.EngineDisk = engineDisk(79, 80, "needed by services: 4") }, CheckDisk, OK, "79 % full"},
-		"no backup lately":         {func(f *Facts) { f.Member.Backup = Backup{Last: now.Add(-72 * time.Hour), Every: 24 * time.Hour} }, CheckBackup, Warn, "was last saved 3 days ago, and should be every 24 hours"},
-		"no backup at all":         {func(f *Facts) { f.Member.Backup = Backup{Every: 24 * time.Hour} }, CheckBackup, Warn, "was never saved"},
+		"no backup lately":         {func(f *Facts) { f.Member.Backup = Backup{Last: now.Add(-72 * time.Hour), Every: 24 * time.Hour} }, CheckBackup, Warn, "was last backed up 3 days ago, but should be backed up every 24 hours"},
+		"no backup at all":         {func(f *Facts) { f.Member.Backup = Backup{Every: 24 * time.Hour} }, CheckBackup, Warn, "was never backed up"},
 		"names clash": {
 			func(f *Facts) { f.Member.Names = []NameClash{{"shared", "db", []string{"a_db", "z_db"}, "proxy"}} }, CheckNames, Warn,
-			"db on network shared: is a name of a_db, z_db; proxy, which is in the stack of none of them, reaches any of them by it",
+			"db on network shared: the name is shared by the services a_db, z_db; for proxy, which is not in any of their stacks, the name can resolve to any of them",
 		},
 		"an address is held": {func(f *Facts) {
 			f.Member.Floating = []api.AddressStatus{{Address: "192.0.2.10/24", Node: "n2", Held: true}}
-		}, CheckAddresses, OK, "address 192.0.2.10/24: is held by node n2"},
+		}, CheckAddresses, OK, "address 192.0.2.10/24: the floating IP is held by node n2"},
 		"an address is taken": {func(f *Facts) {
 			f.Member.Floating = []api.AddressStatus{{Address: "192.0.2.10/24", Node: "n2", Problem: "another machine has it: 02:00:00:00:00:01"}}
 		}, CheckAddresses, Fail, "does not work on node n2: another machine has it: 02:00:00:00:00:01"},
@@ -269,8 +269,8 @@ func TestFindings(t *testing.T) {
 		}, CheckAddresses, Fail, "--address-rm 192.0.2.10 "},
 		"an address moves": {func(f *Facts) {
 			f.Member.Floating = []api.AddressStatus{{Address: "192.0.2.10/24", Node: "n2"}}
-		}, CheckAddresses, Warn, "node n2 is about to take it"},
-		"a LAN at its addresses": {func(f *Facts) { f.Member.Addresses = conflict(api.RangeLink, 1, false) }, CheckAddresses, Warn, "cannot be reached from here"},
+		}, CheckAddresses, Warn, "node n2 is about to take over the floating IP"},
+		"a LAN at its addresses": {func(f *Facts) { f.Member.Addresses = conflict(api.RangeLink, 1, false) }, CheckAddresses, Warn, "this node cannot reach a host in that range"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := healthy()
@@ -300,9 +300,10 @@ func noLeader(f *Facts) {
 	}
 }
 
-// TestConflictIsNoFirewallProblem: probes and handshakes that went to another host prove nothing about ports.
+// TestConflictIsNoFirewallProblem checks that an IP address conflict is not reported as a firewall problem.
+// Probes and handshakes that reached the wrong host say nothing about blocked ports.
 func TestConflictIsNoFirewallProblem(t *testing.T) {
-	const message = "data path address 10.0.0.3 is that of node n3: give it another"
+	const message = "data path address 10.0.0.3 is also used by node n3: give it another"
 	for name, spoil := range map[string]func(*Member){
 		"own": func(m *Member) {
 			m.Conflict, m.Nodes[0].Conflict = message, message
@@ -314,13 +315,14 @@ func TestConflictIsNoFirewallProblem(t *testing.T) {
 		facts := healthy()
 		spoil(facts.Member)
 		got := slices.DeleteFunc(Diagnose(facts), func(f Finding) bool { return f.Level == OK })
-		if len(got) != 1 || !strings.Contains(got[0].Text, " of node n3") && !strings.Contains(got[0].Text, "of another node") {
+		if len(got) != 1 || !strings.Contains(got[0].Text, " used by node n3") && !strings.Contains(got[0].Text, "of another node") {
 			t.Errorf("%s: %+v, want only the conflict", name, got)
 		}
 	}
 }
 
-// TestDataPathLeadsElsewhere: an address that the host lacks is a finding only if no packet to it arrives.
+// TestDataPathLeadsElsewhere checks that a data path IP address that is not assigned to the host is only
+// reported if no packets sent to that address arrive.
 func TestDataPathLeadsElsewhere(t *testing.T) {
 	facts := healthy()
 	facts.Member.Lacks = "192.0.2.9"

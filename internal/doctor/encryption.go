@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// oldKey is the age at which a key is too old. Keys change daily, later only if a node
-// that is down was waited for.
+// oldKey is the age at which a node's WireGuard key is reported as too old. Keys are rotated daily, and later
+// only if the rotation had to wait for a node that is down.
 const oldKey = 48 * time.Hour
 
-// encryption evaluates the state of encrypted networks. Nodes without traffic between
-// them have made no handshake, which is normal.
+// encryption evaluates the state of encrypted networks. It is normal for two nodes to have no WireGuard
+// handshake if they have not exchanged any traffic.
 func (f *findings) encryption(e *Encryption, now time.Time) {
 	if e == nil {
 		return
@@ -19,29 +19,33 @@ func (f *findings) encryption(e *Encryption, now time.Time) {
 	switch {
 	case e.Error != "":
 		f.fail(CheckEncryption, "WireGuard", "tasks on encrypted networks are cut off from other nodes: "+oneLine(e.Error),
-			"remove the cause; nothing is sent in the clear meanwhile")
+			"fix the cause; in the meantime, no traffic is sent unencrypted")
 		return
 	case e.KeySince.IsZero():
-		f.warn(CheckEncryption, key, "the managers do not know it yet", "run this again in a moment; if it stays, see reachability above")
+		f.warn(CheckEncryption, key, "the managers do not know this node's WireGuard key yet", "run this check again in a moment; "+
+			"if the warning persists, see the reachability check above")
 	case now.Sub(e.KeySince) > oldKey:
-		f.warn(CheckEncryption, key, "is "+span(now.Sub(e.KeySince))+" old, and should have changed", "see that every node is up, or remove those that do not come back; the daemon's log says more")
+		f.warn(CheckEncryption, key, "the key is "+formatDuration(now.Sub(e.KeySince))+" old and should have been rotated", "make sure that every node "+
+			"is up, or remove nodes that will not come back; see the daemon's log for details")
 	default:
-		f.ok(CheckEncryption, key, "is "+span(now.Sub(e.KeySince))+" old")
+		f.ok(CheckEncryption, key, "is "+formatDuration(now.Sub(e.KeySince))+" old")
 	}
 	silent := 0
 	for _, o := range e.Others {
 		switch {
 		case o.NoKey != "":
-			f.warn(CheckEncryption, o.Name, "cannot encrypt: "+oneLine(o.NoKey), "it gets no tasks of encrypted networks until that is mended there")
+			f.warn(CheckEncryption, o.Name, "the node cannot encrypt traffic: "+oneLine(o.NoKey), "fix the problem on that node; "+
+				"until then, the node gets no tasks that use encrypted networks")
 		case o.Unsaid:
-			f.fail(CheckEncryption, o.Name, "was sent something and has never answered", "see that the port of WireGuard is open both ways (reachability, above)")
+			f.fail(CheckEncryption, o.Name, "encrypted packets were sent to the node, but it has never answered", "make sure that the WireGuard port is "+
+				"open in both directions (see the reachability check above)")
 		case o.Last.IsZero():
 			silent++
 		default:
-			f.ok(CheckEncryption, o.Name, "last agreed on a key "+span(now.Sub(o.Last))+" ago")
+			f.ok(CheckEncryption, o.Name, "the last WireGuard handshake was "+formatDuration(now.Sub(o.Last))+" ago")
 		}
 	}
 	if silent > 0 {
-		f.ok(CheckEncryption, fmt.Sprintf("%d of %d nodes", silent, len(e.Others)), "there was nothing to tell them yet")
+		f.ok(CheckEncryption, fmt.Sprintf("%d of %d nodes", silent, len(e.Others)), "no encrypted traffic has been sent to these nodes yet")
 	}
 }

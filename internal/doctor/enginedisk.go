@@ -5,17 +5,17 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// EngineDisk is the disk with the engine's images, containers and volumes.
+// EngineDisk describes the disk that holds the container engine's images, containers and volumes.
 type EngineDisk struct {
 	FileSystem api.FileSystem
-	ImageGC    int    // how full it may be, in percent, before images are removed; 0 if they never are
-	Stuck      string // why none can be removed although it is fuller; "" otherwise
+	ImageGC    int    // the disk usage in percent above which unused images are removed; 0 if images are never removed
+	Stuck      string // why no image can be removed although disk usage is above ImageGC; "" otherwise
 }
 
-// nearlyFull is how full the disk may be, in percent, if nothing removes images.
+// nearlyFull is the disk usage in percent above which doctor warns, if image garbage collection is disabled.
 const nearlyFull = 90
 
 func (f *findings) engineDisk(d *EngineDisk) {
@@ -23,14 +23,18 @@ func (f *findings) engineDisk(d *EngineDisk) {
 		return
 	}
 	fs := d.FileSystem
-	text := fmt.Sprintf("has the engine's images and containers, and is %.0f %% full: %s free", fs.Full(), units.BytesSize(float64(fs.Free)))
-	const look = `"shoal df" shows what needs the space`
+	text := fmt.Sprintf("the disk with the engine's images and containers is %.0f %% full: %s free", fs.Full(), units.BytesSize(float64(fs.Free)))
+	const look = `"shoal df" shows what is using the disk space`
 	switch {
 	case d.ImageGC == 0 && fs.Full() > nearlyFull:
-		f.warn(CheckDisk, fs.Dir, text, `"shoal swarm update --image-gc 80%" lets nodes remove images that nothing needs; `+look)
+		f.warn(CheckDisk, fs.Dir, text, `"shoal swarm update --image-gc 80%" lets nodes remove unused images automatically; `+look)
 	case d.ImageGC > 0 && fs.Full() > float64(d.ImageGC) && d.Stuck != "":
-		f.warn(CheckDisk, fs.Dir, fmt.Sprintf("%s. Images are to be removed from %d %% on, and none can be: %s", text, d.ImageGC, oneLine(d.Stuck)),
-			look+`; "docker builder prune" and "docker volume prune" on this node remove what no container uses, or use a larger disk`)
+		f.warn(
+			CheckDisk,
+			fs.Dir,
+			fmt.Sprintf("%s. Unused images should be removed above %d %% disk usage, but no image can be removed: %s", text, d.ImageGC, oneLine(d.Stuck)),
+			look+`; run "docker builder prune" and "docker volume prune" on this node to remove data that no container uses, or use a larger disk`,
+		)
 	default:
 		f.ok(CheckDisk, fs.Dir, text)
 	}

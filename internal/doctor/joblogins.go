@@ -1,20 +1,21 @@
 package doctor
 
-// JobLeftover is a webhook or git stack that acts with the rights of a CI job's login.
+// JobLeftover is a webhook or git stack that still acts with the permissions of a CI job's login.
 type JobLeftover struct {
-	Hook, Stack string // the name of the webhook, or else of the git stack
+	Hook, Stack string // the name of the webhook or, if Hook is empty, the name of the git stack
 	Login       string
 }
 
-// jobLeftovers warns of access that has outlived a CI job. It keeps working, so nothing else draws attention to it.
+// jobLeftovers warns about access that has outlived the CI job that created it. Such access keeps working, so
+// it would otherwise go unnoticed.
 func (f *findings) jobLeftovers(all []JobLeftover) {
 	for _, l := range all {
-		text := "keeps the rights of the CI login " + l.Login + ", which does not expire here"
+		text := "keeps the permissions of the CI login " + l.Login + ", and these permissions do not expire"
 		if l.Hook != "" {
-			f.warn(CheckAccess, "hook "+l.Hook, text, `remove it with "shoal hook rm `+l.Hook+`"; if you need it, create it again with a token`)
+			f.warn(CheckAccess, "hook "+l.Hook, text, `remove the webhook with "shoal hook rm `+l.Hook+`"; if you still need it, create it again with a token`)
 			continue
 		}
-		f.warn(CheckAccess, "stack "+l.Stack, "deploys from git, and "+text,
-			`run "shoal stack deploy --git" again with a token, or stop it with "shoal stack unfollow `+l.Stack+`"`)
+		f.warn(CheckAccess, "stack "+l.Stack, "the stack deploys from git, and "+text,
+			`run "shoal stack deploy --git" again with a token, or stop deploying from git with "shoal stack unfollow `+l.Stack+`"`)
 	}
 }

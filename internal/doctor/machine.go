@@ -11,38 +11,49 @@ import (
 	"github.com/docker/go-units"
 )
 
-// settling is how long a node that starts may take to receive its state from the
-// managers.
-const settling = 10 * time.Second
+// startupGracePeriod is how long a starting node may take to receive its state from the managers before doctor reports
+// a failure.
+const startupGracePeriod = 10 * time.Second
 
 func (f *findings) cluster(facts Facts) {
 	if m := facts.Member; m != nil && m.Replaced {
-		f.fail(CheckCluster, facts.Name, `this manager has an old state of the cluster, and changes nothing any more: a backup was restored on another node, or "swarm init --force-new-cluster" used there, and the nodes follow that one`,
-			`to join the new cluster, "shoal swarm leave --force" here, then "shoal swarm join" with a token from there; to go back to the old state with all nodes, "shoal swarm init --force-new-cluster" here`)
+		f.fail(
+			CheckCluster,
+			facts.Name,
+			`this manager has an old state of the cluster and no longer makes any changes: a backup was restored on another node, or "swarm init --force-new-cluster" was run there, and the nodes now use that manager`,
+			`to join the new cluster, run "shoal swarm leave --force" on this node, then "shoal swarm join" with a token from the new cluster; to return all nodes to the old state, run "shoal swarm init --force-new-cluster" on this node`,
+		)
 		return
 	}
 	if m := facts.Member; m != nil && m.Refused != "" {
-		f.fail(CheckCluster, "session", m.Refused, "see that the manager with the new state runs, and that this node reaches it; its tasks go on meanwhile")
+		f.fail(CheckCluster, "session", m.Refused, "make sure that the manager with the new cluster state is running and that "+
+			"this node can reach it; in the meantime, this node's tasks keep running")
 	}
 	switch facts.State {
 	case Stopped:
-		text := "the daemon does not run; containers and published ports go on without it"
+		text := "the daemon is not running; containers and published ports keep working without it"
 		if facts.LastLogged != "" {
-			text += ". Its log ends with: " + facts.LastLogged
+			text += ". The daemon's log ends with: " + facts.LastLogged
 		}
 		f.fail(CheckCluster, facts.Name, text,
-			`"systemctl start shoal" (or "shoal daemon"); if it does not stay up, "journalctl -u shoal -n 50" has more`)
+			`run "systemctl start shoal" (or "shoal daemon"); if the daemon does not stay up, see "journalctl -u shoal -n 50"`)
 	case NotInCluster:
-		f.ok(CheckCluster, facts.Name, "in no cluster")
+		f.ok(CheckCluster, facts.Name, "this node is not in a cluster")
 	case Pending:
-		if facts.Now.Sub(facts.Since) < settling {
-			f.warn(CheckCluster, facts.Name, "this node has just begun, and waits for word from the managers", "look again in a few seconds")
+		if facts.Now.Sub(facts.Since) < startupGracePeriod {
+			f.warn(CheckCluster, facts.Name, "this node has just started and is waiting for its state from the managers", "run this check again in a few seconds")
 			return
 		}
-		f.fail(CheckCluster, facts.Name, "this node has not heard from the managers since its daemon started: what it runs is what it last knew",
-			"see that a manager is up and that its port is reached (below), then the daemon's log here")
+		f.fail(CheckCluster, facts.Name, "this node has had no contact with the managers since its daemon started: "+
+			"it is running the tasks from its last known state",
+			"make sure that a manager is up and that its port is reachable (see below), then check the daemon's log on this node")
 	case Locked:
-		f.fail(CheckCluster, facts.Name, "this manager is locked: its tasks run, and it takes no part in the cluster", `run "shoal swarm unlock" here`)
+		f.fail(
+			CheckCluster,
+			facts.Name,
+			"this manager is locked: its tasks are running, but it does not take part in the cluster",
+			`run "shoal swarm unlock" on this node`,
+		)
 	default:
 		role := "worker"
 		if facts.Member != nil && facts.Member.Raft != nil {
@@ -52,50 +63,62 @@ func (f *findings) cluster(facts Facts) {
 	}
 }
 
-// oldestEngine is the oldest version with all API calls that tasks need.
+// oldestEngine is the oldest Docker engine version that supports all API calls that tasks need.
 var oldestEngine = release{20, 10, 0}
 
 func (f *findings) engine(e Engine) {
 	const subject = "docker"
 	if e.Error != "" {
 		f.fail(CheckEngine, subject, "the Docker engine does not answer: "+oneLine(e.Error),
-			`start it ("systemctl start docker"), or name its address with --docker-host`)
+			`start the Docker engine ("systemctl start docker"), or specify its address with --docker-host`)
 		return
 	}
 	switch v, known := engineVersion(e.Version); {
 	case !known:
-		f.warn(CheckEngine, subject, fmt.Sprintf("engine of unknown version %q", e.Version), "use Docker 20.10 or newer")
+		f.warn(CheckEngine, subject, fmt.Sprintf("the Docker engine reports the unknown version %q", e.Version), "use Docker 20.10 or newer")
 	case v.before(oldestEngine):
-		f.fail(CheckEngine, subject, "engine "+e.Version+" is too old", "upgrade it to 20.10 or newer")
+		f.fail(CheckEngine, subject, "engine "+e.Version+" is too old", "upgrade the Docker engine to 20.10 or newer")
 	case v.dropsInternalNames():
-		f.warn(CheckEngine, subject, "engine "+e.Version+" resolves no service names in containers whose networks are all internal", "upgrade it to 26.1.3 or newer")
+		f.warn(CheckEngine, subject, "engine "+e.Version+" does not resolve service names in containers whose networks are all internal", "upgrade the Docker "+
+			"engine to 26.1.3 or newer")
 	default:
 		f.ok(CheckEngine, subject, "version "+e.Version)
 	}
 	if e.Swarm != "" && e.Swarm != "inactive" {
-		f.fail(CheckEngine, subject, "the engine is in swarm mode itself ("+e.Swarm+"): two orchestrators would fight over it",
-			`"shoal import --from unix:///var/run/docker.sock" shows how its services would move to shoal, and changes nothing; if nobody needs them, run "docker swarm leave" on the engine's own socket`)
+		f.fail(
+			CheckEngine,
+			subject,
+			"the Docker engine is in swarm mode itself ("+e.Swarm+"): Docker Swarm and shoal would "+
+				"conflict over the same engine",
+			`"shoal import --from unix:///var/run/docker.sock" shows how the Docker Swarm services would move to shoal, without changing anything; if the services are not needed, run "docker swarm leave" on the engine's own socket`,
+		)
 	}
 	if slices.Contains([]string{"vfs", "devicemapper", "aufs"}, e.Driver) {
-		f.warn(CheckEngine, "storage driver", e.Driver+" is slow or given up by Docker",
+		f.warn(CheckEngine, "storage driver", "the storage driver "+e.Driver+" is slow or is deprecated by Docker",
 			`set "storage-driver": "overlay2" in /etc/docker/daemon.json; images have to be pulled again`)
 	}
 	if e.CgroupDriver == "none" {
-		f.warn(CheckEngine, "cgroups", "the engine does not use cgroups: limits of tasks have no effect", "run the engine as root, or give it delegated cgroups")
+		f.warn(
+			CheckEngine,
+			"cgroups",
+			"the Docker engine does not use cgroups, so the resource limits of tasks have no effect",
+			"run the engine as root, or give it delegated cgroups",
+		)
 	}
 	for _, w := range e.Warnings {
-		f.warn(CheckEngine, subject, strings.TrimPrefix(oneLine(w), "WARNING: "), "see Docker's documentation of this warning; limits it names have no effect")
+		f.warn(CheckEngine, subject, strings.TrimPrefix(oneLine(w), "WARNING: "), "see Docker's documentation for this warning; "+
+			"any resource limits that the warning mentions have no effect")
 	}
 }
 
-// release is a version of the engine: major, minor and patch.
+// release is a Docker engine version: major, minor and patch.
 type release [3]int
 
 func (r release) before(other release) bool { return slices.Compare(r[:], other[:]) < 0 }
 
-// dropsInternalNames reports whether the engine does not forward DNS queries of
-// containers without a default route. The fix of CVE-2024-29018 caused that until
-// github.com/moby/moby/pull/47832.
+// dropsInternalNames reports whether this Docker engine version fails to forward DNS queries from containers
+// that have no default route. The fix for CVE-2024-29018 introduced this behavior, and
+// github.com/moby/moby/pull/47832 corrected it.
 func (r release) dropsInternalNames() bool {
 	return r[0] == 23 && !r.before(release{23, 0, 11}) || !r.before(release{25, 0, 5}) && r.before(release{26, 1, 3})
 }
@@ -116,65 +139,84 @@ func engineVersion(s string) (r release, ok bool) {
 	return r, true
 }
 
-// fullTable is the share from which on conntrack's table counts as full: a burst of
-// connections fills the rest quickly.
+// fullTable is the fill ratio at which the conntrack table counts as full, because a burst of connections
+// would quickly fill the rest.
 const fullTable = 0.9
 
 func (f *findings) kernel(facts Facts) {
 	k := facts.Kernel
 	if !k.NetAdmin {
-		f.warn(CheckKernel, "CAP_NET_ADMIN", "the daemon may not change the host's network: no task on a network of the cluster runs here, and published ports are passed on to other nodes",
-			"if that is not meant, run it as root, with CAP_NET_ADMIN")
+		f.warn(CheckKernel, "CAP_NET_ADMIN", "the daemon is not allowed to change the host's network: "+
+			"tasks that use a cluster network cannot run on this node, and traffic to published ports is forwarded to other nodes",
+			"if this is not intended, run the daemon as root, with CAP_NET_ADMIN")
 	}
 	if !k.NetRaw {
-		f.warn(CheckKernel, "CAP_NET_RAW", "the daemon may not watch for probes: UDP ports cannot be checked one by one", "run it as root, with CAP_NET_RAW")
+		f.warn(CheckKernel, "CAP_NET_RAW", "the daemon is not allowed to capture probe packets, so UDP ports cannot be checked individually", "run the daemon as "+
+			"root, with CAP_NET_RAW")
 	}
 	for _, name := range slices.Sorted(maps.Keys(k.Missing)) {
-		f.fail(CheckKernel, name, "the kernel cannot do it: "+oneLine(k.Missing[name]),
-			fmt.Sprintf("load the module (modprobe %s) or use a kernel that has it; linux-modules-extra has it on some distributions", name))
+		f.fail(CheckKernel, name, "the kernel does not support this feature: "+oneLine(k.Missing[name]),
+			fmt.Sprintf("load the module (modprobe %s) or use a kernel that includes it; "+
+				"on some distributions the module is in the package linux-modules-extra", name))
 	}
-	if k.NetAdmin && len(k.Missing) == 0 {
+	const otherKernel = `use a newer kernel, and report this together with the output of "uname -r"`
+	if k.Refused != "" {
+		f.fail(CheckKernel, k.Release, "the kernel refuses shoal's firewall rules, so tasks that use cluster networks cannot run "+
+			"on this node: "+oneLine(k.Refused), otherKernel)
+	} else if k.RefusedIPv6 != "" {
+		f.warn(CheckKernel, k.Release, "the kernel refuses shoal's firewall rules for IPv6, so networks have only IPv4 on this node: "+
+			oneLine(k.RefusedIPv6), otherKernel)
+	}
+	if k.NetAdmin && len(k.Missing) == 0 && k.Refused == "" {
 		f.ok(CheckKernel, k.Release, "nftables, conntrack, veth and VXLAN work")
 	}
 	if facts.Member != nil && k.NetAdmin && !k.Forwarding {
-		f.fail(CheckKernel, "net.ipv4.ip_forward", "is 0: no task can be reached from outside or reach another network",
-			`"sysctl -w net.ipv4.ip_forward=1", and look in /etc/sysctl.d for what set it to 0`)
+		f.fail(CheckKernel, "net.ipv4.ip_forward", "the setting is 0, so IP forwarding is off: "+
+			"tasks cannot be reached from outside and cannot reach other networks",
+			`run "sysctl -w net.ipv4.ip_forward=1", and check /etc/sysctl.d for a file that sets it to 0`)
 	}
 	if k.Forwarding && !k.ForwardsNext && strings.HasPrefix(facts.Engine.Firewall, "nftables") {
-		f.warn(CheckKernel, "net.ipv4.ip_forward", "is 1 now, but no file sets it at boot: with the firewall backend nftables, the engine does not turn it on, and starts only if it is on",
+		f.warn(CheckKernel, "net.ipv4.ip_forward", "IP forwarding is on now, but no sysctl file enables it at boot: "+
+			"with the nftables firewall backend, the Docker engine does not enable forwarding itself, and starts only if forwarding is on",
 			`"echo net.ipv4.ip_forward=1 >/etc/sysctl.d/60-shoal.conf"`)
 	}
 	if k.ConntrackMax > 0 {
 		subject, text := "conntrack", fmt.Sprintf("%d of %d connections", k.Conntrack, k.ConntrackMax)
 		if float64(k.Conntrack) >= fullTable*float64(k.ConntrackMax) {
-			f.fail(CheckKernel, subject, text+": new connections are dropped when the table is full", fmt.Sprintf(`"sysctl -w net.netfilter.nf_conntrack_max=%d"`, 2*k.ConntrackMax))
+			f.fail(
+				CheckKernel,
+				subject,
+				text+": new connections are dropped when the table is full",
+				fmt.Sprintf(`"sysctl -w net.netfilter.nf_conntrack_max=%d"`, 2*k.ConntrackMax),
+			)
 		} else {
 			f.ok(CheckKernel, subject, text)
 		}
 	}
 	if k.BridgeNF {
-		f.ok(CheckKernel, "br_netfilter", "is on: packets inside the host's bridges pass its firewall, too; the mesh does not depend on it")
+		f.ok(CheckKernel, "br_netfilter", "br_netfilter is on, so packets within the host's bridges also pass through its "+
+			"firewall; the routing mesh does not depend on this")
 	}
 }
 
 const (
-	// leastFree is what raft's log and snapshots may need in a burst. From enoughFree
-	// on there is no warning.
+	// leastFree is the disk space that the raft log and snapshots may need in a burst. With at least
+	// enoughFree bytes free, doctor does not warn.
 	leastFree  = 256 << 20
 	enoughFree = 1 << 30
-	// fewFiles is the minimum share of free inodes.
+	// fewFiles is the minimum fraction of inodes that must be free.
 	fewFiles = 0.02
-	// A write waits for the disks of a majority. slowSync is noticeable; from stuckSync
-	// on, managers time out.
+	// Every raft write waits for the disks of a majority of managers. An fsync that takes slowSync causes
+	// noticeable delays, and an fsync that takes stuckSync or longer causes timeouts between managers.
 	slowSync  = 50 * time.Millisecond
 	stuckSync = time.Second
 )
 
 func (f *findings) disk(d Disk, manager bool) {
-	todo := "make room: images and containers (docker system prune), logs, or a larger disk"
+	todo := "free up disk space: remove unused images and containers (docker system prune) or logs, or use a larger disk"
 	if d.Error != "" {
 		if !strings.Contains(d.Error, "no space left on device") {
-			todo = "see that it is mounted, not read-only, and on a disk that works (dmesg)"
+			todo = "make sure that the data directory is mounted, is not read-only, and is on a working disk (check dmesg)"
 		}
 		f.fail(CheckDisk, d.Dir, "the data directory cannot be written: "+oneLine(d.Error), todo)
 		return
@@ -189,14 +231,25 @@ func (f *findings) disk(d Disk, manager bool) {
 		f.ok(CheckDisk, d.Dir, text)
 	}
 	if d.FilesTotal > 0 && float64(d.FilesFree) < fewFiles*float64(d.FilesTotal) {
-		f.fail(CheckDisk, d.Dir, fmt.Sprintf("%d of %d inodes are free: no new files can be made", d.FilesFree, d.FilesTotal), "remove small files, or make the file system anew with more inodes")
+		f.fail(CheckDisk, d.Dir, fmt.Sprintf("only %d of %d inodes are free: creating new files will fail", d.FilesFree, d.FilesTotal), "remove small files, "+
+			"or recreate the file system with more inodes")
 	}
 	text = "a durable write takes " + d.Sync.Round(10*time.Microsecond).String()
 	switch {
 	case manager && d.Sync >= stuckSync:
-		f.fail(CheckDisk, d.Dir, text+": managers take this one for dead", "put the data directory on an SSD, or find what keeps the disk busy (iostat -x 1)")
+		f.fail(
+			CheckDisk,
+			d.Dir,
+			text+": the other managers will consider this manager failed",
+			"put the data directory on an SSD, or find what keeps the disk busy (iostat -x 1)",
+		)
 	case manager && d.Sync >= slowSync:
-		f.warn(CheckDisk, d.Dir, text+": every change of the cluster may wait for it", "put the data directory on an SSD, or find what keeps the disk busy (iostat -x 1)")
+		f.warn(
+			CheckDisk,
+			d.Dir,
+			text+": every change to the cluster may have to wait for this disk",
+			"put the data directory on an SSD, or find what keeps the disk busy (iostat -x 1)",
+		)
 	default:
 		f.ok(CheckDisk, d.Dir, text)
 	}

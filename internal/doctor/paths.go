@@ -8,18 +8,19 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Underlay is this node's place in the WireGuard network between nodes.
+// Underlay holds the facts about this node's connection to the WireGuard network between nodes.
 type Underlay struct {
 	api.Underlay
-	Error   string // why the device's process does not answer; Status is then empty
+	Error   string // why the process that runs the WireGuard device does not respond; if set, Status is empty
 	Status  api.UnderlayStatus
-	Manager bool        // this node is one
-	Ranges  []api.Range // that this host uses for something else
+	Manager bool        // true if this node is a manager
+	Ranges  []api.Range // the IP ranges that this host uses for other purposes
 	Peers   []UnderlayPeer
-	// Outer has the attempts to reach relays outside the network. There are none if all managers are reached.
+	// Outer holds the attempts to reach relay nodes at their addresses outside the WireGuard network. It is
+	// empty if all managers are reachable over WireGuard.
 	Outer []Outer
 }
 
@@ -27,26 +28,26 @@ type Underlay struct {
 type UnderlayPeer struct {
 	Name           string
 	Addr           netip.Addr
-	Manager, Relay bool // managers are relays, too
+	Manager, Relay bool // Every manager is also a relay.
 }
 
 // Outer is an attempt to reach a manager or another relay at an address outside the WireGuard network.
 type Outer struct {
 	Name  string
 	Addr  string // host:port
-	Error string // "" if it answered
-	// Foreign is set if something answered that is no node of this cluster, and OutOfDate if the relay's
-	// certificate is not valid by this node's clock.
+	Error string // "" if the relay node answered
+	// Foreign is set if the server that answered is not a node of this cluster. OutOfDate is set if the
+	// relay's certificate is not valid according to this node's clock.
 	Foreign, OutOfDate bool
-	Skew               time.Duration // how far its clock is ahead, if it answered
+	Skew               time.Duration // how far the relay's clock is ahead of this node's clock, if the relay answered
 }
 
-// Works reports whether packets reach the other node.
+// Works reports whether packets on a WireGuard path reach the other node.
 func Works(p api.Path) bool {
 	return p.Kind == api.PathDirect || p.Kind == api.PathTCP || p.Kind == api.PathRelay
 }
 
-// RoundTrip formats the time of one.
+// RoundTrip formats a round-trip time in milliseconds.
 func RoundTrip(d time.Duration) string {
 	if d < 10*time.Millisecond {
 		return fmt.Sprintf("%.1fms", d.Seconds()*1000)
@@ -54,10 +55,11 @@ func RoundTrip(d time.Duration) string {
 	return fmt.Sprintf("%.0fms", d.Seconds()*1000)
 }
 
-// Percent formats a share.
+// Percent formats a fraction as a percentage.
 func Percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
-// Quality returns round trip and loss as they follow the kind of a path, as far as there are any.
+// Quality formats the round-trip time and packet loss of a path, to be appended to the path's description.
+// Values that are unknown or negligible are omitted.
 func Quality(p api.Path) (text string) {
 	if p.RTT > 0 {
 		text = ", " + RoundTrip(p.RTT)
@@ -68,7 +70,7 @@ func Quality(p api.Path) (text string) {
 	return text
 }
 
-// highLoss is the share of lost round trips from which TCP is very slow.
+// highLoss is the fraction of lost round trips at which TCP becomes very slow.
 const highLoss = 0.15
 
 func (u *Underlay) pathTo(addr netip.Addr) api.Path {
@@ -78,7 +80,8 @@ func (u *Underlay) pathTo(addr netip.Addr) api.Path {
 	return api.Path{To: addr, Kind: api.PathNone}
 }
 
-// isCutOff reports whether this node or its site is the likely cause of missing paths: it must not blame the others.
+// isCutOff reports whether this node or its site is the likely cause of missing WireGuard paths. In that case
+// the findings must not blame the other nodes.
 func (u *Underlay) isCutOff() bool {
 	switch {
 	case u == nil:
@@ -93,12 +96,13 @@ func (u *Underlay) isCutOff() bool {
 
 func (o Outer) refused() bool { return strings.Contains(o.Error, refusedAsRemoved) }
 
-// MissesManager reports whether some manager has no path, or no node has.
+// MissesManager reports whether this node has no working WireGuard path to at least one manager, or no
+// working path to any node.
 func (u *Underlay) MissesManager() bool {
 	return !slices.ContainsFunc(u.Status.Paths, Works) || len(u.names(func(o UnderlayPeer, p api.Path) bool { return o.Manager && !Works(p) })) > 0
 }
 
-// names returns the peers whose path passes a test.
+// names returns the names of the peers whose WireGuard path satisfies the test function.
 func (u *Underlay) names(test func(UnderlayPeer, api.Path) bool) (names []string) {
 	for _, p := range u.Peers {
 		if test(p, u.pathTo(p.Addr)) {
@@ -108,8 +112,8 @@ func (u *Underlay) names(test func(UnderlayPeer, api.Path) bool) (names []string
 	return names
 }
 
-// few lists names, but not many.
-func few(names []string) string {
+// abbreviateNames joins names with commas, and abbreviates a long list.
+func abbreviateNames(names []string) string {
 	const most = 4
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most-1], ", "), len(names)-most+1)
@@ -117,8 +121,8 @@ func few(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// paths evaluates the WireGuard network. It returns the peers whose ports are worth a look, which are not those
-// without a path.
+// paths evaluates the WireGuard network between nodes. It returns the peers whose ports should be checked,
+// which excludes peers without a working WireGuard path.
 func (f *findings) paths(self string, u *Underlay, peers []Peer) []Peer {
 	if u == nil {
 		return peers
@@ -126,8 +130,9 @@ func (f *findings) paths(self string, u *Underlay, peers []Peer) []Peer {
 	f.pool(u)
 	switch {
 	case u.Error != "":
-		f.fail(CheckPaths, self, "the process of the WireGuard network does not answer, so no other node is reached: "+oneLine(u.Error),
-			"the daemon starts it again within seconds; if this stays, its log says why: the process needs /dev/net/tun, and UDP port "+fmt.Sprint(u.Port)+" for itself")
+		f.fail(CheckPaths, self, "the process that runs the WireGuard network does not answer, so no other node can be reached: "+oneLine(u.Error),
+			"the daemon restarts the WireGuard process within seconds; if the problem persists, see the daemon's log: "+
+				"the process needs /dev/net/tun and exclusive use of UDP port "+fmt.Sprint(u.Port)+" on this host")
 	case u.isCutOff():
 		f.cutOff(self, u)
 	default:
@@ -140,7 +145,8 @@ func (f *findings) paths(self string, u *Underlay, peers []Peer) []Peer {
 	var rest []Peer
 	for _, p := range peers {
 		at, _ := netip.ParseAddrPort(p.Addr)
-		if p.inside = u.Pool.Contains(at.Addr()); !p.inside || Works(u.pathTo(at.Addr())) {
+		p.inside = u.Pool.Contains(at.Addr())
+		if !p.inside || Works(u.pathTo(at.Addr())) {
 			rest = append(rest, p)
 		}
 	}
@@ -150,15 +156,16 @@ func (f *findings) paths(self string, u *Underlay, peers []Peer) []Peer {
 func (f *findings) pool(u *Underlay) {
 	for _, r := range u.Ranges {
 		if r.Prefix.Overlaps(u.Pool) {
-			f.warn(CheckPaths, u.Pool.String(), fmt.Sprintf("the nodes' addresses overlap %s of %s on this host: where both have an address, only one is reached", r.Prefix, r.Owner),
-				"give "+r.Owner+" other addresses: those of the nodes cannot be changed")
+			f.warn(CheckPaths, u.Pool.String(), fmt.Sprintf("the nodes' WireGuard addresses overlap %s of %s on this host: "+
+				"if both use the same IP address, only one of them can be reached", r.Prefix, r.Owner),
+				"assign a different IP range to "+r.Owner+", because the nodes' WireGuard addresses cannot be changed")
 		}
 	}
 }
 
 func (f *findings) path(u *Underlay, p UnderlayPeer) {
 	path := u.pathTo(p.Addr)
-	relay := few(u.names(func(o UnderlayPeer, _ api.Path) bool { return o.Addr == path.Via }))
+	relay := abbreviateNames(u.names(func(o UnderlayPeer, _ api.Path) bool { return o.Addr == path.Via }))
 	text := path.Describe(cmp.Or(relay, path.Via.String())) + Quality(path)
 	switch {
 	case !Works(path):
@@ -166,41 +173,50 @@ func (f *findings) path(u *Underlay, p UnderlayPeer) {
 		if p.Manager {
 			remove = fmt.Sprintf(`"shoal node demote %s" and %s`, p.Name, remove)
 		}
-		f.fail(CheckPaths, p.Name, "no path answers, neither direct nor through a relay",
-			`see that the host is up, and run "shoal doctor" there; if it is gone for good: `+remove+" on a manager")
+		f.fail(CheckPaths, p.Name, "there is no working WireGuard path to the node, neither direct nor through a relay",
+			`make sure that the node's host is up, and run "shoal doctor" on that node; if the node is permanently lost, run `+remove+
+				" on a manager")
 	case path.Loss >= highLoss:
-		f.warn(CheckPaths, p.Name, text+": connections to it are slow",
-			`see in "shoal node ls --paths" on a manager which node has loss on all its paths, and look at its link: weak radio, or a full uplink`)
+		f.warn(
+			CheckPaths,
+			p.Name,
+			text+": connections to that node are slow",
+			`run "shoal node ls --paths" on a manager to find the node with packet loss on all its paths, and check that node's link for a weak wireless signal or a saturated uplink`,
+		)
 	default:
 		f.ok(CheckPaths, p.Name, text)
 	}
 }
 
-// detours reports paths that work, but are slower than they could be.
+// detours reports WireGuard paths that work but are slower than they could be.
 func (f *findings) detours(self string, u *Underlay) {
 	if names := u.names(func(_ UnderlayPeer, p api.Path) bool { return p.Kind == api.PathTCP }); len(names) > 0 {
-		f.warn(CheckPaths, self, "UDP does not pass between this node and "+few(names)+", so packets go over TCP: one that is lost delays all others",
-			fmt.Sprintf("let UDP %d in on managers and relays, and out on all nodes: firewalls and security groups in between", u.Port))
+		f.warn(CheckPaths, self, "UDP does not pass between this node and "+abbreviateNames(names)+", so packets go over TCP, where one "+
+			"lost packet delays all following packets",
+			fmt.Sprintf("allow UDP %d inbound on managers and relays, and outbound on all nodes, including in firewalls and "+
+				"security groups in between", u.Port))
 	}
 	relayed := u.names(func(_ UnderlayPeer, p api.Path) bool { return p.Kind == api.PathRelay })
 	if at, ok := u.portPerPeer(); ok && len(relayed) > 0 {
-		f.warn(CheckPaths, self, fmt.Sprintf("the NAT at %s gives each peer another port, so packets to %s go through a relay", at, few(relayed)),
-			fmt.Sprintf("if that is too slow, have the router keep this host's UDP port %d and forward it (static port), or give the nodes IPv6", u.Port))
+		f.warn(CheckPaths, self, fmt.Sprintf("the NAT at %s uses a different port for each peer, so packets to %s go through a relay", at, abbreviateNames(relayed)),
+			fmt.Sprintf("if the relay is too slow, configure the router to preserve and forward this host's UDP port %d (static "+
+				"port), or give the nodes IPv6 addresses", u.Port))
 	}
 	if names := u.names(func(_ UnderlayPeer, p api.Path) bool { return p.Narrow && Works(p) }); len(names) > 0 {
-		f.warn(CheckPaths, self, "packets of full size do not reach "+few(names)+", so they are sent in halves, which lowers throughput",
-			"if that is too slow, look for a link with an MTU below 1500 on the way, such as a VPN or a mobile line")
+		f.warn(CheckPaths, self, "full-size packets do not reach "+abbreviateNames(names)+", so they are split into halves, which lowers throughput",
+			"if throughput is too low, look for a link with an MTU below 1500 between the nodes, such as a VPN or a mobile connection")
 	}
 }
 
-// outside returns the addresses at which others see this node, and which are not its own.
+// outside returns the addresses at which other nodes see this node but that are not this node's own
+// addresses, such as the address of a NAT router.
 func (u *Underlay) outside() []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(u.Status.Seen), func(seen netip.AddrPort) bool {
 		return slices.ContainsFunc(u.Status.Local, func(own netip.AddrPort) bool { return own.Addr() == seen.Addr() })
 	})
 }
 
-// portPerPeer returns the address of a NAT at which peers see different ports of this node.
+// portPerPeer returns the IP address of a NAT router that maps this node to a different port for each peer.
 func (u *Underlay) portPerPeer() (netip.Addr, bool) {
 	ports := map[netip.Addr]uint16{}
 	for _, seen := range u.outside() {
@@ -212,10 +228,11 @@ func (u *Underlay) portPerPeer() (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// relays reports if this node depends on a single relay.
+// relays warns if this node depends on a single relay node.
 func (f *findings) relays(self string, u *Underlay) {
 	behindNAT := len(u.outside()) > 0
-	// A relay behind NAT itself, which shows in its port, or behind this node's, cannot take the place of another.
+	// A relay cannot substitute for another relay if it is behind NAT itself, which its port number reveals,
+	// or if it is behind the same NAT as this node.
 	open := u.names(func(o UnderlayPeer, p api.Path) bool {
 		near := slices.ContainsFunc(u.Ranges, func(r api.Range) bool { return r.Use == api.RangeLink && r.Prefix.Contains(p.Endpoint.Addr()) })
 		return o.Relay && (p.Kind == api.PathTCP || p.Kind == api.PathDirect && p.Endpoint.Port() == u.Port && !(near && behindNAT))
@@ -223,25 +240,36 @@ func (f *findings) relays(self string, u *Underlay) {
 	if len(open) != 1 {
 		return
 	}
-	todo := fmt.Sprintf(`make a second node that all can reach at UDP %d a relay: "shoal node update --label-add %s=true NODE"`, u.Port, api.RelayLabel)
+	todo := fmt.Sprintf(
+		`make a second node a relay, choosing a node that all nodes can reach on UDP %d: "shoal node update --label-add %s=true NODE"`,
+		u.Port,
+		api.RelayLabel,
+	)
 	relayed := u.names(func(_ UnderlayPeer, p api.Path) bool { return p.Kind == api.PathRelay })
 	managers := u.names(func(o UnderlayPeer, p api.Path) bool {
 		return o.Manager && o.Name != open[0] && (p.Kind == api.PathRelay || behindNAT && p.Kind == api.PathDirect && p.Endpoint.Port() != u.Port)
 	})
 	switch {
 	case u.Manager && len(managers) > 0:
-		f.warn(CheckPaths, self, fmt.Sprintf("this manager finds manager %s only with the help of %s: without it, they may lose each other, and the quorum", few(managers), open[0]), todo)
+		f.warn(CheckPaths, self, fmt.Sprintf("this manager can reach manager %s only with the help of the relay %s: "+
+			"if that relay fails, the managers may lose contact with each other and lose the quorum", abbreviateNames(managers), open[0]), todo)
 	case len(relayed) > 0:
-		f.warn(CheckPaths, self, fmt.Sprintf("%s is the only relay that this node reaches: without it, there is no path to %s", open[0], few(relayed)), todo)
+		f.warn(
+			CheckPaths,
+			self,
+			fmt.Sprintf("%s is the only relay that this node reaches: if that relay fails, there is no path to %s", open[0], abbreviateNames(relayed)),
+			todo,
+		)
 	}
 }
 
-// cutOff reports a node without a path to the managers, by what it finds at the managers' addresses outside.
+// cutOff reports that this node has no WireGuard path to the managers. It determines the likely cause from
+// the attempts to reach the managers outside the WireGuard network.
 func (f *findings) cutOff(self string, u *Underlay) {
-	const setClock = `set the clock here (chrony, systemd-timesyncd), and compare "date" with a manager's`
-	none := "reaches no other node"
+	const setClock = `set the clock on this node (chrony, systemd-timesyncd), and compare the output of "date" with that on a manager`
+	none := "this node reaches no other node"
 	if slices.ContainsFunc(u.Status.Paths, Works) {
-		none = "reaches no manager"
+		none = "this node reaches no manager"
 	}
 	var o Outer
 	some := func(test func(Outer) bool) bool {
@@ -255,19 +283,31 @@ func (f *findings) cutOff(self string, u *Underlay) {
 	case some(Outer.refused):
 		f.wasRemoved(self, o.Name)
 	case some(func(o Outer) bool { return o.OutOfDate }):
-		f.fail(CheckPaths, self, fmt.Sprintf("%s: by this node's clock, the certificate of %s is not valid yet, or any more", none, o.Name), setClock)
+		f.fail(CheckPaths, self, fmt.Sprintf("%s: according to this node's clock, the certificate of %s is not valid yet or has expired", none, o.Name), setClock)
 	case some(func(o Outer) bool { return o.Error == "" && o.Skew.Abs() >= skewTrouble }):
-		f.fail(CheckPaths, self, fmt.Sprintf("%s, and its clock differs from that of %s by %s", none, o.Name, span(o.Skew)), setClock)
+		f.fail(CheckPaths, self, fmt.Sprintf("%s, and this node's clock differs from the clock of %s by %s", none, o.Name, formatDuration(o.Skew)), setClock)
 	case some(func(o Outer) bool { return o.Error == "" }):
 		f.fail(CheckPaths, self, fmt.Sprintf("%s, although %s answers at %s", none, o.Name, o.Addr),
-			fmt.Sprintf(`run this again in a moment; if it stays, run "shoal doctor" on %s, and see the daemon's log here`, o.Name))
+			fmt.Sprintf(`run this check again in a moment; if the problem persists, run "shoal doctor" on %s, and see the daemon's log on this node`, o.Name))
 	case some(func(o Outer) bool { return o.Foreign }):
-		f.fail(CheckPaths, self, fmt.Sprintf("%s, and something else than %s answers at %s: a captive portal, a proxy, or a host that has its address now", none, o.Name, o.Addr),
-			"open any web page from this network, and log in if it asks; or have its firewall pass TCP to that address unchanged")
+		f.fail(CheckPaths, self, fmt.Sprintf("%s, and a server other than %s answers at %s: "+
+			"a captive portal, a proxy, or another host that now has this IP address", none, o.Name, o.Addr),
+			"open any web page from this network and log in if prompted, or configure the network's firewall to pass TCP traffic "+
+				"to that address unchanged")
 	case some(func(Outer) bool { return true }):
-		f.fail(CheckPaths, self, fmt.Sprintf("%s, and not %s at %s either: %s", none, o.Name, o.Addr, oneLine(o.Error)),
-			fmt.Sprintf(`see that this host is online, and that %s is up, and lets TCP %s and UDP %d in; only if the managers are lost for good, "shoal swarm init --force-new-cluster" on one that is left`, o.Name, port(o.Addr), u.Port))
+		f.fail(
+			CheckPaths,
+			self,
+			fmt.Sprintf("%s, and cannot connect to %s at %s either: %s", none, o.Name, o.Addr, oneLine(o.Error)),
+			fmt.Sprintf(
+				`make sure that this host is online, and that %s is up and allows inbound TCP %s and UDP %d; only if the managers are permanently lost, run "shoal swarm init --force-new-cluster" on a remaining manager`,
+				o.Name,
+				port(o.Addr),
+				u.Port,
+			),
+		)
 	default:
-		f.fail(CheckPaths, self, none, fmt.Sprintf("see that this host is online, and lets UDP %d in; remove no node, and do not force a new cluster, before that is settled", u.Port))
+		f.fail(CheckPaths, self, none, fmt.Sprintf("make sure that this host is online and allows inbound UDP %d; "+
+			"do not remove any node or force a new cluster until the network works", u.Port))
 	}
 }

@@ -7,10 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// anywhere returns the facts of a healthy manager behind NAT, with direct paths to the public managers n2 and n3.
+// anywhere returns the diagnostic facts of a healthy manager behind NAT that has direct connections to the
+// publicly reachable managers n2 and n3.
 func anywhere() Facts {
 	f := healthy()
 	u := &Underlay{Underlay: api.Underlay{Pool: netip.MustParsePrefix("198.19.0.0/17"), Port: 2378}, Manager: true}
@@ -49,13 +50,13 @@ func TestPaths(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		change func(*Member, *Underlay)
-		want   []string // the beginnings of all warnings and failures
-		todo   string   // of the first
+		want   []string // expected prefixes of all warnings and failures
+		todo   string   // text expected in the suggested fix of the first finding
 	}{
 		"healthy": {change: func(*Member, *Underlay) {}},
 		"no process": {
 			func(m *Member, u *Underlay) { cutOff()(m, u); u.Error = "connection refused" },
-			[]string{"fail n1: the process of the WireGuard network does not answer"},
+			[]string{"fail n1: the process that runs the WireGuard network does not answer"},
 			"/dev/net/tun",
 		},
 		"UDP blocked": {
@@ -63,31 +64,31 @@ func TestPaths(t *testing.T) {
 				u.Status.Paths[0].Kind, u.Status.Paths[1].Kind = api.PathTCP, api.PathTCP
 			},
 			[]string{"warn n1: UDP does not pass between this node and n2, n3"},
-			"let UDP 2378 in",
+			"allow UDP 2378 inbound",
 		},
 		"symmetric NAT, one relay": {
 			func(_ *Member, u *Underlay) {
 				relayed(u)
 				u.Manager, u.Status.Seen = false, endpoints("203.0.113.1:40000", "203.0.113.1:40001")
 			},
-			[]string{"warn n1: the NAT at 203.0.113.1 gives each peer another port, so packets to n3 go", "warn n1: n2 is the only relay"},
-			"forward it",
+			[]string{"warn n1: the NAT at 203.0.113.1 uses a different port for each peer, so packets to n3 go", "warn n1: n2 is the only relay"},
+			"forward this host's UDP port",
 		},
 		"symmetric NAT without harm": {change: func(_ *Member, u *Underlay) { u.Status.Seen = endpoints("203.0.113.1:40000", "203.0.113.1:40001") }},
 		"managers through one relay": {
 			func(_ *Member, u *Underlay) { relayed(u) },
-			[]string{"warn n1: this manager finds manager n3 only with the help of n2"},
+			[]string{"warn n1: this manager can reach manager n3 only with the help of the relay n2"},
 			"shoal.relay=true",
 		},
 		"managers that one relay introduces": {
 			func(_ *Member, u *Underlay) { u.Status.Paths[1].Endpoint = endpoints("203.0.113.2:50000")[0] },
-			[]string{"warn n1: this manager finds manager n3 only with the help of n2"},
+			[]string{"warn n1: this manager can reach manager n3 only with the help of the relay n2"},
 			"shoal.relay=true",
 		},
 		"managers in one LAN": {change: func(_ *Member, u *Underlay) { u.Status.Paths[1].Endpoint = endpoints("192.168.1.12:2378")[0] }},
 		"narrow": {
 			func(_ *Member, u *Underlay) { u.Status.Paths[0].Narrow = true },
-			[]string{"warn n1: packets of full size do not reach n2,"},
+			[]string{"warn n1: full-size packets do not reach n2,"},
 			"MTU",
 		},
 		"loss": {
@@ -97,14 +98,14 @@ func TestPaths(t *testing.T) {
 		},
 		"pool": {
 			func(_ *Member, u *Underlay) { u.Ranges[0].Prefix = netip.MustParsePrefix("198.18.0.0/15") },
-			[]string{"warn 198.19.0.0/17: the nodes' addresses overlap 198.18.0.0/15 of interface eth0"},
-			"other addresses",
+			[]string{"warn 198.19.0.0/17: the nodes' WireGuard addresses overlap 198.18.0.0/15 of interface eth0"},
+			"a different IP range",
 		},
 		"one peer is off": {
 			func(m *Member, u *Underlay) {
 				u.Status.Paths[1].Kind, m.Peers[1].Outbound.TCP.Error = api.PathNone, "no answer"
 			},
-			[]string{"fail n3: no path answers"},
+			[]string{"fail n3: there is no working WireGuard path"},
 			"node rm --force n3",
 		},
 		"removed, which one manager has not heard yet": {
@@ -119,8 +120,8 @@ func TestPaths(t *testing.T) {
 				u.Manager, u.Peers[0].Manager = false, false
 				u.Status.Paths[1].Kind, u.Outer = api.PathNone, []Outer{{Name: "n3", Addr: "203.0.113.3:2377", Error: "no answer"}}
 			},
-			[]string{"fail n1: reaches no manager, and not n3 at"},
-			"see that this host is online",
+			[]string{"fail n1: this node reaches no manager, and cannot connect to n3 at"},
+			"make sure that this host is online",
 		},
 		"a firewall inside": {
 			func(m *Member, _ *Underlay) { m.Peers[0].Outbound.Tun = silent },
@@ -130,29 +131,29 @@ func TestPaths(t *testing.T) {
 		"a peer that has not moved into the network": {
 			func(m *Member, _ *Underlay) { m.Peers[0].Addr, m.Peers[0].Outbound.Tun = "10.0.0.2:2377", silent },
 			[]string{"fail n1 -> n2: UDP"},
-			"let UDP 4789 in on n2",
+			"allow UDP 4789 inbound on n2",
 		},
-		"offline":        {cutOff(Outer{Error: "no answer"}), []string{"fail n1: reaches no other node, and not n2 at 192.0.2.2:2377 either"}, "TCP 2377 and UDP 2378"},
-		"nothing to try": {cutOff(), []string{"fail n1: reaches no other node"}, "remove no node"},
+		"offline":        {cutOff(Outer{Error: "no answer"}), []string{"fail n1: this node reaches no other node, and cannot connect to n2 at 192.0.2.2:2377 either"}, "TCP 2377 and UDP 2378"},
+		"nothing to try": {cutOff(), []string{"fail n1: this node reaches no other node"}, "do not remove any node"},
 		"captive portal": {
 			cutOff(Outer{Error: "no answer"}, Outer{Error: "not TLS", Foreign: true}),
-			[]string{"fail n1: reaches no other node, and something else than n2 answers at 192.0.2.2:2377: a captive portal"},
+			[]string{"fail n1: this node reaches no other node, and a server other than n2 answers at 192.0.2.2:2377: a captive portal"},
 			"log in",
 		},
-		"clock in 1970": {cutOff(Outer{Error: "not valid yet", OutOfDate: true}), []string{"fail n1: reaches no other node: by this node's clock"}, "set the clock"},
-		"clock behind":  {cutOff(Outer{Skew: 3 * time.Hour}), []string{"fail n1: reaches no other node, and its clock differs from that of n2 by 3 hours"}, "set the clock"},
-		"only outside":  {cutOff(Outer{}), []string{"fail n1: reaches no other node, although n2 answers"}, `"shoal doctor" on n2`},
+		"clock in 1970": {cutOff(Outer{Error: "not valid yet", OutOfDate: true}), []string{"fail n1: this node reaches no other node: according to this node's clock"}, "set the clock"},
+		"clock behind":  {cutOff(Outer{Skew: 3 * time.Hour}), []string{"fail n1: this node reaches no other node, and this node's clock differs from the clock of n2 by 3 hours"}, "set the clock"},
+		"only outside":  {cutOff(Outer{}), []string{"fail n1: this node reaches no other node, although n2 answers"}, `"shoal doctor" on n2`},
 		"removed":       {cutOff(Outer{Error: "node a: " + refusedAsRemoved}), []string{"fail n1: was removed from the cluster"}, "swarm leave"},
 		"to be removed": {
 			func(m *Member, _ *Underlay) { m.Nodes[2] = Node{Name: "n3", Down: true, Removal: now.Add(time.Hour)} },
-			[]string{"warn n3: is Down, and will be removed in 60 minutes"},
+			[]string{"warn n3: the node is Down, and will be removed in 60 minutes"},
 			"--label-rm shoal.remove-after n3",
 		},
 		"not removed": {
 			func(m *Member, _ *Underlay) {
-				m.Nodes[2] = Node{Name: "n3", Down: true, Removal: now, Kept: "it is the home of volume v"}
+				m.Nodes[2] = Node{Name: "n3", Down: true, Removal: now, Kept: "the node is the home node (primary) of volume v"}
 			},
-			[]string{"fail n3: is Down, and will not be removed as its label shoal.remove-after asks: it is the home"},
+			[]string{"fail n3: the node is Down, but will not be removed automatically despite its label shoal.remove-after: the node is the home"},
 			"node rm --force n3",
 		},
 	} {

@@ -3,25 +3,26 @@ package doctor
 import (
 	"fmt"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// receivers warns of those that accept no alerts: nobody else would notice.
+// receivers warns about alert receivers that do not accept messages, because such a failure would otherwise
+// go unnoticed.
 func (f *findings) receivers(all []api.ReceiverSummary) {
 	for _, r := range all {
-		remedy := `remove the cause, and try with "shoal notify test ` + r.Name + `"`
+		remedy := `fix the cause, then test the receiver with "shoal notify test ` + r.Name + `"`
 		switch {
 		case r.Type == api.ReceiverHeartbeat && r.Problem == "":
-			f.ok(CheckAlerts, r.Name, fmt.Sprintf("gets a heartbeat every %s", r.Every))
+			f.ok(CheckAlerts, r.Name, fmt.Sprintf("the monitor gets a heartbeat every %s", r.Every))
 		case r.Type == api.ReceiverHeartbeat:
-			f.warn(CheckAlerts, r.Name, "does not accept heartbeats: "+r.Problem, remedy)
+			f.warn(CheckAlerts, r.Name, "the monitor does not accept heartbeats: "+r.Problem, remedy)
 		case r.Problem == "":
-			f.ok(CheckAlerts, r.Name, "has accepted all messages")
+			f.ok(CheckAlerts, r.Name, "the alert receiver has accepted all messages")
 		case r.Partial:
 			f.warn(CheckAlerts, r.Name, "only some recipients get messages: "+r.Problem,
-				`fix the mailbox and run "shoal notify test `+r.Name+`", or remove the receiver and add it without that address`)
+				`fix the mailbox and run "shoal notify test `+r.Name+`", or remove the receiver and add it again without that email address`)
 		default:
-			f.warn(CheckAlerts, r.Name, fmt.Sprintf("accepts no messages, and %d wait: %s", r.Waiting, r.Problem), remedy)
+			f.warn(CheckAlerts, r.Name, fmt.Sprintf("the alert receiver accepts no messages, and %d messages are queued: %s", r.Waiting, r.Problem), remedy)
 		}
 	}
 }

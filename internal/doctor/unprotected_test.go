@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestUnprotectedData(t *testing.T) {

@@ -6,10 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// volumeBackups warns of backups that fail, are overdue, are not pruned, or would be lost with the data.
+// volumeBackups warns about volume backups that fail, are overdue, are not being pruned, or would be lost
+// together with the volume's data.
 func (f *findings) volumeBackups(v api.VolumeStatus, now time.Time) {
 	targets := v.BackupsInUse(now)
 	for _, b := range targets {
@@ -21,16 +22,19 @@ func (f *findings) volumeBackups(v api.VolumeStatus, now time.Time) {
 		isStale := b.Every == 0 && now.Sub(v.LastBackup()) > api.RecentBackup && len(v.Services) > 0
 		switch {
 		case b.Problem != "":
-			f.warn(CheckVolumes, v.Name, "its last backup"+to+" failed: "+oneLine(b.Problem), `remove the cause, then try with "shoal volume backup `+args+`"`)
+			f.warn(CheckVolumes, v.Name, "the volume's last backup"+to+" failed: "+oneLine(b.Problem), `fix the cause, then retry with "shoal volume backup `+
+				args+`"`)
 		case b.At.IsZero():
-			f.warn(CheckVolumes, v.Name, "all its backups in "+b.Target+" were removed", `"shoal volume backup `+args+`" makes a new one`)
+			f.warn(CheckVolumes, v.Name, "all backups of the volume in "+b.Target+" were removed", `run "shoal volume backup `+args+`" to create a new backup`)
 		case b.Overdue(now), isStale:
-			f.warn(CheckVolumes, v.Name, "was last backed up"+to+" "+span(now.Sub(b.At))+" ago", `"shoal volume backup --every 1d `+args+`" does it now, and each day`)
+			f.warn(CheckVolumes, v.Name, "the volume was last backed up"+to+" "+formatDuration(now.Sub(b.At))+" ago", `run "shoal volume backup --every 1d `+
+				args+`" to back up the volume now and once a day`)
 		case b.Warning != "":
-			f.warn(CheckVolumes, v.Name, "its last backup"+to+" had a warning: "+oneLine(b.Warning), `remove the cause, then try with "shoal volume backup `+args+`"`)
+			f.warn(CheckVolumes, v.Name, "the volume's last backup"+to+" had a warning: "+oneLine(b.Warning), `fix the cause, then retry with "shoal volume backup `+
+				args+`"`)
 		}
 		if why, remedy := v.NotPruned(b); why != "" {
-			f.warn(CheckVolumes, v.Name, "backups in "+b.Target+": "+oneLine(why)+", so none is removed any more", remedy)
+			f.warn(CheckVolumes, v.Name, "backups in "+b.Target+": "+oneLine(why)+", so old backups are no longer removed", remedy)
 		}
 		f.backupsLeftBehind(v, b)
 	}
@@ -38,24 +42,34 @@ func (f *findings) volumeBackups(v api.VolumeStatus, now time.Time) {
 		return !slices.ContainsFunc(b.Locations, func(l api.BackupLocationStatus) bool { return l.Node == v.Node && l.Storage == api.StorageOfData })
 	}
 	if len(targets) > 0 && !slices.ContainsFunc(targets, isElsewhere) {
-		f.warn(CheckVolumes, v.Name, fmt.Sprintf("its backups in %s are on the same disk of node %s as its data, and would be lost with it", targets[0].Target, v.Node),
-			`add a target on another disk or host: "shoal volume backup --every 1d --keep 14 `+v.Name+` TARGET"`)
+		f.warn(CheckVolumes, v.Name, fmt.Sprintf("the volume's backups in %s are on the same disk of node %s as the volume's "+
+			"data, and would be lost together with the data", targets[0].Target, v.Node),
+			`add a backup target on another disk or host: "shoal volume backup --every 1d --keep 14 `+v.Name+` TARGET"`)
 	}
 }
 
-// backupsLeftBehind warns of backups in a directory of a node that is not the volume's home any more.
+// backupsLeftBehind warns about backups in a directory on a node that is no longer the volume's home node (primary).
 func (f *findings) backupsLeftBehind(v api.VolumeStatus, b api.BackupStatus) {
 	for _, l := range b.Locations {
 		if l.Node == v.Node || l.Removed || l.Storage == api.StorageNetwork {
 			continue
 		}
-		f.warn(CheckVolumes, v.Name,
-			fmt.Sprintf("its backups in %s up to %s are on node %s, not on its home node %s", b.Target, l.At.UTC().Format(time.DateTime+" MST"), l.Node, v.Node),
-			`"shoal volume backups `+v.Name+`" lists them; --keep does not apply to them, so remove them with "shoal volume backup-rm" once there are enough new ones`)
+		f.warn(
+			CheckVolumes,
+			v.Name,
+			fmt.Sprintf(
+				"the volume's backups in %s up to %s are on node %s, not on its home node %s",
+				b.Target,
+				l.At.UTC().Format(time.DateTime+" MST"),
+				l.Node,
+				v.Node,
+			),
+			`"shoal volume backups `+v.Name+`" lists these backups; --keep does not apply to them, so remove them with "shoal volume backup-rm" once there are enough new backups`,
+		)
 	}
 }
 
-// volumesWithoutBackups warns once of all volumes that were never backed up.
+// volumesWithoutBackups adds a single warning that lists the volumes that were never backed up.
 func (f *findings) volumesWithoutBackups(names []string) {
 	const most = 5
 	if len(names) == 0 {
@@ -64,5 +78,10 @@ func (f *findings) volumesWithoutBackups(names []string) {
 	if len(names) > most {
 		names = append(names[:most], fmt.Sprintf("%d more", len(names)-most))
 	}
-	f.warn(CheckVolumes, "backups", "none was ever made of "+strings.Join(names, ", "), `"shoal volume backup --every 1d --keep 14 VOLUME TARGET" makes one each day`)
+	f.warn(
+		CheckVolumes,
+		"backups",
+		"these volumes were never backed up: "+strings.Join(names, ", "),
+		`run "shoal volume backup --every 1d --keep 14 VOLUME TARGET" to back up a volume once a day`,
+	)
 }

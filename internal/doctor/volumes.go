@@ -5,16 +5,16 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// volumes warns of volumes whose data is in danger, or out of reach.
+// volumes warns about volumes whose data is at risk or unavailable.
 func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 	var unsaved, prunable []string
 	fine := 0
 	for _, v := range all {
 		before := len(*f)
-		inspect := `"shoal volume inspect --pretty ` + v.Name + `" shows more`
+		inspect := `run "shoal volume inspect --pretty ` + v.Name + `" for details`
 		if v.Problem != "" {
 			f.warn(CheckVolumes, v.Name, oneLine(v.Problem), inspect)
 		}
@@ -27,10 +27,17 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 		f.copies(v, now, inspect)
 		for _, old := range v.Former {
 			if old.Volume == v.Name {
-				continue // it is not set aside yet, and may still be the only data
+				continue // The old data has not been set aside under another name yet, and may still be the only copy.
 			}
-			f.warn(CheckVolumes, v.Name, fmt.Sprintf("node %s has data that the swarm has not used since %s", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
-				fmt.Sprintf(`take from it what you need, then "docker volume rm %s" there; "shoal volume undelete %[1]s" makes it a volume again`, old.Volume))
+			f.warn(
+				CheckVolumes,
+				v.Name,
+				fmt.Sprintf("node %s has old data of this volume that the swarm has not used since %s", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
+				fmt.Sprintf(
+					`copy what you need from the old data, then run "docker volume rm %s" on that node; or run "shoal volume undelete %[1]s" to make the old data a volume again`,
+					old.Volume,
+				),
+			)
 		}
 		if v.Backup == nil && len(v.Services) > 0 {
 			unsaved = append(unsaved, v.Name)
@@ -44,11 +51,12 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 	f.volumesWithoutBackups(unsaved)
 	f.prunableVolumes(prunable)
 	if fine > 0 {
-		f.ok(CheckVolumes, "cluster", fmt.Sprintf("%d with a home, and nothing overdue", fine))
+		f.ok(CheckVolumes, "cluster", fmt.Sprintf("%d volumes have a home node, and no backup or replication is overdue", fine))
 	}
 }
 
-// prunableVolumes names the homes that shoal has not created itself, and so could not protect from a prune.
+// prunableVolumes warns about volumes that "docker volume prune" could delete on their home node. shoal did
+// not create these volumes itself, and therefore could not protect them.
 func (f *findings) prunableVolumes(names []string) {
 	if len(names) == 0 {
 		return
@@ -56,8 +64,9 @@ func (f *findings) prunableVolumes(names []string) {
 	if most := 5; len(names) > most {
 		names = append(names[:most], fmt.Sprintf("%d more", len(names)-most))
 	}
-	f.warn(CheckVolumes, "prune", `"docker volume prune" on the home node can delete `+strings.Join(names, ", ")+" while no task runs",
-		`do not prune named volumes on that node; moving a volume to a node that has no volume of that name protects it`)
+	f.warn(CheckVolumes, "prune", `"docker volume prune" on the home node can delete `+strings.Join(names, ", ")+
+		" while no task is using the volume",
+		`do not prune named volumes on the volume's home node; to protect a volume, move it to a node that has no volume with that name`)
 }
 
 func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
@@ -68,18 +77,35 @@ func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
 		}
 	}
 	if has < v.WantedCopies && v.Problem == "" {
-		f.warn(CheckVolumes, v.Name, fmt.Sprintf("should be on %d nodes, and is on %d", v.WantedCopies, has), "make more nodes ready and active, or lower its label "+api.CopiesLabel)
+		f.warn(CheckVolumes, v.Name, fmt.Sprintf("the volume should be on %d nodes, but is available on only %d", v.WantedCopies, has), "make more nodes "+
+			"ready and active, or lower the value of the volume's label "+api.CopiesLabel)
 	}
 	for _, c := range v.Copies {
 		switch {
 		case c.Shrunk:
-			f.warn(CheckVolumes, v.Name, "is no longer replicated to "+c.Node+": "+oneLine(c.Problem), "check the data, then confirm it or fail over")
+			f.warn(CheckVolumes, v.Name, "the volume is no longer replicated to "+c.Node+": "+oneLine(c.Problem), "check the volume's data, "+
+				"then either confirm that the data is correct or fail over to a volume replica")
 		case c.Problem != "":
-			f.warn(CheckVolumes, v.Name, "its last copy to "+c.Node+" failed: "+oneLine(c.Problem), "remove the cause: it is tried again within half an hour")
+			f.warn(CheckVolumes, v.Name, "the volume's last replication to "+c.Node+" failed: "+oneLine(c.Problem), "fix the cause; "+
+				"replication is retried within half an hour")
 		case v.Problem == "" && v.CopyEvery > 0 && !c.At.IsZero() && now.Sub(c.At) > 3*v.CopyEvery+time.Minute:
-			f.warn(CheckVolumes, v.Name, "its copy on "+c.Node+" is "+span(now.Sub(c.At))+" old", todo)
+			f.warn(CheckVolumes, v.Name, "the volume's replica on "+c.Node+" is "+formatDuration(now.Sub(c.At))+" old", todo)
 		case c.Warning != "":
-			f.warn(CheckVolumes, v.Name, "its replica on "+c.Node+" is not complete: "+oneLine(c.Warning), "remove or rename what was left out")
+			f.warn(CheckVolumes, v.Name, "the volume's replica on "+c.Node+" is not complete: "+oneLine(c.Warning), "remove or rename the "+
+				"files that could not be replicated")
+		}
+	}
+}
+
+// unprotected warns about data that would be lost or left behind on a node when a task is replaced.
+func (f *findings) unprotected(all []api.UnprotectedData) {
+	for _, data := range all {
+		for _, found := range data.ImageVolumes {
+			f.warn(CheckVolumes, data.Service, found.String(), found.Remedy())
+		}
+		if len(data.LeftBehind) > 0 {
+			f.warn(CheckVolumes, data.Service, api.LeftBehindPrefix+strings.Join(data.LeftBehind, ", "),
+				`keep the data in a plain named volume that has a home node ("shoal volume update --home NODE VOLUME"), or pin the service to its node with a constraint`)
 		}
 	}
 }

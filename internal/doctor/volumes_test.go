@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestVolumes(t *testing.T) {
 	type status = api.VolumeStatus
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	const fine, day = "1 with a home, and nothing overdue", 24 * time.Hour
+	const fine, day = "1 volumes have a home node, and no backup or replication is overdue", 24 * time.Hour
 	type location = api.BackupLocationStatus
 	storedOn := func(l location) func(*status) {
 		return func(v *status) { v.Backup.Locations = []location{l} }
@@ -22,36 +22,36 @@ func TestVolumes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		change func(*status)
-		want   string // in the only finding; "" for none
+		want   string // text expected in the only finding; "" if there should be no finding
 	}{
 		{func(*status) {}, fine},
 		{func(v *status) { v.Node = "" }, ""},
 		{func(v *status) { v.Node, v.Problem = "", "it has data on n1 and n2" }, "it has data on n1 and n2"},
 		{func(v *status) { v.Problem, v.Copies[0].At = "node n1 is down", ago(day) }, "node n1 is down"},
-		{func(v *status) { v.Copies = nil }, "should be on 2 nodes, and is on 1"},
-		{func(v *status) { v.Copies[0].Problem = "no space" }, "its last copy to n2 failed: no space"},
-		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "its copy on n2 is "},
-		{func(v *status) { v.Copies[0].At = time.Time{} }, fine}, // the first transfer may take long
-		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has data that the swarm has not used since 2026-01-02 03:04:05 UTC"},
-		{func(v *status) { v.Copies[0].Problem, v.Copies[0].Shrunk = "it is empty", true }, "is no longer replicated to n2: it is empty"},
-		{func(v *status) { v.Copies[0].Warning = "a path is too long" }, "its replica on n2 is not complete: a path is too long"},
+		{func(v *status) { v.Copies = nil }, "the volume should be on 2 nodes, but is available on only 1"},
+		{func(v *status) { v.Copies[0].Problem = "no space" }, "the volume's last replication to n2 failed: no space"},
+		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "the volume's replica on n2 is "},
+		{func(v *status) { v.Copies[0].At = time.Time{} }, fine}, // The first transfer to a volume replica may take a long time.
+		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has old data of this volume that the swarm has not used since 2026-01-02 03:04:05 UTC"},
+		{func(v *status) { v.Copies[0].Problem, v.Copies[0].Shrunk = "it is empty", true }, "the volume is no longer replicated to n2: it is empty"},
+		{func(v *status) { v.Copies[0].Warning = "a path is too long" }, "the volume's replica on n2 is not complete: a path is too long"},
 		{func(v *status) { v.Backup.Warning = "a path is too long" }, "had a warning: a path is too long"},
-		{func(v *status) { v.Copies[0].Down = true }, "should be on 2 nodes, and is on 1"},
-		{func(v *status) { v.Backup.EarlierAt = now }, "so none is removed any more"},
-		{func(v *status) { v.Backup.Shrunk = "backup 2 is far smaller" }, "backup 2 is far smaller, so none is removed any more"},
-		{func(v *status) { v.Backup.PruneProblem = "access denied" }, "access denied, so none is removed any more"},
+		{func(v *status) { v.Copies[0].Down = true }, "the volume should be on 2 nodes, but is available on only 1"},
+		{func(v *status) { v.Backup.EarlierAt = now }, "so old backups are no longer removed"},
+		{func(v *status) { v.Backup.Shrunk = "backup 2 is far smaller" }, "backup 2 is far smaller, so old backups are no longer removed"},
+		{func(v *status) { v.Backup.PruneProblem = "access denied" }, "access denied, so old backups are no longer removed"},
 		{func(v *status) { v.Backup.At = time.Time{} }, "were removed"},
 		{storedOn(location{Node: "n1"}), fine},
 		{storedOn(location{Node: "n1", Storage: api.StorageOfData}), "on the same disk of node n1"},
 		{storedOn(location{Node: "n3"}), "are on node n3, not on its home node n1"},
 		{storedOn(location{Node: "n3", Storage: api.StorageNetwork}), fine},
 		{alsoTo(api.BackupStatus{Target: "/far", Every: day, At: ago(3 * day)}), "was last backed up to /far "},
-		{alsoTo(api.BackupStatus{Target: "/far", Every: day, At: now, Problem: "no route"}), "its last backup to /far failed"},
+		{alsoTo(api.BackupStatus{Target: "/far", Every: day, At: now, Problem: "no route"}), "the volume's last backup to /far failed"},
 		{alsoTo(api.BackupStatus{Target: "/once", At: ago(30 * day), Shrunk: "smaller"}), fine},
 		{alsoTo(api.BackupStatus{Target: "/near", At: now, Locations: []location{{Node: "n1", Storage: api.StorageOfData}}}), fine},
-		{func(v *status) { v.Backup = nil }, "none was ever made of data"},
+		{func(v *status) { v.Backup = nil }, "these volumes were never backed up: data"},
 		{func(v *status) { v.Backup, v.Services = nil, nil }, fine},
-		{func(v *status) { v.Backup.Problem = "no route" }, "its last backup failed: no route"},
+		{func(v *status) { v.Backup.Problem = "no route" }, "the volume's last backup failed: no route"},
 		{func(v *status) { v.Backup.At = ago(2 * day) }, fine},
 		{func(v *status) { v.Backup.At = ago(3 * day) }, "was last backed up "},
 		{func(v *status) { v.Backup.At, v.Backup.Every = ago(6*day), 0 }, fine},
@@ -92,7 +92,7 @@ func TestPrunableVolumes(t *testing.T) {
 		{Name: "guarded", Node: "n1", Backup: backup},
 		{Name: "older", Node: "n1", Backup: backup, Prunable: true},
 	}, now)
-	if len(f) == 0 || f[0].Level == OK || !strings.Contains(f[0].Text, "can delete older while no task runs") {
+	if len(f) == 0 || f[0].Level == OK || !strings.Contains(f[0].Text, "can delete older while no task is using the volume") {
 		t.Errorf("%+v", f)
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// scope is the scope of all events about the cluster's objects.
+// scope is the value of the Docker event field Scope for all events about cluster objects.
 const scope = "swarm"
 
-// describe converts a change to a Docker event; false if it is not visible to users.
+// describe converts a change of an object to a Docker event. It returns false if the change is not visible to users.
 func describe(at time.Time, old, now api.Object) (events.Message, bool) {
 	var (
 		kind       events.Type
@@ -38,12 +38,13 @@ func describe(at time.Time, old, now api.Object) (events.Message, bool) {
 		was, _ := old.(*api.Service)
 		kind, attributes = events.ServiceEventType, serviceAttributes(was, o, action)
 	case *api.File:
-		if strings.Contains(o.Spec.Name, "/") { // the managers' own, such as the key of a certificate
+		// A name with a slash marks an internal secret of the managers, such as the key of a certificate.
+		if strings.Contains(o.Spec.Name, "/") {
 			return events.Message{}, false
 		}
 		kind, attributes = events.Type(o.Of), map[string]string{"name": o.Spec.Name}
-		// For users, a file is removed when its name refers to a newer version. It
-		// stays for services that may roll back to it.
+		// From the user's point of view, a secret or config is removed when its name starts to refer to a
+		// newer version. The old version stays in the store for services that may roll back to it.
 		was, _ := old.(*api.File)
 		switch retired, gone := was != nil && was.Retired, now == nil || o.Retired; {
 		case retired && gone:
@@ -74,8 +75,8 @@ func message(at time.Time, kind events.Type, action events.Action, id string, at
 	}
 }
 
-// leads returns the event for a node that became leader, or stopped leading.
-func leads(at time.Time, n *api.Node, now bool) events.Message {
+// leadershipEvent returns the event for a node that became the leader or stopped being the leader.
+func leadershipEvent(at time.Time, n *api.Node, now bool) events.Message {
 	a := nodeAttributes(nil, n, events.ActionCreate)
 	change(a, "leader", strconv.FormatBool(!now), strconv.FormatBool(now))
 	return message(at, events.NodeEventType, events.ActionUpdate, n.ID, a)
@@ -91,7 +92,7 @@ func change(attributes map[string]string, name, old, now string) {
 func nodeAttributes(old, now *api.Node, action events.Action) map[string]string {
 	a := map[string]string{"name": now.Spec.Name}
 	if now.Spec.Name == "" {
-		a["name"] = now.Description.Hostname // Docker leaves it empty
+		a["name"] = now.Description.Hostname // Docker leaves the name empty here. shoal uses the hostname instead.
 	}
 	if action != events.ActionUpdate {
 		return a
@@ -112,8 +113,8 @@ func reachability(n *api.Node) string {
 	return string(swarm.ReachabilityUnreachable)
 }
 
-// sameNode reports whether a node is unchanged for users: it has further fields that
-// only the managers use.
+// sameNode reports whether the user-visible fields of a node are unchanged. It ignores the fields that only
+// the managers use.
 func sameNode(a, b *api.Node) bool {
 	return a.Role == b.Role && a.Addr == b.Addr && a.Status == b.Status &&
 		reflect.DeepEqual(a.Spec, b.Spec) && reflect.DeepEqual(a.Description, b.Description)

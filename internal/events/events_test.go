@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func node(change func(n *api.Node)) *api.Node {
@@ -24,8 +24,8 @@ func node(change func(n *api.Node)) *api.Node {
 	return n
 }
 
-// TestLeads checks that a change of leaders is an update of both nodes, or of those
-// that still exist.
+// TestLeads checks that a leader change produces an update event for both the old and the new leader, unless
+// the node no longer exists.
 func TestLeads(t *testing.T) {
 	h := NewHub()
 	other := node(func(n *api.Node) { n.ID, n.Spec.Name = "n2", "other" })
@@ -62,7 +62,7 @@ func service(image string, replicas uint64, state swarm.UpdateState) *api.Servic
 	return s
 }
 
-// TestDescribe checks the Docker events for changes.
+// TestDescribe checks the Docker events that are generated for changes to cluster objects.
 func TestDescribe(t *testing.T) {
 	at := time.Unix(1700000000, 42)
 	type attributes = map[string]string
@@ -120,8 +120,8 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// TestHub checks that readers are woken, that history is limited, and that slow readers
-// get an error.
+// TestHub checks that the event hub notifies waiting readers, limits its history, and returns an error to
+// readers that fall behind.
 func TestHub(t *testing.T) {
 	h := NewHub()
 	_, ready, err := h.From(h.Now())
@@ -154,7 +154,7 @@ func TestMatch(t *testing.T) {
 	sick := &events.Message{Type: "container", Action: "health_status: unhealthy", Scope: "local"}
 	for _, c := range []struct {
 		m      *events.Message
-		filter []string // key, value
+		filter []string // alternating filter keys and values
 		want   bool
 	}{
 		{m, nil, true},
@@ -168,7 +168,7 @@ func TestMatch(t *testing.T) {
 		{m, []string{"service", "web"}, true},
 		{m, []string{"service", "s1"}, true},
 		{m, []string{"service", "db"}, false},
-		{m, []string{"node", "n1"}, false}, // not an event about a node
+		{m, []string{"node", "n1"}, false}, // The node filter only matches events about nodes.
 		{m, []string{"label", "a=b"}, false},
 		{sick, []string{"event", "health_status"}, true},
 		{sick, []string{"event", "health_status: healthy"}, false},

@@ -7,14 +7,14 @@ import (
 	"github.com/docker/docker/api/types/filters"
 )
 
-// named are the object types that a filter can match, by a prefix of the ID or name.
+// named lists the object types that an event filter can match by a prefix of the object's ID or name.
 var named = []events.Type{
 	events.ContainerEventType, events.PluginEventType, events.VolumeEventType, events.NetworkEventType, events.ImageEventType,
 	events.DaemonEventType, events.NodeEventType, events.ServiceEventType, events.SecretEventType, events.ConfigEventType,
 }
 
-// Match reports whether an event passes a reader's filters. As in the engine, every
-// filter must match, whatever the event's type.
+// Match reports whether an event matches a client's filters. As in the Docker engine, every filter must
+// match, regardless of the event's type.
 func Match(f filters.Args, m *events.Message) bool {
 	if !f.ExactMatch("type", string(m.Type)) || !f.ExactMatch("scope", m.Scope) {
 		return false
@@ -30,7 +30,7 @@ func Match(f filters.Args, m *events.Message) bool {
 	return !f.Contains("label") || f.MatchKVList("label", m.Actor.Attributes)
 }
 
-// OnlyCluster reports whether a filter excludes all events of the engine.
+// OnlyCluster reports whether a filter excludes all events from the local Docker engine.
 func OnlyCluster(f filters.Args) bool {
 	if f.Contains("scope") && !f.ExactMatch("scope", "local") {
 		return true

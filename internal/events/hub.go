@@ -1,6 +1,5 @@
-// Package events converts changes of the cluster's objects to Docker events. It
-// receives each change when it is applied, so that every manager reports the same
-// events with the same times.
+// Package events converts changes of the cluster's objects to Docker events. It receives each change when the
+// change is applied from the raft log, so every manager reports the same events with the same timestamps.
 package events
 
 import (
@@ -10,43 +9,43 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Kept is how many past events are stored, for requests with a start time and for slow
-// readers. It limits the memory, however many readers there are.
+// Kept is how many past events are stored for requests with a start time and for slow clients. It bounds
+// memory use regardless of the number of clients.
 const Kept = 1024
 
-// ErrReaderTooSlow means that a reader missed events.
-var ErrReaderTooSlow = errors.New("the reader of events is too slow: some were missed")
+// ErrReaderTooSlow means that a client read events too slowly and missed some of them.
+var ErrReaderTooSlow = errors.New("the client is reading events too slowly: some events were missed")
 
-// Event is a Docker event, with what Docker does not tell of it.
+// Event is a Docker event plus information that Docker's event format does not include.
 type Event struct {
 	events.Message
-	Stack string // of the object; "" if it belongs to none
+	Stack string // the stack of the event's object; "" if the object belongs to no stack
 }
 
-// Hub stores the last events and wakes readers that wait for the next. All methods are
+// Hub stores the most recent events and wakes up readers that are waiting for the next event. All methods are
 // safe for concurrent use.
 type Hub struct {
 	mu   sync.Mutex
 	ring [Kept]Event
-	next uint64 // number of the next event; the oldest stored one is next-Kept
+	next uint64 // the sequence number of the next event; the oldest stored event has the number next-Kept
 	wake chan struct{}
 }
 
 // NewHub returns a Hub without events.
 func NewHub() *Hub { return &Hub{wake: make(chan struct{})} }
 
-// Observe records a change of an object: old is nil if it was created, now is nil if it
-// was removed. It does not block.
+// Observe records a change of an object. old is nil if the object was created, and now is nil if the object
+// was removed. Observe does not block.
 func (h *Hub) Observe(at time.Time, old, now api.Object) {
 	if m, ok := describe(at, old, now); ok {
 		subject := now
 		if subject == nil {
 			subject = old
 		}
-		h.tell(Event{m, stackOf(subject)})
+		h.publish(Event{m, stackOf(subject)})
 	}
 }
 
@@ -62,18 +61,18 @@ func stackOf(o api.Object) string {
 	return ""
 }
 
-// Leads records a change of leaders. An election is no entry in raft's log, so each
-// manager reports it when it learns of it.
+// Leads records a change of the leader. An election is not an entry in the raft log, so each manager reports
+// the change at the time when it learns of it.
 func (h *Hub) Leads(at time.Time, was, is *api.Node) {
 	if was != nil {
-		h.tell(Event{Message: leads(at, was, false)})
+		h.publish(Event{Message: leadershipEvent(at, was, false)})
 	}
 	if is != nil {
-		h.tell(Event{Message: leads(at, is, true)})
+		h.publish(Event{Message: leadershipEvent(at, is, true)})
 	}
 }
 
-func (h *Hub) tell(m Event) {
+func (h *Hub) publish(m Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ring[h.next%Kept] = m
@@ -82,7 +81,7 @@ func (h *Hub) tell(m Event) {
 	h.wake = make(chan struct{})
 }
 
-// Now returns the position after the last event.
+// Now returns the position in the event stream directly after the last event.
 func (h *Hub) Now() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,8 +99,8 @@ func (h *Hub) Before(place uint64) []Event {
 	return out
 }
 
-// From returns the event at a position. If there is none yet, ready is closed when
-// there is.
+// From returns the event at a position in the event stream. If that event does not exist yet, From returns a
+// ready channel that is closed when the next event arrives.
 func (h *Hub) From(place uint64) (m Event, ready <-chan struct{}, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// runAttributes adds what a change of a service says about its scheduled runs: started,
-// ended, skipped or missed, with the reason. If that happened to several at once, their
-// values are separated by commas, and their reasons by semicolons.
+// runAttributes adds event attributes for the scheduled runs of a service that started, finished, were
+// skipped or were missed, together with the reason. If several runs are affected at once, their values are
+// separated by commas and their reasons by semicolons.
 func runAttributes(a map[string]string, old, now *api.Schedule) {
 	if now == nil {
 		return
@@ -51,7 +51,7 @@ func runAttributes(a map[string]string, old, now *api.Schedule) {
 			add("run.due", due, ",")
 		case r.Skipped > was.Skipped:
 			add("run.skipped", now.Until.Format(time.RFC3339), ",")
-			reason("run " + number + " has not ended")
+			reason("run " + number + " has not finished")
 		}
 		if was.Result == "" && r.Result != "" {
 			add("run.ended", number, ",")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestRunAttributes(t *testing.T) {
@@ -23,7 +23,7 @@ func TestRunAttributes(t *testing.T) {
 		"by hand":      {&api.Schedule{}, &api.Schedule{Runs: []api.Run{{Iteration: 4}}}, map[string]string{"run.started": "4", "run.due": "by hand"}},
 		"still runs":   {&api.Schedule{Runs: []api.Run{first}}, &api.Schedule{Runs: []api.Run{first}}, map[string]string{}},
 		"fails":        {&api.Schedule{Runs: []api.Run{first}}, &api.Schedule{Runs: []api.Run{failed}}, map[string]string{"run.ended": "1", "run.result": "failed", "run.reason": "exit 1"}},
-		"skips":        {&api.Schedule{Runs: []api.Run{first}}, &api.Schedule{Until: due.Add(time.Hour), Runs: []api.Run{{Iteration: 1, Due: due, Skipped: 1}}}, map[string]string{"run.skipped": "2026-12-20T04:00:00Z", "run.reason": "run 1 has not ended"}},
+		"skips":        {&api.Schedule{Runs: []api.Run{first}}, &api.Schedule{Until: due.Add(time.Hour), Runs: []api.Run{{Iteration: 1, Due: due, Skipped: 1}}}, map[string]string{"run.skipped": "2026-12-20T04:00:00Z", "run.reason": "run 1 has not finished"}},
 		"misses a run": {&api.Schedule{Runs: []api.Run{failed}}, &api.Schedule{Runs: []api.Run{failed, {Due: due, Result: api.RunMissed, Err: "late"}}}, map[string]string{"run.missed": "2026-12-20T03:00:00Z", "run.reason": "late"}},
 		"several end": {
 			&api.Schedule{Runs: []api.Run{first, {Iteration: 2}}},

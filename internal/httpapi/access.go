@@ -10,29 +10,30 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
 	"shoal/service/serviceapi"
 )
 
-// lastRequests is how long the nodes may take to pass on the last requests of a service that was
-// removed.
-const lastRequests = time.Second
+// removedServiceGrace is how long the access log of a removed service stays open, so that the nodes can send the
+// service's last requests.
+const removedServiceGrace = time.Second
 
 var (
 	errRemoved   = errors.New("the service was removed")
-	errNotLeader = errors.New("the swarm has a new leader: start again, with --since to see what came meanwhile")
+	errNotLeader = errors.New("the swarm has a new leader: run the command again, with --since to see the requests that arrived in the meantime")
 )
 
-// serviceAccess answers with the HTTP requests that the routers of all nodes led to a service. To
-// the merger, each node is a source like a task.
+// serviceAccess returns a service's access log: the HTTP requests that the built-in reverse proxies of all
+// nodes routed to the service. The log merger treats each node as a log source, like a task.
 func (s *server) serviceAccess(w http.ResponseWriter, r *request) error {
 	o := api.LogOptions{Stdout: true, Stderr: true}
 	if err := logRange(r, &o); err != nil {
 		return err
 	}
-	follow, err := r.flag("follow")
+	follow, err := r.ownFlag("follow")
 	if err != nil {
 		return err
 	}
@@ -49,7 +50,8 @@ func (s *server) serviceAccess(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	if s, ok := r.control.View().Services.Get(svc.ID); ok {
-		if err := routed(s.Spec); err != nil { // clients do not see all of its labels
+		// Check the stored spec, because the spec that API clients get does not contain all labels.
+		if err := requireHTTPRoutes(s.Spec); err != nil {
 			return err
 		}
 	}
@@ -57,7 +59,7 @@ func (s *server) serviceAccess(w http.ResponseWriter, r *request) error {
 	if w, err = r.stream(w, r.control.ServiceCheck(svc.ID, access.Read)); err != nil {
 		return err
 	}
-	w.Header().Set("Content-Type", mediaMultiplexed)
+	w.Header().Set("Content-Type", endpoint.MediaMultiplexed)
 	w.WriteHeader(http.StatusOK)
 	out := newLogWriter(w, api.LogOptions{}, false)
 	if out.flush() != nil {
@@ -68,7 +70,7 @@ func (s *server) serviceAccess(w http.ResponseWriter, r *request) error {
 	m := &logMerger{logs: requestLogs{s.logs, svc.ID, format}, opts: o, out: out, places: map[string]*place{}}
 	m.source = func(nodeID string) (serviceapi.LogSource, bool) {
 		if s.node.Control() == nil {
-			cancel(errNotLeader) // the nodes are connected to another manager
+			cancel(errNotLeader) // The nodes' sessions have moved to the new leader.
 			return serviceapi.LogSource{}, false
 		}
 		n, ok := r.control.View().Nodes.Get(nodeID)
@@ -80,7 +82,7 @@ func (s *server) serviceAccess(w http.ResponseWriter, r *request) error {
 	list := func() ([]serviceapi.LogSource, bool) {
 		v := r.control.View()
 		if _, ok := v.Services.Get(svc.ID); !ok {
-			time.AfterFunc(lastRequests, func() { cancel(errRemoved) })
+			time.AfterFunc(removedServiceGrace, func() { cancel(errRemoved) })
 		}
 		return routers(v), true
 	}
@@ -100,23 +102,25 @@ func (s *server) serviceAccess(w http.ResponseWriter, r *request) error {
 		out.fail(errNotLeader)
 	}
 	if err != nil {
-		s.log.Debug("list of requests ended: " + err.Error())
+		s.log.Debug("access log stream ended: " + err.Error())
 	}
 	return nil
 }
 
-// routed returns an error for a service that gets no HTTP requests under its own name.
-func routed(spec swarm.ServiceSpec) error {
+// requireHTTPRoutes returns an error if a service has no HTTP routes of its own, and therefore no access log.
+func requireHTTPRoutes(spec swarm.ServiceSpec) error {
 	if api.RoutesHTTP(spec.Labels) {
 		return nil
 	}
 	if c := api.CanaryOf(spec.Labels); c != nil {
-		return errdefs.ErrFailedPrecondition.WithMessage("service " + spec.Name + " is the new version of " + c.Of + ": the requests of both are those of " + c.Of)
+		return errdefs.ErrFailedPrecondition.WithMessage("service " + spec.Name + " is a canary of " + c.Of + ": the requests to " +
+			"both services are in the access log of " + c.Of)
 	}
-	return errdefs.ErrFailedPrecondition.WithMessage("service " + spec.Name + " has no HTTP routes: the label " + api.HTTPLabel + "=ADDRESS gives it one")
+	return errdefs.ErrFailedPrecondition.WithMessage("service " + spec.Name + " has no HTTP routes: add the label " + api.HTTPLabel +
+		"=ADDRESS to create one")
 }
 
-// routers returns the routers of all nodes as sources.
+// routers returns the built-in reverse proxies of all nodes as log sources.
 func routers(v *store.View) []serviceapi.LogSource {
 	var out []serviceapi.LogSource
 	for n := range v.Nodes.All() {
@@ -129,7 +133,7 @@ func routerOf(n *api.Node) serviceapi.LogSource {
 	return serviceapi.LogSource{TaskID: n.ID, NodeID: n.ID, Hostname: n.Description.Hostname, Down: n.Status.State != swarm.NodeStateReady}
 }
 
-// requestLogs has the requests to a service as the logs of nodes.
+// requestLogs adapts a service's access log to the Logs interface, with one log for each node.
 type requestLogs struct {
 	Logs
 	service, format string

@@ -12,12 +12,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// requestsOf returns what nodes answer: lines with the second at which each request ended, or an
-// error. If it is followed, a node goes on until ctx ends.
+// requestsOf returns a fake source of access logs. Each node returns its log lines with the time at which
+// each request ended, and unknown nodes return an error. In follow mode, a node's stream stays open until ctx
+// is canceled.
 func requestsOf(nodes map[string][]logEntry, later logEntry) *fakeLogs {
 	return &fakeLogs{access: func(ctx context.Context, id string, o api.AccessOptions) (io.ReadCloser, error) {
 		lines, ok := nodes[id]
@@ -40,7 +41,7 @@ func requestsOf(nodes map[string][]logEntry, later logEntry) *fakeLogs {
 	}}
 }
 
-// withNodes creates a cluster with two more nodes and the service web, whose labels are given.
+// withNodes creates a test cluster with two additional nodes and a service "web" that has the given labels.
 func withNodes(t *testing.T, labels string) *harness {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -76,7 +77,7 @@ func TestAccess(t *testing.T) {
 	for query, want := range map[string]string{
 		"":                      "a1\nb2\na4\nb5\n",
 		"?tail=3&format=json":   "b2\na4\nb5\n",
-		"?tail=0":               "a1\nb2\na4\nb5\n", // of this mock, which ignores tail
+		"?tail=0":               "a1\nb2\na4\nb5\n", // All lines are returned because the fake nodes ignore the tail option.
 		"?tail=100&since=1h":    "a1\nb2\na4\nb5\n",
 		"?follow=0&format=json": "a1\nb2\na4\nb5\n",
 	} {
@@ -88,7 +89,7 @@ func TestAccess(t *testing.T) {
 		if out.String() != want {
 			t.Errorf("%s: got %q, want %q", query, out.String(), want)
 		}
-		if got := errs.String(); got != "warning: list of requests on node host-down is incomplete: not connected\n" {
+		if got := errs.String(); got != "warning: access log on node host-down is incomplete: not connected\n" {
 			t.Errorf("%s: warnings %q", query, got)
 		}
 	}
@@ -99,8 +100,8 @@ func TestAccess(t *testing.T) {
 	}
 }
 
-// TestAccessFollowed: the last requests come sorted, then new ones, each once, until the service is
-// removed.
+// TestAccessFollowed checks that following an access log first returns the latest requests in sorted order,
+// and then each new request exactly once, until the service is removed.
 func TestAccessFollowed(t *testing.T) {
 	h := withNodes(t, `"shoal.http":"web.test"`)
 	*h.logs = *requestsOf(routedNodes, logEntry{1, at(9), "new"})
@@ -134,7 +135,7 @@ func TestAccessFollowed(t *testing.T) {
 func TestAccessWithoutRoutes(t *testing.T) {
 	for labels, want := range map[string]string{
 		"": "service web has no HTTP routes",
-		`"shoal.canary.of":"shop","shoal.canary":"10%"`: "the requests of both are those of shop",
+		`"shoal.canary.of":"shop","shoal.canary":"10%"`: "the requests to both services are in the access log of shop",
 	} {
 		h := withNodes(t, labels)
 		if status, _, body := h.call("GET", "/shoal/services/web/access", ""); status != http.StatusBadRequest || !strings.Contains(body, want) {

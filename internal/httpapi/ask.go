@@ -7,43 +7,80 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/feature"
 )
 
-// ask sends a request to the cluster as part of a client's request that also concerns
-// this machine, and therefore cannot be forwarded as a whole.
-func (s *server) ask(r *request, method, path string, query url.Values, body any) (*answer, error) {
-	var raw []byte
-	if body != nil {
-		var err error
-		if raw, err = json.Marshal(body); err != nil {
-			return nil, fmt.Errorf("ask the cluster: %w", err)
-		}
-	}
-	ctx := context.WithValue(r.Context(), partKey{}, true)
-	q, err := http.NewRequestWithContext(ctx, method, (&url.URL{Path: path, RawQuery: query.Encode()}).String(), bytes.NewReader(raw))
+// askCluster sends a sub-request to the cluster API on behalf of a client. It is used when the client's
+// request concerns both the cluster and this machine, and therefore cannot be forwarded to the leader as a
+// whole.
+func askCluster[Params, Body, Response any](
+	s *server, r *request, e endpoint.Endpoint[Params, Body, Response], in feature.Input[Params, Body],
+) (Response, error) {
+	var response Response
+	part, err := newPart(r.Context(), e.Spec, in)
 	if err != nil {
-		return nil, fmt.Errorf("ask the cluster: %w", err)
+		return response, fmt.Errorf("ask the cluster: %w", err)
 	}
-	if body != nil {
-		q.Header.Set("Content-Type", "application/json")
-	}
-	if c := r.Header.Values(conditionHeader); len(c) > 0 {
-		q.Header[conditionHeader] = c
-	}
-	a := &answer{header: http.Header{}}
-	if err := s.dispatch(a, q); err != nil {
-		return nil, err
-	}
-	return a, nil
+	err = s.dispatchPart(r, part, &response)
+	return response, err
 }
 
-// partKey marks requests that are part of another one, which is the one for the audit log.
+// askForNode fetches a node from the cluster through Docker's node inspect endpoint, as a sub-request of a
+// client's request.
+func (s *server) askForNode(r *request, id string) (swarm.Node, error) {
+	inspect := &endpoint.Spec{Method: http.MethodGet, Path: "/nodes/{id}"}
+	return askCluster(s, r, endpoint.Endpoint[endpoint.None, endpoint.None, swarm.Node]{Spec: inspect}, feature.Path{Ref: id})
+}
+
+// newPart builds the HTTP sub-request that calls an API endpoint on behalf of a client's request.
+func newPart[Params, Body any](ctx context.Context, e *endpoint.Spec, in feature.Input[Params, Body]) (*http.Request, error) {
+	query, header, err := endpoint.EncodeParams(in.Params)
+	if err != nil {
+		return nil, err
+	}
+	var body []byte
+	if _, empty := any(in.Body).(endpoint.None); !empty {
+		if body, err = json.Marshal(in.Body); err != nil {
+			return nil, err
+		}
+		header.Set("Content-Type", "application/json")
+	}
+	part, err := http.NewRequestWithContext(context.WithValue(ctx, partKey{}, true), e.Method, e.PathTo(in.Ref), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	part.URL.RawQuery = query.Encode()
+	part.Header = header
+	return part, nil
+}
+
+// dispatchPart sends a sub-request on behalf of the client request r, and decodes the response. The
+// sub-request carries the same precondition and deployment headers as r.
+func (s *server) dispatchPart(r *request, part *http.Request, response any) error {
+	for _, name := range []string{conditionHeader, api.DeploymentHeader} {
+		if values := r.Header.Values(name); len(values) > 0 {
+			part.Header[name] = values
+		}
+	}
+	a := &answer{header: http.Header{}}
+	if err := s.dispatch(a, part); err != nil {
+		return err
+	}
+	if _, empty := response.(*endpoint.None); empty && !a.failed() {
+		return nil
+	}
+	return a.read(response)
+}
+
+// partKey is the context key that marks sub-requests. Only the enclosing request is recorded in the audit log.
 type partKey struct{}
 
-// answer buffers a response, to be read here or passed on.
+// answer buffers an HTTP response, so that it can be decoded here or passed on to the client.
 type answer struct {
 	header http.Header
 	status int
@@ -65,7 +102,7 @@ func (a *answer) Write(p []byte) (int, error) {
 
 func (a *answer) failed() bool { return a.status >= http.StatusBadRequest }
 
-// pass sends the answer to the client.
+// pass sends the buffered HTTP response to the client.
 func (a *answer) pass(w http.ResponseWriter) error {
 	if a.status == 0 {
 		return nil
@@ -78,7 +115,7 @@ func (a *answer) pass(w http.ResponseWriter) error {
 	return err
 }
 
-// read decodes a successful answer, and returns any other as an error.
+// read decodes a successful response into the given value, and returns an error response as an error.
 func (a *answer) read(into any) error {
 	if a.failed() {
 		return &clusterRefusal{a}
@@ -89,8 +126,7 @@ func (a *answer) read(into any) error {
 	return nil
 }
 
-// clusterRefusal is an error answer of the cluster. The client gets it with its status
-// and message.
+// clusterRefusal is an error response from the cluster API. The client gets the same status and message.
 type clusterRefusal struct{ answer *answer }
 
 func (e *clusterRefusal) Error() string {
@@ -101,8 +137,7 @@ func (e *clusterRefusal) Error() string {
 	return msg.Message
 }
 
-// managing reports whether this node is an active manager and can send requests to the
-// cluster. inCluster reports whether it is a member of one.
+// managing reports whether this node is an active manager and can therefore send requests to the cluster API.
 func (s *server) managing() bool {
 	st := s.node.Status()
 	return st.ControlAvailable && st.State == swarm.LocalNodeStateActive

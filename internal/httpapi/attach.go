@@ -11,18 +11,18 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/internal/notify"
-	"shoal/network/networkapi"
+	"shoal/cluster/lib/notify"
+	"shoal/service/networkapi"
 )
 
-// Standalone containers can join the cluster's attachable networks. The engine has each
-// of them under a name of its own, and creates it shortly after the cluster does.
-// Requests to the engine therefore need its names.
+// Standalone containers can join the cluster's attachable networks. Docker Engine has each of these networks
+// under a different name, and creates it shortly after the cluster does. Requests that are forwarded to the
+// engine must therefore use the engine's network names.
 
 const (
-	// offered is how long a container waits until the engine has its network.
-	offered = 10 * time.Second
-	look    = 50 * time.Millisecond
+	// engineNetworkTimeout is how long a request for a container waits until Docker Engine has created a cluster network.
+	engineNetworkTimeout = 10 * time.Second
+	engineNetworkPoll    = 50 * time.Millisecond
 )
 
 // containerCreate translates the names of the cluster's networks in a request to create
@@ -41,14 +41,14 @@ func (s *server) containerCreate(w http.ResponseWriter, r *request) error {
 	return s.engine.pass(w, r)
 }
 
-// onNetworks returns the body with the engine's names for the cluster's networks.
-// Fields that do not concern networks stay unchanged.
+// onNetworks returns a container create request body in which the names of cluster networks are replaced with
+// Docker Engine's names for them. Fields that do not concern networks stay unchanged.
 func (s *server) onNetworks(r *request, body []byte) ([]byte, error) {
 	var all, host, networking map[string]json.RawMessage
 	var mode container.NetworkMode
 	settings := map[string]json.RawMessage{}
 	if json.Unmarshal(body, &all) != nil {
-		return body, nil // the engine rejects what is not valid JSON
+		return body, nil // Docker Engine rejects invalid JSON itself.
 	}
 	_ = json.Unmarshal(all["HostConfig"], &host)
 	_ = json.Unmarshal(host["NetworkMode"], &mode)
@@ -80,7 +80,7 @@ func (s *server) onNetworks(r *request, body []byte) ([]byte, error) {
 	if !changed {
 		return body, nil
 	}
-	// Containers with DNS servers of their own keep them.
+	// A container that specifies its own DNS servers keeps them, instead of getting the cluster's DNS servers.
 	var servers []string
 	if _ = json.Unmarshal(host["Dns"], &servers); len(servers) == 0 && len(s.dns) > 0 && overlay {
 		if host == nil {
@@ -98,11 +98,11 @@ func (s *server) onNetworks(r *request, body []byte) ([]byte, error) {
 	return raw(all), nil
 }
 
-// attachableNetwork returns an attachable network of the cluster, once the engine has
-// it. It returns nil for the engine's own networks, and for unknown ones, which the
-// engine reports best.
+// attachableNetwork returns an attachable cluster network, and waits until Docker Engine has created it. It
+// returns nil for the engine's own networks, and for unknown networks, for which the engine gives the best
+// error message.
 func (s *server) attachableNetwork(r *request, ref string) (*candidate, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), offered)
+	ctx, cancel := context.WithTimeout(r.Context(), engineNetworkTimeout)
 	defer cancel()
 	for {
 		c, err := s.findNetwork(r, ref, "")
@@ -122,14 +122,15 @@ func (s *server) attachableNetwork(r *request, ref string) (*candidate, error) {
 		if c.engineID != "" {
 			return &c, nil
 		}
-		if !notify.Sleep(ctx, look) {
-			return nil, unavailable("network %s is not there yet on the engine of this node: see the daemon's log", c.name)
+		if !notify.Sleep(ctx, engineNetworkPoll) {
+			return nil, unavailable("network %s has not been created in this node's Docker Engine yet: see the daemon's log", c.name)
 		}
 	}
 }
 
-// withoutNetworkID removes NetworkID, so that the engine uses the network's name.
-// Clients that copy a container send the cluster's ID, which would take precedence.
+// withoutNetworkID removes the NetworkID field from a container's network settings, so that Docker Engine
+// looks up the network by name. Clients that copy a container send the cluster's ID for the network, which
+// would take precedence over the name.
 func withoutNetworkID(settings json.RawMessage) json.RawMessage {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(settings, &fields) != nil || fields["NetworkID"] == nil {

@@ -13,12 +13,14 @@ import (
 	"github.com/containerd/errdefs"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/internal/api"
-	"shoal/internal/audit"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/parse"
 )
 
-// Journal takes entries of the audit log for what no change of the cluster's state records:
-// refused requests, changes of the local engine, and secrets that were shown.
+// Journal receives audit log entries for actions that do not change the cluster state: refused requests,
+// changes to the local Docker Engine, and secrets that were shown.
 type Journal interface {
 	Add(e api.AuditEntry)
 }
@@ -30,8 +32,8 @@ func (s *server) note(ctx context.Context, action, kind, name string) {
 	}
 }
 
-// noteRefusal adds a request that failed to the audit log, if that was a decision and not a
-// fault. What only reads is worth an entry if the caller may not do it.
+// noteRefusal adds a failed request to the audit log if the request was deliberately rejected, as opposed to
+// failing with a server error. Read-only requests are only logged if authentication or authorization failed.
 func (s *server) noteRefusal(r *http.Request, err error) {
 	if s.journal == nil || err == nil || r.Context().Value(partKey{}) != nil {
 		return
@@ -42,14 +44,14 @@ func (s *server) noteRefusal(r *http.Request, err error) {
 	case reads(r.Method) || status == http.StatusNotFound || status >= http.StatusInternalServerError:
 		return
 	case errdefs.IsInvalidArgument(err):
-		why = "invalid request" // the text names the value, which may be a secret
+		why = "invalid request" // The original message quotes the invalid value, which may be a secret.
 	}
 	if answered := (*clusterRefusal)(nil); errors.As(err, &answered) {
-		return // the leader has noted it
+		return // The leader has already added the request to the audit log.
 	}
 	_, path, _ := splitVersion(r.URL.Path)
-	action, kind, name := deed(r.Method, path, r.URL.Query())
-	if path == "/_ping" { // clients send some before each command
+	action, kind, name := auditActionOf(r.Method, path, r.URL.Query())
+	if path == "/_ping" { // Clients send pings before each command.
 		action, kind, name = audit.Connect, "", ""
 	}
 	e := callerOf(r.Context()).Entry(action, kind, name)
@@ -61,25 +63,27 @@ func reads(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }
 
-// quiet are requests to the engine that belong to others, or change nothing.
-var quiet = []string{"attach", "wait", "resize", "auth", "session", "grpc"}
+// unauditedActions lists the Docker Engine actions that are left out of the audit log, because they are part of another
+// request or change nothing.
+var unauditedActions = []string{"attach", "wait", "resize", "auth", "session", "grpc"}
 
-// notePassed adds what the engine did for a client to the audit log, once its answer begins.
+// notePassed adds a client request that Docker Engine handled to the audit log, as soon as the engine's
+// response begins.
 func (s *server) notePassed(answer *http.Response) {
 	r := answer.Request
 	if reads(r.Method) || answer.StatusCode >= http.StatusBadRequest {
 		return
 	}
 	_, path, _ := splitVersion(r.URL.Path)
-	action, kind, name := deed(r.Method, path, r.URL.Query())
-	if !slices.Contains(quiet, action) && kind != "exec" {
+	action, kind, name := auditActionOf(r.Method, path, r.URL.Query())
+	if !slices.Contains(unauditedActions, action) && kind != "exec" {
 		s.note(r.Context(), action, kind, name)
 	}
 }
 
-// deed says in words what a request does: POST /containers/web/stop means to stop the container
-// web.
-func deed(method, path string, q url.Values) (action, kind, name string) {
+// auditActionOf translates a request to the action, object kind and object name for the audit log. For example, POST
+// /containers/web/stop becomes "stop", "container" and "web".
+func auditActionOf(method, path string, q url.Values) (action, kind, name string) {
 	parts := strings.Split(strings.Trim(strings.TrimPrefix(path, "/shoal/"), "/"), "/")
 	kind = singular(parts[0])
 	last := parts[len(parts)-1]
@@ -113,39 +117,54 @@ func singular(word string) string {
 	return strings.TrimSuffix(word, "s")
 }
 
-// auditQuery reads which entries a client wants.
-func auditQuery(r *request) (q audit.Query, err error) {
-	if q.Refused, err = r.flag("refused"); err != nil {
+// auditQuery parses the query parameters that select audit log entries.
+func auditQuery(p endpoint.AuditParams) (q audit.Query, err error) {
+	q = audit.Query{User: p.User, Stack: p.Stack, Refused: p.Refused}
+	if q.Since, err = auditTime("since", p.Since); err != nil {
 		return q, err
 	}
-	values := r.URL.Query()
-	q.User, q.Stack = values.Get("user"), values.Get("stack")
-	for name, into := range map[string]*time.Time{"since": &q.Since, "until": &q.Until} {
-		if *into, err = pointInTime(values.Get(name)); err != nil {
-			return q, invalid("invalid %s=%s: must be a time or a duration: %v", name, values.Get(name), err)
-		}
+	if q.Until, err = auditTime("until", p.Until); err != nil {
+		return q, err
 	}
-	for name, into := range map[string]*uint64{"after": &q.After, "before": &q.Before} {
-		if text := values.Get(name); text != "" {
-			if *into, err = strconv.ParseUint(text, 10, 64); err != nil {
-				return q, invalid("invalid %s=%s: must be the number of an entry", name, text)
-			}
-		}
+	if q.After, err = entryNumber("after", p.After); err != nil {
+		return q, err
 	}
-	if text := values.Get("tail"); text != "" && text != "all" {
-		if q.Last, err = strconv.Atoi(text); err != nil || q.Last <= 0 {
-			return q, invalid(`invalid tail=%s: must be a positive number, or "all"`, text)
+	if q.Before, err = entryNumber("before", p.Before); err != nil {
+		return q, err
+	}
+	if p.Tail != "" && p.Tail != "all" {
+		if q.Last, err = strconv.Atoi(p.Tail); err != nil || q.Last <= 0 {
+			return q, invalid(`invalid tail=%s: must be a positive number, or "all"`, p.Tail)
 		}
 	}
 	return q, nil
 }
 
-// pointInTime parses a time as Docker's clients send it; "" is the zero time.
+func auditTime(name, text string) (time.Time, error) {
+	at, err := pointInTime(text)
+	if err != nil {
+		return at, invalid("invalid %s=%s: must be a time or a duration: %v", name, text, err)
+	}
+	return at, nil
+}
+
+func entryNumber(name, text string) (uint64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	number, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, invalid("invalid %s=%s: must be the number of an entry", name, text)
+	}
+	return number, nil
+}
+
+// pointInTime parses a time in the format that Docker clients send. An empty string yields the zero time.
 func pointInTime(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	at, err := timetypes.GetTimestamp(text, time.Now())
+	at, err := parse.Timestamp(text, time.Now())
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -153,14 +172,15 @@ func pointInTime(text string) (time.Time, error) {
 	return time.Unix(seconds, nanos), err
 }
 
-// auditLog answers with entries of the audit log, a line of JSON for each. With follow, it goes on
-// until the leader changes; with after, clients then continue where it ended.
+// auditLog returns audit log entries as one line of JSON each. With the follow parameter, it streams new
+// entries until the leader changes. Clients can then use the after parameter to continue where the stream
+// ended.
 func (s *server) auditLog(w http.ResponseWriter, r *request) error {
-	q, err := auditQuery(r)
+	params, err := endpoint.DecodeParams[endpoint.AuditParams](r.Request)
 	if err != nil {
 		return err
 	}
-	follow, err := r.flag("follow")
+	q, err := auditQuery(params)
 	if err != nil {
 		return err
 	}
@@ -177,7 +197,7 @@ func (s *server) auditLog(w http.ResponseWriter, r *request) error {
 			return err
 		}
 		if first {
-			w.Header().Set("Content-Type", "application/x-ndjson")
+			w.Header().Set("Content-Type", endpoint.AuditEntries.ResponseMedia)
 			w.WriteHeader(http.StatusOK)
 		}
 		for _, l := range lines {
@@ -185,7 +205,7 @@ func (s *server) auditLog(w http.ResponseWriter, r *request) error {
 				return nil // the client disconnected
 			}
 		}
-		if !follow || http.NewResponseController(w).Flush() != nil {
+		if !params.Follow || http.NewResponseController(w).Flush() != nil {
 			return nil
 		}
 		q.After, q.Last = newest, 0
@@ -198,7 +218,7 @@ func (s *server) auditLog(w http.ResponseWriter, r *request) error {
 				changed = true
 			case <-look.C:
 				if s.node.Control() == nil {
-					return nil // this copy of the log may not get the next entries
+					return nil // This manager is no longer the leader, so its copy of the audit log may not receive further entries.
 				}
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestDeed(t *testing.T) {
@@ -36,14 +36,14 @@ func TestDeed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		action, kind, name := deed(method, u.Path, u.Query())
+		action, kind, name := auditActionOf(method, u.Path, u.Query())
 		if got := action + " " + kind + " " + name; got != want {
 			t.Errorf("%s: %q, want %q", request, got, want)
 		}
 	}
 }
 
-// journal has the reasons of refusals.
+// journal is a fake audit log that records the reason for each denied request.
 type journal []string
 
 func (j *journal) Add(e api.AuditEntry) { *j = append(*j, e.Refused) }

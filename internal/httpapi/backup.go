@@ -7,14 +7,14 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/api"
+	"shoal/cluster/backup"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/backup"
 )
 
-// leaderOrOwn is like forwardToLeader, but if there is no leader this manager answers from its own
-// copy of the state.
+// leaderOrOwn forwards a request to the leader. If there is no leader, this manager answers the request from
+// its own copy of the cluster state.
 func (s *server) leaderOrOwn(w http.ResponseWriter, r *request, route *route) error {
 	err := s.forwardToLeader(w, r, route)
 	c := callerOf(r.Context())
@@ -32,31 +32,24 @@ func (s *server) leaderOrOwn(w http.ResponseWriter, r *request, route *route) er
 	return route.Handler(w, r)
 }
 
-// saveBackup sends the cluster's state. Changes go on meanwhile: a view is a copy.
+// saveBackup sends a backup of the cluster state. The cluster can keep changing meanwhile, because the backup
+// is written from a snapshot.
 func (s *server) saveBackup(w http.ResponseWriter, r *request) error {
 	v := r.control.View()
 	self, ok := v.Nodes.Get(s.node.Status().NodeID)
 	if !ok {
-		return unavailable("this manager does not know itself yet: repeat the command")
+		return unavailable("this manager's own node is not in its cluster state yet: repeat the command")
 	}
 	h := backupHeader(v, self)
 	h.Saved, h.Version, h.Behind = time.Now().UTC(), s.build.Version, r.behind
-	s.note(r.Context(), "save", "backup", "") // it has all secrets
-	w.Header().Set("Content-Type", "application/gzip")
+	s.note(r.Context(), "save", "backup", "") // Saving a backup is audited because the backup contains all secrets.
+	w.Header().Set("Content-Type", endpoint.SaveBackup.ResponseMedia)
 	if err := backup.Write(w, h, v); err != nil {
 		s.log.Warn("backup was not sent completely", zap.Error(err))
-		panic(http.ErrAbortHandler) // the client must not take it for complete
+		// Abort the connection, so that the client does not mistake the partial backup for a complete one.
+		panic(http.ErrAbortHandler)
 	}
 	return nil
-}
-
-// backupSaved records that the client has a complete backup.
-func (s *server) backupSaved(w http.ResponseWriter, r *request) error {
-	var h struct{ Saved time.Time }
-	if err := readJSON(w, r.Request, &h); err != nil {
-		return err
-	}
-	return done(w, clusterapi.BackupSaved(r.Context(), r.control, h.Saved))
 }
 
 func backupHeader(v *store.View, self *api.Node) backup.Header {
@@ -79,28 +72,20 @@ func backupHeader(v *store.View, self *api.Node) backup.Header {
 	}
 }
 
-// restoreBackup makes this machine the manager of a cluster that was lost.
+// restoreBackup restores a lost cluster from a backup, with this machine as its manager.
 func (s *server) restoreBackup(w http.ResponseWriter, r *request) error {
 	if s.inSwarm() {
 		return errdefs.ErrFailedPrecondition.WithMessage(backup.NotHere)
 	}
-	var (
-		at  backup.Addresses
-		err error
-	)
-	for name, into := range map[string]*string{"listenAddr": &at.Listen, "advertiseAddr": &at.Advertise, "dataPathAddr": &at.DataPath} {
-		if *into, err = r.query(name); err != nil {
-			return err
-		}
-	}
-	force, err := r.flag("force")
+	params, err := endpoint.DecodeParams[endpoint.RestoreParams](r.Request)
 	if err != nil {
 		return err
 	}
-	h, err := s.node.Restore(r.Context(), at, force, r.Body)
+	at := backup.Addresses{Listen: params.ListenAddr, Advertise: params.AdvertiseAddr, DataPath: params.DataPathAddr}
+	h, err := s.node.Restore(r.Context(), at, params.Force, r.Body)
 	if err != nil {
 		return err
 	}
 	s.note(r.Context(), "restore", "backup", "")
-	return writeJSON(w, http.StatusOK, h)
+	return writeJSON(w, http.StatusOK, backup.Restored{Header: h, Unreachable: s.node.UnreachableNodes(r.Context())})
 }

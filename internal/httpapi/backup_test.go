@@ -7,20 +7,21 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/backup"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/backup"
 )
 
-// deeds has what was done.
+// deeds is a fake audit log that records the action and object kind of each entry.
 type deeds []string
 
 func (d *deeds) Add(e api.AuditEntry) { *d = append(*d, e.Action+" "+e.Kind) }
 
-// TestBackup saves a cluster, once without a leader, and restores it on a node in none.
+// TestBackup backs up a cluster both with and without a leader, and restores the backup on a node that is not
+// part of a cluster.
 func TestBackup(t *testing.T) {
 	w := newWorld(t)
-	w.handler.(*server).leaderWait = leaderLook
+	w.handler.(*server).leaderWait = leaderPollInterval
 	for _, leads := range []bool{true, false} {
 		if !leads {
 			w.node.alone = w.node.Control()
@@ -56,7 +57,7 @@ func TestBackup(t *testing.T) {
 			t.Errorf("in a cluster: %d %s", status, answer)
 		}
 		w.node.set(NodeStatus{State: swarm.LocalNodeStateInactive}, nil)
-		if status, answer := w.call("", "POST", "/shoal/restore", file[:len(file)/2]); status != 400 || !strings.Contains(answer, "ends too early") {
+		if status, answer := w.call("", "POST", "/shoal/restore", file[:len(file)/2]); status != 400 || !strings.Contains(answer, "is truncated") {
 			t.Errorf("half of it: %d %s", status, answer)
 		}
 		if status, answer := w.call("", "POST", "/shoal/restore", file); status != 400 || !strings.Contains(answer, "is running") {

@@ -6,15 +6,13 @@ import (
 	"net/http"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/service/buildapi"
 )
 
-// mediaBuild is a stream of frames in both directions at once; see api.FrameFiles.
-const mediaBuild = "application/vnd.shoal.build"
-
-// buildImage starts a build on a node, and copies frames in both directions until it ends or either side
-// disconnects.
+// buildImage starts an image build on a node, and copies stream frames between the client and the node until
+// the build ends or either side disconnects.
 func (s *server) buildImage(w http.ResponseWriter, r *request) error {
 	build, err := readOptions[api.BuildRequest](r)
 	if err != nil {
@@ -37,7 +35,7 @@ func (s *server) buildImage(w http.ResponseWriter, r *request) error {
 	}
 	rc := http.NewResponseController(w)
 	out := flushing{w, rc}
-	w.Header().Set("Content-Type", mediaBuild)
+	w.Header().Set("Content-Type", endpoint.MediaBuild)
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -53,11 +51,11 @@ func (s *server) buildImage(w http.ResponseWriter, r *request) error {
 		if lost := r.lost(); lost != nil {
 			result = api.BuildResult{Error: lost.Error()}
 		}
-		_ = api.WriteFrameJSON(out, api.FrameResult, result) // the client may be the one that left
+		_ = api.WriteFrameJSON(out, api.FrameResult, result) // This fails if the client has disconnected, which is harmless.
 	}
 	_ = node.Close()
-	// A client that still sends files would lose the result if the connection were closed before it has
-	// read that.
+	// Keep reading the request for a while. If the connection were closed now, a client that is still sending
+	// files could lose the result before reading it.
 	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
 	<-sent
 	return nil

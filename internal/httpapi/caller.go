@@ -14,13 +14,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/access"
-	"shoal/internal/control"
-	"shoal/internal/idtoken"
+	"shoal/cluster/access"
+	"shoal/cluster/access/idtoken"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/feature"
 )
 
-// way is how a request reached this node. The zero value is a connection that nobody has
-// authenticated.
+// way describes how a request reached this node. The zero value means an unauthenticated connection.
 type way int
 
 const (
@@ -33,9 +34,10 @@ const (
 type caller struct {
 	access.Caller
 	way way
-	// welcome is called once a client without a certificate has shown a valid token.
+	// welcome lifts the limits for unauthenticated connections. It is called once a client without a
+	// certificate has presented a valid token.
 	welcome func()
-	// refusal is the response to every request of a client whose certificate was removed.
+	// refusal is the error returned for every request of a client whose certificate was revoked.
 	refusal error
 }
 
@@ -50,18 +52,18 @@ func withCaller(ctx context.Context, c caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// administrator is a caller on the machine itself, who may do everything.
+// administrator returns the caller for the local Unix socket, which has all permissions.
 func administrator() caller {
 	return caller{way: onSocket, Caller: access.Caller{Means: access.Socket}}
 }
 
-// limited reports whether what the caller may do depends on something that can be taken away.
+// limited reports whether the caller's permissions depend on a token, login or certificate that can be revoked.
 func (c caller) limited() bool {
 	return c.Means == access.Token || c.Means == access.Login || c.Means == access.Certificate && c.ID != ""
 }
 
-// identify authenticates callers by their connection: every client that can open the
-// unix socket may do everything; all others stay unauthenticated.
+// identify authenticates API clients by their type of connection. A client that can open the Unix socket gets
+// all permissions. All other clients remain unauthenticated.
 func identify(ctx context.Context, conn net.Conn) context.Context {
 	switch conn := conn.(type) {
 	case *net.UnixConn:
@@ -73,7 +75,7 @@ func identify(ctx context.Context, conn net.Conn) context.Context {
 			c := caller{welcome: under.liftLimits}
 			c.Node = hostname()
 			if under.removed != nil {
-				c.refusal = errdefs.ErrUnauthenticated.WithMessage(under.removed.Error() + `: ask an administrator for another ("shoal client-cert")`)
+				c.refusal = errdefs.ErrUnauthenticated.WithMessage(under.removed.Error() + `: ask an administrator for a new client certificate ("shoal client-cert")`)
 			}
 			return withCaller(ctx, c)
 		}
@@ -81,11 +83,11 @@ func identify(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// callerHeader has the caller of a forwarded request. Only managers can send it: what a client sends
-// is replaced.
+// callerHeader is the HTTP header that identifies the caller of a forwarded request. Only managers can set
+// it, because any value that a client sends is replaced.
 const callerHeader = "Shoal-Caller"
 
-// setForwarded adds the caller to a request for the leader.
+// setForwarded adds the caller's identity to a request that is forwarded to the leader.
 func setForwarded(r *http.Request, c caller) {
 	r.Header.Del("Authorization")
 	text, err := json.Marshal(c.Caller)
@@ -96,8 +98,8 @@ func setForwarded(r *http.Request, c caller) {
 	r.Header.Set(callerHeader, base64.StdEncoding.EncodeToString(text))
 }
 
-// forwardedCaller reads what setForwarded wrote. Nothing means the manager itself, which may do
-// everything.
+// forwardedCaller reads the caller's identity that setForwarded added to a request. If the header is missing,
+// the caller is the forwarding manager itself, which has all permissions.
 func forwardedCaller(r *http.Request) (caller, error) {
 	c := caller{way: fromManager}
 	text := r.Header.Get(callerHeader)
@@ -109,23 +111,24 @@ func forwardedCaller(r *http.Request) (caller, error) {
 		err = json.Unmarshal(raw, &c.Caller)
 	}
 	if err != nil || c.Means == "" {
-		return c, errors.New("the header " + callerHeader + " of the other manager cannot be read")
+		return c, errors.New("cannot parse the " + callerHeader + " header that the forwarding manager sent")
 	}
 	return c, nil
 }
 
 const bearer = "Bearer "
 
-// authenticate replaces the caller by the one that the request's token belongs to. On the local
-// socket, where no token is needed, one lowers the caller's rights to its own.
+// authenticate sets the request's caller to the owner of its bearer token. The local socket needs no token,
+// but a token sent there limits the caller to that token's permissions.
 func (s *server) authenticate(r *request) error {
 	c := callerOf(r.Context())
 	text, ok := strings.CutPrefix(r.Header.Get("Authorization"), bearer)
 	switch {
 	case c.way == fromManager:
-		return nil // that manager has done it
+		return nil // The forwarding manager has already authenticated the request.
 	case !ok && c.way == overNetwork && c.Means == "":
-		return errdefs.ErrUnauthenticated.WithMessage("no token and no client certificate: \"shoal login\" writes them into the client's configuration")
+		return errdefs.ErrUnauthenticated.WithMessage("no token and no client certificate: run \"shoal login\" to add credentials " +
+			"to the client's configuration")
 	case !ok:
 		return nil
 	}
@@ -144,11 +147,12 @@ func (s *server) authenticate(r *request) error {
 	c.Caller = known
 	r.Request = r.WithContext(withCaller(r.Context(), c))
 	r.Header = r.Header.Clone()
-	r.Header.Del("Authorization") // neither the engine nor another manager should see it
+	r.Header.Del("Authorization") // Remove the token so that it is not passed to Docker Engine or to another manager.
 	return nil
 }
 
-var errNoTokens = errdefs.ErrUnavailable.WithMessage("this node is not a manager and cannot check tokens: use the address of a manager, or leave the token out on the machine itself")
+var errNoTokens = errdefs.ErrUnavailable.WithMessage("this node is not a manager and cannot check tokens: " +
+	"use the address of a manager, or connect to the local socket without a token")
 
 // tokenLag is how long a token, certificate or webhook may take to reach this manager after the leader created it.
 const tokenLag = time.Second
@@ -164,12 +168,13 @@ func (s *server) identifyToken(ctx context.Context, text string) (known access.C
 	return known, err
 }
 
-// awaitState looks for something in this manager's copy of the state, and returns that copy; nil if this node is
-// not a manager. A follower repeats the search for up to tokenLag, until found returns true.
+// awaitState calls the function found on this manager's copy of the cluster state, and returns that copy. It
+// returns nil if this node is not a manager. A raft follower may lag behind the leader, so awaitState retries
+// for up to tokenLag until found returns true.
 func (s *server) awaitState(ctx context.Context, found func(*control.Control) bool) *control.Control {
 	ctx, cancel := context.WithTimeout(ctx, tokenLag)
 	defer cancel()
-	look := time.NewTicker(leaderLook)
+	look := time.NewTicker(leaderPollInterval)
 	defer look.Stop()
 	for {
 		state := s.node.Replica()
@@ -184,8 +189,38 @@ func (s *server) awaitState(ctx context.Context, found func(*control.Control) bo
 	}
 }
 
-// hostname is how the audit log calls this node.
+// hostname returns the name under which this node appears in the audit log.
 func hostname() string {
 	name, _ := os.Hostname()
 	return name
+}
+
+// identifyPerson verifies an OpenID Connect ID token and returns the caller that the token identifies.
+func (s *server) identifyPerson(ctx context.Context, text string) (access.Caller, error) {
+	c := s.node.Replica()
+	if c == nil {
+		return access.Caller{}, errNoTokens
+	}
+	known, err := s.logins.Verify(ctx, c.Issuers(), text)
+	switch {
+	case errors.Is(err, idtoken.ErrProviderUnavailable):
+		return known, unavailable("cannot check the ID token: %v", err)
+	case err != nil:
+		return known, errdefs.ErrUnauthenticated.WithMessage(err.Error())
+	}
+	return known, nil
+}
+
+// loginOffer tells unauthenticated clients where they can log in. It returns the URL and client ID of each
+// OpenID Connect provider, and no other information about the cluster.
+func (s *server) loginOffer(*request, feature.Path) (api.LoginOffer, error) {
+	c := s.node.Replica()
+	if c == nil || len(c.Issuers()) == 0 {
+		return api.LoginOffer{}, errPageNotFound
+	}
+	var offer api.LoginOffer
+	for _, i := range c.Issuers() {
+		offer.Issuers = append(offer.Issuers, api.LoginIssuer{Issuer: i.URL, ClientID: i.ClientID, Scopes: i.Scopes})
+	}
+	return offer, nil
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/access"
+	"shoal/cluster/access"
+	"shoal/service/clusterapi"
 )
 
 // clusterAuth authenticates API clients on the network with the cluster's root
@@ -22,9 +22,9 @@ import (
 type clusterAuth struct {
 	node Node
 
-	key  func() (crypto.Signer, error) // one for all names, created when first needed
+	key  func() (crypto.Signer, error) // returns the key shared by all server certificates, which is created on first use
 	mu   sync.Mutex
-	kept map[string]*tls.Certificate // by the names that they are valid for
+	kept map[string]*tls.Certificate // cached server certificates, keyed by the names that they are valid for
 }
 
 // NewClientAuth returns the ClientAuth of a node. newKey creates the API server's key.
@@ -32,19 +32,19 @@ func NewClientAuth(n Node, newKey func() (crypto.Signer, error)) ClientAuth {
 	return &clusterAuth{node: n, key: sync.OnceValues(newKey)}
 }
 
-// maxKeptCertificates limits the cached certificates, because unauthenticated clients
-// can request any server name. Every name is accepted, as clients may use one that this
-// node does not know, such as a load balancer's. Each request costs the client a
-// handshake, and this node only one more signature.
+// maxKeptCertificates limits the number of cached server certificates, because unauthenticated clients can
+// request any server name. Every name is accepted, because clients may use a name that this node does not
+// know, such as a load balancer's. This is cheap: each new name costs the client a TLS handshake, and this
+// node only one extra signature.
 const maxKeptCertificates = 64
 
-var errNoGuard = errdefs.ErrUnavailable.WithMessage("this node is not a manager of a cluster: nobody can be let in over the network")
+var errCannotAuthenticate = errdefs.ErrUnavailable.WithMessage("this node is not a manager of a cluster, so it cannot authenticate clients over the network")
 
 // VerifyClient implements ClientAuth.
 func (g *clusterAuth) VerifyClient(chain []*x509.Certificate) (access.Caller, error) {
 	c := g.node.Replica()
 	if c == nil {
-		return access.Caller{}, errNoGuard
+		return access.Caller{}, errCannotAuthenticate
 	}
 	return clusterapi.VerifyClient(c, chain)
 }
@@ -65,7 +65,7 @@ func (g *clusterAuth) IsFollower() bool {
 func (g *clusterAuth) APICertificate(name string, local net.IP) (*tls.Certificate, error) {
 	c, self := g.node.Replica(), g.node.Status()
 	if c == nil {
-		return nil, errNoGuard
+		return nil, errCannotAuthenticate
 	}
 	names, addrs := []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
 	if hostname, err := os.Hostname(); err == nil && hostname != "" {
@@ -88,9 +88,10 @@ func (g *clusterAuth) APICertificate(name string, local net.IP) (*tls.Certificat
 	}
 	key, err := g.key()
 	if err != nil {
-		return nil, fmt.Errorf("make the key of the API: %w", err)
+		return nil, fmt.Errorf("create the API server's key: %w", err)
 	}
-	cert, err := clusterapi.APICertificate(c, key, self.NodeID, names, addrs) // without the lock, so that no other handshake waits
+	// Sign without holding the lock, so that other TLS handshakes do not have to wait.
+	cert, err := clusterapi.APICertificate(c, key, self.NodeID, names, addrs)
 	if err != nil {
 		return nil, err
 	}

@@ -1,11 +1,13 @@
 package httpapi
 
 import (
-	"net/http"
 	"strconv"
 	"strings"
 
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/control"
+	"shoal/service/feature"
 )
 
 // conditionHeader contains a precondition in the form STACK=INDEX: the request fails if
@@ -21,22 +23,39 @@ func (r *request) condition() (c control.Precondition, given bool, err error) {
 	stack, index, ok := strings.Cut(text, "=")
 	n, err := strconv.ParseUint(index, 10, 64)
 	if !ok || stack == "" || err != nil {
-		return c, false, invalid("malformed %s header %q: it is STACK=INDEX", conditionHeader, text)
+		return c, false, invalid("malformed %s header %q: the format is STACK=INDEX", conditionHeader, text)
 	}
 	return control.Precondition{Stack: stack, Index: n}, true, nil
 }
 
-// stackIndex returns the index of a stack. With a precondition, it fails unless that is
-// met.
-func (s *server) stackIndex(w http.ResponseWriter, r *request) error {
+// joinDeployment adds the deployment that api.DeploymentHeader names to the request's context. It returns an error if a
+// later deployment has replaced that deployment.
+func (r *request) joinDeployment() error {
+	text := r.Header.Get(api.DeploymentHeader)
+	if text == "" {
+		return nil
+	}
+	i := strings.LastIndexByte(text, '=')
+	number, err := strconv.ParseUint(text[i+1:], 10, 64)
+	if i <= 0 || err != nil {
+		return invalid("malformed %s header %q: the format is STACK=NUMBER", api.DeploymentHeader, text)
+	}
+	ctx, err := r.control.WithDeployment(r.Context(), control.Deployment{Stack: text[:i], Number: number})
+	r.Request = r.WithContext(ctx)
+	return err
+}
+
+// stackIndex returns the index that identifies the current version of a stack. If the request has a
+// precondition that is not met, it fails.
+func (s *server) stackIndex(r *request, in feature.Path) (endpoint.Index, error) {
 	c, conditional, err := r.condition()
 	if err != nil {
-		return err
+		return endpoint.Index{}, err
 	}
 	if conditional {
 		if err := r.control.Holds(c); err != nil {
-			return err
+			return endpoint.Index{}, err
 		}
 	}
-	return writeJSON(w, http.StatusOK, map[string]uint64{"Index": control.StackIndex(r.control.View(), r.vars["name"])})
+	return endpoint.Index{Index: control.StackIndex(r.control.View(), in.Ref)}, nil
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestOnlyIf: a write with a precondition fails if the state has changed, whichever
-// manager gets the request, and also if it is part of another request.
+// TestOnlyIf checks that a write with a precondition fails if the cluster state has changed. This must hold
+// on every manager, and also if the write is part of another request.
 func TestOnlyIf(t *testing.T) {
 	lead := newHarness(t, noEngine)
 	lead.found()
@@ -29,13 +29,13 @@ func TestOnlyIf(t *testing.T) {
 			says                          string
 		}{
 			{"GET", "/shoal/stacks/st", "", now, 200, fmt.Sprint(index)},
-			{"GET", "/shoal/stacks/st", "", stale, 400, "the cluster has moved on"},
+			{"GET", "/shoal/stacks/st", "", stale, 400, "the cluster has changed since the plan was made"},
 			{"GET", "/shoal/stacks/st", "", "st", 400, "STACK=INDEX"},
-			{"POST", "/networks/create", `{"Name":"n%d","Driver":"overlay",` + labels + `}`, stale, 400, "the cluster has moved on"},
-			{"POST", "/secrets/create", `{"Name":"s%d","Data":"eA==",` + labels + `}`, stale, 400, "the cluster has moved on"},
+			{"POST", "/networks/create", `{"Name":"n%d","Driver":"overlay",` + labels + `}`, stale, 400, "the cluster has changed since the plan was made"},
+			{"POST", "/secrets/create", `{"Name":"s%d","Data":"eA==",` + labels + `}`, stale, 400, "the cluster has changed since the plan was made"},
 			{"POST", "/secrets/create", `{"Name":"s%d","Data":"eA==",` + labels + `}`, "st=x", 400, "STACK=INDEX"},
 			{"POST", "/networks/create", `{"Name":"n%d","Driver":"overlay",` + labels + `}`, now, 201, ""},
-			{"POST", "/secrets/create", `{"Name":"s%d","Data":"eA==",` + labels + `}`, now, 400, "the cluster has moved on"},
+			{"POST", "/secrets/create", `{"Name":"s%d","Data":"eA==",` + labels + `}`, now, 400, "the cluster has changed since the plan was made"},
 		} {
 			body := step.body
 			if body != "" {

@@ -29,7 +29,7 @@ func (s *server) networkDisconnect(w http.ResponseWriter, r *request) error {
 	case !c.cluster:
 		return s.engine.pass(w, r.at("/networks/"+c.id+"/disconnect"))
 	case c.engineID != "":
-		return s.engine.pass(w, r.at("/networks/"+s.partWith(r, c)+"/disconnect"))
+		return s.engine.pass(w, r.at("/networks/"+s.engineNetworkOfContainer(r, c)+"/disconnect"))
 	}
 	on, err := s.attachableNetwork(r, c.id)
 	if err != nil {
@@ -41,9 +41,9 @@ func (s *server) networkDisconnect(w http.ResponseWriter, r *request) error {
 	return s.engine.pass(w, r.at("/networks/"+on.engineName+"/disconnect"))
 }
 
-// partWith returns the ID of the engine's network on which the container of a request is. The engine may have two for
-// one of the cluster's.
-func (s *server) partWith(r *request, c candidate) string {
+// engineNetworkOfContainer returns the ID of the Docker Engine network from which the request's container must be
+// disconnected. The engine may have two networks for one cluster network.
+func (s *server) engineNetworkOfContainer(r *request, c candidate) string {
 	if len(c.otherIDs) == 0 {
 		return c.engineID
 	}
@@ -51,7 +51,7 @@ func (s *server) partWith(r *request, c candidate) string {
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	var of network.DisconnectOptions
 	if err != nil || json.Unmarshal(body, &of) != nil {
-		return c.engineID // the engine refuses it
+		return c.engineID // Docker Engine rejects the invalid request itself.
 	}
 	var there container.InspectResponse
 	if err := s.engine.getJSON(r.Context(), "/containers/"+url.PathEscape(of.Container)+"/json", &there); err == nil && there.NetworkSettings != nil {
@@ -64,10 +64,10 @@ func (s *server) partWith(r *request, c candidate) string {
 	return c.engineID
 }
 
-// networkConnect forwards the request to the engine, and adds Docker's behavior for
-// networks of a swarm: connecting a running container a second time fails, and for a
-// stopped one the new settings replace the previous ones. For other networks, engines
-// silently ignore the second request for a running container.
+// networkConnect forwards a network connect request to Docker Engine, and adds Docker's behavior for swarm
+// networks: connecting a running container a second time fails, and for a stopped container the new settings
+// replace the previous ones. For other networks, the engine silently ignores a second request for a running
+// container.
 func (s *server) networkConnect(w http.ResponseWriter, r *request) error {
 	if !s.inCluster() {
 		return s.engine.pass(w, r)
@@ -95,10 +95,12 @@ func (s *server) networkConnect(w http.ResponseWriter, r *request) error {
 	var req network.ConnectOptions
 	if json.Unmarshal(body, &req) != nil || req.Container == "" {
 		to.Body = io.NopCloser(bytes.NewReader(body))
-		return s.engine.pass(w, to) // the engine rejects it with its own message
+		return s.engine.pass(w, to) // Docker Engine rejects the invalid request with its own message.
 	}
 	if req.EndpointConfig != nil {
-		req.EndpointConfig.NetworkID = "" // the cluster's ID, if set, would take precedence over the name
+		// Clear the network ID. If the client sent the cluster's ID for the network, Docker Engine would use
+		// that ID instead of the network's name.
+		req.EndpointConfig.NetworkID = ""
 	}
 	body = raw(req)
 	to.Body, to.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
@@ -127,13 +129,13 @@ func (s *server) networkConnect(w http.ResponseWriter, r *request) error {
 	return a.pass(w)
 }
 
-// settingsOn returns the settings that a stopped container has for a network; nil if it
-// is not connected to it. It fails for a running container that is connected.
+// settingsOn returns a stopped container's settings for a network, or nil if the container is not connected
+// to the network. It returns an error for a running container that is already connected.
 func (s *server) settingsOn(r *request, ref, engineName, name string) (*network.EndpointSettings, error) {
 	var have container.InspectResponse
 	err := s.engine.getJSON(r.Context(), s.engine.path(r, "/containers/"+url.PathEscape(ref)+"/json"), &have)
 	if errdefs.IsNotFound(err) {
-		return nil, nil // the engine reports it
+		return nil, nil // Docker Engine reports the missing container itself.
 	}
 	if err != nil || have.NetworkSettings == nil || have.State == nil {
 		return nil, err

@@ -12,23 +12,23 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Containers on the cluster's networks get their own published ports from the mesh. The engine
-// does not know their numbers, so its answers lack them.
+// The published ports of containers on cluster networks are served by the routing mesh. Docker Engine does
+// not know these port numbers, so shoal adds them to the engine's responses.
 
-// showContainers adapts an answer about containers: it has the cluster's IDs of networks, and all
-// published ports.
+// showContainers rewrites a Docker Engine response about containers so that it has the cluster's network IDs
+// and all published ports.
 func (e *engine) showContainers(ctx context.Context, answer []byte) []byte {
 	return e.showPorts(e.showNetworks(ctx, answer))
 }
 
-// addressOfContainer matches the address of a container on a network in any answer of the engine.
+// addressOfContainer matches a container's IP address on a network in any response from Docker Engine.
 var addressOfContainer = regexp.MustCompile(`"IPAddress":"([0-9.]+)"`)
 
-// showPorts adds the ports that the mesh publishes to a container or a list of them. Most answers have
-// none, and stay unchanged.
+// showPorts adds the ports that the routing mesh publishes to a response about a container or a list of
+// containers. Most responses have no such ports and stay unchanged.
 func (e *engine) showPorts(answer []byte) []byte {
 	if e.published == nil || !slices.ContainsFunc(addressOfContainer.FindAllSubmatch(answer, -1), func(m [][]byte) bool {
 		return len(e.portsAt(string(m[1]))) > 0
@@ -79,7 +79,8 @@ func (e *engine) portsAt(addr string) []api.Port {
 	return e.published(at)
 }
 
-// listedPorts adds ports to those of a list. What is published is not listed as exposed.
+// listedPorts adds published ports to the ports of a container list entry. A port that is published is no
+// longer listed as merely exposed.
 func listedPorts(known json.RawMessage, ports []api.Port) []container.Port {
 	all := []container.Port{}
 	_ = json.Unmarshal(known, &all)
@@ -94,7 +95,7 @@ func listedPorts(known json.RawMessage, ports []api.Port) []container.Port {
 	return all
 }
 
-// shownIPs returns the addresses of a port as engines write them.
+// shownIPs returns the host IP addresses of a published port in the format that Docker Engine uses.
 func shownIPs(p api.Port) (out []string) {
 	for _, a := range p.HostIPs {
 		out = append(out, a.String())

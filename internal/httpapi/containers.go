@@ -8,16 +8,16 @@ import (
 	"github.com/docker/docker/api/types/filters"
 )
 
-// taskLabel is the label on every container of a task, and on no others.
+// taskLabel is the label that all task containers have, and no other containers.
 const taskLabel = "com.docker.swarm.task.id"
 
-// containerList forwards the request to the engine, but handles two filters itself.
-// "is-task" only works on engines in swarm mode, which ours are not. And the engine has
-// other IDs for the cluster's networks.
+// containerList forwards the request to Docker Engine, but handles two filters itself. The "is-task" filter
+// only works in swarm mode, which shoal's engines are not in. The network filter must be translated, because
+// the engine has different IDs for the cluster's networks.
 func (s *server) containerList(w http.ResponseWriter, r *request) error {
 	f, err := r.filters()
 	if err != nil {
-		return s.engine.pass(w, r) // the engine rejects it with its own message
+		return s.engine.pass(w, r) // Docker Engine rejects the invalid filters with its own message.
 	}
 	changed, err := s.filterNetworks(r.Context(), f)
 	if err != nil {
@@ -46,8 +46,8 @@ func (s *server) containerList(w http.ResponseWriter, r *request) error {
 	return s.passWithNetworks(w, r)
 }
 
-// listOthers lists containers that are not tasks. Engines have no filter for a missing
-// label, so it filters here and applies the limit afterwards.
+// listOthers lists the containers that do not belong to tasks. Docker Engine cannot filter for the absence of
+// a label, so listOthers filters the list itself and applies the client's limit afterwards.
 func (s *server) listOthers(w http.ResponseWriter, r *request, f filters.Args) error {
 	text, err := filters.ToJSON(f)
 	if err != nil {

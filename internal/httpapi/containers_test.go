@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestIsTask: the filter is-task works by labels, because only engines in swarm mode
-// support it.
+// TestIsTask checks that the container filter "is-task" is implemented with labels, because only engines in
+// swarm mode support the filter natively.
 func TestIsTask(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `[{"Id":"a","New":1},{"Id":"t","Labels":{"com.docker.swarm.task.id":"x"}},{"Id":"b","Labels":{"of":"me"}}]`)

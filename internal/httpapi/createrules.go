@@ -10,16 +10,17 @@ import (
 	"github.com/docker/docker/api/types/network"
 )
 
-// Rules for requests that create containers; see changes.
+// This file has the rules that translate container create requests between Docker API versions; see the
+// changes table.
 
-// createRule is a rule for a request to create a container, all parts of which are
-// non-nil.
+// createRule translates a container create request between API versions. It can rely on all parts of the
+// request being non-nil.
 type createRule func(*translation, *container.CreateRequest) (changed bool, err error)
 
 func onCreate(rules ...createRule) rule {
 	return onBody(func(t *translation, c *container.CreateRequest) (changed bool, err error) {
 		if c.Config == nil {
-			return false, nil // the engine rejects it
+			return false, nil // Docker Engine rejects a request without a config itself.
 		}
 		if c.HostConfig == nil {
 			c.HostConfig = &container.HostConfig{}
@@ -108,9 +109,11 @@ func refuseIf[T any](option string, used func(*T) bool) func(*translation, *T) (
 
 func annotated(c *container.CreateRequest) bool { return len(c.HostConfig.Annotations) > 0 }
 
-func checkedAtStart(c *container.CreateRequest) bool { return committedAtStart(c.Config) }
+func createSetsStartInterval(c *container.CreateRequest) bool {
+	return configSetsStartInterval(c.Config)
+}
 
-func committedAtStart(c *container.Config) bool {
+func configSetsStartInterval(c *container.Config) bool {
 	return c.Healthcheck != nil && c.Healthcheck.StartInterval != 0
 }
 
@@ -120,7 +123,7 @@ func limitsDevices(c *container.UpdateConfig) bool {
 		c.BlkioDeviceReadIOps != nil || c.BlkioDeviceWriteIOps != nil
 }
 
-// umask has the field of a new container that Docker's older types do not have.
+// umask has the Umask field of a container create request, which is missing from Docker's older Go types.
 type umask struct {
 	HostConfig struct{ Umask json.RawMessage }
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 )
 
-// diskSummary is the use of disk space by one kind of object, as in the answer to GET /system/df from
-// API 1.52 on.
+// diskSummary is the disk usage of one kind of object, in the format of the response to GET /system/df in
+// Docker API 1.52 and later.
 type diskSummary struct {
 	ActiveCount int64             `json:",omitempty"`
 	TotalCount  int64             `json:",omitempty"`
@@ -29,8 +29,8 @@ func (s *diskSummary) add(size int64, active bool) {
 	}
 }
 
-// summarizeDisk has an engine before API 1.52 answer in the newer form. Like newer engines, it leaves
-// out the older form only for clients that ask for verbose output.
+// summarizeDisk converts the disk usage response of a Docker Engine older than API 1.52 to the newer format.
+// Like newer engines, it omits the older fields only for clients that request verbose output.
 func summarizeDisk(t *translation) error {
 	q := t.URL.Query()
 	verbose, err := t.flag("verbose")
@@ -49,8 +49,8 @@ func summarizeDisk(t *translation) error {
 	return nil
 }
 
-// newerDisk converts an answer; wanted are the kinds of objects in it, all if there are none. One that
-// cannot be read stays as it is.
+// newerDisk converts a disk usage response to the API 1.52 format. wanted lists the kinds of objects to
+// include; an empty list means all kinds. A response that cannot be parsed is returned unchanged.
 func newerDisk(answer []byte, wanted []string, verbose bool) []byte {
 	var items struct{ Images, Containers, Volumes, BuildCache []json.RawMessage }
 	var usage types.DiskUsage

@@ -9,7 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestDiskUsageOfOlderEngine: clients from API 1.52 on get summaries, whatever the engine's version is.
+// TestDiskUsageOfOlderEngine checks that clients of API version 1.52 and later get disk usage summaries,
+// regardless of the engine's version.
 func TestDiskUsageOfOlderEngine(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.24", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -77,8 +78,9 @@ func TestEventType(t *testing.T) {
 	}
 }
 
-// TestForwardedVersion: a leader of the first release accepts requests of newer clients, and one of this
-// release knows their version.
+// TestForwardedVersion checks how requests are forwarded to the leader. A leader that runs the first shoal
+// release must accept requests from clients with newer API versions, and a leader that runs the current
+// release must learn the client's real API version.
 func TestForwardedVersion(t *testing.T) {
 	for path, want := range map[string]struct{ path, header string }{
 		"/v1.56/services/web": {"/v1.50/services/web", "1.56"},
@@ -90,7 +92,7 @@ func TestForwardedVersion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.Header.Set(versionHeader, "1.99") // of a client
+		r.Header.Set(versionHeader, "1.99") // A version header that the client sets must be ignored.
 		lowerVersion(r)
 		if r.URL.Path != want.path || r.Header.Get(versionHeader) != want.header {
 			t.Errorf("%s: %s, %q", path, r.URL.Path, r.Header.Get(versionHeader))

@@ -6,11 +6,13 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
-	"shoal/internal/outbound"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
+	"shoal/cluster/lib/registryauth"
 )
 
-// askRegistry has the engine answer a request for an image's digest, if the caller may reach the image's registry.
+// askRegistry forwards a request for an image's digest to Docker Engine, if the caller is allowed to access
+// the image's registry.
 func (s *server) askRegistry(a *answer, r *request) error {
 	image := imageInPath(r)
 	var limit *api.OutboundLimit
@@ -20,7 +22,8 @@ func (s *server) askRegistry(a *answer, r *request) error {
 	if limit == nil {
 		return s.engine.pass(a, r)
 	}
-	// The engine might read a path that is no reference, such as one with "..", as another image.
+	// Reject invalid image references, because Docker Engine might resolve a path that contains ".." to a
+	// different image.
 	if api.ImageHost(image) == "" {
 		return errdefs.ErrInvalidArgument.WithMessage("image " + image + ": invalid reference format")
 	}
@@ -31,6 +34,9 @@ func (s *server) askRegistry(a *answer, r *request) error {
 		return err
 	}
 	reason := outbound.SafeReason(a.body.String())
+	if registryauth.IsExpired(a.body.String()) {
+		reason = registryauth.ExpiredLogin
+	}
 	a.header = http.Header{}
 	a.body.Reset()
 	return json.NewEncoder(&a.body).Encode(map[string]string{"message": "look up image " + image + ": " + reason})

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 )
 
 func TestDistributionIsGuarded(t *testing.T) {

@@ -15,19 +15,19 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// cli runs Docker's own command against a harness in front of a real engine.
+// cli runs the Docker CLI against a test API server that is backed by a real engine.
 type cli struct {
 	*harness
 }
 
-// TestDocker shares one engine between its tests, because starting one takes seconds.
+// TestDocker shares one Docker engine between its subtests, because starting an engine takes several seconds.
 func TestDocker(t *testing.T) {
 	engine := "unix://" + testbed.StartEngine(t).EngineSocket()
 	t.Run("SwarmCommands", func(t *testing.T) { testSwarmCommands(t, &cli{newHarness(t, engine)}) })
 	t.Run("EngineCommands", func(t *testing.T) { testEngineCommands(t, &cli{newHarness(t, engine)}) })
 }
 
-// with runs a command with the given input and returns its output.
+// with runs a docker command with the given standard input, and returns the command's output.
 func (c *cli) with(input string, args ...string) (string, error) {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.t.Context(), "docker", append([]string{"-H", "unix://" + c.socket}, args...)...)
@@ -37,7 +37,7 @@ func (c *cli) with(input string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// ok runs a command that must succeed and print all of want.
+// ok runs a docker command that must succeed and must print every string in want.
 func (c *cli) ok(want []string, args ...string) string {
 	c.t.Helper()
 	start := time.Now()
@@ -54,7 +54,7 @@ func (c *cli) ok(want []string, args ...string) string {
 	return out
 }
 
-// fails runs a command that must fail with the given text.
+// fails runs a docker command that must fail and must print the text want.
 func (c *cli) fails(want string, args ...string) {
 	c.t.Helper()
 	out, err := c.with("", args...)
@@ -120,7 +120,7 @@ func (c *cli) watchServices() {
 		defer close(done)
 		orchestrate(ctx, c.t, c.node.store)
 	}()
-	c.t.Cleanup(func() { <-done }) // the test's context ends before its cleanup functions
+	c.t.Cleanup(func() { <-done }) // The test's context is canceled before the cleanup functions run, so this wait finishes.
 }
 
 func testEngineCommands(t *testing.T, c *cli) {
@@ -163,8 +163,8 @@ func testEngineCommands(t *testing.T, c *cli) {
 	c.keepsMeaning(image)
 }
 
-// keepsMeaning runs commands of API 1.50 that have another meaning, or none, for
-// engines before 1.42 or 1.44, such as Debian 12's.
+// keepsMeaning checks API 1.50 commands that behave differently or do not exist in engines older than API
+// 1.42 or 1.44, such as the engine in Debian 12.
 func (c *cli) keepsMeaning(image string) {
 	c.ok(nil, "volume", "create", "keep")
 	c.ok(nil, "run", "--rm=false", "--name", "nameless", "--network", "none", "-v", "/data", image, "/bin/busybox", "touch", "/data/file")

@@ -19,18 +19,18 @@ import (
 	"github.com/docker/docker/api/types"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// factsAge is how long the engine's version is cached. After an upgrade of the
-	// engine, requests during this time may use the wrong version; the engine rejects
-	// them with an error that clients understand.
+	// factsAge is how long Docker Engine's version is cached. After the engine is upgraded, requests may use
+	// the wrong API version for this long. The engine rejects such requests with an error that clients
+	// understand.
 	factsAge = 5 * time.Second
-	// retryAge is the pause before an engine that does not answer is asked again.
+	// retryAge is the delay before an unresponsive Docker Engine is queried again.
 	retryAge   = time.Second
 	factsTime  = 3 * time.Second
-	engineTime = 15 * time.Second // for all other requests made here: for /info, an engine counts its containers
+	engineTime = 15 * time.Second // timeout for all other requests to the engine; it is long because /info counts all containers
 	maxAnswer  = 16 << 20
 )
 
@@ -41,24 +41,27 @@ type engine struct {
 	transport *http.Transport
 	proxy     *httputil.ReverseProxy
 	networks  networkIDs
-	published func(netip.Addr) []api.Port // see Config
-	passed    func(answer *http.Response) // gets each answer to a client; may be nil
+	// published returns the ports on this node that the routing mesh forwards to the container with the given
+	// IP address. See Config.Published.
+	published func(netip.Addr) []api.Port
+	passed    func(answer *http.Response) // called with each engine response that is passed to a client; may be nil
 
 	mu    sync.Mutex
 	facts engineFacts
 	err   error
-	until time.Time // facts and err are valid until then
+	until time.Time // until is the time at which the cached Docker Engine information (facts) and the cached error (err) expire.
 }
 
-// engineFacts is what shoal must know about an engine to send it requests.
+// engineFacts holds the version information about a Docker Engine that shoal needs in order to send requests
+// to that engine.
 type engineFacts struct {
 	api, min version
-	builder  string // the Builder-Version header of its ping
+	builder  string // the Builder-Version header of the engine's ping response
 	release  string // Docker's version, for messages
 }
 
-// speak returns the supported API version that is closest to v.
-func (f engineFacts) speak(v version) version {
+// closestVersion returns the API version closest to v that Docker Engine supports.
+func (f engineFacts) closestVersion(v version) version {
 	if f.api.less(v) {
 		v = f.api
 	}
@@ -82,10 +85,12 @@ func newEngine(host string, log *zap.Logger) (*engine, error) {
 		IdleConnTimeout:    time.Minute,
 	}
 	e.proxy = &httputil.ReverseProxy{
-		Transport:      e.transport,
-		Rewrite:        rewrite,
-		FlushInterval:  -1, // clients wait for the header of /wait before they start the container
-		ModifyResponse: e.learn,
+		Transport: e.transport,
+		Rewrite:   rewrite,
+		// Flush immediately, because Docker clients wait for the response header of /wait before they start
+		// the container.
+		FlushInterval:  -1,
+		ModifyResponse: e.modifyResponse,
 		ErrorHandler:   e.fail,
 		ErrorLog:       zap.NewStdLog(log.Named("proxy")),
 	}
@@ -99,14 +104,15 @@ func (e *engine) unreachable(err error) error {
 	return unavailable("cannot reach the Docker engine at %s: %v", e.host, err)
 }
 
-// currentFacts returns the facts about the engine, and refreshes them if they are old.
+// currentFacts returns the cached version information about Docker Engine, and queries the engine again if
+// the cache has expired.
 func (e *engine) currentFacts(ctx context.Context) (engineFacts, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if time.Now().Before(e.until) {
 		return e.facts, e.err
 	}
-	// Not the client's context: other requests wait for the same answer.
+	// Do not let the client's context cancel this request, because other requests wait for the same response.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), factsTime)
 	defer cancel()
 	facts, err := e.ask(ctx)
@@ -128,7 +134,7 @@ func (e *engine) ask(ctx context.Context) (engineFacts, error) {
 	facts.release, _, _ = strings.Cut(strings.TrimPrefix(res.Header.Get("Server"), "Docker/"), " ")
 	v, ok := parseVersion(res.Header.Get("Api-Version"))
 	if !ok {
-		return engineFacts{}, errors.New("it does not say its API version")
+		return engineFacts{}, errors.New("the engine did not report its API version")
 	}
 	facts.api, facts.min = v, e.facts.min
 	if v == e.facts.api {
@@ -142,14 +148,14 @@ func (e *engine) ask(ctx context.Context) (engineFacts, error) {
 	return facts, nil
 }
 
-// path returns a path with the API version of a client's request, or the closest one
-// that the engine supports.
+// path prefixes a URL path with the API version of a client's request, or with the closest API version that
+// Docker Engine supports.
 func (e *engine) path(r *request, path string) string {
 	facts, err := e.currentFacts(r.Context())
 	if err != nil {
-		return path // the request will fail as well
+		return path // The request to the engine will fail too, and report the error.
 	}
-	return "/v" + facts.speak(r.version).String() + path
+	return "/v" + facts.closestVersion(r.version).String() + path
 }
 
 // send makes a request to the engine and ignores the body of a successful answer.
@@ -203,7 +209,7 @@ func (e *engine) getJSON(ctx context.Context, path string, into any) error {
 	return nil
 }
 
-// refusal converts an error answer of the engine to an error of the same kind.
+// refusal converts an error response from Docker Engine to a Go error of the same kind.
 func refusal(res *http.Response) error {
 	var msg struct{ Message string }
 	if err := json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(&msg); err != nil || msg.Message == "" {

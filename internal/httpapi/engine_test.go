@@ -15,15 +15,17 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"shoal/internal/daemon/features"
 )
 
-// fakeEngine is a Docker engine with a given API version.
+// fakeEngine is a fake Docker engine that reports a given API version.
 type fakeEngine struct {
 	host string
 
 	mu       sync.Mutex
 	api, min string
-	paths    []string // requested paths, with query
+	paths    []string // paths of the received requests, including the query string
 }
 
 func newFakeEngine(t *testing.T, api, minimum string, handle http.HandlerFunc) *fakeEngine {
@@ -72,8 +74,8 @@ func (e *fakeEngine) last() string {
 
 func nothing(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }
 
-// TestClusterVolumes: cluster volumes are rejected, because an engine without them
-// would create a local volume.
+// TestClusterVolumes checks that requests for cluster volumes are rejected, because an engine that does not
+// support them would create a local volume instead.
 func TestClusterVolumes(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.12", nothing)
 	h := newHarness(t, e.host)
@@ -116,8 +118,8 @@ func TestVersionIsRewrittenForTheEngine(t *testing.T) {
 	}
 }
 
-// TestOwnQuestions: shoal's own requests to the engine also use a version that the
-// engine supports. Engine 29 rejects versions below 1.44.
+// TestOwnQuestions checks that the requests that shoal itself sends to the engine use an API version that the
+// engine supports. Docker Engine 29 rejects versions below 1.44.
 func TestOwnQuestions(t *testing.T) {
 	e := newFakeEngine(t, "1.52", "1.44", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -143,7 +145,7 @@ func TestEngineUpgradeIsNoticed(t *testing.T) {
 	e.mu.Lock()
 	e.api, e.min = "1.52", "1.44"
 	e.mu.Unlock()
-	h.call("GET", "/v1.50/info2", "") // its answer reveals the upgrade
+	h.call("GET", "/v1.50/info2", "") // The response to this request tells shoal that the engine was upgraded.
 	h.call("GET", "/v1.50/info2", "")
 	if e.last() != "/v1.50/info2" {
 		t.Errorf("asked %q after the upgrade", e.last())
@@ -181,8 +183,8 @@ func TestVersionOfEngineIsOverwritten(t *testing.T) {
 	}
 }
 
-// TestHeaderIsNotHeldBack: docker run waits for the header of /wait before it starts
-// the container.
+// TestHeaderIsNotHeldBack checks that the proxy forwards response headers immediately. "docker run" waits for
+// the response header of /wait before it starts the container.
 func TestHeaderIsNotHeldBack(t *testing.T) {
 	release := make(chan struct{})
 	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, r *http.Request) {
@@ -200,7 +202,7 @@ func TestHeaderIsNotHeldBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := h.client.Do(req) // returns after the header
+	res, err := h.client.Do(req) // Do returns as soon as the response header arrives.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,8 +213,8 @@ func TestHeaderIsNotHeldBack(t *testing.T) {
 	}
 }
 
-// TestHijackedConnectionClosesOneHalf: the end of stdin must reach a container that
-// continues to write output.
+// TestHijackedConnectionClosesOneHalf checks that a hijacked connection can be half-closed. The end of stdin
+// must reach the container while the container continues to write output.
 func TestHijackedConnectionClosesOneHalf(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, _ *http.Request) {
 		conn, buf, err := http.NewResponseController(w).Hijack()
@@ -221,7 +223,7 @@ func TestHijackedConnectionClosesOneHalf(t *testing.T) {
 		}
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 UPGRADED\r\nContent-Type: application/vnd.docker.raw-stream\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n")
-		input, _ := io.ReadAll(buf) // until the client closes its half
+		input, _ := io.ReadAll(buf) // Read until the client closes its sending side of the connection.
 		_, _ = io.WriteString(conn, "got "+string(input))
 	})
 	h := newHarness(t, e.host)
@@ -242,7 +244,8 @@ func TestHijackedConnectionClosesOneHalf(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("%v %v", res, err)
 	}
-	if is := res.Header.Get("Content-Type"); is != "" { // engines before 1.42 send this type for every stream
+	// Engines older than API 1.42 send the same content type for every stream, so the proxy must not pass it on.
+	if is := res.Header.Get("Content-Type"); is != "" {
 		t.Errorf("a client that believes the type is told %s", is)
 	}
 	if _, err := io.WriteString(conn, "hello"); err != nil {
@@ -258,7 +261,7 @@ func TestHijackedConnectionClosesOneHalf(t *testing.T) {
 
 func TestSlowRegistryIsGivenUp(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.12", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	handler, err := New(Config{Node: newFakeNode(zap.NewNop()), Logs: &fakeLogs{}, DockerHost: e.host, Build: testBuild, Log: zap.NewNop()})
+	handler, err := New(Config{Endpoints: features.Endpoints(), Node: newFakeNode(zap.NewNop()), Logs: &fakeLogs{}, DockerHost: e.host, Build: testBuild, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -291,15 +294,16 @@ func TestEngineAddress(t *testing.T) {
 	}
 }
 
-// TestDigestOfARebuiltImage: if the registry returns no digest, the cluster's answer is
-// used. If there is none either, the client gets the registry's error.
+// TestDigestOfARebuiltImage checks that the cluster's digest of an image is used if the registry returns no
+// digest. If the cluster has no digest either, the client gets the registry's error.
 func TestDigestOfARebuiltImage(t *testing.T) {
+	const ofCluster = `{"Descriptor":{"digest":"sha256:1"},"Platforms":[]}` + "\n"
 	for name, tt := range map[string]struct {
 		registry, cluster int
 		want              string
 	}{
 		"a registry has it":       {200, 200, "the registry's"},
-		"only the nodes have it":  {500, 200, "the cluster's"},
+		"only the nodes have it":  {500, 200, ofCluster},
 		"nobody has rebuilt it":   {500, 404, "the registry's"},
 		"an older leader, no one": {403, 500, "the registry's"},
 	} {
@@ -315,11 +319,11 @@ func TestDigestOfARebuiltImage(t *testing.T) {
 					t.Errorf("the leader was asked for %s", r.URL)
 				}
 				w.WriteHeader(tt.cluster)
-				_, _ = io.WriteString(w, "the cluster's")
+				_, _ = io.WriteString(w, ofCluster)
 			})
 			status, _, body := h.call("GET", "/v1.41/distribution/a/b:c/json", "")
 			want := tt.registry
-			if tt.want == "the cluster's" {
+			if tt.want == ofCluster {
 				want = tt.cluster
 			}
 			if status != want || body != tt.want {

@@ -14,13 +14,13 @@ import (
 	dockerevents "github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
 
+	"shoal/cluster/lib/notify"
 	"shoal/internal/events"
-	"shoal/internal/notify"
 )
 
 const (
-	// maxEvent is the maximum size of an engine's event in bytes. Events contain
-	// labels.
+	// maxEvent is the maximum size of a Docker Engine event, in bytes. Events can be large because they
+	// contain labels.
 	maxEvent = 1 << 20
 	// engineAgain is the pause between attempts to reach an engine that does not
 	// answer.
@@ -31,9 +31,9 @@ const (
 type engineEvents struct {
 	body  io.ReadCloser
 	lines *bufio.Scanner
-	// shown returns the ID that clients see for a network.
+	// shown translates Docker Engine's ID of a network to the ID that clients see.
 	shown    func(id string) string
-	networks filters.Args // the client's filter for networks, with these IDs
+	networks filters.Args // the client's network filter, which uses the network IDs that clients see
 }
 
 // events requests events from the engine, in an API version that both the engine and
@@ -46,8 +46,8 @@ func (e *engine) events(ctx context.Context, v version, f filters.Args, since, u
 	q := url.Values{}
 	networks := filters.NewArgs()
 	if f.Contains("network") {
-		// The engine has other IDs for the cluster's networks, and does not know future
-		// networks.
+		// Apply the network filter here instead of in Docker Engine, because the engine has different IDs for
+		// the cluster's networks, and networks created later cannot be translated in advance.
 		f = f.Clone()
 		for _, ref := range f.Get("network") {
 			networks.Add("network", ref)
@@ -67,7 +67,7 @@ func (e *engine) events(ctx context.Context, v version, f filters.Args, since, u
 	if !until.IsZero() {
 		q.Set("until", stamp(until))
 	}
-	res, err := e.get(ctx, "/v"+facts.speak(v).String()+"/events?"+q.Encode())
+	res, err := e.get(ctx, "/v"+facts.closestVersion(v).String()+"/events?"+q.Encode())
 	if err != nil {
 		return nil, e.unreachable(err)
 	}
@@ -102,13 +102,13 @@ func (s *engineEvents) next() (line []byte, nanos int64, err error) {
 
 func (s *engineEvents) close() {
 	if s != nil {
-		_ = s.body.Close() // nothing more is read
+		_ = s.body.Close() // The error does not matter, because nothing more is read.
 	}
 }
 
-// follow sends the engine's events to out until ctx ends. If the engine becomes
-// unavailable, the client gets an event of type daemon, and follow tries again until
-// the engine is back. The client misses events that the engine does not remember.
+// follow sends Docker Engine's events to out until ctx is canceled. If the engine becomes unavailable, the
+// client gets an event of type daemon, and follow retries until the engine is back. The client misses the
+// events that the engine no longer has in its history.
 func (st *eventStream) follow(ctx context.Context, src *engineEvents, since time.Time, out chan<- []byte) {
 	send := func(line []byte) {
 		if line == nil {
@@ -153,7 +153,7 @@ func (st *eventStream) follow(ctx context.Context, src *engineEvents, since time
 // exclude it.
 func (st *eventStream) daemonEvent(action dockerevents.Action, err error) []byte {
 	now := time.Now()
-	hostname, _ := os.Hostname() // an event without a name is better than none
+	hostname, _ := os.Hostname() // Ignore the error, because an event without a hostname is better than no event.
 	m := dockerevents.Message{
 		Type: dockerevents.DaemonEventType, Action: action, Scope: "local", Time: now.Unix(), TimeNano: now.UnixNano(),
 		Actor: dockerevents.Actor{ID: hostname, Attributes: map[string]string{"name": hostname}},

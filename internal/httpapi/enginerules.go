@@ -5,28 +5,29 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/access"
-	"shoal/internal/control"
+	"shoal/cluster/access"
+	"shoal/service/control"
 )
 
-// engineWho returns what a caller must be allowed to do to send a request to the local engine. Only
-// what is known to change nothing, and to show no secret, counts as reading. All else can make its
-// caller root on the node.
-func engineWho(method, path string) (access.Verb, access.Kind) {
+// enginePermission returns the permission that a caller needs to send a request to the local Docker Engine. Only
+// requests that are known to change nothing and to reveal no secrets count as reads. Any other request can
+// give the caller root access to the node.
+func enginePermission(method, path string) (access.Verb, access.Kind) {
 	part := strings.Split(strings.Trim(path, "/"), "/")
 	last := part[len(part)-1]
 	reads := method == http.MethodGet || method == http.MethodHead
 	switch {
 	case reads && len(part) == 1 && slices.Contains([]string{"_ping", "version", "info", "events"}, last),
 		reads && part[0] == "distribution",
-		method == http.MethodPost && path == "/auth": // has a registry check credentials
+		method == http.MethodPost && path == "/auth": // POST /auth only asks a registry to check credentials.
 		return access.Read, access.Cluster
 	case reads && slices.Contains([]string{"containers", "images"}, part[0]) && slices.Contains([]string{"json", "top", "logs", "stats", "changes", "history", "search", "attestations"}, last),
 		reads && slices.Contains([]string{"volumes", "networks", "plugins"}, part[0]),
 		reads && part[0] == "exec" && last == "json",
 		reads && path == "/system/df":
 		return access.Read, access.Engine
-	case reads, last == "exec", part[0] == "exec", last == "attach": // files of containers, for instance
+	// Other reads, such as of a container's files, need the exec permission.
+	case reads, last == "exec", part[0] == "exec", last == "attach":
 		return access.Exec, access.Engine
 	case method == http.MethodDelete:
 		return access.Remove, access.Engine
@@ -36,10 +37,10 @@ func engineWho(method, path string) (access.Verb, access.Kind) {
 	return access.Update, access.Engine
 }
 
-// engineRule returns the check for a request that is sent to the local engine. Every one that is
-// passed on needs it, so that none gets past the rules.
+// engineRule returns the access check for a request to the local Docker Engine. Every request that is
+// forwarded to the engine must pass this check, so that no request bypasses access control.
 func (r *request) engineRule() control.AccessCheck {
 	_, path, _ := splitVersion(r.URL.Path)
-	verb, kind := engineWho(r.Method, path)
+	verb, kind := enginePermission(r.Method, path)
 	return func(now *control.Control) error { return now.MayAnywhere(verb, kind) }
 }

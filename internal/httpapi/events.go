@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,15 +18,15 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"go.uber.org/zap"
 
-	"shoal/internal/access"
+	"shoal/cluster/access"
 	"shoal/internal/events"
 )
 
 const (
 	// writeTime is how long a client may fail to read events before it is disconnected.
 	writeTime = 30 * time.Second
-	// clockSkew is how far the leader's clock may be behind this manager's. A starting
-	// manager applies old log entries again: events older than this are not new.
+	// clockSkew is how far the leader's clock may be behind this manager's clock. Events older than this are
+	// not treated as new, because a manager that starts replays old raft log entries.
 	clockSkew = 10 * time.Second
 )
 
@@ -53,10 +55,10 @@ func (r *request) eventQuery() (q eventQuery, err error) {
 	return q, nil
 }
 
-// reader is what a caller may read of the events; nil for everything.
+// reader holds the permissions that decide which events a caller may see. A nil Grant allows all events.
 type reader struct{ *access.Grant }
 
-// reader returns what the caller may read at this moment.
+// reader returns the caller's current permissions for reading events.
 func (r *request) reader() reader {
 	if r.own == nil {
 		return reader{}
@@ -64,7 +66,7 @@ func (r *request) reader() reader {
 	return reader{r.own.Refreshed().Grant()}
 }
 
-// seesEngine reports whether the caller may read what happens in the local engine.
+// seesEngine reports whether the caller may read the events of the local Docker Engine.
 func (r reader) seesEngine() bool {
 	return r.Grant == nil || r.LogOnly || r.Somewhere(access.Read, access.Engine)
 }
@@ -105,15 +107,15 @@ func parseStamp(v string) (time.Time, error) {
 
 func stamp(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 
-// getEvents returns the events of the cluster, as this manager applies changes, and
-// those of its engine in one stream. Past events are sorted by time, new ones are sent
-// as they happen.
+// getEvents returns the cluster's events and the local Docker Engine's events in one stream. Cluster events
+// are produced as this manager applies changes. Past events are sorted by time, and new events are sent as
+// they happen.
 func (s *server) getEvents(w http.ResponseWriter, r *request) error {
 	q, err := r.eventQuery()
 	if err != nil {
 		return err
 	}
-	if w, err = r.stream(w, routeOnly); err != nil { // who may see which events is decided for each
+	if w, err = r.stream(w, routeOnly); err != nil { // Permissions are checked separately for each event.
 		return err
 	}
 	st := &eventStream{
@@ -127,7 +129,8 @@ func (s *server) getEvents(w http.ResponseWriter, r *request) error {
 	defer cancel()
 	// Open the engine's stream first, so that its errors are returned with their
 	// status.
-	src, err := st.open(r.Context()) // not ctx: even after its deadline, the engine still has the past events
+	// Do not use ctx, because past events must be fetched from the engine even if the "until" deadline has passed.
+	src, err := st.open(r.Context())
 	if err != nil {
 		return err
 	}
@@ -139,7 +142,8 @@ func (s *server) getEvents(w http.ResponseWriter, r *request) error {
 	if err == nil && (st.isPast() || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
 		return nil
 	}
-	// Any other end must look like an error to the client.
+	// If the event stream ends abnormally, for example because the client has lost its permissions, the
+	// client must see an error.
 	if lost := r.lost(); lost != nil {
 		_ = out.line(st.daemonEvent("disconnect", lost)) // fails if the client has disconnected
 	} else if err != nil && r.Context().Err() == nil {
@@ -156,7 +160,7 @@ type eventStream struct {
 	version version
 	local   bool // includes the engine's events
 	reader  func() reader
-	start   time.Time // earlier events are past
+	start   time.Time // start of the request; earlier events count as past events
 	place   uint64    // position of the cluster's first event after start
 }
 
@@ -166,9 +170,8 @@ func (st *eventStream) hasPast() bool { return !st.since.IsZero() || !st.until.I
 // isPast reports whether the client requested only past events.
 func (st *eventStream) isPast() bool { return !st.until.IsZero() && st.until.Before(st.start) }
 
-// open requests the engine's past events, or new ones if the client does not want past
-// events. If the engine does not answer, it returns nil, so that the client still gets
-// the cluster's events.
+// open requests past events from Docker Engine, or new events if the client did not ask for past events. If
+// the engine does not respond, open returns nil, so that the client still gets the cluster's events.
 func (st *eventStream) open(ctx context.Context) (*engineEvents, error) {
 	if !st.local {
 		return nil, nil
@@ -187,9 +190,9 @@ func (st *eventStream) open(ctx context.Context) (*engineEvents, error) {
 	return src, err
 }
 
-// write sends events until the client disconnects, or until the time that it specified.
+// write sends events until the client disconnects, or until the "until" time of the request.
 func (st *eventStream) write(ctx context.Context, out *eventWriter, src *engineEvents) error {
-	if err := out.flush(); err != nil { // clients wait for the header
+	if err := out.flush(); err != nil { // Send the response header now, because clients wait for it.
 		src.close()
 		return err
 	}
@@ -202,7 +205,7 @@ func (st *eventStream) write(ctx context.Context, out *eventWriter, src *engineE
 		}
 		src, since = nil, st.start.Add(1)
 	}
-	var engine chan []byte // nil if the client does not want them: never ready
+	var engine chan []byte // Docker Engine's events; nil, and so never ready, if they are not included in the stream
 	if st.local {
 		engine = make(chan []byte)
 		ctx, stop := context.WithCancel(ctx)
@@ -274,11 +277,11 @@ func (st *eventStream) writePast(out *eventWriter, src *engineEvents) error {
 	return engineBefore(math.MaxInt64)
 }
 
-// eventWriter flushes each event, and limits how long a client may block it.
+// eventWriter flushes each event to the client, and limits how long a slow client may block a write.
 type eventWriter struct {
 	w        http.ResponseWriter
 	rc       *http.ResponseController
-	sequence bool // in the format typeJSONSequence
+	sequence bool // sequence is true if events are written in the format application/json-seq.
 }
 
 func (w *eventWriter) message(m *dockerevents.Message) error {
@@ -289,12 +292,13 @@ func (w *eventWriter) message(m *dockerevents.Message) error {
 	return w.line(line)
 }
 
-// line writes an event; nil is none.
+// line writes one encoded event. It does nothing if line is nil.
 func (w *eventWriter) line(line []byte) error {
 	if line == nil {
 		return nil
 	}
-	_ = w.rc.SetWriteDeadline(time.Now().Add(writeTime)) // connections without deadlines have no slow reader
+	// The error is ignored, because connections that do not support deadlines have no slow readers.
+	_ = w.rc.SetWriteDeadline(time.Now().Add(writeTime))
 	if w.sequence {
 		line = append([]byte{recordSeparator}, line...)
 	}
@@ -305,3 +309,29 @@ func (w *eventWriter) line(line []byte) error {
 }
 
 func (w *eventWriter) flush() error { return w.rc.Flush() }
+
+// These are the media types for a stream of JSON values. application/json-seq puts a separator character
+// before each value (RFC 7464).
+const (
+	typeJSON         = "application/json"
+	typeJSONLines    = "application/jsonl"
+	typeNDJSON       = "application/x-ndjson"
+	typeJSONSequence = "application/json-seq"
+)
+
+const recordSeparator = 0x1e
+
+// eventType returns the media type in which a client gets events: the first supported type that its Accept
+// header names explicitly, or else the default for its API version.
+func eventType(h http.Header, v version) string {
+	for accepted := range strings.SplitSeq(strings.Join(h.Values("Accept"), ","), ",") {
+		media, _, err := mime.ParseMediaType(strings.TrimSpace(accepted))
+		if err == nil && slices.Contains([]string{typeJSONLines, typeNDJSON, typeJSONSequence}, media) {
+			return media
+		}
+	}
+	if v.less(newTypes) {
+		return typeJSON // Older clients expect application/json, even though the stream contains several JSON values.
+	}
+	return typeJSONLines
+}

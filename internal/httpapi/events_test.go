@@ -15,17 +15,17 @@ import (
 
 	dockerevents "github.com/docker/docker/api/types/events"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// listen returns the lines of a stream of events.
+// listen opens an event stream and returns a channel that receives its lines.
 func (h *harness) listen(ctx context.Context, query string) <-chan string {
 	h.t.Helper()
 	req, err := http.NewRequestWithContext(ctx, "GET", "http://shoal/v1.50/events?"+query, nil)
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	res, err := h.client.Do(req) // returns after the header, before any event
+	res, err := h.client.Do(req) // Do returns when the response header arrives, before any event is sent.
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func expect(t *testing.T, lines <-chan string, want ...string) {
 	}
 }
 
-// happen adds an event of the cluster.
+// happen publishes a cluster event for the creation of a network with the given ID.
 func (h *harness) happen(id string, at time.Time) {
 	h.hub.Observe(at, nil, &api.Network{Meta: api.Meta{ID: id}})
 }
@@ -75,8 +75,8 @@ func engineEvent(id string, at time.Time) string {
 	return string(raw) + "\n"
 }
 
-// TestEvents: the stream contains new events of cluster and engine, and continues when
-// the engine disappears and comes back.
+// TestEvents checks that the event stream contains new cluster events and engine events, and that it
+// continues when the engine becomes unavailable and returns.
 func TestEvents(t *testing.T) {
 	say, gone := make(chan string), make(chan struct{})
 	e := newFakeEngine(t, "1.52", "1.44", func(w http.ResponseWriter, r *http.Request) {
@@ -99,7 +99,8 @@ func TestEvents(t *testing.T) {
 	now := time.Now()
 	h.happen("before", now)
 	lines := h.listen(ctx, "")
-	h.happen("replayed", now.Add(-time.Hour)) // a starting manager applies old changes again
+	// A manager that is starting up replays old changes, which must not appear as new events.
+	h.happen("replayed", now.Add(-time.Hour))
 	h.happen("a", now)
 	expect(t, lines, "network create a")
 	say <- engineEvent("c1", now)
@@ -118,7 +119,7 @@ func TestEvents(t *testing.T) {
 	expect(t, swarmOnly, "network create c")
 }
 
-// TestPastEvents: past events of cluster and engine are sorted by time.
+// TestPastEvents checks that past cluster events and engine events are merged in chronological order.
 func TestPastEvents(t *testing.T) {
 	begin := time.Now().Add(-time.Minute)
 	second := func(n int) time.Time { return begin.Add(time.Duration(n) * time.Second) }
@@ -145,11 +146,13 @@ func TestPastEvents(t *testing.T) {
 	both := h.listen(ctx, query)
 	h.happen("n6", time.Now())
 	expect(t, both, "network create n1", "container start c2", "network create n3", "container start c4", "network create n5", "network create n6")
-	until := h.listen(t.Context(), "until="+stamp(time.Now().Add(200*time.Millisecond))) // ends by itself
+	// This stream closes automatically at the "until" time.
+	until := h.listen(t.Context(), "until="+stamp(time.Now().Add(200*time.Millisecond)))
 	expect(t, until, "network create n0", "network create n1", "container start c2", "network create n3", "container start c4", "network create n5", "network create n6", "")
 }
 
-// TestEventsWithoutEngine: without an engine, the stream continues and reports that.
+// TestEventsWithoutEngine checks that the event stream reports that the engine is unavailable, and still
+// delivers cluster events.
 func TestEventsWithoutEngine(t *testing.T) {
 	h := newHarness(t, noEngine)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -178,7 +181,7 @@ func TestEventsRefused(t *testing.T) {
 	}
 }
 
-// TestSlowReaderOfEvents: a client that reads too slowly is disconnected with an error.
+// TestSlowReaderOfEvents checks that a client that reads events too slowly is disconnected with an error.
 func TestSlowReaderOfEvents(t *testing.T) {
 	h := newHarness(t, noEngine)
 	st := &eventStream{hub: h.hub, start: time.Now(), place: h.hub.Now()}
@@ -186,7 +189,7 @@ func TestSlowReaderOfEvents(t *testing.T) {
 		h.happen(fmt.Sprint(n), time.Now())
 	}
 	out := &eventWriter{httptest.NewRecorder(), http.NewResponseController(httptest.NewRecorder()), false}
-	if err := st.write(t.Context(), out, nil); err == nil || !strings.Contains(err.Error(), "too slow") {
+	if err := st.write(t.Context(), out, nil); err == nil || !strings.Contains(err.Error(), "too slowly") {
 		t.Errorf("write: %v", err)
 	}
 }

@@ -12,14 +12,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/control"
 	"shoal/service/serviceapi"
 )
-
-// mediaExec is a stream of frames in both directions at once; see api.FrameKind.
-const mediaExec = "application/vnd.shoal.exec"
 
 // Execs runs commands in tasks on any node.
 type Execs interface {
@@ -28,7 +26,7 @@ type Execs interface {
 	TaskExec(ctx context.Context, nodeID, taskID string, opts api.ExecOptions) (io.ReadWriteCloser, error)
 }
 
-// readOptions reads the first frame of a request that is a stream of them.
+// readOptions decodes the options from the first frame of a streamed request body.
 func readOptions[T any](r *request) (options T, err error) {
 	switch kind, raw, err := api.ReadFrame(r.Body); {
 	case err != nil:
@@ -51,7 +49,7 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	if opts.Attach {
-		return invalid("field Attach: clients cannot connect to the command of a task; read its logs")
+		return invalid("field Attach is not allowed: clients cannot attach to the main process of a task; read the task's logs instead")
 	}
 	if len(opts.Cmd) == 0 || opts.Cmd[0] == "" {
 		return invalid("No exec command specified")
@@ -77,7 +75,7 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	defer context.AfterFunc(ctx, func() { _ = node.Close() })() // interrupts a blocked read
 	s.note(r.Context(), "exec", string(api.KindTask), t.ID)
 	rc := http.NewResponseController(w)
-	w.Header().Set("Content-Type", mediaExec)
+	w.Header().Set("Content-Type", endpoint.MediaExec)
 	w.WriteHeader(http.StatusOK)
 	if rc.Flush() != nil {
 		_ = node.Close()
@@ -98,18 +96,18 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 		}
 	}
 	if err != nil {
-		// The client must not consider a command successful whose end is unknown.
+		// Send an error result, so that the client does not treat a command with an unknown outcome as successful.
 		_ = api.WriteFrameJSON(flushing{w, rc}, api.FrameResult, api.ExecResult{Error: plain(err.Error())})
 	}
 	_ = node.Close()
-	// A client that still sends input would lose the result if the connection were closed
-	// before it has read that. It disconnects then.
+	// Keep reading the request for a while. If the connection were closed now, a client that is still sending
+	// input could lose the result. The client disconnects after it has read the result.
 	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
 	<-said
 	return nil
 }
 
-// whileExecuting is the check for a command in a task.
+// whileExecuting returns the access check that applies for as long as an exec command runs in a task.
 func whileExecuting(c *control.Control, t *api.Task, privileged bool) control.AccessCheck {
 	onTask := c.TaskCheck(t.ID, access.Read, access.Exec)
 	return func(now *control.Control) error {
@@ -120,8 +118,8 @@ func whileExecuting(c *control.Control, t *api.Task, privileged bool) control.Ac
 	}
 }
 
-// copyFrames copies whole frames, so that another one can follow if it is interrupted. ended reports
-// whether the result of the command was among them.
+// copyFrames copies only whole frames, so that the caller can append another frame if the stream is
+// interrupted. ended reports whether the frame with the command's result was copied.
 func copyFrames(to io.Writer, from io.Reader) (ended bool, err error) {
 	for {
 		kind, payload, err := api.ReadFrame(from)
@@ -155,9 +153,8 @@ func (f flushing) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// duplex allows an answer, such as an error, to begin before the whole request has been
-// read. Go's HTTP/1 server otherwise reads the body to its end first; HTTP/2 does not
-// need this.
+// duplex allows an HTTP response, such as an error, to begin before the whole request body has been read.
+// Go's HTTP/1 server otherwise reads the body to its end first. HTTP/2 does not need this setting.
 func duplex(w http.ResponseWriter) error {
 	err := http.NewResponseController(w).EnableFullDuplex()
 	if errors.Is(err, http.ErrNotSupported) {
@@ -166,12 +163,12 @@ func duplex(w http.ResponseWriter) error {
 	return err
 }
 
-// forwardStream is forwardToLeader for a request with a streamed body. The body cannot
-// be buffered for a second attempt, so it waits for a leader and then tries once.
+// forwardStream forwards a request with a streamed body to the leader. The body cannot be buffered for a
+// retry, so forwardStream waits until there is a leader and then makes a single attempt.
 func (s *server) forwardStream(w http.ResponseWriter, r *request, route *route) error {
 	ctx, cancel := context.WithTimeout(r.Context(), s.leaderWait)
 	defer cancel()
-	look := time.NewTicker(leaderLook)
+	look := time.NewTicker(leaderPollInterval)
 	defer look.Stop()
 	for r.control == nil && s.node.Forward() == nil && callerOf(r.Context()).way != fromManager {
 		select {
@@ -193,9 +190,9 @@ func (s *server) forwardStream(w http.ResponseWriter, r *request, route *route) 
 	return err
 }
 
-// interruptibleBody gives a request a body that can be closed while it is read. With the server's own, a proxy
-// that has lost the leader waits for the client's next byte, and the client for the proxy's. done ends the
-// reading.
+// interruptibleBody replaces a request's body with one that can be closed during a read. With the HTTP
+// server's own body, a proxy that has lost its connection to the leader would deadlock: it would wait for the
+// client's next byte while the client waits for the response. The returned function stops reading the body.
 func interruptibleBody(w http.ResponseWriter, r *request) (done func()) {
 	from, copied := r.Body, make(chan struct{})
 	body, to := io.Pipe()
@@ -204,12 +201,13 @@ func interruptibleBody(w http.ResponseWriter, r *request) (done func()) {
 	go func() {
 		defer close(copied)
 		_, err := io.Copy(to, from)
-		ended.Store(true)
+		ended.Store(err == nil) // The copy also stops if the pipe is closed while the body has more to read.
 		_ = to.CloseWithError(err)
 	}()
 	return func() {
 		_ = body.Close()
-		// A connection whose request is complete may serve the next one, and gets no deadline.
+		// Do not set a read deadline if the request body was read completely, because the connection may be
+		// reused for the next request.
 		if ended.Load() || http.NewResponseController(streaming(w)).SetReadDeadline(time.Now()) == nil {
 			<-copied
 		}

@@ -12,11 +12,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// echoExec is a node whose commands return their input in capital letters, and exit
-// with code 3 at its end.
+// echoExec is a fake node whose exec commands echo their input in uppercase, and exit with code 3 when the
+// input ends.
 type echoExec struct{ asked chan string }
 
 func (e *echoExec) TaskExec(_ context.Context, nodeID, taskID string, o api.ExecOptions) (io.ReadWriteCloser, error) {
@@ -44,8 +44,8 @@ func (e *echoExec) TaskExec(_ context.Context, nodeID, taskID string, o api.Exec
 	return here, nil
 }
 
-// TestExec: input reaches the command while output is returned, also through a manager
-// that does not lead.
+// TestExec checks that input reaches an exec command while the command's output is streamed back, including
+// through a manager that is not the leader.
 func TestExec(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -98,7 +98,7 @@ func TestExec(t *testing.T) {
 		t.Errorf("result %c %q, %v", kind, raw, err)
 	}
 
-	// A node that is not a manager answers at once, before the request has ended.
+	// A node that is not a manager responds immediately, without waiting for the end of the request body.
 	status, verbs := h.node.Status(), h.node.Control()
 	h.node.set(NodeStatus{State: swarm.LocalNodeStateActive}, nil)
 	if resp := exec("web.1", options); resp.StatusCode != http.StatusServiceUnavailable {

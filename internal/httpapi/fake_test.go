@@ -21,14 +21,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/api"
+	"shoal/cluster/backup"
+	"shoal/cluster/lib/build"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/backup"
-	"shoal/internal/build"
-	"shoal/internal/control"
+	"shoal/internal/daemon/features"
 	"shoal/internal/doctor"
 	"shoal/internal/events"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
 )
 
 var testBuild = build.Info{Version: "test", Commit: "0123456", Time: "2026-01-02T03:04:05Z"}
@@ -45,16 +46,16 @@ z0eWx47vWdOLk8B8dq37xgKt5/6Nryux8TNJu9ZX
 -----END CERTIFICATE-----
 `
 
-// fakeNode is a node whose cluster is a store without raft.
+// fakeNode is a fake node whose cluster state is kept in a plain store, without Raft.
 type fakeNode struct {
-	leader http.Handler // another manager that leads; guarded by mu
+	leader http.Handler // handler that forwards to the leader if another manager is the leader; guarded by mu
 	log    *zap.Logger
 
 	mu      sync.Mutex
 	status  NodeStatus
 	store   *store.Store
 	control *control.Control
-	alone   *control.Control // the operations on its own copy, without a leader
+	alone   *control.Control // serves operations from this node's own copy of the cluster state, without a leader
 }
 
 func newFakeNode(log *zap.Logger) *fakeNode {
@@ -103,7 +104,7 @@ func (n *fakeNode) Join(context.Context, swarm.JoinRequest) error {
 	return errdefs.ErrNotImplemented.WithMessage("joining is not supported by this version of shoal")
 }
 
-// errLastManager is the error of the only manager of a swarm.
+// errLastManager is the error returned when the only manager of a swarm tries to leave without force.
 var errLastManager = errdefs.ErrUnavailable.WithMessage("Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ")
 
 func (n *fakeNode) Leave(_ context.Context, force bool) error {
@@ -114,7 +115,7 @@ func (n *fakeNode) Leave(_ context.Context, force bool) error {
 	return nil
 }
 
-// Unlock accepts a single key.
+// Unlock accepts only one hard-coded unlock key.
 func (n *fakeNode) Unlock(_ context.Context, req swarm.UnlockRequest) error {
 	if req.UnlockKey != "SWMKEY-1-right" {
 		return errdefs.ErrUnauthenticated.WithMessage("swarm could not be unlocked: invalid key provided")
@@ -123,7 +124,11 @@ func (n *fakeNode) Unlock(_ context.Context, req swarm.UnlockRequest) error {
 	return nil
 }
 
-// errNotLost is the error of a cluster that still has a leader.
+func (n *fakeNode) UnreachableNodes(context.Context) []string { return []string{"home"} }
+
+func (n *fakeNode) Reconnect(context.Context, string) error { return nil }
+
+// errNotLost is the error returned when a backup is restored while its cluster still has a leader.
 var errNotLost = errdefs.ErrFailedPrecondition.WithMessage("the cluster in this backup is running")
 
 func (n *fakeNode) Restore(_ context.Context, _ backup.Addresses, force bool, r io.Reader) (h backup.Header, err error) {
@@ -218,7 +223,7 @@ type logEntry struct {
 	text   string
 }
 
-// frames encodes entries in the engine's format.
+// frames encodes log entries in the multiplexed stream format of the Docker engine.
 func frames(o api.LogOptions, entries ...logEntry) []byte {
 	var b bytes.Buffer
 	for _, e := range entries {
@@ -234,8 +239,8 @@ func frames(o api.LogOptions, entries ...logEntry) []byte {
 	return b.Bytes()
 }
 
-// orchestrate is a fake orchestrator: every slot of every service gets a running task
-// of the current revision.
+// orchestrate is a fake orchestrator. It gives every slot of every service a running task with the service's
+// current revision. The tasks of jobs are left to the test.
 func orchestrate(ctx context.Context, t *testing.T, s *store.Store) {
 	feed := s.Watch(api.KindService)
 	defer feed.Close()
@@ -256,6 +261,9 @@ func settle(tx *store.Tx) error {
 	at := time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC)
 	for task := range tx.Tasks.All() {
 		s, ok := tx.Services.Get(task.ServiceID)
+		if ok && api.Job(s.Spec.Mode) {
+			continue
+		}
 		if !ok || task.Revision != s.Revision || task.Slot > int(*s.Spec.Mode.Replicated.Replicas) {
 			if err := tx.Delete(api.KindTask, task.ID); err != nil {
 				return err
@@ -263,6 +271,9 @@ func settle(tx *store.Tx) error {
 		}
 	}
 	for s := range tx.Services.All() {
+		if api.Job(s.Spec.Mode) {
+			continue
+		}
 		have := map[int]bool{}
 		for task := range tx.Tasks.By(store.ByService, s.ID) {
 			have[task.Slot] = true
@@ -290,7 +301,7 @@ func settle(tx *store.Tx) error {
 	return nil
 }
 
-// harness is an API on a unix socket, with a client.
+// harness is an API server on a Unix socket, together with a client for that server.
 type harness struct {
 	t      *testing.T
 	node   *fakeNode
@@ -303,7 +314,7 @@ type harness struct {
 	handler http.Handler
 }
 
-// fakeDoctor always returns the same finding.
+// fakeDoctor is a fake diagnostics provider that always returns the same finding.
 type fakeDoctor struct{}
 
 func (fakeDoctor) Diagnose(context.Context) []doctor.Finding {
@@ -316,7 +327,7 @@ func newHarness(t *testing.T, dockerHost string) *harness {
 	t.Helper()
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel))
 	h := &harness{t: t, node: newFakeNode(log), logs: &fakeLogs{}, execs: &echoExec{make(chan string, 1)}, hub: events.NewHub(), socket: filepath.Join(t.TempDir(), "api.sock")}
-	handler, err := New(Config{Node: h.node, Logs: h.logs, Execs: h.execs, Doctor: fakeDoctor{}, Events: h.hub, DockerHost: dockerHost, Build: testBuild, Log: log})
+	handler, err := New(Config{Endpoints: features.Endpoints(), Node: h.node, Logs: h.logs, Execs: h.execs, Doctor: fakeDoctor{}, Events: h.hub, DockerHost: dockerHost, Build: testBuild, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -357,7 +368,7 @@ func (h *harness) found() {
 	})
 }
 
-// call makes a request and returns its status, header and body.
+// call sends a request and returns the status, header and body of the response.
 func (h *harness) call(method, path, body string, header ...string) (int, http.Header, string) {
 	h.t.Helper()
 	req, err := http.NewRequest(method, "http://shoal"+path, strings.NewReader(body))
@@ -382,7 +393,7 @@ func (h *harness) call(method, path, body string, header ...string) (int, http.H
 	return res.StatusCode, res.Header, string(b)
 }
 
-// get decodes an answer, which must have status 200.
+// get sends a GET request and decodes the JSON response, which must have status 200.
 func get[T any](h *harness, path string) T {
 	h.t.Helper()
 	status, _, body := h.call("GET", path, "")

@@ -7,19 +7,20 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 	"shoal/service/fileapi"
 )
 
-// fileList also returns what replaced files were, with versions=1: this is not part of Docker's API.
+// fileList returns a handler that lists secrets or configs. With versions=1, which is not part of Docker's
+// API, the list includes their old versions.
 func fileList[A any](list func(c *control.Control, f filters.Args, retired bool) ([]A, error)) handler {
 	return func(w http.ResponseWriter, r *request) error {
 		f, err := r.filters()
 		if err != nil {
 			return err
 		}
-		retired, err := r.flag("versions")
+		retired, err := r.ownFlag("versions")
 		if err != nil {
 			return err
 		}
@@ -44,7 +45,7 @@ func fileCreate[T any](create func(context.Context, *control.Control, T) (id str
 
 func (s *server) fileUpdate(kind api.Kind) func(http.ResponseWriter, *request) error {
 	return func(w http.ResponseWriter, r *request) error {
-		var sent swarm.SecretSpec // has all fields of a config, too
+		var sent swarm.SecretSpec // A SecretSpec also has all fields of a config.
 		if err := readJSON(w, r.Request, &sent); err != nil {
 			return err
 		}
@@ -65,37 +66,7 @@ func (s *server) fileUpdate(kind api.Kind) func(http.ResponseWriter, *request) e
 	}
 }
 
-// fileReplace is not part of Docker's API, in which data never changes. With stay=1 the
-// services of the file's own stack keep the old version until the stack's deployment
-// updates them.
-func (s *server) fileReplace(kind api.Kind) func(http.ResponseWriter, *request) error {
-	return func(w http.ResponseWriter, r *request) error {
-		var spec swarm.ConfigSpec
-		if err := readJSON(w, r.Request, &spec); err != nil {
-			return err
-		}
-		stay, err := r.flag("stay")
-		if err != nil {
-			return err
-		}
-		dryRun, err := r.flag("dryRun")
-		if err != nil {
-			return err
-		}
-		if dryRun {
-			would, err := fileapi.WouldReplace(r.control, kind, r.vars["id"], spec)
-			return respond(w, would, err)
-		}
-		movers := fileapi.MoveAll
-		if stay {
-			movers = fileapi.MoveOthers
-		}
-		made, err := fileapi.Replace(r.Context(), r.control, kind, r.vars["id"], spec, movers)
-		return respond(w, made, err)
-	}
-}
-
-// fileRemove answers with status 204, as Docker does.
+// fileRemove returns a handler that removes a secret or config. It responds with status 204, as Docker does.
 func (s *server) fileRemove(kind api.Kind) func(http.ResponseWriter, *request) error {
 	return func(w http.ResponseWriter, r *request) error {
 		return done(w, fileapi.Remove(r.Context(), r.control, kind, r.vars["id"]))

@@ -14,15 +14,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/secret"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
 )
 
-// laggingGuard is a follower that learns of a client's token or certificate only after it has looked for it twice.
+// laggingGuard simulates a follower that learns about a client's token or certificate only after two failed lookups.
 type laggingGuard struct {
 	fakeGuard
 	catchesUp bool
@@ -42,7 +42,8 @@ func (g *laggingGuard) VerifyClient([]*x509.Certificate) (access.Caller, error) 
 	return access.Caller{Means: access.Certificate, Name: "ann"}, nil
 }
 
-// TestFollowerWaitsForNewCredentials: a script creates a token or certificate, and uses it at once on another manager.
+// TestFollowerWaitsForNewCredentials covers a script that creates a token or certificate and immediately uses
+// it on another manager.
 func TestFollowerWaitsForNewCredentials(t *testing.T) {
 	for name, c := range map[string]struct{ hasCertificate, catchesUp bool }{
 		"the cluster's first token": {catchesUp: true},
@@ -70,7 +71,8 @@ func TestFollowerWaitsForNewCredentials(t *testing.T) {
 	}
 }
 
-// readGreeting connects to a listener that sends one byte to the client that it admits.
+// readGreeting connects to a TLS listener that sends one byte to each client that it accepts, and tries to
+// read that byte.
 func readGreeting(t *testing.T, auth ClientAuth, config *tls.Config) error {
 	t.Helper()
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
@@ -96,8 +98,9 @@ func readGreeting(t *testing.T, auth ClientAuth, config *tls.Config) error {
 	return err
 }
 
-// TestDroppedConnectionStopsWaiting: the limit on unauthenticated connections only bounds the work of a follower
-// if a connection that made room for another stops waiting for its certificate.
+// TestDroppedConnectionStopsWaiting checks that a connection that was dropped to make room for a new
+// connection stops waiting for its certificate to be replicated. Otherwise the limit on unauthenticated
+// connections would not limit the work that a follower does.
 func TestDroppedConnectionStopsWaiting(t *testing.T) {
 	cert, err := selfSigned("ann")
 	if err != nil {
@@ -121,7 +124,7 @@ func TestDroppedConnectionStopsWaiting(t *testing.T) {
 		l.unauth.Add(conn.LocalAddr(), func() {})
 	}
 	close(guard.resume)
-	for logged.Len() == 0 { // until the handshake has been refused, which its timeout guarantees
+	for logged.Len() == 0 { // wait until the TLS handshake is rejected, which happens at the latest when the handshake times out
 		time.Sleep(time.Millisecond)
 	}
 	if n := guard.verified.Load(); n != 1 {
@@ -129,7 +132,8 @@ func TestDroppedConnectionStopsWaiting(t *testing.T) {
 	}
 }
 
-// pausingGuard is a follower that does not know a client's certificate, and pauses during the first verification.
+// pausingGuard simulates a follower that does not know a client's certificate and that blocks during the
+// first verification.
 type pausingGuard struct {
 	laggingGuard
 	paused, resume chan struct{}
@@ -144,7 +148,7 @@ func (g *pausingGuard) VerifyClient(chain []*x509.Certificate) (access.Caller, e
 	return g.laggingGuard.VerifyClient(chain)
 }
 
-// laggingNode is a follower whose copy of the state catches up when it is read for the third time.
+// laggingNode simulates a follower whose copy of the cluster state catches up on the third read.
 type laggingNode struct {
 	*fakeNode
 	reads   atomic.Int32
@@ -170,7 +174,8 @@ func TestFollowerWaitsForNewHook(t *testing.T) {
 			t.Error(err)
 		}
 	}}
-	// Only a manager that has found the webhook can say that the secret is wrong.
+	// A manager can report a wrong secret only after it has found the webhook, so this error proves that the
+	// lookup succeeded.
 	status, _, body := h.call("POST", api.HookPath("new")+"?token=wrong", "")
 	if status != http.StatusUnauthorized || !strings.Contains(body, "does not match the webhook's secret") {
 		t.Errorf("got %d %s, want the secret to be checked", status, body)

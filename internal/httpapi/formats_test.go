@@ -3,17 +3,18 @@ package httpapi
 import (
 	"testing"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/access"
+	"shoal/cluster/access"
+	"shoal/cluster/endpoint"
+	"shoal/internal/daemon/features"
 	"shoal/internal/test/golden"
 	"shoal/service/fileapi"
 )
 
-// TestFormats checks shoal's additions to Docker's API, on which clients and other
-// managers depend.
+// TestFormats checks the format of shoal's extensions to the Docker API, because clients and other managers
+// depend on them.
 func TestFormats(t *testing.T) {
 	routes := map[string]string{}
-	for _, r := range (&server{}).table() {
+	for _, r := range (&server{}).table(features.Endpoints()) {
 		routes[r.Method+" "+r.Pattern] = ""
 	}
 	golden.Check(t, map[string]any{
@@ -21,9 +22,9 @@ func TestFormats(t *testing.T) {
 		"headers":     []string{conditionHeader, undoneHeader, callerHeader},
 		"secret":      new(fileapi.Secret),
 		"config":      new(fileapi.ConfigFile),
-		"replacement": new(fileapi.Replacement),
-		"login":       new(clusterapi.Login),
-		"registry":    new(clusterapi.RegistryInfo),
+		"replacement": new(endpoint.Replacement),
+		"login":       new(endpoint.RegistryLogin),
+		"registry":    new(endpoint.RegistryInfo),
 		"caller":      new(access.Caller),
 	})
 }

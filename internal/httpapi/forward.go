@@ -15,22 +15,20 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
+	"shoal/service/control"
 )
 
-// Only the leader reads and writes the cluster's state, so that an answer is never
-// older than the previous one. Another manager forwards requests to it unchanged, over
-// the port between nodes. There is at most one hop: a manager that gets a forwarded
-// request and does not lead returns an error.
+// Only the leader reads and writes the cluster state, so that a response never shows older state than the
+// previous response. Other managers forward requests to the leader unchanged, over the cluster port. There is
+// at most one hop: a manager that receives a forwarded request and is not the leader returns an error.
 //
-// During a change of leader no manager can answer for a moment. The manager that the
-// client asked waits, and retries as long as it is certain that nothing has been
-// applied.
+// During a leader change, no manager can respond for a moment. The manager that the client contacted waits,
+// and retries for as long as it is certain that the request has not been applied.
 
-// Forwarded marks requests to h as forwarded by other managers, and reads on whose behalf. They
-// may access the cluster's state, but not this machine's engine. The caller must have verified that
-// they are managers.
+// Forwarded marks requests to h as forwarded by another manager, and reads the identity of the original
+// caller. Such requests may access the cluster state, but not this machine's Docker Engine. The calling code
+// must have verified that the sender is a manager.
 func Forwarded(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := forwardedCaller(r)
@@ -49,7 +47,7 @@ const undoneHeader = "Shoal-Undone"
 // attempt is one attempt to have a request answered by the leader.
 type attempt struct {
 	sent   atomic.Bool // parts of the request may have reached the leader
-	undone bool        // nothing was applied or answered: a retry is safe
+	undone bool        // the request was not applied and no response was sent, so a retry is safe
 }
 
 type attemptKey struct{}
@@ -66,12 +64,15 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 	target, err := url.Parse(base)
 	return &httputil.ReverseProxy{
 		Transport:     transport,
-		FlushInterval: -1,                         // logs are sent as they are written
-		ErrorLog:      log.New(io.Discard, "", 0), // the client sees that a stream was cut off
+		FlushInterval: -1, // logs are sent as they are written
+		// Proxy errors are not logged, because the client notices an interrupted stream itself.
+		ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			lowerVersion(r.Out)
 			if body, ok := r.In.Body.(*io.PipeReader); ok && r.Out.Body != nil {
-				r.Out.Body = body // the proxy hides its Close from the transport; see interruptibleBody
+				// Restore the original body, because ReverseProxy hides its Close method from the transport;
+				// see interruptibleBody.
+				r.Out.Body = body
 			}
 			if err == nil {
 				r.SetURL(target)
@@ -99,20 +100,22 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 	}
 }
 
-// errNoLeader begins with Swarm's text, which tools recognize.
-var errNoLeader = errdefs.ErrUnknown.WithMessage("rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online. If they are lost for good, go on without them with \"shoal swarm init --force-new-cluster\".")
+// errNoLeader begins with Docker Swarm's error text, because tools match on that text.
+var errNoLeader = errdefs.ErrUnknown.WithMessage("rpc error: code = Unknown desc = The swarm does not have a leader. " +
+	"It's possible that too few managers are online. Make sure more than half of the managers are online. " +
+	"If they are permanently lost, recover the cluster without them with \"shoal swarm init --force-new-cluster\".")
 
 const (
 	// leaderWait is how long a request waits for a leader: several times the duration
 	// of an election.
 	leaderWait = 5 * time.Second
-	// leaderLook is the interval between checks for a leader.
-	leaderLook = 20 * time.Millisecond
+	// leaderPollInterval is the interval between checks for a leader.
+	leaderPollInterval = 20 * time.Millisecond
 )
 
-// forwardToLeader answers a request about the cluster's state here if this manager
-// leads, and otherwise forwards it to the leader. A request from another manager is
-// tried only once, because that manager retries.
+// forwardToLeader handles a request about the cluster state locally if this manager is the leader, and
+// otherwise forwards the request to the leader. A request from another manager is tried only once, because
+// that manager retries it.
 func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route) error {
 	if callerOf(r.Context()).way == fromManager {
 		err := s.tryLeader(w, r, route)
@@ -132,7 +135,7 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 	for until := time.Now().Add(s.leaderWait); ; {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		err := s.tryLeader(w, r, route)
-		if !notApplied(err) || !notify.Sleep(r.Context(), leaderLook) || time.Now().After(until) {
+		if !notApplied(err) || !notify.Sleep(r.Context(), leaderPollInterval) || time.Now().After(until) {
 			return err
 		}
 		if err := s.admit(route, r); err != nil {
@@ -141,8 +144,8 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 	}
 }
 
-// tryLeader makes one attempt. notApplied tells from its error whether another one is
-// safe.
+// tryLeader makes one attempt to have the leader handle a request. Pass the error to notApplied to find out
+// whether a retry is safe.
 func (s *server) tryLeader(w http.ResponseWriter, r *request, route *route) error {
 	if r.control != nil {
 		c, conditional, err := r.condition()
@@ -151,6 +154,9 @@ func (s *server) tryLeader(w http.ResponseWriter, r *request, route *route) erro
 		}
 		if conditional {
 			r.Request = r.WithContext(control.WithPrecondition(r.Context(), c))
+		}
+		if err := r.joinDeployment(); err != nil {
+			return err
 		}
 		return route.Handler(w, r)
 	}

@@ -23,12 +23,12 @@ func TestNoLeader(t *testing.T) {
 	}
 }
 
-// TestFollowerPassesOn: a follower forwards exactly the requests about the cluster's
-// state to its leader, with body and version.
+// TestFollowerPassesOn checks that a follower forwards requests about the cluster state, and no other
+// requests, to the leader, with their body and API version.
 func TestFollowerPassesOn(t *testing.T) {
 	lead := newHarness(t, noEngine)
 	lead.found()
-	// the leader's endpoint on the port between nodes
+	// This server is the leader's endpoint on the node-to-node port.
 	port := httptest.NewServer(http.StripPrefix("/shoal/api", Forwarded(lead.handler)))
 	t.Cleanup(port.Close)
 
@@ -45,7 +45,7 @@ func TestFollowerPassesOn(t *testing.T) {
 		t.Errorf("wrong version: %d %s", status, body)
 	}
 
-	// Another manager may access the cluster's state, but not this machine.
+	// Another manager may access the cluster state, but not the endpoints that control this machine.
 	for path, want := range map[string]int{"/nodes": 200, "/containers/json": 403, "/info": 403, "/swarm/leave": 403} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, port.URL+"/shoal/api"+path, nil)
 		if err != nil {
@@ -58,7 +58,7 @@ func TestFollowerPassesOn(t *testing.T) {
 		}
 		resp.Body.Close()
 		if path == "/swarm/leave" && resp.StatusCode == 404 {
-			continue // there is no route for GET
+			continue // this path has no route for the GET method
 		}
 		if resp.StatusCode != want {
 			t.Errorf("peer asks for %s: %d, want %d", path, resp.StatusCode, want)
@@ -66,7 +66,8 @@ func TestFollowerPassesOn(t *testing.T) {
 	}
 }
 
-// TestOneHop: two managers consider each other the leader.
+// TestOneHop checks that a request is forwarded only once when two managers each consider the other manager
+// the leader.
 func TestOneHop(t *testing.T) {
 	a, b := newHarness(t, noEngine), newHarness(t, noEngine)
 	a.node.set(follower, nil)
@@ -86,9 +87,9 @@ func TestOneHop(t *testing.T) {
 	}
 }
 
-// TestWaitsForALeader: the leader changes while a client waits. The first attempts
-// reach a dead leader and a former one, then the new one answers. Nothing fails, and
-// the write is applied once.
+// TestWaitsForALeader covers a leader change while a client waits for a response. The first attempts reach a
+// dead leader and a former leader, and then the new leader responds. The request must succeed, and the write
+// must be applied exactly once.
 func TestWaitsForALeader(t *testing.T) {
 	lead := newHarness(t, noEngine)
 	lead.found()
@@ -111,7 +112,7 @@ func TestWaitsForALeader(t *testing.T) {
 	h.node.mu.Lock()
 	h.node.leader = Proxy(http.DefaultTransport, dead.URL)
 	h.node.mu.Unlock()
-	next := time.AfterFunc(3*leaderLook, func() {
+	next := time.AfterFunc(3*leaderPollInterval, func() {
 		h.node.mu.Lock()
 		h.node.leader = Proxy(http.DefaultTransport, port.URL)
 		h.node.mu.Unlock()
@@ -123,8 +124,8 @@ func TestWaitsForALeader(t *testing.T) {
 	}
 }
 
-// TestSentIsNotSentAgain: the connection breaks during the request. A write may have
-// been applied and is not repeated; a read is.
+// TestSentIsNotSentAgain covers a connection to the leader that breaks during a request. A write is not
+// retried, because it may have been applied. A read is retried.
 func TestSentIsNotSentAgain(t *testing.T) {
 	var asked atomic.Int32
 	port := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
@@ -134,7 +135,7 @@ func TestSentIsNotSentAgain(t *testing.T) {
 	t.Cleanup(port.Close)
 	h := newHarness(t, noEngine)
 	h.node.set(follower, nil)
-	h.handler.(*server).leaderWait = 5 * leaderLook
+	h.handler.(*server).leaderWait = 5 * leaderPollInterval
 	h.node.leader = Proxy(&http.Transport{DisableKeepAlives: true}, port.URL)
 	status, _, body := h.call("POST", "/services/create", `{"Name":"web"}`)
 	if status != http.StatusServiceUnavailable || asked.Load() != 1 {

@@ -10,15 +10,17 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
-	"shoal/internal/api"
+	"shoal/internal/daemon/features"
 	"shoal/internal/events"
 )
 
-// fuzzServer returns a manager's API without sockets. It does not recover from panics.
+// fuzzServer returns a manager's API server that does not listen on any socket and does not recover from panics.
 func fuzzServer(f *testing.F) *server {
 	node := newFakeNode(zap.NewNop())
-	handler, err := New(Config{Node: node, Logs: &fakeLogs{}, Doctor: fakeDoctor{}, Events: events.NewHub(), DockerHost: noEngine, Build: testBuild, Log: zap.NewNop()})
+	handler, err := New(Config{Endpoints: features.Endpoints(), Node: node, Logs: &fakeLogs{}, Doctor: fakeDoctor{}, Events: events.NewHub(), DockerHost: noEngine, Build: testBuild, Log: zap.NewNop()})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -28,8 +30,7 @@ func fuzzServer(f *testing.F) *server {
 	return handler.(*server)
 }
 
-// fuzz makes a request without recovery from panics, and checks what every answer must
-// satisfy.
+// fuzz sends a request without recovering from panics, and checks the invariants that every response must satisfy.
 func (s *server) fuzz(t *testing.T, method, target, body string) {
 	u, err := url.ParseRequestURI(target)
 	if err != nil {
@@ -82,14 +83,14 @@ func FuzzPath(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, path string) {
 		if strings.Contains(path, "events") {
-			return // does not end by itself; see FuzzEvents
+			return // the event stream never ends, so FuzzEvents covers it instead
 		}
 		s.fuzz(t, "GET", path, "")
 	})
 }
 
-// FuzzBodies sends one body to all routes that accept one. There is one object of each
-// kind that it can refer to, in its current version.
+// FuzzBodies sends the same request body to every route that accepts a body. The cluster has one object of
+// each kind that the body can refer to, and requests use the current version of that object.
 func FuzzBodies(f *testing.F) {
 	s := fuzzServer(f)
 	for _, seed := range []string{
@@ -117,15 +118,15 @@ func FuzzBodies(f *testing.F) {
 	}
 	var routes []route
 	for _, r := range s.routes {
-		if r.Where == managersLive || strings.Contains(r.Pattern, "...") || r.Method != "POST" && r.Method != "PUT" {
-			continue // a stream, or forwarded to the engine
+		if r.Where == endpoint.LeaderDuplex || strings.Contains(r.Pattern, "...") || r.Method != "POST" && r.Method != "PUT" {
+			continue // skip routes that stream or that are forwarded to the Docker engine
 		}
 		routes = append(routes, r)
 	}
 	if len(routes) < 25 {
 		f.Fatalf("only %d routes have a body: this looks in the wrong place", len(routes))
 	}
-	apart := fuzzServer(f) // for requests that end a cluster or create another
+	apart := fuzzServer(f) // separate server for requests that destroy the cluster or create a new cluster
 	f.Fuzz(func(t *testing.T, body string) {
 		for _, r := range routes {
 			if strings.HasPrefix(r.Pattern, "/swarm/") && r.Pattern != "/swarm/update" {
@@ -141,8 +142,8 @@ func FuzzBodies(f *testing.F) {
 	})
 }
 
-// versionFor returns the current version of the object in a path, so that an update of
-// it is accepted.
+// versionFor returns the current version of the object that a request path names, so that an update of the
+// object is accepted.
 func (s *server) versionFor(path string) uint64 {
 	v := s.node.Control().View()
 	one := func(o api.Object, ok bool) uint64 {
@@ -171,7 +172,7 @@ func (s *server) versionFor(path string) uint64 {
 	return 1
 }
 
-// FuzzEvents requests only past events, because that stream ends.
+// FuzzEvents requests only past events, because an event stream ends only if its end time is in the past.
 func FuzzEvents(f *testing.F) {
 	s := fuzzServer(f)
 	f.Add("1", "2", `{"type":["node"]}`)

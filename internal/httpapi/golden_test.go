@@ -26,8 +26,8 @@ var volatile = []struct {
 	{regexp.MustCompile(`"(NCPU|Name)": ("vm"|\d+)`), `"$1": "<machine>"`},
 }
 
-// TestGoldenShapes: the golden files were compared with recordings of a real swarm,
-// which had the same fields in the same places.
+// TestGoldenShapes compares API responses with golden files. The golden files were checked against recorded
+// responses of a real Docker swarm, which had the same fields in the same places.
 func TestGoldenShapes(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -50,7 +50,7 @@ func TestGoldenShapes(t *testing.T) {
 	}
 	info := get[map[string]json.RawMessage](h, "/info")
 	compare(t, "info-swarm", info["Swarm"])
-	if got := string(info["Shoal"]); got != `{"DataPlane":"nft","Version":"test"}` {
+	if got := string(info["Shoal"]); got != `{"DataPlane":"nft","DefaultIPv6":"false","Version":"test"}` {
 		t.Errorf("our own part of /info: %s", got)
 	}
 }

@@ -15,9 +15,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
 	"shoal/internal/test/growth"
 	"shoal/service/serviceapi"
 )
@@ -73,8 +73,8 @@ func large(t testing.TB, n int) *world {
 	return w
 }
 
-// asking sends a request about a large cluster. One with N is sent for each service: its cost must not depend on how
-// many others there are.
+// asking prepares a benchmark that sends a request to a large cluster. If the path contains N, the request is
+// sent once for each service, and the cost of each request must not depend on the number of other services.
 func asking(path string, limited bool) growth.Prepare {
 	return func(t testing.TB, n int) func() {
 		w := large(t, n)
@@ -99,7 +99,8 @@ func asking(path string, limited bool) growth.Prepare {
 	}
 }
 
-// named returns a path as the name of a benchmark, in which slashes separate levels.
+// named converts a request path to a benchmark name. It replaces slashes, because slashes separate the levels
+// of benchmark names.
 func named(path string) string {
 	path, _ = url.QueryUnescape(path)
 	return strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", ".")
@@ -109,7 +110,8 @@ func filter(key, value string) string {
 	return "?filters=" + url.QueryEscape(fmt.Sprintf(`{%q:[%q]}`, key, value))
 }
 
-// BenchmarkGrowth sends the requests of docker service ls, ps, inspect and others.
+// BenchmarkGrowth measures how the requests of docker service ls, ps, inspect and other commands scale with
+// the size of the cluster.
 func BenchmarkGrowth(b *testing.B) {
 	for _, path := range []string{
 		"/services", "/services?status=true", "/services" + filter("label", api.StackLabel+"=st0"), "/services/xN",
@@ -126,7 +128,7 @@ func BenchmarkGrowth(b *testing.B) {
 	b.Run("logs", func(b *testing.B) { growth.Bench(b, 100, merging) })
 }
 
-// merging merges the logs of n tasks, with ten lines each.
+// merging prepares a benchmark that merges the logs of n tasks, with ten lines each.
 func merging(t testing.TB, n int) func() {
 	var sources []serviceapi.LogSource
 	logs := map[string][]byte{}

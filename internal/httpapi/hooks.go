@@ -10,21 +10,26 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/parse"
+	"shoal/service/control"
+	"shoal/service/feature"
 	"shoal/service/hookapi"
 )
 
 const (
-	// maxCall is what GitHub sends at most, and callTime how long a sender may take for it.
-	maxCall  = 25 << 20
-	callTime = 30 * time.Second
-	// defaultWait and maxWait bound how long a caller waits for the result.
+	// maxWebhookBody is the maximum size of a webhook request body, which equals GitHub's payload limit. callTime is
+	// how long the sender may take to send the body.
+	maxWebhookBody = 25 << 20
+	callTime       = 30 * time.Second
+	// defaultWait and maxWait are the default and maximum time that a webhook caller waits for the result.
 	defaultWait, maxWait = 30 * time.Minute, 24 * time.Hour
 )
 
-// hookCall answers everybody who knows a hook's secret. The manager that was asked checks that with its own copy of
-// the state, so the leader never hears of others.
+// hookCall handles a webhook call from anyone who knows the webhook's secret. The manager that receives the
+// call checks the secret against its own copy of the cluster state, so unauthenticated calls never reach the
+// leader.
 func (s *server) hookCall(w http.ResponseWriter, r *request) error {
 	id := r.named()
 	var h *api.Hook
@@ -33,10 +38,10 @@ func (s *server) hookCall(w http.ResponseWriter, r *request) error {
 		return found
 	})
 	if state == nil {
-		return errNoGuard
+		return errCannotAuthenticate
 	}
 	if h == nil {
-		return errdefs.ErrNotFound.WithMessage(`there is no such hook: "shoal hook ls" shows their addresses`)
+		return errdefs.ErrNotFound.WithMessage(`there is no such webhook: "shoal hook ls" shows the URLs of all webhooks`)
 	}
 	if err := verifyCall(w, r, h); err != nil {
 		return err
@@ -45,13 +50,11 @@ func (s *server) hookCall(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
+	call := feature.Input[endpoint.RecordWebhookCallParams, endpoint.None]{Ref: id}
+	call.Params.Push = hookapi.IsPushEvent(r.Header)
 	asCluster := &request{Request: r.WithContext(withCaller(r.Context(), caller{way: onSocket}))}
 	asCluster.Header = nil
-	var round uint64
-	answer, err := s.ask(asCluster, http.MethodPost, "/shoal/hooks/"+id+"/rounds", nil, nil)
-	if err == nil {
-		err = answer.read(&round)
-	}
+	round, err := askCluster(s, asCluster, endpoint.RecordWebhookCall, call)
 	switch {
 	case err != nil:
 		return err
@@ -75,11 +78,12 @@ func writeHookResult(w http.ResponseWriter, result api.HookResult) error {
 
 func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 	connection := http.NewResponseController(streaming(w))
-	_ = connection.SetReadDeadline(time.Now().Add(callTime)) // not all connections have one
-	r.Body = http.MaxBytesReader(w, r.Body, maxCall)
+	_ = connection.SetReadDeadline(time.Now().Add(callTime)) // Not all connections support deadlines, so the error is ignored.
+	r.Body = http.MaxBytesReader(w, r.Body, maxWebhookBody)
 	err := hookapi.Verify(r.Request, h.Secret.Reveal(), time.Now())
 	if err == nil {
-		// Only a signature needs the body, but some clients hang if a call succeeds before they have sent all of it.
+		// Read the rest of the body. It is only needed to check a signature, but some clients hang if the
+		// call succeeds before they have sent the whole body.
 		_, err = io.Copy(io.Discard, r.Body)
 	}
 	if errors.As(err, new(*http.MaxBytesError)) {
@@ -95,32 +99,28 @@ func verifyCall(w http.ResponseWriter, r *request, h *api.Hook) error {
 	return nil
 }
 
-// errCallTooLarge is the error of a call whose body exceeds maxCall.
+// errCallTooLarge is the error for a webhook call whose body exceeds maxWebhookBody.
 type errCallTooLarge struct{}
 
 func (errCallTooLarge) Error() string {
-	return fmt.Sprintf("the body of the webhook call is larger than %d MiB: send a smaller one, shoal does not use its content", maxCall>>20)
+	return fmt.Sprintf("the body of the webhook call is larger than %d MiB: send a smaller one, shoal does not use its content", maxWebhookBody>>20)
 }
 
-// waitOf reads ?wait and ?wait=DURATION; 0 for neither.
+// waitOf returns how long a webhook caller wants to wait for the result, from the query parameter ?wait or
+// ?wait=DURATION. It returns 0 if the parameter is absent.
 func waitOf(r *request) (time.Duration, error) {
 	query := r.URL.Query()
-	switch text := query.Get("wait"); {
-	case !query.Has("wait") || text == "0" || text == "false":
+	text := query.Get("wait")
+	switch on, err := parse.Bool(text); {
+	case !query.Has("wait") || err == nil && !on:
 		return 0, nil
-	case text == "" || text == "1" || text == "true":
+	case text == "" || on:
 		return defaultWait, nil
 	default:
-		wait, err := time.ParseDuration(text)
+		wait, err := parse.Duration(text)
 		if err != nil || wait <= 0 || wait > maxWait {
 			return 0, invalid("invalid wait=%s: must be a duration such as 90s or 10m, at most %.0fh", text, maxWait.Hours())
 		}
 		return wait, nil
 	}
-}
-
-// hookRound stores a call that a manager has checked.
-func (s *server) hookRound(w http.ResponseWriter, r *request) error {
-	round, err := hookapi.Call(r.Context(), r.control, r.named())
-	return respond(w, round, err)
 }

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
 )
 
 func TestCallOfAHookWhoseTokenWasRemoved(t *testing.T) {

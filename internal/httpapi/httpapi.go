@@ -1,5 +1,5 @@
-// Package httpapi implements the Docker Engine API. It answers requests about the
-// cluster itself and forwards all others to the local engine.
+// Package httpapi implements the Docker Engine API. It handles requests about the cluster, and forwards all
+// other requests to the local Docker Engine.
 package httpapi
 
 import (
@@ -16,14 +16,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/backup"
-	"shoal/internal/build"
-	"shoal/internal/control"
+	"shoal/cluster/access/idtoken"
+	"shoal/cluster/api"
+	"shoal/cluster/backup"
+	"shoal/cluster/lib/build"
 	"shoal/internal/doctor"
 	"shoal/internal/events"
-	"shoal/internal/idtoken"
-	"shoal/internal/routes"
+	"shoal/service/control"
+	"shoal/service/feature"
 )
 
 // Node is this machine's membership in a cluster.
@@ -31,25 +31,29 @@ type Node interface {
 	// Init creates a cluster and returns the ID of this node in it.
 	Init(ctx context.Context, req api.InitRequest) (nodeID string, err error)
 	Join(ctx context.Context, req swarm.JoinRequest) error
-	// Leave ends the membership. Without force, it fails if data would be lost.
+	// Leave removes this node from its cluster. Without force, it fails if data would be lost.
 	Leave(ctx context.Context, force bool) error
 	// Unlock starts a manager that waits for its unlock key.
 	Unlock(ctx context.Context, req swarm.UnlockRequest) error
-	// Restore makes this machine, which must be in no cluster, the manager of the one in a backup.
-	// Without force, it fails if that one still has a leader.
+	// Restore restores a cluster from a backup, with this machine as its manager. The machine must not be in
+	// a cluster. Without force, Restore fails if the cluster in the backup still has a leader.
 	Restore(ctx context.Context, at backup.Addresses, force bool, r io.Reader) (backup.Header, error)
+	// UnreachableNodes returns the names of the nodes that a restored manager cannot connect to.
+	UnreachableNodes(ctx context.Context) []string
+	// Reconnect makes this node look for its managers at an address, and returns when it has a session with the leader.
+	Reconnect(ctx context.Context, addr string) error
 	Status() NodeStatus
 	// RegistryAuth returns the cluster's credentials for an image's registry; "" if it
 	// has none, or this node does not know them.
 	RegistryAuth(image string) string
-	// Control returns nil unless this node is the leader.
+	// Control returns the object through which the API reads and changes the cluster state. It returns nil
+	// unless this node is the leader.
 	Control() *control.Control
-	// Replica returns a manager's own copy of the state, which may be slightly
-	// outdated, and nil on other nodes. It is for operations that must continue during
-	// a change of leader.
+	// Replica returns a manager's own copy of the cluster state, which may be slightly outdated. It returns
+	// nil on other nodes. It is for operations that must keep working during a leader change.
 	Replica() *control.Control
-	// Forward returns the API of the leader, on a manager that does not lead; nil while
-	// no leader is known.
+	// Forward returns a handler that proxies requests to the leader's API, for use on a manager that is not
+	// the leader. It returns nil while no leader is known.
 	Forward() http.Handler
 	// Networks returns the cluster's networks that this node knows locally. A manager
 	// knows all of them, but may lag behind.
@@ -62,14 +66,15 @@ type NodeStatus struct {
 	NodeAddr         string
 	ClusterID        string
 	State            swarm.LocalNodeState
-	NewRole          bool // it is pending only because it changes its role
+	NewRole          bool // the node is pending only because it is changing its role
 	ControlAvailable bool // this node is a manager
 	Err              string
 	RemoteManagers   []swarm.Peer
 	DataPlane        string // implementation of published ports: nft or proxy
 }
 
-// shown returns the state for users: a node that changes its role is active meanwhile, as in Swarm.
+// shown returns the node state that users see. As in Docker Swarm, a node is shown as active while it changes
+// its role.
 func (st NodeStatus) shown() swarm.LocalNodeState {
 	if st.State == swarm.LocalNodeStatePending && st.NewRole {
 		return swarm.LocalNodeStateActive
@@ -77,16 +82,15 @@ func (st NodeStatus) shown() swarm.LocalNodeState {
 	return cmp.Or(st.State, swarm.LocalNodeStateInactive)
 }
 
-// Logs reads the output of tasks, and the requests to services, on any node.
+// Logs reads the logs of tasks and the HTTP access logs of services from any node.
 type Logs interface {
-	// TaskLogs returns a task's output in the engine's format: multiplexed like
-	// stdcopy, or raw if the task has a terminal. With Details, each line has the
-	// engine's details and a space after the timestamp. On a manager that does not
-	// lead, it requests the output from the leader, at OutputPath.
+	// TaskLogs returns a task's output in Docker Engine's format: multiplexed like stdcopy, or raw if the
+	// task has a terminal. With Details, each line has the engine's details and a space after the timestamp.
+	// A manager that is not the leader requests the output from the leader, at OutputPath.
 	TaskLogs(ctx context.Context, nodeID, taskID string, opts api.LogOptions) (io.ReadCloser, error)
-	// AccessLog returns the HTTP requests that a node's router led to a service, as a task
-	// without a terminal would write them, with timestamps: when each request ended. It works
-	// on the leader.
+	// AccessLog returns the HTTP requests that a node's built-in reverse proxy routed to a service. The
+	// format is that of the log of a task without a terminal, and each timestamp is the time when the request
+	// ended. AccessLog only works on the leader.
 	AccessLog(ctx context.Context, nodeID string, o api.AccessOptions) (io.ReadCloser, error)
 }
 
@@ -97,27 +101,31 @@ type Doctor interface {
 
 // Config contains the API's dependencies and settings.
 type Config struct {
+	// Endpoints holds the HTTP API handlers that shoal's feature packages provide.
+	Endpoints []feature.Handler
+
 	Node    Node
 	Logs    Logs
 	Execs   Execs
 	Doctor  Doctor
 	Events  *events.Hub  // events of the cluster
-	Journal Journal      // nil: the audit log has only changes of the cluster's state
-	Monitor http.Handler // answers Prometheus
-	// Console returns the pages for browsers, below /shoal/ui/. It sends requests to api, with the
-	// context of the request that it answers. Nil: there are none.
+	Journal Journal      // if nil, the audit log only records changes to the cluster state
+	Monitor http.Handler // serves Prometheus metrics
+	// Console returns the handler of the web console under /shoal/ui/. The console sends its API requests to
+	// api, with the context of the browser request that it is serving. If Console is nil, there is no web
+	// console.
 	Console    func(api http.Handler) (http.Handler, error)
 	DockerHost string     // unix:// or tcp:// address of the local engine
 	APIAddr    string     // host:port of the API on the network; "" if disabled
 	DNS        []string   // DNS servers for containers on the cluster's networks
 	Build      build.Info // shoal's version
-	// Published returns the ports of this node that the mesh leads to the container at an
-	// address; nil if there are none.
+	// Published returns the ports on this node that the routing mesh forwards to the container with the given
+	// IP address, or nil if there are none.
 	Published func(netip.Addr) []api.Port
 	Log       *zap.Logger
 }
 
-// server handles the requests. Its only state is cached facts about the engine.
+// server handles the HTTP API requests. Its only state is cached information about the local Docker Engine.
 type server struct {
 	node    Node
 	logs    Logs
@@ -133,10 +141,11 @@ type server struct {
 	dns     []string
 	log     *zap.Logger
 	logins  *idtoken.Verifier
-	routes  routes.Table[who, where, handler]
-	// registryTime limits requests to registries; see distributionTime.
+	routes  routeTable
+	// registryTime is the timeout for requests to image registries; see distributionTime.
 	registryTime time.Duration
-	leaderWait   time.Duration // the constant leaderWait, except in tests
+	// leaderWait is how long a request waits for a leader. It equals the constant leaderWait, except in tests.
+	leaderWait time.Duration
 }
 
 // New returns the API's handler. It only serves connections that Serve has
@@ -149,8 +158,21 @@ func New(c Config) (http.Handler, error) {
 	}
 	e.published = c.Published
 	s := &server{
-		node: c.Node, logs: c.Logs, execs: c.Execs, doctor: c.Doctor, events: c.Events, journal: c.Journal, monitor: c.Monitor, engine: e, build: c.Build, apiAddr: c.APIAddr, dns: c.DNS, log: log,
-		logins: idtoken.New(time.Now), registryTime: distributionTime, leaderWait: leaderWait,
+		node:         c.Node,
+		logs:         c.Logs,
+		execs:        c.Execs,
+		doctor:       c.Doctor,
+		events:       c.Events,
+		journal:      c.Journal,
+		monitor:      c.Monitor,
+		engine:       e,
+		build:        c.Build,
+		apiAddr:      c.APIAddr,
+		dns:          c.DNS,
+		log:          log,
+		logins:       idtoken.New(time.Now),
+		registryTime: distributionTime,
+		leaderWait:   leaderWait,
 	}
 	if c.Journal != nil {
 		e.passed = s.notePassed
@@ -160,12 +182,12 @@ func New(c Config) (http.Handler, error) {
 			return nil, err
 		}
 	}
-	s.routes = s.table()
+	s.routes = s.table(c.Endpoints)
 	return s, s.routes.Check()
 }
 
-// ServeHTTP sets the headers of all answers, logs the request, and recovers from
-// panics, so that they do not stop the daemon.
+// ServeHTTP sets the headers that all responses have, logs the request, and recovers from panics so that a
+// panic does not stop the daemon.
 func (s *server) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	w := &recorder{ResponseWriter: rw}
 	start := time.Now()
@@ -194,14 +216,15 @@ func (s *server) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	h.Set("Server", "Docker/"+s.build.Version+" (linux)")
 	if err := s.dispatch(w, r); err != nil {
 		if w.status != 0 {
-			s.log.Warn("request failed after its answer began", zap.String("path", r.URL.Path), zap.Error(err))
+			s.log.Warn("request failed after the response had started", zap.String("path", r.URL.Path), zap.Error(err))
 			return
 		}
 		writeError(w, err)
 	}
 }
 
-// recorder records the status, for the log and to know whether an answer has begun.
+// recorder records the HTTP status code of a response. The status is needed for the log, and to tell whether
+// the response has already begun.
 type recorder struct {
 	http.ResponseWriter
 	status int

@@ -10,7 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/routes"
+	"shoal/cluster/endpoint"
+	"shoal/internal/daemon/features"
 )
 
 func TestRequests(t *testing.T) {
@@ -23,7 +24,7 @@ func TestRequests(t *testing.T) {
 	for _, c := range []struct {
 		method, path, body string
 		status             int
-		want               string // part of the message or body
+		want               string // expected substring of the error message or response body
 	}{
 		{"GET", "/v1.99/nodes", "", 400, "client version 1.99 is too new. Maximum supported API version is 1.56"},
 		{"GET", "/v1.12/nodes", "", 400, "client version 1.12 is too old. Minimum supported API version is 1.24, please upgrade your client to a newer version"},
@@ -226,7 +227,7 @@ func TestPing(t *testing.T) {
 }
 
 func TestStrangersAreNotServed(t *testing.T) {
-	handler, err := New(Config{Node: newFakeNode(zap.NewNop()), Logs: &fakeLogs{}, Doctor: fakeDoctor{}, DockerHost: noEngine, Build: testBuild, Log: zap.NewNop()})
+	handler, err := New(Config{Endpoints: features.Endpoints(), Node: newFakeNode(zap.NewNop()), Logs: &fakeLogs{}, Doctor: fakeDoctor{}, DockerHost: noEngine, Build: testBuild, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +242,10 @@ func TestStrangersAreNotServed(t *testing.T) {
 
 func TestPanicIsAnswered(t *testing.T) {
 	s := &server{log: zap.NewNop()}
-	s.routes = routes.Table[who, where, handler]{routes.On[who, where, handler]("GET", "/boom", anybody(), anyNode, func(http.ResponseWriter, *request) error { panic("boom") })}
+	s.routes = routeTable{{
+		Method: "GET", Pattern: "/boom", Who: endpoint.Rights{Rule: endpoint.Connected}, Where: endpoint.AnyNode,
+		Handler: func(http.ResponseWriter, *request) error { panic("boom") },
+	}}
 	w := httptest.NewRecorder()
 	s.ServeHTTP(w, httptest.NewRequest("GET", "/boom", nil))
 	if w.Code != 500 || !strings.Contains(w.Body.String(), "internal error while serving GET /boom") {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
-	"shoal/internal/leanjson"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/leanjson"
 )
 
-// maxBody limits the body of requests about the cluster. Bodies for the engine are not
-// limited here.
+// maxBody is the size limit for the body of API requests about the cluster. The limit does not apply to
+// requests that are forwarded to Docker Engine.
 const maxBody = api.MaxBody
 
 // readJSON decodes the request's body, and checks it for unknown fields (see strict.go). As in
@@ -54,8 +54,9 @@ func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
 	return checkFields(r.URL.Path, raw, reflect.TypeOf(into))
 }
 
-// decodeKnown decodes a body and reports whether that is all: nearly all requests are a single value
-// without unknown fields, which checkFields would take several times as long to find out.
+// decodeKnown is the fast path for decoding a request body. It reports whether the body is a single JSON
+// value without unknown fields. That is true for nearly all requests, and checkFields would take several
+// times as long to confirm it.
 func decodeKnown(body []byte, into any) bool {
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.DisallowUnknownFields()
@@ -77,7 +78,8 @@ func badJSON(err error) error {
 	return invalid("invalid JSON: %v", err)
 }
 
-// errTooLarge is a type of its own because errdefs has no kind for it.
+// errTooLarge is the error for a request body that is too large. It is a separate type because errdefs has no
+// matching error kind.
 type errTooLarge struct{}
 
 func (errTooLarge) Error() string {
@@ -98,14 +100,14 @@ func writeError(w http.ResponseWriter, err error) {
 	_ = writeJSON(w, statusOf(err), map[string]string{"message": plain(err.Error())}) // fails only if the client disconnected
 }
 
-// kinds are the texts that errdefs appends to wrapped errors. Clients do not need them,
-// as they get the status.
+// kinds lists the errdefs errors whose texts appear at the end of messages that wrap them. Clients do not
+// need these texts, because they get the HTTP status.
 var kinds = []error{
 	errdefs.ErrInvalidArgument, errdefs.ErrNotFound, errdefs.ErrAlreadyExists, errdefs.ErrPermissionDenied,
 	errdefs.ErrUnauthenticated, errdefs.ErrFailedPrecondition, errdefs.ErrConflict, errdefs.ErrUnavailable, errdefs.ErrDataLoss,
 }
 
-// plain returns a message without these texts at its end.
+// plain removes trailing errdefs texts, such as ": not found", from an error message.
 func plain(msg string) string {
 	for _, k := range kinds {
 		if cut, ok := strings.CutSuffix(msg, ": "+k.Error()); ok && cut != "" {
@@ -115,7 +117,7 @@ func plain(msg string) string {
 	return msg
 }
 
-// statusOf converts kinds of errors to HTTP status codes. Nothing else does.
+// statusOf converts an error to an HTTP status code. It is the only place that does this conversion.
 func statusOf(err error) int {
 	var refused *clusterRefusal
 	switch {

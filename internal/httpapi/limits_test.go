@@ -16,9 +16,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
 func TestHookCallTooLarge(t *testing.T) {
@@ -32,24 +32,25 @@ func TestHookCallTooLarge(t *testing.T) {
 		status int
 		text   string
 	}{
-		maxCall:     {http.StatusUnauthorized, "X-Hub-Signature-256"},
-		maxCall + 1: {http.StatusRequestEntityTooLarge, "larger than 25 MiB"},
+		maxWebhookBody:     {http.StatusUnauthorized, "X-Hub-Signature-256"},
+		maxWebhookBody + 1: {http.StatusRequestEntityTooLarge, "larger than 25 MiB"},
 	} {
 		r := httptest.NewRequest(http.MethodPost, api.HookPath("id"), strings.NewReader(strings.Repeat("x", size)))
 		r.Header.Set("X-Hub-Signature-256", "sha256=00")
 		w := httptest.NewRecorder()
-		Visitors(h.handler).ServeHTTP(w, r)
+		AsNetworkClients(h.handler).ServeHTTP(w, r)
 		if w.Code != want.status || !strings.Contains(w.Body.String(), want.text) {
 			t.Errorf("%d bytes: %d %s", size, w.Code, w.Body)
 		}
 	}
-	status, _, body := h.call(http.MethodPost, api.HookPath("id")+"?token=right", strings.Repeat("x", maxCall+1))
+	status, _, body := h.call(http.MethodPost, api.HookPath("id")+"?token=right", strings.Repeat("x", maxWebhookBody+1))
 	if status != http.StatusRequestEntityTooLarge {
 		t.Errorf("with the secret in place of a signature: %d %s", status, body)
 	}
 }
 
-// TestIdleClientsDoNotBlockPublicPort: more idle connections than the limit keep no scraper out.
+// TestIdleClientsDoNotBlockPublicPort checks that a metrics scraper can still connect when the number of idle
+// connections exceeds the connection limit.
 func TestIdleClientsDoNotBlockPublicPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -79,12 +80,13 @@ func TestIdleClientsDoNotBlockPublicPort(t *testing.T) {
 	}
 }
 
-// tokenGuard is that of a cluster with tokens.
+// tokenGuard is a fake client authenticator for a cluster that accepts tokens.
 type tokenGuard struct{ fakeGuard }
 
 func (*tokenGuard) TakesTokens() bool { return true }
 
-// TestUnauthenticatedConnectionExpires: the timer that closes a connection runs until its client has authenticated.
+// TestUnauthenticatedConnectionExpires checks that the timer that closes a new connection keeps running until
+// the client has authenticated.
 func TestUnauthenticatedConnectionExpires(t *testing.T) {
 	l, err := ListenTLS("127.0.0.1:0", &tokenGuard{}, zap.NewNop())
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 func TestLockedManager(t *testing.T) {
 	h := newHarness(t, noEngine)
-	h.handler.(*server).leaderWait = leaderLook // this node's start never ends
+	h.handler.(*server).leaderWait = leaderPollInterval // use a short wait, because this node never finishes starting
 	h.node.set(NodeStatus{NodeID: "n", State: swarm.LocalNodeStateLocked}, nil)
 	for _, c := range []struct {
 		method, path, body string

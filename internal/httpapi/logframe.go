@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/serviceapi"
 )
 
@@ -22,20 +22,22 @@ import (
 const (
 	streamStdout = 1
 	streamStderr = 2
-	streamError  = 3 // clients stop at it
+	streamError  = 3 // Clients stop reading at the first message on this stream.
 	frameHeader  = 8
-	// maxFrame limits one message. Engines split messages at 16 KiB.
+	// maxFrame is the maximum size of one log message. Docker Engine splits messages at 16 KiB.
 	maxFrame = 1 << 20
 )
 
-// message is a part of a task's output: a line, or a part of a long one.
+// message is a piece of a task's log output: one line, or a part of a long line.
 type message struct {
 	src     serviceapi.LogSource
 	stream  byte
 	at      string // RFC 3339 with nanoseconds
-	details string // from the engine's log driver, encoded
+	details string // details holds the encoded attributes that Docker Engine's log driver added to the log message.
 	text    []byte
-	lack    string // the problem that a warning is about: it is reported once, for any number of tasks
+	// for a warning, a key that identifies the problem, so that it is reported only once however many tasks
+	// it affects
+	problemKey string
 }
 
 // readMessages splits an engine's log into messages, until the log ends or emit returns
@@ -77,11 +79,11 @@ func framed(r io.Reader) func() (byte, []byte, error) {
 		}
 		size := binary.BigEndian.Uint32(head[4:])
 		if size > maxFrame {
-			return 0, nil, fmt.Errorf("log message of %d bytes: at most %d", size, maxFrame)
+			return 0, nil, fmt.Errorf("log message of %d bytes is too large: the limit is %d", size, maxFrame)
 		}
 		text := make([]byte, size)
 		if _, err := io.ReadFull(br, text); err != nil {
-			return 0, nil, fmt.Errorf("log message cut short: %w", io.ErrUnexpectedEOF)
+			return 0, nil, fmt.Errorf("log message is truncated: %w", io.ErrUnexpectedEOF)
 		}
 		if head[0] != streamStdout && head[0] != streamStderr {
 			return 0, nil, errors.New(strings.TrimSpace(string(text))) // the engine's error message
@@ -102,7 +104,8 @@ func lines(r io.Reader) func() (byte, []byte, error) {
 	}
 }
 
-// splitTime removes the timestamp, which is always requested to sort the messages.
+// splitTime separates the timestamp from a log line. Timestamps are always requested from Docker Engine,
+// because they are needed to sort the messages.
 func splitTime(text []byte) (at string, rest []byte) {
 	first, rest, ok := bytes.Cut(text, []byte(" "))
 	if _, err := time.Parse(time.RFC3339Nano, string(first)); !ok || err != nil {
@@ -117,8 +120,8 @@ type logWriter struct {
 	ctl  *http.ResponseController
 	opts api.LogOptions
 	tty  bool
-	told map[string]bool // problems already reported, by lack
-	hold int             // how many of the last messages are held back; 0 if they are not
+	told map[string]bool // told holds the problems that were already reported in a warning, keyed by message.problemKey.
+	hold int             // number of most recent messages to hold back for the tail option; 0 if messages are written immediately
 	held []message
 }
 
@@ -134,13 +137,13 @@ func (l *logWriter) flush() error {
 }
 
 func (l *logWriter) write(m message) error {
-	if m.lack != "" {
-		if l.told[m.lack] {
+	if m.problemKey != "" {
+		if l.told[m.problemKey] {
 			return nil
 		}
-		l.told[m.lack] = true
+		l.told[m.problemKey] = true
 	}
-	if l.hold > 0 && m.lack == "" {
+	if l.hold > 0 && m.problemKey == "" {
 		if len(l.held) >= 2*l.hold {
 			l.held = append(l.held[:0], l.held[len(l.held)-l.hold:]...)
 		}
@@ -167,8 +170,8 @@ func (l *logWriter) write(m message) error {
 	return err
 }
 
-// fail ends the log with an error, at which clients stop. The output of a terminal has no place for
-// one: there it is the last line, and the connection is cut off.
+// fail ends the log with an error message, at which clients stop reading. Raw terminal output has no error
+// stream, so there the error is written as the last line and the connection is aborted.
 func (l *logWriter) fail(why error) {
 	if l.tty {
 		_, _ = fmt.Fprintf(l.buf, "\r\n%v\r\n", why)
@@ -179,8 +182,9 @@ func (l *logWriter) fail(why error) {
 	_ = errors.Join(l.write(message{stream: streamError, text: []byte(why.Error())}), l.flush())
 }
 
-// holdLast holds messages back until release, which writes as many of the last ones as tail says.
-func (l *logWriter) holdLast(tail string) { l.hold, _ = strconv.Atoi(tail) } // 0 for "all"
+// holdLast buffers messages until release is called, which then writes only the last tail messages.
+// The value "all" is not a number, so it yields 0, and no messages are held back.
+func (l *logWriter) holdLast(tail string) { l.hold, _ = strconv.Atoi(tail) }
 
 func (l *logWriter) release() error {
 	last := l.held[max(0, len(l.held)-l.hold):]
@@ -198,25 +202,24 @@ func (l *logWriter) warn(src serviceapi.LogSource, err error) error {
 	return l.write(warning(src, err))
 }
 
-// warning returns a warning about an incomplete log, as a line on stderr with the
-// task's details. The format has a stream for errors, but clients stop at the first
-// message on it.
+// warning returns a warning about an incomplete log, as a line on stderr with the task's details. It does not
+// use the format's error stream, because clients stop reading at the first message on that stream.
 func warning(src serviceapi.LogSource, err error) message {
 	what := "log of task " + src.TaskID
 	if src.TaskID == src.NodeID {
-		what = "list of requests"
+		what = "access log"
 	}
 	return message{
-		src:    src,
-		stream: streamStderr,
-		at:     time.Now().UTC().Format(time.RFC3339Nano),
-		lack:   fmt.Sprintf("%s: %v", src.NodeID, err),
-		text:   fmt.Appendf(nil, "warning: %s on node %s is incomplete: %v\n", what, src.Hostname, err),
+		src:        src,
+		stream:     streamStderr,
+		at:         time.Now().UTC().Format(time.RFC3339Nano),
+		problemKey: fmt.Sprintf("%s: %v", src.NodeID, err),
+		text:       fmt.Appendf(nil, "warning: %s on node %s is incomplete: %v\n", what, src.Hostname, err),
 	}
 }
 
-// logDetails returns the task's details together with those of the log driver, sorted
-// by key.
+// logDetails returns the details of a log message, sorted by key: the attributes that identify the task, and
+// the attributes from the log driver.
 func logDetails(m message) string {
 	const prefix = "com.docker.swarm."
 	ours := map[string]string{

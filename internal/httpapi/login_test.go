@@ -9,10 +9,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/internal/test/idp"
+	"shoal/service/clusterapi"
 )
 
 // acceptLogins sets the cluster's OpenID Connect providers.
@@ -31,7 +31,7 @@ func (w *world) acceptLogins(list ...access.Issuer) error {
 	return clusterapi.Update(w.t.Context(), c, cl.Version.Index, cl.Spec, swarm.UpdateFlags{})
 }
 
-// visit sends a request over the network without a certificate.
+// visit sends a request as a network client that has no certificate.
 func (w *world) visit(path string) (int, string) {
 	r := httptest.NewRequestWithContext(withCaller(w.t.Context(), caller{way: overNetwork}), "GET", path, nil)
 	rec := httptest.NewRecorder()
@@ -45,7 +45,7 @@ func TestLogins(t *testing.T) {
 		t.Errorf("without a provider: %d", status)
 	}
 	i := access.Issuer{URL: p.URL, ClientID: idp.ClientID, CA: p.CA, Roles: []string{"group=ops:admin", "group=devs:deploy@shop", "group=devs:nobody"}}
-	if err := w.acceptLogins(i); err == nil || !strings.Contains(err.Error(), `role "nobody" for groups=devs: there are view, deploy, admin, own`) {
+	if err := w.acceptLogins(i); err == nil || !strings.Contains(err.Error(), `role "nobody" for groups=devs: the available roles are view, deploy, admin, own`) {
 		t.Errorf("a role that does not exist: %v", err)
 	}
 	i.Roles[2] = "group=devs:own@blog"
@@ -70,9 +70,9 @@ func TestLogins(t *testing.T) {
 		{as("devs"), "POST", "/services/create", object("services", "a", "shop"), 201, ""},
 		{as("devs"), "POST", "/services/create", object("services", "b", "blog"), 403, "ann@example.com (roles deploy in stack shop; own in stack blog) may not create service b of stack blog"},
 		{as("devs"), "POST", "/swarm/update", "{}", 403, "may not update swarm"},
-		{as("sales"), "GET", "/services", "", 403, "ann@example.com has no role in this cluster: none is for the groups sales; an administrator can give one with"},
+		{as("sales"), "GET", "/services", "", 403, "ann@example.com has no role in this cluster: no role mapping matches the groups sales; an administrator can assign a role with"},
 		{p.Token(t, map[string]any{"aud": "wiki"}), "GET", "/services", "", 401, "expected audience"},
-		{p.Token(t, map[string]any{"iss": "https://evil.test"}), "GET", "/services", "", 401, `does not accept logins of \"https://evil.test\"`},
+		{p.Token(t, map[string]any{"iss": "https://evil.test"}), "GET", "/services", "", 401, `does not accept logins from the OIDC issuer \"https://evil.test\"`},
 	} {
 		if status, body := w.call(c.token, c.method, c.path, c.body); status != c.status || !strings.Contains(body, c.want) {
 			t.Errorf("%s %s: %d %s; want %d %s", c.method, c.path, status, body, c.status, c.want)
@@ -82,7 +82,8 @@ func TestLogins(t *testing.T) {
 		t.Errorf("a role that logins have was removed: %v", err)
 	}
 
-	// Whoever may change the cluster, and not everything, cannot make themselves an administrator.
+	// A user who may change the cluster settings but is not an administrator must not be able to make
+	// themselves an administrator.
 	if err := clusterapi.SetRole(t.Context(), w.node.Control(), api.Role{Name: "keeper", Rules: []api.Rule{{Verbs: []string{"*"}, Kinds: []string{"swarm"}}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -99,17 +100,17 @@ func TestLogins(t *testing.T) {
 		t.Fatal(err)
 	}
 	cl.Spec.Labels = map[string]string{api.OIDCLabel: strings.Replace(cl.Spec.Labels[api.OIDCLabel], ":keeper", ":admin", 1)}
-	if err := clusterapi.Update(t.Context(), keeper, cl.Version.Index, cl.Spec, swarm.UpdateFlags{}); err == nil || !strings.Contains(err.Error(), "who hands out rights must have all of them") {
+	if err := clusterapi.Update(t.Context(), keeper, cl.Version.Index, cl.Spec, swarm.UpdateFlags{}); err == nil || !strings.Contains(err.Error(), "managing access control requires the admin role") {
 		t.Errorf("kim is an administrator now: %v", err)
 	}
 
-	// Open streams ask again each second.
+	// Open streams repeat this authorization check every second.
 	person := access.Caller{Means: access.Login, Issuer: p.URL, Name: "ann", Groups: []string{"ops"}, Expires: time.Now().Add(time.Hour)}
 	if _, err := w.node.Control().As(person); err != nil {
 		t.Error(err)
 	}
 	person.Expires = time.Now().Add(-time.Second)
-	if _, err := w.node.Control().As(person); err == nil || !strings.Contains(err.Error(), "the login of ann ended at") {
+	if _, err := w.node.Control().As(person); err == nil || !strings.Contains(err.Error(), "the login of ann expired at") {
 		t.Errorf("after its end: %v", err)
 	}
 	token := as("ops")

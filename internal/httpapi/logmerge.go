@@ -13,25 +13,25 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/serviceapi"
 )
 
 const (
 	// openTime is how long a node may take to begin sending a task's log.
 	openTime = 5 * time.Second
-	// quietTime is how long it may pause while it sends existing logs.
-	quietTime = 10 * time.Second
-	// ahead is how many messages of a task are buffered.
-	ahead = 64
+	// logIdleTimeout is how long a node may pause while it sends a task's existing log lines.
+	logIdleTimeout = 10 * time.Second
+	// logBufferSize is the number of log messages that are buffered for each task.
+	logBufferSize = 64
 )
 
-// sourceList returns the current sources, and whether more may appear.
+// sourceList returns the current log sources, and whether more sources may appear later.
 type sourceList func() (sources []serviceapi.LogSource, more bool)
 
-// logMerger merges the logs of many tasks into one stream. A node that does not answer
-// only adds a warning.
+// logMerger merges the logs of many tasks into one stream. If a node does not respond, the merger adds a
+// warning to the stream instead of failing.
 type logMerger struct {
 	logs Logs
 	opts api.LogOptions
@@ -39,19 +39,21 @@ type logMerger struct {
 	// source returns the current state of a task, and false if it no longer exists. It
 	// is called when a followed log is interrupted.
 	source func(taskID string) (serviceapi.LogSource, bool)
-	// places has where once stopped reading, by task, for follow to go on from there; nil if
-	// that is not needed.
+	// places records, for each task, the position in the task's log up to which existing lines were read (by
+	// the method named once), so that following the log can continue from there. It is nil if the positions
+	// are not needed.
 	places map[string]*place
 }
 
 var errNoAnswer = errors.New("the node does not answer")
 
-// readFrom sends a source's messages to ch until the log ends. It continues reading after a place, and updates it.
+// readFrom sends a log source's messages to ch until the log ends. It starts reading after position p, and
+// updates p as it reads.
 func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *place, ch chan<- message) error {
 	o := p.options(m.opts)
 	rc, err := m.open(ctx, src, o)
 	if errdefs.IsNotFound(err) {
-		return nil // its container was removed
+		return nil // The task's container was removed.
 	}
 	if err != nil {
 		return err
@@ -60,7 +62,7 @@ func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *p
 	stop := context.AfterFunc(ctx, func() { _ = rc.Close() }) // interrupts a blocked read
 	defer func() {
 		if stop() {
-			_ = rc.Close() // read to its end, nothing to lose
+			_ = rc.Close() // The log has been read, so a close error does not matter.
 		}
 	}()
 	return readMessages(rc, src, o.Details, func(msg message) bool {
@@ -76,7 +78,7 @@ func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *p
 	})
 }
 
-// open limits how long a log may take to begin, but not the log itself.
+// open opens a task's log. The timeout only applies until the log starts, and not to reading the log.
 func (m *logMerger) open(ctx context.Context, src serviceapi.LogSource, o api.LogOptions) (io.ReadCloser, error) {
 	opening, cancel := context.WithCancelCause(ctx)
 	limit := time.AfterFunc(openTime, func() { cancel(errNoAnswer) })
@@ -94,7 +96,7 @@ func (m *logMerger) open(ctx context.Context, src serviceapi.LogSource, o api.Lo
 	return cancelReader{rc, func() { cancel(nil) }}, nil
 }
 
-// cancelReader cancels the request when its answer is closed.
+// cancelReader is a response body that cancels its request when the body is closed.
 type cancelReader struct {
 	io.ReadCloser
 	cancel func()
@@ -105,17 +107,17 @@ func (r cancelReader) Close() error {
 	return r.ReadCloser.Close()
 }
 
-// head is a source with its next message.
+// head is a log source together with its next unmerged message.
 type head struct {
 	src    serviceapi.LogSource
 	ch     <-chan message
-	err    error // why ch was closed; only valid after that
+	err    error // the reason why ch was closed; only valid after ch is closed
 	cancel func()
 	next   *message
-	place  int // among the sources
+	place  int // index of this source in the list of sources
 }
 
-// once writes all existing messages, sorted by time.
+// once writes all existing log messages, sorted by time, without following the logs.
 func (m *logMerger) once(ctx context.Context, list sourceList) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
@@ -125,7 +127,7 @@ func (m *logMerger) once(ctx context.Context, list sourceList) error {
 	sources, _ := list()
 	var heads []*head
 	for _, src := range sources {
-		ch := make(chan message, ahead)
+		ch := make(chan message, logBufferSize)
 		h := &head{src: src, ch: ch, place: len(heads)}
 		var each context.Context
 		each, h.cancel = context.WithCancel(ctx)
@@ -167,7 +169,8 @@ func (m *logMerger) once(ctx context.Context, list sourceList) error {
 	return m.out.flush()
 }
 
-// byTime is a heap of sources by the time of their next message; of the same time, the first source comes first.
+// byTime is a heap of log sources, ordered by the time of their next message. For equal times, the source
+// that is listed first comes first.
 type byTime []*head
 
 func (b byTime) Len() int      { return len(b) }
@@ -191,7 +194,7 @@ func (m *logMerger) fill(ctx context.Context, h *head) error {
 	if h.next != nil || h.ch == nil {
 		return nil
 	}
-	quiet := time.NewTimer(quietTime)
+	quiet := time.NewTimer(logIdleTimeout)
 	defer quiet.Stop()
 	select {
 	case msg, ok := <-h.ch:
@@ -208,7 +211,7 @@ func (m *logMerger) fill(ctx context.Context, h *head) error {
 	case <-quiet.C:
 		h.ch = nil
 		h.cancel()
-		return m.out.warn(h.src, fmt.Errorf("%w for %s", errNoAnswer, quietTime))
+		return m.out.warn(h.src, fmt.Errorf("%w for %s", errNoAnswer, logIdleTimeout))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -225,7 +228,7 @@ func (m *logMerger) follow(ctx context.Context, changes *store.Feed, list source
 		src serviceapi.LogSource
 		err error
 	}
-	messages, ended := make(chan message, ahead), make(chan ending)
+	messages, ended := make(chan message, logBufferSize), make(chan ending)
 	seen := map[string]bool{}
 	running, more := 0, true
 	start := func() {

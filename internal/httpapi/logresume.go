@@ -4,35 +4,34 @@ import (
 	"context"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
 	"shoal/service/serviceapi"
 )
 
-// Following a log continues when the leader changes, or when the node's daemon or
-// engine restarts: it is resumed where it was interrupted, without lost or duplicate
-// lines.
+// Following a log survives a leader change, and a restart of the node's daemon or Docker Engine. The log is
+// resumed where it was interrupted, without lost or duplicate lines.
 
 const (
 	// breakTime is how long a followed log may be interrupted without a warning: enough
 	// for a change of leader or a restart of a daemon.
 	breakTime = 10 * time.Second
-	// resumeMin and resumeMax limit the pause between two attempts.
+	// resumeMin and resumeMax are the limits of the backoff between attempts to resume a log.
 	resumeMin = 100 * time.Millisecond
 	resumeMax = 2 * time.Second
 )
 
-// place is the position in a log: the time of the last message, and how many messages
-// had that time. The parts of a long line share one.
+// place is a position in a log: the timestamp of the last message, and the number of messages with that
+// timestamp. The count is needed because the parts of a long line share one timestamp.
 type place struct {
 	at    string
 	count int
-	skip  int // messages of that time that will be sent again
+	skip  int // number of messages with that timestamp that will be received again after resuming, and must be skipped
 
-	opened bool // the last attempt received an answer
+	opened bool // whether the last attempt to open the log got a response
 }
 
-// options returns the options to continue reading with.
+// options returns the log options that resume reading at this position.
 func (p *place) options(o api.LogOptions) api.LogOptions {
 	o.Timestamps = true // needed to sort the messages
 	if p.at != "" {
@@ -41,7 +40,7 @@ func (p *place) options(o api.LogOptions) api.LogOptions {
 	return o
 }
 
-// pass reports whether a message is new.
+// pass advances the position, and reports whether a log message is new rather than a duplicate caused by resuming.
 func (p *place) pass(m message) bool {
 	switch {
 	case m.at == "" || m.at > p.at:
@@ -49,7 +48,9 @@ func (p *place) pass(m message) bool {
 			p.at, p.count, p.skip = m.at, 1, 0
 		}
 		return true
-	case m.at < p.at: // the clock was set back; earlier messages are never sent again
+	// The clock was set back. This cannot be a duplicate, because messages before the resume position are
+	// never sent again.
+	case m.at < p.at:
 		return true
 	case p.skip > 0:
 		p.skip--
@@ -59,15 +60,15 @@ func (p *place) pass(m message) bool {
 	return true
 }
 
-// followWithRetry follows a source until it ends, despite interruptions. A long one
-// adds a warning.
+// followWithRetry follows a log source until the log ends, and resumes it after interruptions. A long
+// interruption adds a warning to the stream.
 func (m *logMerger) followWithRetry(ctx context.Context, src serviceapi.LogSource, ch chan<- message) error {
 	var (
 		p      place
 		broken time.Time // start of the interruption; zero if there is none
 		warned bool
-		pause  = resumeMin
 	)
+	backoff := reconcile.Backoff{Min: resumeMin, Max: resumeMax}
 	if before := m.places[src.TaskID]; before != nil {
 		p = *before
 	}
@@ -77,21 +78,21 @@ func (m *logMerger) followWithRetry(ctx context.Context, src serviceapi.LogSourc
 		if err == nil && !src.Starting || ctx.Err() != nil {
 			return nil
 		}
-		if err == nil { // the engine does not follow a container that has not started
+		if err == nil { // Docker Engine does not follow the log of a container that has not started yet, so retry.
 			var known bool
-			if src, known = m.source(src.TaskID); !known || !notify.Sleep(ctx, pause) {
+			if src, known = m.source(src.TaskID); !known || !backoff.Wait(ctx) {
 				return nil
 			}
-			pause = min(2*pause, resumeMax)
 			continue
 		}
 		now := time.Now()
 		if p.opened || broken.IsZero() {
-			broken, warned, pause = now, false, resumeMin
+			broken, warned = now, false
+			backoff.Reset()
 		}
 		known := true
 		if src, known = m.source(src.TaskID); !known {
-			return err // the rest of its log is lost
+			return err // The task no longer exists, so the rest of its log is lost.
 		}
 		if !warned && (src.Down || now.Sub(broken) >= breakTime) {
 			warned = true
@@ -104,9 +105,8 @@ func (m *logMerger) followWithRetry(ctx context.Context, src serviceapi.LogSourc
 		if warned && src.Ended {
 			return nil
 		}
-		if !notify.Sleep(ctx, pause) {
+		if !backoff.Wait(ctx) {
 			return nil
 		}
-		pause = min(2*pause, resumeMax)
 	}
 }

@@ -14,15 +14,14 @@ import (
 	"github.com/containerd/errdefs"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/parse"
 	"shoal/service/serviceapi"
 )
 
-const (
-	mediaMultiplexed = "application/vnd.docker.multiplexed-stream"
-	mediaRaw         = "application/vnd.docker.raw-stream"
-)
+const mediaRaw = "application/vnd.docker.raw-stream"
 
 func (s *server) serviceLogs(w http.ResponseWriter, r *request) error {
 	opts, err := logOptions(r)
@@ -44,8 +43,8 @@ func (s *server) serviceLogs(w http.ResponseWriter, r *request) error {
 	return s.streamLogs(w, r, opts, tty, list)
 }
 
-// withoutPast omits the tasks that were past at the first call: the last lines of a
-// service's log are those of its current tasks.
+// withoutPast removes from a list of log sources the tasks that were already old when the list was first
+// read, because the last lines of a service's log should come from its current tasks.
 func withoutPast(list sourceList) sourceList {
 	var past map[string]bool
 	return func() ([]serviceapi.LogSource, bool) {
@@ -82,10 +81,9 @@ func (s *server) taskLogs(w http.ResponseWriter, r *request) error {
 	})
 }
 
-// serveLocally answers a request to follow logs on the manager that received it, from
-// its own copy of the state, so that the answer continues when the leader changes. The
-// leader answers requests without follow, and those about objects that this manager
-// does not know yet.
+// serveLocally handles a request to follow logs on the manager that received it, using that manager's own
+// copy of the cluster state, so that the stream survives a leader change. Requests without follow, and
+// requests about objects that this manager does not know yet, are forwarded to the leader.
 func (s *server) serveLocally(w http.ResponseWriter, r *request, route *route) error {
 	follow, err := r.flag("follow")
 	if err != nil {
@@ -106,9 +104,9 @@ func (s *server) serveLocally(w http.ResponseWriter, r *request, route *route) e
 	return s.forwardToLeader(w, r, route)
 }
 
-// taskOutput returns the unmodified output of one task to another manager, which merges
-// it. If the output is interrupted, it aborts the connection, so that the other manager
-// can distinguish that from the end.
+// taskOutput returns the unmodified log of one task to another manager, which merges it with other logs. If
+// the log is interrupted, taskOutput aborts the connection, so that the other manager can distinguish the
+// interruption from the end of the log.
 func (s *server) taskOutput(w http.ResponseWriter, r *request) error {
 	opts, err := logOptions(r)
 	if err != nil {
@@ -153,7 +151,7 @@ func OutputPath(taskID string, o api.LogOptions) string {
 			q.Set(name, value)
 		}
 	}
-	return "/shoal/tasks/" + url.PathEscape(taskID) + "/output?" + q.Encode()
+	return endpoint.TaskOutput.PathTo(taskID) + "?" + q.Encode()
 }
 
 // logOptions parses the options of a request for logs. They must be validated before
@@ -179,7 +177,8 @@ func logOptions(r *request) (api.LogOptions, error) {
 // logRange parses which lines of a log are requested.
 func logRange(r *request, o *api.LogOptions) error {
 	q := r.URL.Query()
-	if o.Tail = q.Get("tail"); o.Tail == "" {
+	o.Tail = q.Get("tail")
+	if o.Tail == "" {
 		o.Tail = "all"
 	}
 	if o.Tail != "all" {
@@ -195,8 +194,8 @@ func logRange(r *request, o *api.LogOptions) error {
 		if value == "" {
 			continue
 		}
-		// Nodes get a point in time: "10m ago" is relative to this node's clock.
-		at, err := timetypes.GetTimestamp(value, time.Now())
+		// Send the nodes an absolute time, because a relative time such as "10m" refers to this node's clock.
+		at, err := parse.Timestamp(value, time.Now())
 		if err == nil {
 			_, _, err = timetypes.ParseTimestamps(at, 0)
 		}
@@ -208,12 +207,12 @@ func logRange(r *request, o *api.LogOptions) error {
 	return nil
 }
 
-// streamLogs answers with the output of all sources. With follow it continues until no
-// more output can appear.
+// streamLogs responds with the merged logs of all sources. With the follow option, it continues until no more
+// output can appear.
 func (s *server) streamLogs(w http.ResponseWriter, r *request, o api.LogOptions, tty bool, sources sourceList) error {
 	media := mediaRaw
 	if !tty && !r.version.less(version{1, 42}) {
-		media = mediaMultiplexed
+		media = endpoint.MediaMultiplexed
 	}
 	w.Header().Set("Content-Type", media)
 	w.WriteHeader(http.StatusOK)

@@ -16,11 +16,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/service/serviceapi"
 )
 
-// byTask returns logs from a map, by task.
+// byTask returns a fake log source that serves the log entries in a map keyed by task ID.
 func byTask(logs map[string][]logEntry) *fakeLogs {
 	return &fakeLogs{open: func(_ context.Context, id string, o api.LogOptions) (io.ReadCloser, error) {
 		entries, ok := logs[id]
@@ -35,7 +36,7 @@ func source(id string) serviceapi.LogSource {
 	return serviceapi.LogSource{TaskID: id, NodeID: "node1", ServiceID: "svc", Hostname: "n1"}
 }
 
-// merge runs once over sources and returns what a client sees.
+// merge merges the logs of the sources once, without following them, and returns the output that a client sees.
 func merge(t *testing.T, logs Logs, o api.LogOptions, sources ...serviceapi.LogSource) (stdout, stderr string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -73,10 +74,10 @@ func TestNodeThatDoesNotAnswerCostsOneLine(t *testing.T) {
 		good := byTask(map[string][]logEntry{"good": {{1, at(1), "here"}}})
 		logs := &fakeLogs{open: func(ctx context.Context, id string, o api.LogOptions) (io.ReadCloser, error) {
 			switch id {
-			case "deaf", "deaf too": // never answers
+			case "deaf", "deaf too": // the log request never gets a response
 				<-ctx.Done()
 				return nil, ctx.Err()
-			case "stuck": // stops in the middle
+			case "stuck": // the log stream stalls partway through
 				r, w := io.Pipe()
 				go func() { _, _ = w.Write(frames(o, logEntry{1, at(2), "half"})) }()
 				return r, nil
@@ -136,7 +137,7 @@ func TestFollowPicksUpNewTasksAndEndsWithTheService(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
-	if got := res.Header.Get("Content-Type"); got != mediaMultiplexed {
+	if got := res.Header.Get("Content-Type"); got != endpoint.MediaMultiplexed {
 		t.Errorf("content type %q", got)
 	}
 	out, feed := io.Pipe()
@@ -204,8 +205,8 @@ func TestTerminalIsRaw(t *testing.T) {
 	}
 }
 
-// TestFollowedLogOutlivesItsLeader: a followed log is resumed after an interruption. A
-// long interruption adds a warning, and ends with the task.
+// TestFollowedLogOutlivesItsLeader checks that a followed log resumes after an interruption. A long
+// interruption adds a warning to the output, and the retries stop when the task ends.
 func TestFollowedLogOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		long := []logEntry{{1, at(1), "one"}, {1, at(2), "two"}, {1, at(2), "two and a half"}, {1, at(3), "three"}, {1, at(4), "four"}}
@@ -217,7 +218,7 @@ func TestFollowedLogOutlivesItsLeader(t *testing.T) {
 				return io.NopCloser(io.MultiReader(bytes.NewReader(frames(o, long[:2]...)), brokenReader{})), nil
 			case 2, 3:
 				return nil, errdefs.ErrUnavailable.WithMessage("the swarm has no leader")
-			case 4: // an engine returns messages at or after the given time
+			case 4: // the Docker engine returns log messages at or after the given time
 				if o.Since != at(2) || o.Tail != "all" {
 					t.Errorf("resumed since %s, tail %s", o.Since, o.Tail)
 				}
@@ -252,7 +253,7 @@ func TestFollowedLogOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// followed returns what a client sees of a task's log.
+// followed follows a task's log and returns the output that a client sees.
 func followed(t *testing.T, logs Logs, src serviceapi.LogSource) (out, warned string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -278,8 +279,8 @@ func followed(t *testing.T, logs Logs, src serviceapi.LogSource) (out, warned st
 	return stdout.String(), stderr.String()
 }
 
-// TestWithoutPast: past tasks are omitted from the last lines, but not those that end
-// while the log is followed.
+// TestWithoutPast checks that tasks that ended earlier are omitted when only the last log lines are
+// requested, but that tasks that end while the log is followed are included.
 func TestWithoutPast(t *testing.T) {
 	long, now, next := source("long ago"), source("now"), source("next")
 	long.Past = true
@@ -299,8 +300,8 @@ func TestWithoutPast(t *testing.T) {
 	}
 }
 
-// TestFollowBeforeTheStart: the engine ends the log of a container that has not started at
-// once, and what it writes later is followed nevertheless.
+// TestFollowBeforeTheStart checks that the log of a container is followed even if the container has not
+// started yet. The Docker engine closes the log stream of such a container immediately.
 func TestFollowBeforeTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

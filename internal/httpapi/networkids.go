@@ -11,21 +11,20 @@ import (
 	"github.com/docker/docker/api/types/filters"
 )
 
-// Containers are connected to the engine's counterpart of a cluster network, which has
-// an ID of its own. Clients must see the cluster's ID instead, because they match
-// containers with networks by ID.
+// Containers are connected to a local Docker engine network that backs the cluster network and has its own
+// ID. Clients must see the cluster network's ID instead, because they match containers with networks by ID.
 
-// networkIDs caches the IDs that clients see for the engine's networks.
+// networkIDs caches, for each network of the local Docker engine, the ID that is shown to clients.
 type networkIDs struct {
 	mu    sync.Mutex
 	shown map[string]string
 }
 
-// maxNetworkIDs limits the cache. It keeps removed networks, because their last events
-// refer to them.
+// maxNetworkIDs limits the size of the network ID cache. The cache keeps removed networks, because the last
+// events of those networks still refer to them.
 const maxNetworkIDs = 4096
 
-// shownID returns the ID that clients see for a network of the engine.
+// shownID returns the ID that clients see for a network of the local Docker engine.
 func (e *engine) shownID(ctx context.Context, id string) string {
 	e.networks.mu.Lock()
 	defer e.networks.mu.Unlock()
@@ -34,12 +33,12 @@ func (e *engine) shownID(ctx context.Context, id string) string {
 	}
 	var all []engineNetwork
 	if err := e.getJSON(ctx, "/networks", &all); err != nil {
-		return id // better than no answer; the next call tries again
+		return id // The engine's own ID is better than failing the request. The next call retries the lookup.
 	}
 	if e.networks.shown == nil || len(e.networks.shown) > maxNetworkIDs {
 		e.networks.shown = map[string]string{}
 	}
-	e.networks.shown[id] = id // a network that no longer exists keeps its ID
+	e.networks.shown[id] = id // If the network no longer exists, clients see the engine's ID unchanged.
 	for _, n := range all {
 		e.networks.shown[n.ID] = n.ID
 		if cluster := n.Labels[labelNetwork]; cluster != "" {
@@ -49,8 +48,8 @@ func (e *engine) shownID(ctx context.Context, id string) string {
 	return e.networks.shown[id]
 }
 
-// networkOfContainer matches the ID of a container's network in any answer of the
-// engine. It is replaced in the text, so that the rest of the answer stays unchanged.
+// networkOfContainer matches the ID of a container's network in any response from the Docker engine. The ID
+// is replaced directly in the JSON text, so that the rest of the response stays unchanged.
 var networkOfContainer = regexp.MustCompile(`"NetworkID":"[0-9a-f]{64}"`)
 
 func (e *engine) showNetworks(ctx context.Context, answer []byte) []byte {
@@ -60,14 +59,15 @@ func (e *engine) showNetworks(ctx context.Context, answer []byte) []byte {
 	})
 }
 
-// passWithNetworks forwards requests whose answers contain containers with their networks and ports.
+// passWithNetworks forwards a request whose response lists containers to the Docker engine, and rewrites the
+// containers' networks and ports in the response.
 func (s *server) passWithNetworks(w http.ResponseWriter, r *request) error {
 	r.edit = s.engine.showContainers
 	return s.engine.pass(w, r)
 }
 
-// filterNetworks extends a filter for containers by the engine's IDs of the cluster
-// networks in it. Docker accepts names, IDs and prefixes of IDs.
+// filterNetworks extends a container filter that refers to cluster networks with the IDs of the engine
+// networks that back them. As in Docker, the filter may use network names, IDs or ID prefixes.
 func (s *server) filterNetworks(ctx context.Context, f filters.Args) (changed bool, err error) {
 	if !f.Contains("network") || !s.inCluster() {
 		return false, nil

@@ -13,16 +13,16 @@ import (
 	"github.com/docker/docker/api/types/network"
 )
 
-// attached is an engine with a container "c" that is connected to the counterpart of
-// the cluster's network "ov" and to the engine's own bridge.
+// attached is a fake Docker engine with a container "c". The container is connected to the engine's own
+// bridge network and to the local network that represents the cluster network "ov".
 type attached struct {
 	*fakeEngine
-	part, bridge string // the engine's IDs
+	part, bridge string // the engine's IDs of the two networks
 
 	mu      sync.Mutex
-	cluster string // the cluster's ID of "ov"
+	cluster string // the cluster-wide ID of the network "ov"
 	running bool
-	refuse  bool // to connect
+	refuse  bool // if true, the engine rejects requests to connect a container to a network
 	did     []string
 }
 
@@ -89,8 +89,8 @@ func (a *attached) found(t *testing.T) *harness {
 	return h
 }
 
-// TestContainersNameTheClustersNetworks: answers, filters and events for containers use
-// the network IDs that "network ls" shows.
+// TestContainersNameTheClustersNetworks checks that responses, filters and events for containers use the same
+// network IDs that "network ls" shows.
 func TestContainersNameTheClustersNetworks(t *testing.T) {
 	a := newAttached(t)
 	h := a.found(t)
@@ -129,8 +129,8 @@ func TestContainersNameTheClustersNetworks(t *testing.T) {
 	}
 }
 
-// TestConnect: connecting to a cluster network works as in Docker, although engines do
-// not do this for other networks.
+// TestConnect checks that connecting a container to a cluster network works as it does in Docker Swarm,
+// although the engine does not behave that way for other networks.
 func TestConnect(t *testing.T) {
 	a := newAttached(t)
 	h := a.found(t)

@@ -7,27 +7,28 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// candidate is a network that a client may refer to.
+// candidate is a cluster network or local engine network that a client's network reference may match.
 type candidate struct {
 	id, name string
 	cluster  bool
-	engineID string // of the engine's counterpart of a cluster network; "" if there is none
-	// otherIDs are those of earlier counterparts, on which containers are that had started before the
-	// network got IPv6.
+	engineID string // the ID of the local engine network that backs a cluster network; "" if this node has none
+	// otherIDs lists the IDs of older engine networks that back the same cluster network. They hold
+	// containers that started before IPv6 was enabled or disabled on the network.
 	otherIDs []string
 
 	engineName string
 	attachable bool
-	overlay    bool // the cluster's DNS servers answer on it
+	overlay    bool // true for an overlay network, on which the cluster's DNS servers answer
 }
 
-// labelNetwork is the label on the engine's counterpart of a cluster network.
+// labelNetwork is the label that marks a local engine network as backing a cluster network. Its value is the
+// cluster network's ID.
 const labelNetwork = "com.shoal.network.id"
 
-// engineNetwork contains the needed fields of a network of the local engine.
+// engineNetwork holds the fields of a local Docker engine network that this package needs.
 type engineNetwork struct {
 	ID         string `json:"Id"`
 	Name       string
@@ -37,18 +38,18 @@ type engineNetwork struct {
 	Created    time.Time
 }
 
-// candidates combines the networks of engine and cluster. The engine's counterpart of a
-// cluster network is not listed separately.
+// candidates merges the networks of the local Docker engine with the cluster's networks. An engine network
+// that backs a cluster network is not listed separately.
 func candidates(local []engineNetwork, cluster []*api.Network) []candidate {
 	var all []candidate
 	parts, others := map[string]engineNetwork{}, map[string][]string{}
-	known := map[string]bool{}
+	known, lostIPv6 := map[string]bool{}, map[string]bool{}
 	for _, n := range cluster {
-		known[n.ID] = true
+		known[n.ID], lostIPv6[n.ID] = true, n.FormerIPv6.IsValid()
 	}
 	for _, n := range local {
 		if id := n.Labels[labelNetwork]; known[id] {
-			if first, there := parts[id]; there && first.EnableIPv6 {
+			if first, there := parts[id]; there && first.EnableIPv6 != lostIPv6[id] {
 				others[id] = append(others[id], n.ID)
 				continue
 			} else if there {
@@ -68,14 +69,14 @@ func candidates(local []engineNetwork, cluster []*api.Network) []candidate {
 	return all
 }
 
-// Scopes that a client may ask for.
+// These are the network scopes that a client can request.
 const (
 	scopeSwarm = "swarm"
 	scopeLocal = "local"
 )
 
-// pick finds the network that a client refers to, as Docker does: by ID, then by name,
-// then by a prefix of the ID.
+// pick finds the network that a client refers to. Like Docker, it matches by ID first, then by name, and then
+// by ID prefix.
 func pick(ref, scope string, all []candidate) (candidate, error) {
 	var named, begun []candidate
 	for _, c := range all {

@@ -10,11 +10,12 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/network/networkapi"
+	"shoal/cluster/endpoint"
+	"shoal/service/networkapi"
 )
 
-// networkPrune removes unused networks of both kinds, but not the engine's counterparts
-// of cluster networks: the next task would need them again.
+// networkPrune removes unused cluster networks and unused local networks. It keeps the engine networks that
+// back cluster networks, because the next task would need them again.
 func (s *server) networkPrune(w http.ResponseWriter, r *request) error {
 	if !s.inCluster() {
 		return s.engine.pass(w, r)
@@ -23,17 +24,9 @@ func (s *server) networkPrune(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	q, err := filters.ToJSON(f)
-	if err != nil {
-		return invalid("invalid filter: %v", err)
-	}
 	var all network.PruneReport
 	if s.managing() {
-		a, err := s.ask(r, http.MethodPost, "/shoal/networks/prune", url.Values{"filters": {q}}, nil)
-		if err != nil {
-			return err
-		}
-		if err := a.read(&all); err != nil {
+		if all, err = askCluster(s, r, endpoint.PruneNetworks, networkFilter(f)); err != nil {
 			return err
 		}
 	}
@@ -50,7 +43,8 @@ func (s *server) networkPrune(w http.ResponseWriter, r *request) error {
 	return writeJSON(w, http.StatusOK, all)
 }
 
-// pruneByEngine has the engine prune its own networks, and returns their names.
+// pruneByEngine asks the Docker engine to prune its own local networks, and returns the names of the removed
+// networks.
 func (s *server) pruneByEngine(r *request, f filters.Args) ([]string, error) {
 	f.Add("label!", labelNetwork)
 	q, err := filters.ToJSON(f)
@@ -69,8 +63,9 @@ func (s *server) pruneByEngine(r *request, f filters.Args) ([]string, error) {
 	return report.NetworksDeleted, err
 }
 
-// pruneEach removes the engine's own unused networks one by one, and returns their names. With several
-// "label!" filters, an engine spares only the networks that have all these labels: ours cannot be added to a client's.
+// pruneEach removes the Docker engine's unused local networks one at a time, and returns their names. It is
+// used when the client has a "label!" filter. With several "label!" filters, the engine keeps only networks
+// that have all of those labels, so shoal cannot add its own filter to the client's.
 func (s *server) pruneEach(ctx context.Context, f filters.Args) (removed []string, err error) {
 	matches, err := networkapi.PruneFilter(f, time.Now())
 	if err != nil {
@@ -84,7 +79,7 @@ func (s *server) pruneEach(ctx context.Context, f filters.Args) (removed []strin
 		if _, part := n.Labels[labelNetwork]; part || n.ConfigOnly || !matches(n.Labels, n.Created) {
 			continue
 		}
-		// As in the engine's prune, a network that cannot be removed stays without an error.
+		// As in the Docker engine's own prune, a network that cannot be removed is skipped without an error.
 		if err := s.engine.send(ctx, http.MethodDelete, "/networks/"+n.ID, nil); err == nil {
 			removed = append(removed, n.Name)
 		} else if errdefs.IsUnavailable(err) {

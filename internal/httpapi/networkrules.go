@@ -12,15 +12,17 @@ import (
 	"github.com/docker/docker/api/types/network"
 )
 
-// Rules for networks, and for containers on them; see changes.
+// This file has the API version translation rules for networks and for containers' network settings. The
+// changes table lists where they apply.
 
-// Driver options of the engine for a container's connection to a network.
+// These are the Docker engine's driver options for a container's network endpoint.
 const (
 	optionSysctls   = "com.docker.network.endpoint.sysctls"
 	optionInterface = "com.docker.network.endpoint.ifname"
 )
 
-// anyEndpoint checks each network that a container is created on.
+// anyEndpoint returns a predicate that reports whether any network endpoint in a container create request
+// satisfies used.
 func anyEndpoint(used func(*network.EndpointSettings) bool) func(*container.CreateRequest) bool {
 	return func(c *container.CreateRequest) bool {
 		for _, s := range c.NetworkingConfig.EndpointsConfig {
@@ -32,8 +34,9 @@ func anyEndpoint(used func(*network.EndpointSettings) bool) func(*container.Crea
 	}
 }
 
-// endpoint checks the network that a container is connected to.
-func endpoint(used func(*network.EndpointSettings) bool) func(*network.ConnectOptions) bool {
+// onConnect returns a predicate that reports whether the endpoint settings in a network connect request
+// satisfy the function used.
+func onConnect(used func(*network.EndpointSettings) bool) func(*network.ConnectOptions) bool {
 	return func(c *network.ConnectOptions) bool { return c.EndpointConfig != nil && used(c.EndpointConfig) }
 }
 
@@ -46,8 +49,8 @@ func hasOption(name string) func(*network.EndpointSettings) bool {
 
 func withoutIPv4(c *network.CreateRequest) bool { return c.EnableIPv4 != nil && !*c.EnableIPv4 }
 
-// checkDuplicate sets the option with which clients of an older API reject duplicate
-// names. Without it, such an engine creates a second network of the same name.
+// checkDuplicate sets CheckDuplicate, which makes a Docker engine with an older API reject duplicate network
+// names. Without this option, such an engine would create a second network with the same name.
 func checkDuplicate(_ *translation, c *network.CreateRequest) (bool, error) {
 	yes := true
 	//lint:ignore SA1019 for engines that know it
@@ -66,8 +69,8 @@ func mainNetwork(c *container.CreateRequest) string {
 	return slices.Min(slices.Collect(maps.Keys(on)))
 }
 
-// moveMAC moves the MAC address of the first network to the container, because older
-// engines have no other field for it.
+// moveMAC moves the MAC address from the settings of the container's first network to the container itself,
+// because older Docker engines have no per-network MAC address.
 func moveMAC(t *translation, c *container.CreateRequest) (changed bool, err error) {
 	for name, s := range c.NetworkingConfig.EndpointsConfig {
 		if s.MacAddress == "" {
@@ -82,8 +85,8 @@ func moveMAC(t *translation, c *container.CreateRequest) (changed bool, err erro
 	return changed, nil
 }
 
-// connectOthers creates a container on its first network and then connects it to the
-// others, for engines that accept only one network on creation.
+// connectOthers creates a container on its first network and then connects it to its other networks. This is
+// needed for Docker engines that accept only one network when a container is created.
 func connectOthers(t *translation, c *container.CreateRequest) (bool, error) {
 	others := c.NetworkingConfig.EndpointsConfig
 	if len(others) < 2 {
@@ -96,8 +99,8 @@ func connectOthers(t *translation, c *container.CreateRequest) (bool, error) {
 	return true, nil
 }
 
-// createOn creates the container and connects it to its other networks. If that fails,
-// it removes the container, because the client gets an error.
+// createOn creates the container and connects it to its other networks. If a connection fails, it removes the
+// container again, because the client is told that the creation failed.
 func (t *translation) createOn(w http.ResponseWriter, others map[string]*network.EndpointSettings) error {
 	made := &answer{header: http.Header{}}
 	if err := t.engine.forward(made, t); err != nil {
@@ -117,7 +120,7 @@ func (t *translation) createOn(w http.ResponseWriter, others map[string]*network
 		if err != nil {
 			gone := t.engine.send(context.WithoutCancel(t.Context()), http.MethodDelete, prefix+"/containers/"+c.ID+"?force=1&v=1", nil)
 			if gone != nil {
-				return fmt.Errorf("connect the new container to network %s: %w; it is still there: %v", name, err, gone)
+				return fmt.Errorf("connect the new container to network %s: %w; the container could not be removed and still exists: %v", name, err, gone)
 			}
 			return fmt.Errorf("connect the new container to network %s: %w", name, err)
 		}

@@ -7,23 +7,24 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/netip"
 	"net/url"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/network/networkapi"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/feature"
+	"shoal/service/networkapi"
 )
 
-// Clients see a single list of networks: those of the cluster and those that belong
-// only to the local engine.
+// Clients see a single list of networks that contains both the cluster's networks and the networks that exist
+// only in the local Docker engine.
 
-// engineNetworks returns the engine's networks, both decoded and as the engine sent
-// them.
+// engineNetworks returns the local Docker engine's networks, both decoded and as the raw JSON that the engine sent.
 func (s *server) engineNetworks(ctx context.Context, f filters.Args) ([]engineNetwork, []json.RawMessage, error) {
 	path := "/networks"
 	if f.Len() > 0 {
@@ -57,9 +58,13 @@ func (s *server) networkList(w http.ResponseWriter, r *request) error {
 	if err := network.ValidateFilters(f); err != nil {
 		return invalid("%v", err)
 	}
-	list, err := s.clusterNetworks(r, f)
+	ofCluster, err := s.clusterNetworks(r, f)
 	if err != nil {
 		return err
+	}
+	list := []any{}
+	for _, n := range ofCluster {
+		list = append(list, n)
 	}
 	ours := map[string]bool{}
 	for _, n := range s.node.Networks() {
@@ -80,47 +85,40 @@ func (s *server) networkList(w http.ResponseWriter, r *request) error {
 	return writeJSON(w, http.StatusOK, list)
 }
 
-// clusterNetworks returns the cluster's networks; on a worker, only those that it
-// knows.
-func (s *server) clusterNetworks(r *request, f filters.Args) ([]json.RawMessage, error) {
-	list := []json.RawMessage{}
+// clusterNetworks returns the cluster's networks. On a worker, it returns only the networks that the worker
+// knows about.
+func (s *server) clusterNetworks(r *request, f filters.Args) ([]network.Summary, error) {
 	if !s.managing() {
-		known, err := networkapi.ListNetworks(s.node.Networks(), f, func(*api.Network) bool { return true })
-		for _, n := range known {
-			list = append(list, raw(n))
-		}
-		return list, err
+		return networkapi.ListNetworks(s.node.Networks(), f, func(*api.Network) bool { return true })
 	}
-	q, err := filters.ToJSON(f)
-	if err != nil {
-		return nil, invalid("invalid filter: %v", err)
-	}
-	a, err := s.ask(r, http.MethodGet, "/shoal/networks", url.Values{"filters": {q}}, nil)
-	if err != nil {
-		return nil, err
-	}
-	return list, a.read(&list)
+	return askCluster(s, r, endpoint.Networks, networkFilter(f))
+}
+
+func networkFilter(f filters.Args) feature.Query[endpoint.NetworkFilter] {
+	return feature.Query[endpoint.NetworkFilter]{Params: endpoint.NetworkFilter{Filters: f}}
 }
 
 // findNetwork finds the network that a client refers to.
 func (s *server) findNetwork(r *request, ref, scope string) (candidate, error) {
-	// Without a scope, a predefined name refers to the engine's network.
+	// If the client specifies no scope, a predefined network name refers to the local engine's network.
 	if n, ok := api.Predefined(ref); ok && (scope == scopeSwarm || ref == n.ID && scope == "") {
 		return candidate{id: n.ID, name: n.Spec.Name, cluster: true}, nil
 	}
 	known := s.node.Networks()
 	if s.managing() {
-		a, err := s.ask(r, http.MethodGet, "/shoal/networks", nil, nil)
+		list, err := askCluster(s, r, endpoint.Networks, networkFilter(filters.Args{}))
 		if err != nil {
 			return candidate{}, err
 		}
-		var list []network.Summary
-		if err := a.read(&list); err != nil {
-			return candidate{}, err
+		// The network list from the managers does not include a network's previous IPv6 subnet (FormerIPv6),
+		// so take that subnet from this node's state.
+		formerIPv6 := map[string]netip.Prefix{}
+		for _, n := range known {
+			formerIPv6[n.ID] = n.FormerIPv6
 		}
 		known = nil
 		for _, n := range list {
-			o := &api.Network{Meta: api.Meta{ID: n.ID}}
+			o := &api.Network{Meta: api.Meta{ID: n.ID}, FormerIPv6: formerIPv6[n.ID]}
 			o.Spec.Name, o.Spec.Attachable = n.Name, n.Attachable
 			o.Spec.DriverConfiguration = &swarm.Driver{Name: n.Driver}
 			known = append(known, o)
@@ -133,19 +131,13 @@ func (s *server) findNetwork(r *request, ref, scope string) (candidate, error) {
 	return pick(ref, scope, candidates(local, known))
 }
 
-// knownNetwork is findNetwork without asking the managers.
+// knownNetwork finds the network that a client refers to, like findNetwork, but without asking the managers.
 func (s *server) knownNetwork(r *request, ref string) (candidate, error) {
 	local, _, err := s.engineNetworks(r.Context(), filters.Args{})
 	if err != nil {
 		return candidate{}, err
 	}
 	return pick(ref, "", candidates(local, s.node.Networks()))
-}
-
-// networkWithStatus is a network as clients from API 1.52 on read it.
-type networkWithStatus struct {
-	network.Inspect
-	Status *networkapi.Status `json:",omitempty"`
 }
 
 func (s *server) networkInspect(w http.ResponseWriter, r *request) error {
@@ -163,16 +155,14 @@ func (s *server) networkInspect(w http.ResponseWriter, r *request) error {
 	if !c.cluster {
 		return s.engine.pass(w, r.at("/networks/"+c.id))
 	}
-	var out networkWithStatus
+	var out endpoint.NetworkWithStatus
 	if n, ok := api.Predefined(c.id); ok {
 		return writeJSON(w, http.StatusOK, networkapi.PredefinedResource(n))
 	}
 	if s.managing() {
-		a, err := s.ask(r, http.MethodGet, "/shoal/networks/"+c.id, r.URL.Query(), nil)
+		params := endpoint.NetworkParams{Verbose: r.URL.Query().Get("verbose")}
+		out, err = askCluster(s, r, endpoint.Network, feature.Query[endpoint.NetworkParams]{Ref: c.id, Params: params})
 		if err != nil {
-			return err
-		}
-		if err := a.read(&out); err != nil {
 			return err
 		}
 	} else {
@@ -183,8 +173,8 @@ func (s *server) networkInspect(w http.ResponseWriter, r *request) error {
 		}
 	}
 	if c.engineID != "" && r.reader().seesEngine() {
-		// As in Docker, this lists only the containers of this machine, and is null if
-		// there are none. (In Docker, the engine then does not have the network.)
+		// As in Docker, Containers lists only the containers on this machine, and is null if there are none.
+		// (In Docker, the engine does not have the network at all in that case.)
 		for _, id := range append(c.otherIDs, c.engineID) {
 			var here network.Inspect
 			if err := s.engine.getJSON(r.Context(), "/networks/"+id, &here); err != nil || len(here.Containers) == 0 {
@@ -202,7 +192,7 @@ func (s *server) networkInspect(w http.ResponseWriter, r *request) error {
 	return writeJSON(w, http.StatusOK, out)
 }
 
-// optionalIPv6 is the first API version whose clients tell "no IPv6" from "as usual".
+// optionalIPv6 is the first API version whose clients distinguish between "IPv6 disabled" and "use the default".
 var optionalIPv6 = version{1, 46}
 
 func (s *server) networkCreate(w http.ResponseWriter, r *request) error {
@@ -213,11 +203,11 @@ func (s *server) networkCreate(w http.ResponseWriter, r *request) error {
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	var req network.CreateRequest
 	if json.Unmarshal(body, &req) != nil {
-		return s.engine.pass(w, r) // the engine rejects what is not valid JSON
+		return s.engine.pass(w, r) // Let the Docker engine reject the invalid JSON.
 	}
 	taken := errdefs.ErrAlreadyExists.WithMessage("network with name " + req.Name + " already exists")
 	if r.version.less(optionalIPv6) && req.EnableIPv6 != nil && !*req.EnableIPv6 {
-		req.EnableIPv6 = nil // older clients always send it
+		req.EnableIPv6 = nil // Older clients always send false, so treat it as unset.
 	}
 	if !networkapi.ClusterNetwork(req) {
 		for _, n := range s.node.Networks() {
@@ -230,22 +220,22 @@ func (s *server) networkCreate(w http.ResponseWriter, r *request) error {
 	if !s.managing() {
 		return notManager(s.node.Status())
 	}
-	// An engine that does not answer must not prevent a cluster network.
+	// Ignore errors, because an unavailable Docker engine must not prevent the creation of a cluster network.
 	local, _, _ := s.engineNetworks(r.Context(), filters.Args{})
 	for _, n := range local {
 		if _, part := n.Labels[labelNetwork]; n.Name == req.Name && !part && !isPredefined(req.Name) {
 			return taken
 		}
 	}
-	a, err := s.ask(r, http.MethodPost, "/shoal/networks/create", nil, req)
+	created, err := askCluster(s, r, endpoint.CreateNetwork, feature.Body[network.CreateRequest]{Body: req})
 	if err != nil {
 		return err
 	}
-	return a.pass(w)
+	return writeJSON(w, http.StatusCreated, created)
 }
 
-// isPredefined reports whether every engine has a network of this name. Requests to
-// create one get a different error.
+// isPredefined reports whether a name is that of a network that every Docker engine has. A request to create
+// such a network gets a different error than for a duplicate name.
 func isPredefined(name string) bool {
 	_, ok := api.Predefined(name)
 	return ok || name == "none"
@@ -262,7 +252,8 @@ func (s *server) networkRemove(w http.ResponseWriter, r *request) error {
 	case !c.cluster:
 		for _, n := range s.node.Networks() {
 			if from := n.Spec.ConfigFrom; from != nil && (from.Network == c.name || from.Network == c.id) {
-				return errdefs.ErrPermissionDenied.WithMessage("network " + c.name + " is the configuration of network " + n.Spec.Name + ", which is in use here")
+				return errdefs.ErrPermissionDenied.WithMessage("network " + c.name + " is the configuration of network " + n.Spec.Name +
+					", which is in use on this node")
 			}
 		}
 		return s.engine.pass(w, r.at("/networks/"+c.id))
@@ -272,14 +263,11 @@ func (s *server) networkRemove(w http.ResponseWriter, r *request) error {
 	if n, ok := api.Predefined(c.id); ok {
 		return errdefs.ErrPermissionDenied.WithMessage(n.Spec.Name + " is a pre-defined network and cannot be removed")
 	}
-	a, err := s.ask(r, http.MethodDelete, "/shoal/networks/"+c.id, nil, nil)
-	if err != nil {
-		return err
-	}
-	return a.pass(w)
+	_, err = askCluster(s, r, endpoint.RemoveNetwork, feature.Path{Ref: c.id})
+	return done(w, err)
 }
 
-// at returns the request with another path, in the client's API version.
+// at returns a copy of the request with a different path. The copy keeps the client's API version.
 func (r *request) at(path string) *request {
 	out := *r
 	out.Request = r.Clone(r.Context())
@@ -288,50 +276,4 @@ func (r *request) at(path string) *request {
 	}
 	out.URL.Path, out.URL.RawPath = path, ""
 	return &out
-}
-
-// The leader answers the following requests.
-
-func (s *server) clusterNetworkInspect(w http.ResponseWriter, r *request) error {
-	verbose, err := r.strictFlag("verbose")
-	if err != nil {
-		return err
-	}
-	n, err := networkapi.Get(r.control, r.vars["id"], verbose)
-	if err != nil {
-		return err
-	}
-	status, err := networkapi.StatusOf(r.control, n.ID)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, networkWithStatus{n, status})
-}
-
-func (s *server) clusterNetworkCreate(w http.ResponseWriter, r *request) error {
-	var req network.CreateRequest
-	if err := readJSON(w, r.Request, &req); err != nil {
-		return err
-	}
-	id, err := networkapi.Create(r.Context(), r.control, req)
-	if err != nil {
-		return err
-	}
-	out := network.CreateResponse{ID: id, Warning: networkapi.NodeLocalWarning(req)}
-	if unused := networkapi.UnusedOptions(req); len(unused) > 0 {
-		out.Warning = "without effect on overlay networks: option " + strings.Join(unused, ", ")
-	}
-	return writeJSON(w, http.StatusCreated, out)
-}
-
-func (s *server) clusterNetworkPrune(w http.ResponseWriter, r *request) error {
-	f, err := r.filters()
-	if err != nil {
-		return err
-	}
-	removed, err := networkapi.Prune(r.Context(), r.control, f)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, network.PruneReport{NetworksDeleted: removed})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,11 +13,11 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestOwnNetworks: outside a cluster, requests for networks reach the engine unchanged.
-// Cluster networks need a cluster.
+// TestOwnNetworks checks that network requests reach the Docker engine unchanged when the node is not in a
+// cluster, and that creating a cluster network requires a cluster.
 func TestOwnNetworks(t *testing.T) {
 	const own = `{"Name":"own","Driver":"bridge"}`
 	e := newFakeEngine(t, "1.44", "1.24", func(w http.ResponseWriter, r *http.Request) {
@@ -37,9 +38,9 @@ func TestOwnNetworks(t *testing.T) {
 	}
 }
 
-// mergedEngine has the usual networks and the counterpart of the cluster's "ov". The ID
-// of "bridge" contains a capital letter, so that no random ID of the cluster can begin
-// like it.
+// mergedEngine returns a fake Docker engine with the default networks and the local network that represents
+// the cluster network "ov". The ID of "bridge" contains an uppercase letter, so that no random cluster ID can
+// have the same prefix.
 func mergedEngine(t *testing.T, part *atomic.Value) *fakeEngine {
 	return newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path[strings.Index(r.URL.Path, "/networks"):]
@@ -61,9 +62,9 @@ func mergedEngine(t *testing.T, part *atomic.Value) *fakeEngine {
 	})
 }
 
-// TestMergedNetworks: a single list contains the networks of cluster and engine.
+// TestMergedNetworks checks that a single list contains both the cluster's networks and the local engine's networks.
 func TestMergedNetworks(t *testing.T) {
-	var part atomic.Value // the cluster's ID on the engine's counterpart
+	var part atomic.Value // the cluster network ID in the label of the engine's corresponding local network
 	part.Store("")
 	h := newHarness(t, mergedEngine(t, &part).host)
 	h.found()
@@ -95,7 +96,7 @@ func TestMergedNetworks(t *testing.T) {
 	} {
 		got := names(path)
 		if path == "/networks" {
-			// Sorted by ID, which is random.
+			// The networks are sorted by their random IDs, so the order is not checked.
 			if !strings.Contains(got, "ingress/") || !strings.Contains(got, "ov/swarm") || strings.Count(got, " ") != 2 {
 				t.Errorf("%s: %s", path, got)
 			}
@@ -136,12 +137,13 @@ func TestMergedNetworks(t *testing.T) {
 		{"POST", "/networks/create", `{"Name":"ov","Driver":"bridge"}`, 409, "network with name ov already exists"},
 		{"POST", "/networks/create", `{"Name":"host","Driver":"overlay"}`, 403, "host is a pre-defined network and cannot be created"},
 		{"POST", "/networks/create", `{"Name":"i","Ingress":true,"Driver":"overlay"}`, 409, "ingress network (ingressingressingressingr) is already present"},
-		{"POST", "/networks/create", `{"Name":"o2","Driver":"overlay","Options":{"shiny":""}}`, 201, `"Warning":"without effect on overlay networks: option shiny"`},
+		{"POST", "/networks/create", `{"Name":"o2","Driver":"overlay","Options":{"shiny":""}}`, 201, `"Warning":"these options have no effect on overlay networks: shiny"`},
 		{"DELETE", "/networks/o2", "", 204, ""},
 		{"POST", "/networks/create", `{"Name":"o2","Driver":"weave","Scope":"swarm"}`, 501, "driver weave"},
 		{"POST", "/networks/prune", ``, 200, `{"NetworksDeleted":["ov","old"]`},
 		{"DELETE", "/networks/B0", "", 204, ""},
-		{"DELETE", "/networks/ov", "", 204, ""}, // removed from the cluster by now, so the counterpart counts as the engine's own network
+		// the cluster network has already been removed, so its local network now counts as a regular engine network
+		{"DELETE", "/networks/ov", "", 204, ""},
 		{"DELETE", "/networks/nosuch", "", 404, "network nosuch not found"},
 	} {
 		if status, _, body := h.call(c.method, c.path, c.body); status != c.status || !strings.Contains(body, c.says) {
@@ -150,7 +152,8 @@ func TestMergedNetworks(t *testing.T) {
 	}
 }
 
-// TestPruneSparesLabels: a "label!" filter spares the networks with that label, and counterparts stay, too.
+// TestPruneSparesLabels checks that pruning with a "label!" filter keeps the networks with that label, and
+// also keeps the local networks that represent cluster networks.
 func TestPruneSparesLabels(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -190,7 +193,7 @@ func TestPick(t *testing.T) {
 		{"aa11", "", "aa11"},
 		{"other", "", "other"}, // a complete ID takes precedence over a name
 		{"mine", "", "zz1"},
-		{"ff00", "", "zz1"}, // the engine's ID of the cluster's network
+		{"ff00", "", "zz1"}, // the engine's local ID of the cluster network
 		{"left", "", "ff11"},
 		{"same", "swarm", "zz2"},
 		{"same", "local", "aa11"},
@@ -207,7 +210,8 @@ func TestPick(t *testing.T) {
 	}
 }
 
-// TestNameOfTheEngines: a cluster network cannot have the name of an engine's network.
+// TestNameOfTheEngines checks that a cluster network cannot have the same name as a local network of the
+// Docker engine.
 func TestNameOfTheEngines(t *testing.T) {
 	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `[{"Name":"lan","Id":"l0","Driver":"bridge","Scope":"local","Labels":{}}]`)
@@ -219,7 +223,8 @@ func TestNameOfTheEngines(t *testing.T) {
 	}
 }
 
-// TestTwoCounterparts: the engine may have one of a cluster's networks from before it had IPv6, too.
+// TestTwoCounterparts covers an engine that has two local networks for one cluster network: the current local
+// network, and an older one from before the cluster network had IPv6.
 func TestTwoCounterparts(t *testing.T) {
 	label := map[string]string{labelNetwork: "c1"}
 	old, now := engineNetwork{ID: "old", Name: "back", Labels: label}, engineNetwork{ID: "now", Name: "back-c1", Labels: label, EnableIPv6: true}
@@ -227,6 +232,10 @@ func TestTwoCounterparts(t *testing.T) {
 		all := candidates(local, []*api.Network{{Meta: api.Meta{ID: "c1"}}})
 		if len(all) != 1 || all[0].engineID != "now" || !slices.Equal(all[0].otherIDs, []string{"old"}) {
 			t.Errorf("%+v", all)
+		}
+		all = candidates(local, []*api.Network{{Meta: api.Meta{ID: "c1"}, FormerIPv6: netip.MustParsePrefix("fd00::/96")}})
+		if len(all) != 1 || all[0].engineID != "old" || !slices.Equal(all[0].otherIDs, []string{"now"}) {
+			t.Errorf("after IPv6 was turned off: %+v", all)
 		}
 	}
 }

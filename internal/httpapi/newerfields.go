@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// marshalOver encodes a request that was decoded from sent and changed. Fields that its Go type does not
-// have stay: a client and an engine may both be newer than these types.
+// marshalOver encodes a request body that was decoded from sent and then modified. It preserves the fields in
+// sent that the Go type does not have, because both the client and the Docker engine may be newer than these
+// Go types.
 func marshalOver(sent []byte, changed any) ([]byte, error) {
 	text, err := json.Marshal(changed)
 	if err != nil {
@@ -24,15 +25,15 @@ func marshalOver(sent []byte, changed any) ([]byte, error) {
 	return json.Marshal(addUnknown(strict{}, after, before, reflect.TypeOf(changed)))
 }
 
-// decodeExactly keeps numbers as they are written.
+// decodeExactly decodes JSON and keeps numbers exactly as they are written.
 func decodeExactly(text []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	return d.Decode(into)
 }
 
-// addUnknown adds to a JSON value what another one has and the type t does not know. Elements of lists
-// correspond by their position.
+// addUnknown copies the fields that the Go type t does not have from one JSON value to another. List elements
+// are matched by position.
 func addUnknown(types strict, to, from any, t reflect.Type) any {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()

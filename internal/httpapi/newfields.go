@@ -11,14 +11,15 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// The types in this file are those of services and tasks from API 1.52 on. Compared with the older
-// ones, which shoal stores, they have fields for swap, which is kept in labels of the service, and
-// their DNS servers are addresses: a client cannot read a list with any other.
+// The types in this file represent services and tasks in Docker API 1.52 and later. They differ in two ways
+// from the older types that shoal stores. They have fields for swap settings, which shoal stores in service
+// labels. Their DNS servers are typed as IP addresses, so a client cannot decode a list that contains
+// anything else.
 
-// newTypes is the first version with these types.
+// newTypes is the first Docker API version that uses the service and task types in this file.
 var newTypes = version{1, 52}
 
 type newService struct {
@@ -48,7 +49,8 @@ type newResources struct {
 	MemorySwappiness *int64 `json:",omitempty"`
 }
 
-// shownService returns a service in the types of an API version. Most are the same in both.
+// shownService converts a service to the types of the client's API version. Most services need no conversion,
+// because they are the same in the old and new types.
 func shownService(v version, s swarm.Service) any {
 	if v.less(newTypes) || sameInNew(s.Spec) && (s.PreviousSpec == nil || sameInNew(*s.PreviousSpec)) {
 		return s
@@ -61,7 +63,8 @@ func shownService(v version, s swarm.Service) any {
 	return out
 }
 
-// shownTask returns a task in the types of an API version. s are the settings that it was created with.
+// shownTask converts a task to the types of the client's API version. s holds the settings that the task was
+// created with.
 func shownTask(v version, t swarm.Task, s api.Settings) any {
 	if v.less(newTypes) || readable(&t.Spec) && s.Swap == nil && s.Swappiness == nil {
 		return t
@@ -73,7 +76,8 @@ func sameInNew(s swarm.ServiceSpec) bool {
 	return s.Labels[api.SwapLabel] == "" && s.Labels[api.SwappinessLabel] == "" && readable(&s.TaskTemplate)
 }
 
-// readable reports whether all DNS servers are addresses.
+// readable reports whether all DNS servers in a task spec are valid IP addresses, which clients with API 1.52
+// or later require.
 func readable(t *swarm.TaskSpec) bool {
 	return t.ContainerSpec == nil || t.ContainerSpec.DNSConfig == nil || !slices.ContainsFunc(t.ContainerSpec.DNSConfig.Nameservers, noAddress)
 }
@@ -109,7 +113,7 @@ func noAddress(server string) bool {
 	return err != nil
 }
 
-// old returns the spec as it is stored.
+// old converts a service spec from the API 1.52 types to the older types that shoal stores.
 func (n newServiceSpec) old() swarm.ServiceSpec {
 	s := n.ServiceSpec
 	s.TaskTemplate = n.TaskTemplate.TaskSpec
@@ -122,7 +126,7 @@ func (n newServiceSpec) old() swarm.ServiceSpec {
 	if r.SwapBytes != nil {
 		labels[api.SwapLabel] = strconv.FormatInt(*r.SwapBytes, 10)
 	}
-	if r.MemorySwappiness != nil && *r.MemorySwappiness != -1 { // which resets it
+	if r.MemorySwappiness != nil && *r.MemorySwappiness != -1 { // A swappiness of -1 resets the setting to the default.
 		labels[api.SwappinessLabel] = strconv.FormatInt(*r.MemorySwappiness, 10)
 	}
 	if len(labels) > 0 {
@@ -144,12 +148,23 @@ func readServiceSpec(w http.ResponseWriter, r *request) (spec swarm.ServiceSpec,
 	return sent.old(), err
 }
 
-// docker replaces the names of this file's types in an error by those of Docker.
-var docker = strings.NewReplacer("newServiceSpec.", "ServiceSpec.", "newTaskSpec.", "TaskSpec.", "TaskTemplate.TaskSpec.", "TaskTemplate.", "newResources.", "ResourceRequirements.")
+// docker replaces the Go type names from this file with Docker's type names in error messages.
+var docker = strings.NewReplacer(
+	"newServiceSpec.",
+	"ServiceSpec.",
+	"newTaskSpec.",
+	"TaskSpec.",
+	"TaskTemplate.TaskSpec.",
+	"TaskTemplate.",
+	"newResources.",
+	"ResourceRequirements.",
+)
 
-// keepUnreadable gives a spec the DNS servers that its client could not see.
+// keepUnreadable restores the DNS servers in an updated service spec that were hidden from the client because
+// they are not valid IP addresses.
 func keepUnreadable(v version, sent *swarm.ServiceSpec, stored swarm.ServiceSpec) {
-	if v.less(newTypes) || stored.TaskTemplate.ContainerSpec == nil || stored.TaskTemplate.ContainerSpec.DNSConfig == nil || sent.TaskTemplate.ContainerSpec == nil {
+	if v.less(newTypes) || stored.TaskTemplate.ContainerSpec == nil || stored.TaskTemplate.ContainerSpec.DNSConfig == nil ||
+		sent.TaskTemplate.ContainerSpec == nil {
 		return
 	}
 	had, now := stored.TaskTemplate.ContainerSpec.DNSConfig, sent.TaskTemplate.ContainerSpec.DNSConfig

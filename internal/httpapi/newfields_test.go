@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSwap: clients from API 1.52 on set and see limits for swap in fields, all others in labels, which
-// they send back.
+// TestSwap checks that clients with API version 1.52 or later set and read swap limits in spec fields. Older
+// clients use labels instead, which they send back in updates.
 func TestSwap(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -65,8 +65,9 @@ func TestSwap(t *testing.T) {
 	asFields("after an older client's update")
 }
 
-// TestNameservers: one service with a DNS server that is no address would make lists unreadable for new
-// clients. Those of earlier releases stay, and are not shown.
+// TestNameservers checks that a DNS server that is not an IP address is rejected, because a single such
+// service would make service lists unreadable for newer clients. Invalid values stored by earlier releases
+// are kept, but are not shown.
 func TestNameservers(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()

@@ -7,11 +7,26 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
 	"shoal/service/serviceapi"
 )
+
+// wantsReasons reports whether the API client asks for a machine-readable reason next to the status of each
+// node, service or task. Other clients do not get these reasons, because the inspect commands print every
+// field of the response.
+func (r *request) wantsReasons() bool {
+	return parse.QueryFlag(r.URL.Query().Get(api.ReasonsParameter))
+}
+
+func (s *server) nodeList(w http.ResponseWriter, r *request) error {
+	if r.wantsReasons() {
+		return list(clusterapi.NodesWithReasons)(w, r)
+	}
+	return list(clusterapi.Nodes)(w, r)
+}
 
 func (s *server) nodeUpdate(w http.ResponseWriter, r *request) error {
 	var spec swarm.NodeSpec
@@ -44,6 +59,10 @@ func (s *server) serviceList(w http.ResponseWriter, r *request) error {
 			return err
 		}
 	}
+	if r.wantsReasons() {
+		services, err := serviceapi.ListWithReasons(r.control, f, status)
+		return respond(w, services, err)
+	}
 	services, err := serviceapi.List(r.control, f, status)
 	if err != nil {
 		return err
@@ -60,11 +79,14 @@ func (s *server) serviceInspect(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	svc, err := serviceapi.Get(r.control, r.vars["id"], defaults)
+	svc, err := serviceapi.GetWithReason(r.control, r.vars["id"], defaults)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, shownService(r.version, svc))
+	if r.wantsReasons() {
+		return writeJSON(w, http.StatusOK, svc)
+	}
+	return writeJSON(w, http.StatusOK, shownService(r.version, svc.Service))
 }
 
 func (s *server) serviceCreate(w http.ResponseWriter, r *request) error {
@@ -78,7 +100,7 @@ func (s *server) serviceCreate(w http.ResponseWriter, r *request) error {
 	}
 	return writeJSON(w, http.StatusCreated, struct {
 		ID       string
-		Warnings []string `json:",omitempty"` // Docker omits the field if there are none
+		Warnings []string `json:",omitempty"` // Docker omits this field if there are no warnings.
 	}{id, append(serviceapi.Warnings(r.Context(), r.control, id), serviceapi.ScaleWarnings(r.control, id, &spec)...)})
 }
 
@@ -129,6 +151,9 @@ func (s *server) serviceRemove(_ http.ResponseWriter, r *request) error {
 }
 
 func (s *server) taskList(w http.ResponseWriter, r *request) error {
+	if r.wantsReasons() {
+		return list(serviceapi.TasksWithReasons)(w, r)
+	}
 	f, err := r.filters()
 	if err != nil {
 		return err

@@ -6,17 +6,17 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Docker's clients update an object by reading it, changing it and sending it back as a
-// whole. A client loses the fields that its types do not have, without meaning to:
-// `service scale` by a client from 2020 must not remove the service's OomScoreAdj.
-// Fields that a client cannot know, according to its API version, therefore keep their
-// stored values.
+// Docker clients update an object by reading it, changing it and sending the whole object back. An older
+// client unintentionally drops the fields that its types do not have. For example, `service scale` by a
+// client from 2020 must not remove the service's OomScoreAdj. Fields that a client cannot know about,
+// according to its API version, therefore keep their stored values.
 
-// Of services, api.ServiceFields knows the versions. These fields of the cluster, and of secrets and configs,
-// are newer than oldestVersion, too.
+// These variables list the fields of the cluster spec, and of secrets and configs, that were added after
+// oldestVersion, with the API version that added them. api.ServiceFields has the same information for
+// services.
 var (
 	clusterFields = api.Fields{
 		"CAConfig": {Fields: api.Fields{
@@ -28,8 +28,8 @@ var (
 	fileFields = api.Fields{"Templating": {Since: 37}}
 )
 
-// identity names the fields that identify an element of a list. Another volume at the
-// same path is another mount. Lists of other types are not merged.
+// identity lists, for each element type, the fields that identify an element in a list. For example, a
+// different volume at the same path is a different mount. Lists of other element types are not merged.
 var identity = map[reflect.Type][]string{
 	reflect.TypeFor[mount.Mount]():                   {"Type", "Source", "Target"},
 	reflect.TypeFor[swarm.NetworkAttachmentConfig](): {"Target"},
@@ -38,10 +38,9 @@ var identity = map[reflect.Type][]string{
 	reflect.TypeFor[swarm.ExternalCA]():              {"Protocol", "URL"},
 }
 
-// keepNewer copies fields that API version v does not know from the stored spec to the
-// one that the client sent. A field that the client did set is kept: its types are
-// newer than its API version. Elements that the client removed, such as a mount, stay
-// removed.
+// keepNewer copies the fields that API version v does not have from the stored spec to the spec that the
+// client sent. If the client did set such a field, because its types are newer than its API version, the
+// client's value is kept. List elements that the client removed, such as a mount, stay removed.
 func keepNewer[T any](v version, fields api.Fields, sent *T, stored T) {
 	if !v.less(maxVersion) {
 		return
@@ -73,7 +72,7 @@ func keepFields(v version, fields api.Fields, sent, stored reflect.Value) {
 	}
 }
 
-// counterpart returns the element of a stored list that corresponds to a sent one.
+// counterpart returns the element of a stored list that corresponds to an element that the client sent.
 func counterpart(e, stored reflect.Value) (reflect.Value, bool) {
 	for i := range stored.Len() {
 		if sameElement(e, stored.Index(i)) {
@@ -86,7 +85,7 @@ func counterpart(e, stored reflect.Value) (reflect.Value, bool) {
 func sameElement(a, b reflect.Value) bool {
 	a, b = reflect.Indirect(a), reflect.Indirect(b)
 	if !a.IsValid() || !b.IsValid() {
-		return false // null in a list
+		return false // One of the list elements is null.
 	}
 	names := identity[a.Type()]
 	for _, name := range names {

@@ -11,11 +11,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestFieldsOfLaterVersions clears each newer field in a spec that has all fields. For a
-// client that cannot know the field, the stored value is kept; for others it is cleared.
+// TestFieldsOfLaterVersions clears each newer field in a fully populated spec. If the client's API version is
+// too old to know the field, the stored value must be kept. For other clients, the field must be cleared.
 func TestFieldsOfLaterVersions(t *testing.T) {
 	testLaterFields[swarm.ServiceSpec](t, api.ServiceFields, 50)
 	testLaterFields[swarm.Spec](t, clusterFields, 5)
@@ -93,7 +93,8 @@ func fill(v reflect.Value) {
 	}
 }
 
-// clearField clears the field at a path, in all elements of lists on the way.
+// clearField clears the struct field at the given path. If the path passes through a list, the field is
+// cleared in every element.
 func clearField(v reflect.Value, path []string) {
 	switch {
 	case len(path) == 0:
@@ -109,8 +110,8 @@ func clearField(v reflect.Value, path []string) {
 	}
 }
 
-// TestMountsOfOlderClients: stored options are only kept for the mount that they belong
-// to.
+// TestMountsOfOlderClients checks that when an older client updates a service, stored mount options are kept
+// only for the mount that they belong to.
 func TestMountsOfOlderClients(t *testing.T) {
 	const with = `{"Type":"volume","Source":"a","Target":"/a","VolumeOptions":{"Subpath":"s"}}`
 	for _, c := range []struct{ name, sent, want string }{
@@ -133,9 +134,8 @@ func TestMountsOfOlderClients(t *testing.T) {
 	}
 }
 
-// TestScaleByOldClient sends the request of `docker service scale web=3` by Docker
-// 20.10.24 for the service in service-1.50.json. That client has no fields for half of
-// the settings.
+// TestScaleByOldClient sends the request that Docker 20.10.24 makes for `docker service scale web=3`, for the
+// service in service-1.50.json. That client does not know the fields for half of the service's settings.
 func TestScaleByOldClient(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -165,7 +165,7 @@ func TestScaleByOldClient(t *testing.T) {
 	if s, _ := h.node.store.View().Services.Get(after.ID); s.Revision != s.PreviousRevision {
 		t.Errorf("scaling replaces tasks: revision %s, then %s", s.PreviousRevision, s.Revision)
 	}
-	// The same request by a client that knows the fields removes them.
+	// When a client that knows the newer fields sends the same request, the fields are cleared.
 	if spec := update("v1.50", sent).Spec.TaskTemplate.ContainerSpec; spec.OomScoreAdj != 0 || spec.Healthcheck.StartInterval != 0 || spec.Mounts[0].VolumeOptions.Subpath != "" {
 		t.Errorf("a client of 1.50 cleared nothing: %+v", spec)
 	}

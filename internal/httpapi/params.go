@@ -1,33 +1,38 @@
 package httpapi
 
 import (
-	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/filters"
+
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/parse"
+	"shoal/service/feature"
 )
 
-// flag parses a boolean query parameter as Docker does: everything but these values is
-// true.
+// flag parses a boolean query parameter as Docker does.
 func (r *request) flag(name string) (bool, error) {
 	q, err := r.query(name)
 	if err != nil {
 		return false, err
 	}
-	switch strings.ToLower(strings.TrimSpace(q)) {
-	case "", "0", "no", "false", "none":
-		return false, nil
-	}
-	return true, nil
+	return endpoint.IsTrue(q), nil
 }
 
-// strictFlag rejects values that are not booleans; Docker has both kinds of parameters.
+// ownFlag parses a boolean query parameter that Docker does not have.
+func (r *request) ownFlag(name string) (bool, error) {
+	q, err := r.query(name)
+	return parse.QueryFlag(q), err
+}
+
+// strictFlag parses a boolean query parameter and rejects values that are not booleans. Docker's API has both
+// strict and lenient boolean parameters.
 func (r *request) strictFlag(name string) (bool, error) {
 	q, err := r.query(name)
 	if err != nil || q == "" {
 		return false, err
 	}
-	b, err := strconv.ParseBool(q)
+	b, err := parse.BasicBool(q)
 	if err != nil {
 		return false, invalid("invalid value for %s: %s", name, q)
 	}
@@ -41,20 +46,16 @@ func (r *request) query(name string) (string, error) {
 	return r.URL.Query().Get(name), nil
 }
 
-// objectVersion returns the version that an update is based on.
+// objectVersion returns the object version that an update request is based on.
 func (r *request) objectVersion(kind string) (uint64, error) {
 	q, err := r.query("version")
 	if err != nil {
 		return 0, err
 	}
-	v, err := strconv.ParseUint(q, 10, 64)
-	if err != nil {
-		return 0, invalid("invalid %s version '%s': %v", kind, q, err)
-	}
-	return v, nil
+	return feature.ParseVersion(kind, q)
 }
 
-// filters parses both formats that clients send: {"k":{"v":true}} and {"k":["v"]}.
+// filters parses the filters query parameter in both formats that clients send: {"k":{"v":true}} and {"k":["v"]}.
 func (r *request) filters() (filters.Args, error) {
 	q, err := r.query("filters")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peerName returns the name of the user at the other end of a unix socket; "" if it is unknown.
+// peerName returns the name of the user at the other end of a unix socket, or "" if the user is unknown.
 func peerName(conn *net.UnixConn) string {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"github.com/docker/docker/api/types"
 )
 
-// exchange is what the proxy needs to know about a request to the engine.
+// exchange holds the information that the proxy needs to forward one request to the Docker engine.
 type exchange struct {
-	target *url.URL // path and query for the engine
+	target *url.URL // the path and query to send to the Docker engine
 	asked  version  // the client's API version
-	spoken version  // the version used with the engine
+	spoken version  // the API version that is used with the Docker engine
 	edit   func(ctx context.Context, answer []byte) []byte
 }
 
@@ -33,12 +33,11 @@ func rewrite(pr *httputil.ProxyRequest) {
 	target := exchangeOf(pr.In).target
 	pr.Out.URL.Scheme, pr.Out.URL.Host, pr.Out.Host = "http", engineHost, engineHost
 	pr.Out.URL.Path, pr.Out.URL.RawPath = target.Path, target.RawPath
-	pr.Out.URL.RawQuery = pr.In.URL.RawQuery // as the client sent it
+	pr.Out.URL.RawQuery = pr.In.URL.RawQuery // Pass the query exactly as the client sent it.
 }
 
-// pass forwards a request to the engine, translated to an API version that the engine
-// supports. Bodies of any size, hijacked connections (attach, exec, session) and
-// endless answers work, too.
+// pass forwards a request to the Docker engine, translated to an API version that the engine supports. It
+// supports bodies of any size, hijacked connections (attach, exec, session) and endless streaming responses.
 func (e *engine) pass(w http.ResponseWriter, r *request) error {
 	rule := r.engineRule()
 	if r.own != nil {
@@ -65,7 +64,7 @@ func (e *engine) pass(w http.ResponseWriter, r *request) error {
 	return e.forward(w, t)
 }
 
-// forward sends a translated request.
+// forward sends a request that was translated to the Docker engine's API version to that engine.
 func (e *engine) forward(w http.ResponseWriter, t *translation) error {
 	_, rest, _ := splitVersion(t.URL.EscapedPath())
 	u, err := url.Parse("/v" + t.to.String() + rest)
@@ -77,13 +76,13 @@ func (e *engine) forward(w http.ResponseWriter, t *translation) error {
 	return nil
 }
 
-// contentTyped is the API version since which the content type says whether the output
-// is multiplexed. Before, it is always that of a raw stream.
+// contentTyped is the first API version in which the Content-Type says whether container output is
+// multiplexed. In earlier versions, the Content-Type always indicates a raw stream.
 var contentTyped = version{1, 42}
 
-// learn removes the headers that shoal sets itself from the engine's answer, and
-// detects a change of the engine's version.
-func (e *engine) learn(res *http.Response) error {
+// modifyResponse post-processes a response from the Docker engine. It removes the headers that shoal sets itself, and
+// detects a change of the engine's API version.
+func (e *engine) modifyResponse(res *http.Response) error {
 	if v, ok := parseVersion(res.Header.Get("Api-Version")); ok {
 		e.mu.Lock()
 		if v != e.facts.api {
@@ -99,7 +98,7 @@ func (e *engine) learn(res *http.Response) error {
 	}
 	x := exchangeOf(res.Request)
 	if x.spoken.less(contentTyped) && !x.asked.less(contentTyped) && res.Header.Get("Content-Type") == types.MediaTypeRawStream {
-		res.Header.Del("Content-Type") // clients then check whether the container has a terminal
+		res.Header.Del("Content-Type") // Without a Content-Type, clients check whether the container has a TTY.
 	}
 	if x.edit == nil || res.StatusCode != http.StatusOK {
 		return nil
@@ -108,7 +107,7 @@ func (e *engine) learn(res *http.Response) error {
 	if err != nil {
 		return err
 	}
-	_ = res.Body.Close() // read to its end
+	_ = res.Body.Close() // The body was already read completely, so an error from Close does not matter.
 	body = x.edit(res.Request.Context(), body)
 	res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	res.Header.Set("Content-Length", strconv.Itoa(len(body)))
@@ -117,7 +116,7 @@ func (e *engine) learn(res *http.Response) error {
 
 func (e *engine) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if cause := context.Cause(r.Context()); cause != nil && !errors.Is(cause, context.Canceled) {
-		err = cause // one of our own time limits
+		err = cause // One of shoal's own timeouts canceled the request.
 	} else {
 		err = e.unreachable(err)
 	}

@@ -10,13 +10,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestRemovedCertificateIsExplained: its client gets a reason instead of a TLS error, and the audit log an entry.
+// TestRemovedCertificateIsExplained checks that a client whose certificate was removed gets an explanation
+// instead of a TLS error, and that the rejection is recorded in the audit log.
 func TestRemovedCertificateIsExplained(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
 	refusals := &journal{}
 	h.handler.(*server).journal = refusals
-	guard := &laggingGuard{} // it never knows the certificate
+	guard := &laggingGuard{} // this authenticator never recognizes the client's certificate
 	l, err := ListenTLS("127.0.0.1:0", guard, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)

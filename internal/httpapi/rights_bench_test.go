@@ -6,14 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// BenchmarkRights measures a small request of a user of the machine, who may do everything, and of
-// a token that is limited to a stack: the difference is what rules cost.
+// BenchmarkRights measures the same small request for a local user with full access and for a token that is
+// limited to one stack. The difference is the cost of evaluating the access control rules.
 func BenchmarkRights(b *testing.B) {
 	w := newWorld(b)
 	token := w.token(api.TokenRequest{Name: "ci", Role: access.Deploy, Stacks: []string{"shop"}})
@@ -34,8 +35,8 @@ func BenchmarkRights(b *testing.B) {
 	}
 }
 
-// BenchmarkRecheck measures what a followed log costs each second: the check whether its reader may
-// still see it.
+// BenchmarkRecheck measures the authorization check that runs every second for a followed log, to verify that
+// the client may still read the log.
 func BenchmarkRecheck(b *testing.B) {
 	w := newWorld(b)
 	secret := w.token(api.TokenRequest{Name: "ci", Role: access.Deploy, Stacks: []string{"shop"}})
@@ -54,7 +55,7 @@ func BenchmarkRecheck(b *testing.B) {
 	login := access.Caller{Means: access.Login, Issuer: i.URL, Name: "ann", Groups: []string{"team49"}, Expires: time.Now().Add(time.Hour)}
 	for name, caller := range map[string]access.Caller{"token": token, "login with 50 roles": login} {
 		b.Run(name, func(b *testing.B) {
-			again := &checks{node: w.node, caller: caller, list: []control.AccessCheck{may(access.Read, access.Services).permits, c.ServiceCheck("shop", access.Read)}}
+			again := &checks{node: w.node, caller: caller, list: []control.AccessCheck{permits(endpoint.May(access.Read, access.Services)), c.ServiceCheck("shop", access.Read)}}
 			for s := range c.View().Services.By(store.ByName, "shop") {
 				again.list[1] = c.ServiceCheck(s.ID, access.Read)
 			}

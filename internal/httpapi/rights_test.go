@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,17 +18,19 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/internal/daemon/features"
 	"shoal/internal/events"
-	"shoal/internal/secret"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
 )
 
-// world is a cluster with the same objects in two stacks, shop and blog: a service, a secret, a
-// config, a network and a volume, named after their stack. Each has an API of its own.
+// world is a test cluster with two stacks, shop and blog. Each stack has a service, a secret, a config, a
+// network and a volume, all named after the stack. Each world has its own API server.
 type world struct {
 	t       testing.TB
 	node    *fakeNode
@@ -89,7 +92,7 @@ func newWorld(t testing.TB) *world {
 	if status, body := w.call("", "POST", "/shoal/registries", `{"Host":"docker.io","Username":"u","Password":"p"}`); status >= 300 {
 		t.Fatalf("registry: %d %s", status, body)
 	}
-	if err := w.node.store.Update(t.Context(), settle); err != nil { // tasks for the services
+	if err := w.node.store.Update(t.Context(), settle); err != nil { // create tasks for the services
 		t.Fatal(err)
 	}
 	if err := clusterapi.SetRole(t.Context(), w.node.Control(), api.Role{Name: "own", Rules: access.BuiltIn()[0].Rules}); err != nil {
@@ -98,11 +101,12 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// on returns the API of one of the cluster's managers.
+// on returns the API handler for one of the cluster's managers.
 func (w *world) on(n *fakeNode, engine string) http.Handler {
 	w.t.Helper()
 	h, err := New(Config{
-		Node: n, Logs: w.logs, Execs: &echoExec{make(chan string, 10)}, Doctor: fakeDoctor{}, Events: w.hub,
+		Endpoints: features.Endpoints(),
+		Node:      n, Logs: w.logs, Execs: &echoExec{make(chan string, 10)}, Doctor: fakeDoctor{}, Events: w.hub,
 		Monitor: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), DockerHost: engine, Build: testBuild, Log: zap.NewNop(),
 	})
 	if err != nil {
@@ -111,7 +115,7 @@ func (w *world) on(n *fakeNode, engine string) http.Handler {
 	return h
 }
 
-// emptyEngine is an engine without anything in it, that does whatever it is asked.
+// emptyEngine starts a fake Docker engine that has no objects and reports success for every request.
 func emptyEngine(t testing.TB) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Api-Version", maxVersion.String())
@@ -131,7 +135,7 @@ func (anyRepository) Fetch(context.Context, api.GitFetch) (api.GitCommit, error)
 	return api.GitCommit{}, nil
 }
 
-// object returns the request that creates an object of a stack.
+// object returns the request body that creates an object in a stack.
 func object(kind, name, stack string) string {
 	about := fmt.Sprintf(`"Name":%q,"Labels":{%q:%q}`, name, api.StackLabel, stack)
 	switch kind {
@@ -143,7 +147,7 @@ func object(kind, name, stack string) string {
 	return `{` + about + `,"Data":"eA=="}`
 }
 
-// call sends a request as a user of the machine, with a token or without.
+// call sends a request as a local user of the machine, with an optional token.
 func (w *world) call(token, method, path, body string) (int, string) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Second)
@@ -174,8 +178,8 @@ func (w *world) token(req api.TokenRequest) string {
 	return made.Secret
 }
 
-// ask returns a request to an endpoint that concerns an object of a stack, and would succeed, or
-// fail only because nothing else is there.
+// ask builds a request to an endpoint for an object in the given stack. If the request is authorized, it
+// succeeds, or fails only because the test cluster has nothing else that the request needs.
 func ask(w *world, r *route, stack string) (path, body string) {
 	path = r.Pattern
 	kind := strings.Split(strings.TrimPrefix(path, "/shoal"), "/")[1]
@@ -239,8 +243,9 @@ func first[T api.Object](t *store.Table[T], name string) api.Object {
 	return nil
 }
 
-// TestRights checks every endpoint with every role, for an object of the stack shop and one of blog.
-// The table in testdata/rights.txt says who gets where: a new endpoint, or another rule, changes it.
+// TestRights calls every endpoint with every role, once for an object in the stack shop and once for an
+// object in the stack blog. The table in testdata/rights.txt records which role can access which endpoint.
+// Adding an endpoint or changing a rule changes the table.
 func TestRights(t *testing.T) {
 	roles := []struct {
 		name string
@@ -269,15 +274,21 @@ func TestRights(t *testing.T) {
 	if _, err := fresh.View().WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range (&server{}).table() {
-		if r.Method == "" && r.Who.how != perEngine || r.Method == "HEAD" {
-			continue // nothing is there
+	file := filepath.Join("testdata", "rights.txt")
+	want, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range inOrderOf(string(want), (&server{}).table(features.Endpoints())) {
+		if r.Method == "" && r.Who.Rule != endpoint.Engine || r.Method == "HEAD" {
+			continue // there is no endpoint to test for this route
 		}
 		fmt.Fprintf(&out, "%-46s", r.Method+" "+r.Pattern)
 		for _, token := range tokens {
 			var lets []string
 			for _, stack := range []string{"shop", "blog"} {
-				if err := fresh.Restore(strings.NewReader(snapshot.String())); err != nil { // the last request may have changed it
+				// reset the cluster state, because the previous request may have changed it
+				if err := fresh.Restore(strings.NewReader(snapshot.String())); err != nil {
 					t.Fatal(err)
 				}
 				w.node.set(NodeStatus{NodeID: "n", State: swarm.LocalNodeStateActive, ControlAvailable: true}, control.New(control.Config{Store: fresh, Repositories: anyRepository{}, Log: zap.NewNop()}))
@@ -287,7 +298,7 @@ func TestRights(t *testing.T) {
 				}
 				path, body := ask(w, &r, stack)
 				status, answer := w.call(token, method, path, body)
-				if r.Pattern == api.HookPath("{id}") { // its secret counts, and no token
+				if r.Pattern == api.HookPath("{id}") { // a webhook is authenticated by its own secret, not by a token
 					status, answer = w.call("", method, path, body)
 				}
 				switch {
@@ -308,7 +319,6 @@ func TestRights(t *testing.T) {
 		}
 		out.WriteString("\n")
 	}
-	file := filepath.Join("testdata", "rights.txt")
 	got := strings.ReplaceAll(out.String(), " \n", "\n")
 	for strings.Contains(got, " \n") {
 		got = strings.ReplaceAll(got, " \n", "\n")
@@ -317,17 +327,27 @@ func TestRights(t *testing.T) {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+		return
 	}
 	if got != string(want) {
 		t.Errorf("the rights have changed; look at each line, and write them with -update:\n%s", got)
 	}
 }
 
-// TestEngineWho checks what requests to the local engine need.
+// inOrderOf sorts routes as a recorded table of rights lists them, so that the order of the features does not change
+// the table. Routes that are not recorded yet come last.
+func inOrderOf(recorded string, table routeTable) routeTable {
+	position := func(r route) int {
+		if i := strings.Index(recorded, "\n"+r.Method+" "+r.Pattern+" "); i >= 0 {
+			return i
+		}
+		return len(recorded)
+	}
+	slices.SortStableFunc(table, func(a, b route) int { return position(a) - position(b) })
+	return table
+}
+
+// TestEngineWho checks which permission each request to the local Docker engine requires.
 func TestEngineWho(t *testing.T) {
 	for request, want := range map[string]string{
 		"GET /_ping":                   "read swarm",
@@ -340,7 +360,7 @@ func TestEngineWho(t *testing.T) {
 		"GET /volumes/x":               "read engine",
 		"GET /networks":                "read engine",
 		"GET /exec/x/json":             "read engine",
-		"GET /containers/x/archive":    "exec engine", // reads files, such as secrets
+		"GET /containers/x/archive":    "exec engine", // this endpoint can read files in the container, such as secrets
 		"HEAD /containers/x/archive":   "exec engine",
 		"GET /containers/x/export":     "exec engine",
 		"GET /containers/x/attach/ws":  "exec engine",
@@ -360,14 +380,14 @@ func TestEngineWho(t *testing.T) {
 		"GET /containers/x/json/../..": "exec engine",
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		verb, kind := engineWho(method, path)
+		verb, kind := enginePermission(method, path)
 		if got := string(verb) + " " + string(kind); got != want {
 			t.Errorf("%s: %s, want %s", request, got, want)
 		}
 	}
 }
 
-// TestTokens checks that those that do not work are told apart from what is not allowed.
+// TestTokens checks that an invalid token and a forbidden operation produce different errors.
 func TestTokens(t *testing.T) {
 	w := newWorld(t)
 	good := w.token(api.TokenRequest{Name: "ci", Role: access.Deploy, Stacks: []string{"shop"}})
@@ -383,9 +403,9 @@ func TestTokens(t *testing.T) {
 		{good, "DELETE", "/nodes/n1", "", 403, "may not remove node"},
 		{good, "POST", "/containers/create", "{}", 403, "may not create engine"},
 		{good, "GET", "/swarm", "", 200, `"JoinTokens":{"Worker":"","Manager":""}`},
-		{good[:len(good)-1], "GET", "/services", "", 401, "was it copied whole?"},
+		{good[:len(good)-1], "GET", "/services", "", 401, "check that you copied all of it"},
 		{good[:len(good)-3] + "aaa", "GET", "/services", "", 401, "no such token"},
-		{"eyJhbGciOi", "GET", "/services", "", 401, "begins with shoal_"},
+		{"eyJhbGciOi", "GET", "/services", "", 401, "must begin with shoal_"},
 	} {
 		if status, body := w.call(c.token, c.method, c.path, c.body); status != c.status || !strings.Contains(body, c.want) {
 			t.Errorf("%s %s: %d %s; want %d %s", c.method, c.path, status, body, c.status, c.want)
@@ -399,7 +419,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// begun notes when an answer begins.
+// begun is a response recorder that signals when the response starts.
 type begun struct {
 	*httptest.ResponseRecorder
 	at chan struct{}
@@ -410,7 +430,8 @@ func (b begun) WriteHeader(status int) {
 	close(b.at)
 }
 
-// TestStreamsEndWithRights: a role that allows less ends what is open.
+// TestStreamsEndWithRights checks that removing permissions from a role closes the open streams that need
+// those permissions.
 func TestStreamsEndWithRights(t *testing.T) {
 	w := newWorld(t)
 	r := httptest.NewRequestWithContext(withCaller(t.Context(), administrator()), "GET", "/events", nil)
@@ -418,7 +439,7 @@ func TestStreamsEndWithRights(t *testing.T) {
 	to, ended := begun{httptest.NewRecorder(), make(chan struct{})}, make(chan struct{})
 	go func() {
 		defer close(ended)
-		defer func() { _ = recover() }() // the connection is cut off
+		defer func() { _ = recover() }() // the handler panics to abort the connection
 		w.handler.ServeHTTP(to, r)
 	}()
 	<-to.at
@@ -433,7 +454,7 @@ func TestStreamsEndWithRights(t *testing.T) {
 	}
 }
 
-// TestLogsSayWhyTheyEnd: a log that is followed ends with an error when its reader's token is removed.
+// TestLogsSayWhyTheyEnd checks that a followed log ends with an error message when the client's token is removed.
 func TestLogsSayWhyTheyEnd(t *testing.T) {
 	w := newWorld(t)
 	r := httptest.NewRequestWithContext(withCaller(t.Context(), administrator()), "GET", "/services/shop/logs?follow=1&stdout=1&stderr=1&details=1", nil)
@@ -452,9 +473,9 @@ func TestLogsSayWhyTheyEnd(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Fatal("the log goes on")
 	}
-	// What Docker's client shows.
+	// Decode the stream as the Docker client does, to get the error that the client would show.
 	_, err := stdcopy.StdCopy(io.Discard, io.Discard, to.Body)
-	if want := "this stream ends here: token reader was removed: ask an administrator for another"; err == nil || !strings.HasSuffix(err.Error(), want) {
+	if want := "this stream was closed: token reader was removed: ask an administrator for new credentials"; err == nil || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("the log ends with %v, want %s", err, want)
 	}
 }

@@ -12,31 +12,24 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/service/control"
 	"shoal/service/serviceapi"
 )
 
 const (
-	// runNodeWait is how long a command waits for a node that takes it.
+	// runNodeWait is how long a one-off command waits for a node that can run it.
 	runNodeWait = 10 * time.Second
-	// runStatusWait is how long a node may take to report the end of a command whose output has ended.
+	// runStatusWait is how long a node may take to report a one-off command's exit status after the command's
+	// output has ended.
 	runStatusWait = 30 * time.Second
 )
 
-// runLikeKnown tells a client that the leader has runLike, and the service. Daemons without a route read a
-// request to its end before they refuse it, and a stream has none.
-func (s *server) runLikeKnown(w http.ResponseWriter, r *request) error {
-	if _, err := control.FindService(r.control.Visible(), r.vars["id"]); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
-}
-
-// runLike runs a command in a container like those of a service, and copies frames in both directions
-// until it ends or the client disconnects. Its task lasts as long as the request.
+// runLike runs a one-off command in a new container that is configured like the containers of a service. It
+// copies frames in both directions until the command exits or the client disconnects. The command's task
+// exists only as long as the request.
 func (s *server) runLike(w http.ResponseWriter, r *request) error {
 	if _, err := control.FindService(r.control.Visible(), r.vars["id"]); err != nil {
 		return err
@@ -53,7 +46,7 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), resultTime)
 		defer cancel()
 		if err := serviceapi.EndRun(ctx, r.control, t.ID); err != nil {
-			s.log.Warn("cannot remove the task of a command; the leader does when its lease ends", zap.String("task", t.ID), zap.Error(err))
+			s.log.Warn("cannot remove the task of a one-off command; the leader will remove it when its lease expires", zap.String("task", t.ID), zap.Error(err))
 		}
 	})
 	defer end()
@@ -61,10 +54,10 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	rc := http.NewResponseController(w)
-	w.Header().Set("Content-Type", mediaExec)
+	w.Header().Set("Content-Type", endpoint.MediaExec)
 	w.WriteHeader(http.StatusOK)
 	if rc.Flush() != nil {
-		return nil // the client disconnected
+		return nil // The client has disconnected.
 	}
 
 	ctx, cancel := context.WithCancel(r.Context())
@@ -73,11 +66,15 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 	helpers.Go(func() {
 		_, _ = io.Copy(said, r.Body)
 		_, _ = io.Copy(io.Discard, r.Body)
-		cancel() // the client keeps its side open for as long as it is there
+		// The client keeps the request body open while it is connected, so the end of the body means that the
+		// client is gone.
+		cancel()
 	})
 	helpers.Go(func() {
 		for range notify.Every(ctx, serviceapi.RunLease/3) {
-			_ = serviceapi.RenewRun(ctx, r.control, t.ID) // if all attempts fail, the task ends, and the result says so
+			// The error is ignored. If all lease renewals fail, the task is stopped, and the command's result
+			// reports that.
+			_ = serviceapi.RenewRun(ctx, r.control, t.ID)
 		}
 	})
 	run := &clientRun{control: r.control, execs: s.execs, taskID: t.ID, opts: opts, input: input, out: flushing{w, rc}}
@@ -89,24 +86,26 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 		result = api.ExecResult{ExitCode: api.ExitNotRun, Error: plain(err.Error())}
 	}
 	end()
-	_ = api.WriteFrameJSON(run, api.FrameResult, result) // fails if the client disconnected
+	_ = api.WriteFrameJSON(run, api.FrameResult, result) // This write fails only if the client has disconnected.
 	cancel()
 	_ = input.Close()
-	_ = rc.SetReadDeadline(time.Now().Add(resultTime)) // see taskExec
+	// Keep reading the request for a short time. If the connection were closed now, a client that is still
+	// sending input could lose the command's result.
+	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
 	helpers.Wait()
 	return nil
 }
 
-// clientRun takes the task of a client from its creation to its result.
+// clientRun manages the task of a client's one-off command from its creation to its result.
 type clientRun struct {
 	control *control.Control
 	execs   Execs
 	taskID  string
 	opts    api.RunOptions
-	input   io.ReadCloser // the client's frames
+	input   io.ReadCloser // the frames that the client sends
 
 	started sync.Once
-	mu      sync.Mutex // guards out: frames must not mix
+	mu      sync.Mutex // guards out, so that frames are not interleaved
 	out     io.Writer
 }
 
@@ -117,14 +116,16 @@ func (c *clientRun) Write(p []byte) (int, error) {
 	return c.out.Write(p)
 }
 
-func (c *clientRun) tellStarted() {
-	c.started.Do(func() { _ = api.WriteFrame(c, api.FrameStarted, nil) }) // the next frame fails, too
+func (c *clientRun) sendStartedFrame() {
+	// The error is ignored, because writing the next frame would fail too.
+	c.started.Do(func() { _ = api.WriteFrame(c, api.FrameStarted, nil) })
 }
 
-// follow connects to the container before it starts, so that the client gets all its output.
+// follow runs the one-off command and returns its result. It attaches to the container before starting it, so
+// that the client gets all of the output.
 func (c *clientRun) follow(ctx context.Context) (api.ExecResult, error) {
 	t, err := c.prepared(ctx)
-	if result, ended := serviceapi.RunResult(c.control.View(), c.taskID); ended || err != nil {
+	if result, ended := serviceapi.RunResult(c.control.View(), c.taskID, c.control.Now()); ended || err != nil {
 		return result, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -143,38 +144,51 @@ func (c *clientRun) follow(ctx context.Context) (api.ExecResult, error) {
 	}
 	copying.Go(func() {
 		_, _ = io.Copy(node, c.input)
-		_ = c.input.Close() // the node reads no more; the client's disconnection must still be seen
+		_ = c.input.Close() // The node has stopped reading. Close the input so that a client disconnect is still detected.
 	})
+	nodeName := control.NodeName(c.control.View(), t.NodeID)
 	output := make(chan error, 1)
 	waiting, stopWaiting := context.WithCancelCause(ctx)
 	defer stopWaiting(nil)
 	copying.Go(func() {
 		err := c.copyOutput(node)
 		output <- err
-		if err != nil {
-			stopWaiting(fmt.Errorf("the connection to node %s was lost, and the command is stopped: %w", control.NodeName(c.control.View(), t.NodeID), err))
-		} else if notify.Sleep(waiting, runStatusWait) {
-			stopWaiting(errors.New("the command's output has ended, and its node does not report how it did"))
+		switch {
+		case err != nil && c.opts.Stdin:
+			stopWaiting(fmt.Errorf("the connection to node %s was lost, and the command is stopped: %w", nodeName, err))
+		case err != nil: // Keep the command running, because a short network outage must not abort a database migration halfway.
+			note := "shoal: the connection to node " + nodeName + " was lost; the command keeps running, but its output is no longer shown\n"
+			_ = api.WriteFrame(c, api.FrameStderr, []byte(note)) // The error is ignored, because a client disconnect cancels ctx.
+		case notify.Sleep(waiting, runStatusWait):
+			stopWaiting(errors.New("the command's output has ended, but its node has not reported the exit status"))
 		}
 	})
-	result, err := c.await(waiting, nil, func(t *api.Task) bool {
+	look := time.NewTicker(time.Second) // Poll regularly to detect a node that stays down.
+	defer look.Stop()
+	result, err := c.await(waiting, look.C, func(t *api.Task) bool {
 		if t.Status.State == swarm.TaskStateRunning {
-			c.tellStarted()
+			c.sendStartedFrame()
 		}
 		return false
 	})
 	if err != nil || result.Error != "" {
 		return result, err
 	}
-	select { // the status may be faster than the output
+	select { // Wait for the rest of the output, because the exit status may arrive before it.
 	case err = <-output:
+		// Report an error, so that a user who redirects the output to a file does not mistake the output for
+		// complete.
+		if err != nil {
+			err = fmt.Errorf("the command exited with code %d, but its output is incomplete: the connection to node %s was lost", result.ExitCode, nodeName)
+		}
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
 	return result, err
 }
 
-// prepared waits until the task has its container or has ended, and tells the client what takes long.
+// prepared waits until the task's container has been created or the task has ended. It tells the client about
+// the reasons for any delay.
 func (c *clientRun) prepared(ctx context.Context) (last *api.Task, err error) {
 	began, told := time.Now(), ""
 	look := time.NewTicker(time.Second)
@@ -182,18 +196,19 @@ func (c *clientRun) prepared(ctx context.Context) (last *api.Task, err error) {
 	result, err := c.await(ctx, look.C, func(t *api.Task) bool {
 		if note := t.Status.Err; note != "" && note != told && t.NodeID != "" {
 			told = note
-			_ = api.WriteFrame(c, api.FrameStderr, []byte(note+"\n")) // a client that is gone ends ctx
+			_ = api.WriteFrame(c, api.FrameStderr, []byte(note+"\n")) // The error is ignored, because a client disconnect cancels ctx.
 		}
 		last = t
 		return t.Status.State == swarm.TaskStateReady || t.NodeID == "" && time.Since(began) > runNodeWait
 	})
 	if err == nil && result.Error == "" && last != nil && last.NodeID == "" {
-		err = fmt.Errorf("no node takes the command: %s", last.Status.Err)
+		err = fmt.Errorf("no node can run the command: %s", last.Status.Err)
 	}
 	return last, err
 }
 
-// await returns when the task has ended, or done says so. That is asked after each change, and each tick.
+// await waits until the task has ended or the done function returns true. It calls done after each change in
+// the store and on each tick.
 func (c *clientRun) await(ctx context.Context, tick <-chan time.Time, done func(*api.Task) bool) (api.ExecResult, error) {
 	feed := c.control.Watch(api.KindTask, api.KindNode)
 	defer feed.Close()
@@ -205,7 +220,7 @@ func (c *clientRun) await(ctx context.Context, tick <-chan time.Time, done func(
 			return api.ExecResult{}, context.Cause(ctx)
 		}
 		v, _, _ := feed.TakeView()
-		if result, ended := serviceapi.RunResult(v, c.taskID); ended {
+		if result, ended := serviceapi.RunResult(v, c.taskID, c.control.Now()); ended {
 			return result, nil
 		}
 		if t, _ := v.Tasks.Get(c.taskID); done(t) {
@@ -214,14 +229,14 @@ func (c *clientRun) await(ctx context.Context, tick <-chan time.Time, done func(
 	}
 }
 
-// copyOutput copies the node's frames until it says that the output is complete.
+// copyOutput copies frames from the node to the client until the node signals that the output is complete.
 func (c *clientRun) copyOutput(node io.Reader) error {
 	for {
 		kind, payload, err := api.ReadFrame(node)
 		if err != nil || kind == api.FrameResult {
 			return err
 		}
-		c.tellStarted()
+		c.sendStartedFrame()
 		if err := api.WriteFrame(c, kind, payload); err != nil {
 			return err
 		}

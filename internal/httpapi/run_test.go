@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestStreamEndsWithTheLeader: a client that sends nothing learns that the leader is lost.
+// TestStreamEndsWithTheLeader checks that a streaming client that sends no data still notices when the
+// connection to the leader is lost.
 func TestStreamEndsWithTheLeader(t *testing.T) {
 	leader := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()

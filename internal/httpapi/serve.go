@@ -9,26 +9,27 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/connlimit"
+	"shoal/cluster/lib/connlimit"
 )
 
 const (
 	// headerTime limits how long a client may take to send the request's header.
 	headerTime = 10 * time.Second
-	// maxNetworkHeader limits the header of a request over the network, which is read before the client's token is
-	// known. The largest are those of builds, with the credentials of all registries.
+	// maxNetworkHeader limits the header size of a request over the network, because the header is read
+	// before the client is authenticated. Build requests have the largest headers, because they include the
+	// credentials for all registries.
 	maxNetworkHeader = 256 << 10
-	// stopTime is how long open requests may continue when the daemon stops. Those that
-	// never end by themselves (logs, attach, events) are then interrupted.
+	// stopTime is how long open requests may continue when the daemon stops. After that, requests that never
+	// finish on their own (logs, attach, events) are interrupted.
 	stopTime = time.Second
 )
 
-// Serve answers requests on l until ctx ends, and closes l.
+// Serve handles HTTP requests on l until ctx is canceled, and then closes l.
 func Serve(ctx context.Context, l net.Listener, h http.Handler, log *zap.Logger) error {
 	return runServer(ctx, l, &http.Server{Handler: h}, log)
 }
 
-// The limits of a port whose clients never authenticate.
+// These limits apply to a port whose clients never authenticate.
 const (
 	maxPublicConns        = 128
 	maxPublicConnsPerAddr = 64
@@ -37,7 +38,8 @@ const (
 	publicIdleTime        = 5 * time.Minute
 )
 
-// ServePublic is like Serve, for a handler of short requests that needs no authentication, such as that of the metrics.
+// ServePublic is like Serve, but for a handler that serves short requests without authentication, such as the
+// metrics handler.
 func ServePublic(ctx context.Context, l net.Listener, h http.Handler, log *zap.Logger) error {
 	srv := &http.Server{
 		Handler:        h,
@@ -49,9 +51,9 @@ func ServePublic(ctx context.Context, l net.Listener, h http.Handler, log *zap.L
 	return runServer(ctx, connlimit.Listener(l, connlimit.NewFair(maxPublicConns, maxPublicConnsPerAddr)), srv, log)
 }
 
-// runServer adds the settings that all servers share, and serves until ctx ends.
+// runServer applies the settings that all HTTP servers share, and serves until ctx is canceled.
 func runServer(ctx context.Context, l net.Listener, srv *http.Server, log *zap.Logger) error {
-	// Requests may continue for stopTime after ctx ends.
+	// Requests may continue for stopTime after ctx is canceled.
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	srv.ReadHeaderTimeout = headerTime
@@ -69,7 +71,7 @@ func runServer(ctx context.Context, l net.Listener, srv *http.Server, log *zap.L
 	defer done()
 	if err := srv.Shutdown(grace); err != nil {
 		cancel()
-		_ = srv.Close() // remaining requests have used up their time
+		_ = srv.Close() // The remaining requests have exceeded the grace period, so close their connections.
 	}
 	<-stopped
 	return nil

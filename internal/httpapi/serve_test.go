@@ -11,8 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestServeEndsWithAStreamOpen: an endless stream must not prevent the daemon from
-// stopping.
+// TestServeEndsWithAStreamOpen checks that an endless stream does not prevent the daemon from stopping.
 func TestServeEndsWithAStreamOpen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "api.sock")
 	l, err := net.Listen("unix", path)

@@ -2,93 +2,20 @@ package httpapi
 
 import (
 	"net/http"
+	"time"
 
-	"github.com/docker/docker/api/types/swarm"
+	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/lb/routeapi"
-	"shoal/service/serviceapi"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/clusterapi"
+	"shoal/service/feature"
 )
 
-// Endpoints for features that Docker's API does not have. Docker's clients send nothing
-// under /shoal/.
+// This file has the endpoints for features that Docker's API does not have. They are under /shoal/, which
+// Docker clients never use.
 
-func (s *server) explain(w http.ResponseWriter, r *request) error {
-	from, err := r.query("from")
-	if err != nil {
-		return err
-	}
-	var e api.Explanation
-	if from != "" {
-		e, err = serviceapi.ExplainConnection(r.control, from, r.vars["ref"])
-	} else {
-		e, err = serviceapi.Explain(r.control, r.vars["ref"])
-	}
-	return respond(w, e, err)
-}
-
-// httpRoot returns the root of the certificates that the cluster issues for HTTP routes.
-func (s *server) httpRoot(w http.ResponseWriter, r *request) error {
-	root, err := routeapi.HTTPRoot(r.Context(), r.control)
-	return respond(w, struct{ PEM string }{root}, err)
-}
-
-// usage returns what the cluster's nodes and tasks use.
-func (s *server) usage(w http.ResponseWriter, r *request) error {
-	service, err := r.query("service")
-	if err != nil {
-		return err
-	}
-	u, err := serviceapi.Usage(r.Context(), r.control, service)
-	return respond(w, u, err)
-}
-
-func (s *server) overview(w http.ResponseWriter, r *request) error {
-	service, err := r.query("service")
-	if err != nil {
-		return err
-	}
-	o, err := serviceapi.Overview(r.control, service)
-	return respond(w, o, err)
-}
-
-// usageHistory returns what services used over the last hour.
-func (s *server) usageHistory(w http.ResponseWriter, r *request) error {
-	service, err := r.query("service")
-	if err != nil {
-		return err
-	}
-	h, err := serviceapi.UsageHistory(r.Context(), r.control, service)
-	return respond(w, h, err)
-}
-
-// disk returns what the cluster has on its nodes' disks.
-func (s *server) disk(w http.ResponseWriter, r *request) error {
-	if _, err := r.query("node"); err != nil {
-		return err
-	}
-	d, err := serviceapi.Disk(r.Context(), r.control, r.URL.Query()["node"])
-	return respond(w, d, err)
-}
-
-// paths returns how the nodes of a WireGuard network reach each other.
-func (s *server) paths(w http.ResponseWriter, r *request) (err error) {
-	var req clusterapi.PathsRequest
-	if req.Filters, err = r.filters(); err != nil {
-		return err
-	}
-	if req.Leader, err = r.flag("leader"); err != nil {
-		return err
-	}
-	if req.Measure, err = r.flag("measure"); err != nil {
-		return err
-	}
-	p, err := clusterapi.Paths(r.Context(), r.control, req)
-	return respond(w, p, err)
-}
-
-// serveMonitor answers Prometheus as on the port for metrics.
+// serveMonitor serves Prometheus requests on the API port in the same way as on the dedicated metrics port.
 func (s *server) serveMonitor(w http.ResponseWriter, r *request) error {
 	q := r.Clone(r.Context())
 	_, q.URL.Path, _ = splitVersion(r.URL.Path)
@@ -96,8 +23,7 @@ func (s *server) serveMonitor(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// serveConsole answers browsers. What a page shows is asked from the API by itself, with the viewer's
-// rights.
+// serveConsole serves the web UI. Each page fetches its data from the API separately, with the viewer's permissions.
 func (s *server) serveConsole(w http.ResponseWriter, r *request) error {
 	if s.console == nil {
 		return pageNotFound(w, r)
@@ -110,69 +36,22 @@ func (s *server) serveConsole(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-func (s *server) rebalance(w http.ResponseWriter, r *request) error {
-	dryRun, err := r.flag("dryRun")
+// diagnose runs the doctor checks on this node. This endpoint is not part of Docker's API.
+func (s *server) diagnose(r *request, _ feature.Path) ([]endpoint.Finding, error) {
+	return s.doctor.Diagnose(r.Context()), nil
+}
+
+// clientCert issues a certificate that lets a client use the API over the network.
+func (s *server) clientCert(r *request, in feature.Body[api.ClientCertRequest]) (api.ClientCert, error) {
+	req := in.Body
+	cert, err := clusterapi.SignClient(r.Context(), r.control, []byte(req.Request), api.TokenRequest{
+		Name: req.Name, Role: req.Role, Stacks: req.Stacks, Allow: req.Allow, Expiry: req.Expiry,
+	})
 	if err != nil {
-		return err
+		return api.ClientCert{}, err
 	}
-	moves, err := serviceapi.Rebalance(r.Context(), r.control, r.Form["service"], dryRun)
-	return respond(w, moves, err)
-}
-
-func (s *server) rotateKeys(w http.ResponseWriter, r *request) error {
-	return done(w, clusterapi.RotateKeys(r.Context(), r.control))
-}
-
-// servicePromote gives a service what its new version has changed.
-func (s *server) servicePromote(w http.ResponseWriter, r *request) error {
-	canary, err := r.query("canary")
-	if err != nil {
-		return err
-	}
-	if err := serviceapi.Promote(r.Context(), r.control, r.vars["id"], canary); err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: serviceapi.Warnings(r.Context(), r.control, r.vars["id"])})
-}
-
-// serviceRollback returns a service to any stored revision. For the previous one,
-// Docker's API has a parameter.
-func (s *server) serviceRollback(w http.ResponseWriter, r *request) error {
-	u := serviceapi.UpdateRequest{Rollback: true}
-	var err error
-	if u.Version, err = r.objectVersion("service"); err != nil {
-		return err
-	}
-	if u.To, err = r.query("to"); err != nil {
-		return err
-	}
-	if u.To == "" {
-		return invalid("which revision to go back to is missing: to=NUMBER or to=NAME")
-	}
-	if err := serviceapi.Update(r.Context(), r.control, r.vars["id"], u); err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: serviceapi.Warnings(r.Context(), r.control, r.vars["id"])})
-}
-
-func (s *server) registryLogin(w http.ResponseWriter, r *request) error {
-	var l clusterapi.Login
-	if err := readJSON(w, r.Request, &l); err != nil {
-		return err
-	}
-	return clusterapi.SetRegistry(r.Context(), r.control, l)
-}
-
-func (s *server) quotaSet(w http.ResponseWriter, r *request) error {
-	var change api.QuotaChange
-	if err := readJSON(w, r.Request, &change); err != nil {
-		return err
-	}
-	warnings, err := serviceapi.SetQuota(r.Context(), r.control, change)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, struct {
-		Warnings []string `json:",omitempty"`
-	}{warnings})
+	s.log.Info("client certificate issued for the API",
+		zap.String("client", cert.Name), zap.Time("until", cert.Expires.Truncate(time.Second)))
+	s.note(r.Context(), "issue", "client certificate", cert.Name)
+	return api.ClientCert{Cert: string(cert.Cert), CA: string(cert.Roots), Expires: cert.Expires, Name: cert.Name}, nil
 }

@@ -7,11 +7,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestRequestDuringStart: a starting manager answers once it is ready.
+// TestRequestDuringStart checks that a manager that is still starting responds to a request once the manager
+// is ready.
 func TestRequestDuringStart(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -27,7 +28,7 @@ func TestRequestDuringStart(t *testing.T) {
 	select {
 	case status := <-answered:
 		t.Fatalf("answered %d before the start was over", status)
-	case <-time.After(5 * leaderLook): // long enough to show that it does not answer
+	case <-time.After(5 * leaderPollInterval): // wait long enough to show that the manager does not respond yet
 	}
 	h.node.set(ready, control)
 	if status := <-answered; status != 200 {
@@ -35,7 +36,8 @@ func TestRequestDuringStart(t *testing.T) {
 	}
 }
 
-// TestLeaveDuringDemotion: a manager that is being demoted leaves once it is a worker.
+// TestLeaveDuringDemotion checks that a manager that is asked to leave while it is being demoted leaves the
+// swarm once it has become a worker.
 func TestLeaveDuringDemotion(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -58,7 +60,7 @@ func TestLeaveDuringDemotion(t *testing.T) {
 	select {
 	case body := <-answered:
 		t.Fatalf("answered before the demotion was over: %s", body)
-	case <-time.After(5 * leaderLook):
+	case <-time.After(5 * leaderPollInterval):
 	}
 	worker := h.node.Status()
 	worker.ControlAvailable = false

@@ -11,27 +11,30 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/access"
-	"shoal/internal/control"
+	"shoal/cluster/access"
+	"shoal/service/control"
 )
 
-// An answer may take as long as its client likes: a followed log, a command in a task, a connection
-// to a container. It must not outlive the right to it. Handlers therefore get a writer that can
-// neither flush nor give its connection away. One that can is what stream returns, for the check
-// that lets the caller see what is sent. The check is repeated until the answer has ended.
+// A response can last as long as its client wants, for example a followed log, a command in a task, or a
+// connection to a container. It must not continue after the caller has lost permission to see it. Handlers
+// therefore get a ResponseWriter that cannot flush or hijack the connection. To get a writer that can, a
+// handler calls stream with an access check for the data that it sends. That check is repeated until the
+// response has finished.
 
-// reasonTime is how long a handler may take to send why the answer ends.
+// reasonTime is how long a handler may keep writing after the caller has lost access, to tell the client why
+// the response is ending.
 const reasonTime = 5 * time.Second
 
-// routeOnly is the check of answers about what belongs to no stack: a caller who may use the
-// endpoint may see all of it.
+// routeOnly is an access check that always passes. It is for streamed responses whose data belongs to no
+// stack, because a caller who may use the API endpoint may see all of that data.
 func routeOnly(*control.Control) error { return nil }
 
-// stream returns the writer for an answer that is sent bit by bit, or an error if the caller may not
-// see what it shows. The request's context ends when the check fails later.
+// stream returns the writer for a streamed response, or an error if the access check fails. If the check
+// fails later, the request's context is canceled.
 func (r *request) stream(w http.ResponseWriter, check control.AccessCheck) (http.ResponseWriter, error) {
 	if r.own != nil {
-		if !r.own.Grant().LogOnly { // what the handler looked up has been logged
+		// In log-only mode, skip the check, because the handler's own lookup has already logged any denial.
+		if !r.own.Grant().LogOnly {
 			if err := check(r.own); err != nil {
 				return nil, err
 			}
@@ -41,8 +44,8 @@ func (r *request) stream(w http.ResponseWriter, check control.AccessCheck) (http
 	return streaming(w), nil
 }
 
-// forwarded returns the writer for an answer of the leader, which checks what it shows. done must be
-// called at its end.
+// forwarded returns the writer for a response that is relayed from the leader, which performs its own access
+// checks. The caller must call done when the response has finished.
 func (r *request) forwarded(w http.ResponseWriter) (out http.ResponseWriter, done func()) {
 	w = streaming(w)
 	if r.checks == nil {
@@ -52,13 +55,13 @@ func (r *request) forwarded(w http.ResponseWriter) (out http.ResponseWriter, don
 	return w, func() { r.checks.forwarded.Store(false) }
 }
 
-// accessLost is why a stream ended that its caller may not read any more.
+// accessLost is the error that ends a streamed response after its caller has lost permission to read it.
 type accessLost struct{ why error }
 
-func (e *accessLost) Error() string { return "this stream ends here: " + plain(e.why.Error()) }
+func (e *accessLost) Error() string { return "this stream was closed: " + plain(e.why.Error()) }
 func (e *accessLost) Unwrap() error { return e.why }
 
-// lost returns why the caller may not read the answer any more; nil if they may.
+// lost returns the reason why the caller may no longer read the response, or nil if the caller still has access.
 func (r *request) lost() error {
 	if lost := (*accessLost)(nil); errors.As(context.Cause(r.Context()), &lost) {
 		return lost
@@ -72,15 +75,16 @@ func (r *request) lost() error {
 	return nil
 }
 
-// checks are what must hold while the answer to a caller goes on whose rights can be taken away.
+// checks holds the access checks that must keep passing while a response is sent to a caller whose
+// permissions can be revoked.
 type checks struct {
 	node   Node
 	caller access.Caller
 
 	mu   sync.Mutex
 	list []control.AccessCheck
-	// forwarded is set while the leader answers: it makes its own checks, and tells the client why
-	// the answer ends.
+	// forwarded is set while the response is relayed from the leader. The leader performs its own access
+	// checks, and tells the client why the response ends.
 	forwarded atomic.Bool
 }
 
@@ -92,7 +96,7 @@ func (c *checks) add(check control.AccessCheck) {
 
 var errCannotCheck = errdefs.ErrUnavailable.WithMessage("this node is not a manager any more and cannot check tokens: use the address of a manager")
 
-// run makes all checks with the caller's present rights.
+// run performs all access checks with the caller's current permissions.
 func (c *checks) run() error {
 	state := c.node.Replica()
 	if state == nil {
@@ -112,7 +116,7 @@ func (c *checks) run() error {
 	return nil
 }
 
-// failuresToEnd returns after how many failed checks in a row the answer ends.
+// failuresToEnd returns how many consecutive failed access checks end the response.
 func (c *checks) failuresToEnd() int {
 	if c.forwarded.Load() {
 		return 2
@@ -120,11 +124,11 @@ func (c *checks) failuresToEnd() int {
 	return 1
 }
 
-// whileAllowed ends the request's context within a second after the caller has lost the right to the
-// answer. The cause is an accessLost.
+// whileAllowed cancels the request's context within a second after the caller loses permission to read the
+// response. The cancellation cause is an accessLost error.
 func (s *server) whileAllowed(r *request, route *route) context.CancelFunc {
 	c := callerOf(r.Context())
-	r.checks = &checks{node: s.node, caller: c.Caller, list: []control.AccessCheck{route.Who.permits}}
+	r.checks = &checks{node: s.node, caller: c.Caller, list: []control.AccessCheck{permits(route.Who)}}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r.Request = r.WithContext(ctx)
 	checks, path := r.checks, r.URL.Path
@@ -143,7 +147,7 @@ func (s *server) whileAllowed(r *request, route *route) context.CancelFunc {
 				continue
 			}
 			if failed++; failed >= checks.failuresToEnd() {
-				s.log.Info("answer ended: its caller may not read it any more", zap.Stringer("caller", c), zap.String("path", path), zap.Error(err))
+				s.log.Info("response aborted: the caller no longer has permission to read it", zap.Stringer("caller", c), zap.String("path", path), zap.Error(err))
 				cancel(&accessLost{err})
 				return
 			}
@@ -152,20 +156,20 @@ func (s *server) whileAllowed(r *request, route *route) context.CancelFunc {
 	return func() { cancel(nil) }
 }
 
-// heldWriter is the writer that handlers get. It has no Unwrap: http.ResponseController can do
-// nothing with it.
-type heldWriter struct {
+// restrictedWriter is the http.ResponseWriter that handlers get. It deliberately has no Unwrap method, so
+// http.ResponseController cannot flush or hijack it.
+type restrictedWriter struct {
 	w     http.ResponseWriter
-	ctx   context.Context // of the request; nil if the caller's rights cannot be taken away
+	ctx   context.Context // the request's context; nil if the caller's permissions cannot be revoked
 	begun bool
 }
 
-func (h *heldWriter) Header() http.Header    { return h.w.Header() }
-func (h *heldWriter) WriteHeader(status int) { h.w.WriteHeader(status) }
+func (h *restrictedWriter) Header() http.Header    { return h.w.Header() }
+func (h *restrictedWriter) WriteHeader(status int) { h.w.WriteHeader(status) }
 
-// Write ends long answers, such as a backup, whose caller has lost the right to them. The beginning
-// is always sent: a caller that rotates its own token needs the new secret.
-func (h *heldWriter) Write(p []byte) (int, error) {
+// Write aborts a long response, such as a backup, if the caller has lost permission to read it. The first
+// write always goes through, because a caller that rotates its own token needs to receive the new secret.
+func (h *restrictedWriter) Write(p []byte) (int, error) {
 	if h.begun && h.ctx != nil && h.ctx.Err() != nil {
 		return 0, context.Cause(h.ctx)
 	}
@@ -173,12 +177,12 @@ func (h *heldWriter) Write(p []byte) (int, error) {
 	return h.w.Write(p)
 }
 
-// streaming returns the writer for a stream in place of the one that a handler got. After the right
-// to the answer was lost, it works for reasonTime.
+// streaming converts the writer that a handler received into a writer for a streamed response. After the
+// caller has lost access, the writer keeps working for reasonTime.
 func streaming(w http.ResponseWriter) http.ResponseWriter {
-	switch h, held := w.(*heldWriter); {
+	switch h, held := w.(*restrictedWriter); {
 	case !held:
-		return w // the answer is only a part of another one, which is sent later
+		return w // This response is only collected as part of another response, which is sent later.
 	case h.ctx == nil:
 		return h.w
 	default:
@@ -189,7 +193,7 @@ func streaming(w http.ResponseWriter) http.ResponseWriter {
 type streamWriter struct {
 	http.ResponseWriter
 	ctx   context.Context
-	until time.Time // set by the first write after the end of ctx
+	until time.Time // the deadline for further writes; set by the first write after ctx is canceled
 }
 
 // Unwrap gives http.ResponseController access to Flush and Hijack.

@@ -17,14 +17,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
 	"shoal/internal/test/idp"
+	"shoal/service/clusterapi"
 )
 
-// serve returns the address of an API for users of its machine.
+// serve starts an API server that treats every client as a local user of the machine, and returns the server's URL.
 func serve(t *testing.T, h http.Handler) string {
 	s := httptest.NewUnstartedServer(h)
 	s.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return withCaller(ctx, administrator()) }
@@ -33,7 +33,7 @@ func serve(t *testing.T, h http.Handler) string {
 	return s.URL
 }
 
-// follower returns the address of a manager that does not lead.
+// follower starts a manager that is not the leader, and returns the URL of its API.
 func (w *world) follower(t *testing.T) string {
 	port := httptest.NewServer(Forwarded(w.handler))
 	t.Cleanup(port.Close)
@@ -43,7 +43,7 @@ func (w *world) follower(t *testing.T) string {
 	return serve(t, w.on(n, noEngine))
 }
 
-// endless makes logs that do not end by themselves.
+// endless makes the fake log streams stay open until they are canceled.
 func endless(l *fakeLogs) {
 	l.open = func(ctx context.Context, _ string, _ api.LogOptions) (io.ReadCloser, error) {
 		r, w := io.Pipe()
@@ -58,11 +58,11 @@ func endless(l *fakeLogs) {
 	}
 }
 
-// opened is an answer that goes on.
+// opened is a streaming response that was opened by a test.
 type opened struct {
 	name  string
 	ended chan struct{}
-	text  string // all of it, once it has ended
+	text  string // the complete response body, available once the stream has ended
 }
 
 func (w *world) open(t *testing.T, name, token, method, address string, body io.Reader) *opened {
@@ -72,7 +72,7 @@ func (w *world) open(t *testing.T, name, token, method, address string, body io.
 		t.Fatal(err)
 	}
 	r.Header.Set("Authorization", "Bearer "+token)
-	res, err := http.DefaultClient.Do(r) // returns after the header
+	res, err := http.DefaultClient.Do(r) // returns as soon as the response header has arrived
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
@@ -84,7 +84,7 @@ func (w *world) open(t *testing.T, name, token, method, address string, body io.
 	go func() {
 		defer close(o.ended)
 		defer res.Body.Close()
-		if body != nil { // a command, which ends with its result
+		if body != nil { // an exec stream, whose last frame is the result of the command
 			_, text, _ := api.ReadFrame(res.Body)
 			o.text = string(text)
 			return
@@ -95,7 +95,7 @@ func (w *world) open(t *testing.T, name, token, method, address string, body io.
 	return o
 }
 
-// openAll opens every kind of stream about the service shop.
+// openAll opens every kind of stream for the service named shop.
 func (w *world) openAll(t *testing.T, manager, address, token string) (all []*opened) {
 	t.Helper()
 	var task string
@@ -118,13 +118,13 @@ func (w *world) openAll(t *testing.T, manager, address, token string) (all []*op
 	return append(all, w.open(t, manager+" exec", token, "POST", address+"/shoal/tasks/shop.1/exec", body))
 }
 
-// relabel changes the labels of the service shop.
+// relabel sets a label on the service named shop.
 func (w *world) relabel(t *testing.T, label, value string) {
 	t.Helper()
 	if err := w.node.store.Update(t.Context(), func(tx *store.Tx) error {
 		s, _ := tx.Services.One(store.ByName, "shop")
 		s = api.Clone(s)
-		s.Spec.Labels = maps.Clone(s.Spec.Labels) // readers share the old ones
+		s.Spec.Labels = maps.Clone(s.Spec.Labels) // copy the labels, because concurrent readers still use the old map
 		s.Spec.Labels[label] = value
 		return tx.Put(s)
 	}); err != nil {
@@ -132,13 +132,14 @@ func (w *world) relabel(t *testing.T, label, value string) {
 	}
 }
 
-// own is the role of the same name, for some stacks.
+// own returns the role named "own", which may read and exec into the services of the given stacks.
 func own(stacks ...string) api.Role {
 	return api.Role{Name: "own", Rules: []api.Rule{{Verbs: []string{"read", "exec"}, Kinds: []string{"service"}, Stacks: stacks}}}
 }
 
-// TestStreamsEndWithTheRightToTheirObject: whatever takes the service away from its readers ends all
-// streams about it, on every manager, and tells the clients why. Others go on.
+// TestStreamsEndWithTheRightToTheirObject checks that any change that revokes a client's access to a service
+// closes all of the client's streams for that service, on every manager, and tells the client why. The
+// streams of other clients stay open.
 func TestStreamsEndWithTheRightToTheirObject(t *testing.T) {
 	provider := idp.Start(t)
 	issuer := func(role string) access.Issuer {
@@ -163,7 +164,7 @@ func TestStreamsEndWithTheRightToTheirObject(t *testing.T) {
 		},
 		"the service moves": {
 			change: func(w *world) error { w.relabel(t, api.StackLabel, "blog"); return nil },
-			want:   "token reader (role own) may not read service shop any more: its stack has changed",
+			want:   "token reader (role own) may not read service shop any more: it has moved to another stack",
 		},
 		"the secret is replaced": {
 			change: func(w *world) error {
@@ -215,8 +216,9 @@ func TestStreamsEndWithTheRightToTheirObject(t *testing.T) {
 					t.Errorf("%s goes on", o.name)
 					continue
 				}
-				if !strings.Contains(o.text, "this stream ends here: ") || !strings.Contains(o.text, c.want) {
-					if !strings.Contains(o.name, "/output") { // it is for other managers: the connection is cut off
+				if !strings.Contains(o.text, "this stream was closed: ") || !strings.Contains(o.text, c.want) {
+					// this endpoint is meant for other managers, so its connection is aborted without a message
+					if !strings.Contains(o.name, "/output") {
 						t.Errorf("%s ends with %q, want %q", o.name, o.text, c.want)
 					}
 				}
@@ -230,8 +232,8 @@ func TestStreamsEndWithTheRightToTheirObject(t *testing.T) {
 	}
 }
 
-// TestRemovedServiceEndsItsLog: its end is no loss of rights, also for those who may read only one
-// stack.
+// TestRemovedServiceEndsItsLog checks that the log of a removed service ends normally and not with a
+// permission error, even for a client that may read only one stack.
 func TestRemovedServiceEndsItsLog(t *testing.T) {
 	w := newWorld(t)
 	token := w.token(api.TokenRequest{Name: "reader", Role: access.View, Stacks: []string{"shop"}})
@@ -244,12 +246,13 @@ func TestRemovedServiceEndsItsLog(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Fatal("the log goes on")
 	}
-	if !strings.Contains(o.text, "hello from") || strings.Contains(o.text, "ends here") {
+	if !strings.Contains(o.text, "hello from") || strings.Contains(o.text, "stream was closed") {
 		t.Errorf("%q", o.text)
 	}
 }
 
-// TestStreamsEndWithTheManager: a node that was demoted cannot check the rights of its clients.
+// TestStreamsEndWithTheManager checks that streams are closed when the manager is demoted, because a worker
+// cannot check the permissions of its clients.
 func TestStreamsEndWithTheManager(t *testing.T) {
 	w := newWorld(t)
 	token := w.token(api.TokenRequest{Name: "reader", Role: access.View})
@@ -265,8 +268,8 @@ func TestStreamsEndWithTheManager(t *testing.T) {
 	}
 }
 
-// TestEventsFollowTheRole: each event is only sent to those who may see its object when it happens.
-// Whoever may see none any more is told why.
+// TestEventsFollowTheRole checks that each event is sent only to clients that may see the event's object at
+// the time of the event. A client that may no longer see any events is told why.
 func TestEventsFollowTheRole(t *testing.T) {
 	say := make(chan string)
 	e := newFakeEngine(t, "1.50", "1.24", func(w http.ResponseWriter, r *http.Request) {
@@ -318,7 +321,7 @@ func TestEventsFollowTheRole(t *testing.T) {
 	role([]string{"network"}, "blog")
 	happen("two", "shop")
 	say <- engineEvent("c2", time.Now())
-	say <- engineEvent("c3", time.Now()) // so c2 was read
+	say <- engineEvent("c3", time.Now()) // once this send completes, the event for c2 has been read
 	happen("three", "blog")
 	expect(`"three"`)
 	role([]string{"network"}, "shop")
@@ -328,13 +331,14 @@ func TestEventsFollowTheRole(t *testing.T) {
 	if _, err := clusterapi.RotateToken(t.Context(), w.node.Control(), "reader", 0); err != nil {
 		t.Fatal(err)
 	}
-	expect("this stream ends here: the secret of token reader was replaced")
+	expect("this stream was closed: the secret of token reader was replaced")
 	if lines.Scan() || lines.Err() == nil {
 		t.Errorf("%q, %v: the end does not look like an error", lines.Text(), lines.Err())
 	}
 }
 
-// TestAttachedConnectionsEnd: a connection that the API has handed over to the engine ends, too.
+// TestAttachedConnectionsEnd checks that losing access also closes a hijacked connection that the API has
+// passed through to the Docker engine.
 func TestAttachedConnectionsEnd(t *testing.T) {
 	e := newFakeEngine(t, "1.50", "1.24", func(w http.ResponseWriter, _ *http.Request) {
 		conn, buf, err := http.NewResponseController(w).Hijack()
@@ -370,12 +374,13 @@ func TestAttachedConnectionsEnd(t *testing.T) {
 	}
 }
 
-// TestNoStreamWithoutACheck: a handler that does not say what its caller must be allowed to do cannot
-// send an answer bit by bit, nor go on with one for which the right was lost.
+// TestNoStreamWithoutACheck checks that a handler cannot stream a response unless it declares which
+// permission its caller needs. A handler also cannot continue a stream after the caller has lost that
+// permission.
 func TestNoStreamWithoutACheck(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	rec := httptest.NewRecorder()
-	held := &heldWriter{w: rec, ctx: ctx}
+	held := &restrictedWriter{w: rec, ctx: ctx}
 	ctl := http.NewResponseController(held)
 	if _, _, err := ctl.Hijack(); ctl.Flush() == nil || err == nil {
 		t.Error("it is a stream")

@@ -9,20 +9,20 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Docker ignores fields that its types do not have, and clients rely on it: they repeat
-// parameters of the query in the body, and send notes of their own. Only fields of another
-// version of Docker's API are errors. They would be lost, as they are not stored, and the
-// next client that reads the object and writes it back would remove them for good.
+// Docker ignores unknown fields in requests, and clients rely on that: they repeat query parameters in the
+// body, and add fields of their own. shoal therefore rejects only fields that belong to another version of
+// Docker's API. Such fields would be lost because shoal does not store them, and the next client that reads
+// the object and writes it back would remove them permanently.
 //
-// Requests that only shoal has must not contain any unknown field.
+// Requests to shoal's own endpoints must not contain any unknown field.
 
-// otherVersions lists the fields of requests about the cluster that some version of
-// Docker's API from 1.24 to 1.56 has, but not the SDK's types. The value reports whether 0
-// is a setting, too: clients omit such a field if it is not set.
+// otherVersions lists the fields of cluster requests that exist in some version of Docker's API from 1.24 to
+// 1.56, but not in the SDK's types. The map value is true if 0 is a meaningful setting for the field, in
+// which case clients omit the field when it is unset.
 var otherVersions = map[string]bool{
-	"tasktemplate.resources.swapbytes":               true,  // from 1.52 on
-	"tasktemplate.resources.memoryswappiness":        true,  // from 1.52 on
-	"tasktemplate.resources.limits.genericresources": false, // 1.32 to 1.40
+	"tasktemplate.resources.swapbytes":               true,  // in API 1.52 and later
+	"tasktemplate.resources.memoryswappiness":        true,  // in API 1.52 and later
+	"tasktemplate.resources.limits.genericresources": false, // in API 1.32 to 1.40
 }
 
 func ofOtherVersion(path string, value json.RawMessage) bool {
@@ -30,7 +30,8 @@ func ofOtherVersion(path string, value json.RawMessage) bool {
 	return ok && (!isEmptyValue(value) || zeroIsSetting && string(value) != "null")
 }
 
-// notEmpty accepts null, "", 0, false, [] and {}, which newer clients send.
+// notEmpty reports whether an unknown field has a non-empty value and must be rejected. The empty values
+// null, "", 0, false, [] and {} are tolerated, because newer clients send them.
 func notEmpty(_ string, value json.RawMessage) bool { return !isEmptyValue(value) }
 
 func isEmptyValue(value json.RawMessage) bool {
@@ -47,7 +48,8 @@ func notSupported(field string) error {
 
 var unmarshaler = reflect.TypeFor[json.Unmarshaler]()
 
-// checkFields returns an error with the first field of a body that is refused at a path.
+// checkFields returns an error for the first field in a request body that is not supported by the endpoint at
+// the given path.
 func checkFields(path string, raw json.RawMessage, t reflect.Type) error {
 	refused := ofOtherVersion
 	if _, path, _ := splitVersion(path); strings.HasPrefix(path, "/shoal/") {
@@ -59,17 +61,17 @@ func checkFields(path string, raw json.RawMessage, t reflect.Type) error {
 	return nil
 }
 
-// strict caches the fields of the types in one value.
+// strict caches the JSON fields of the struct types that occur while one value is checked.
 type strict map[reflect.Type]map[string]reflect.Type
 
-// firstUnknown returns the path of the first field of a JSON value that the type does not have
-// and that is refused, or "". Like encoding/json, it ignores case.
+// firstUnknown returns the path of the first field in a JSON value that the Go type does not have and that
+// the refused function rejects. It returns "" if there is no such field. Like encoding/json, it ignores case.
 func (s strict) firstUnknown(raw json.RawMessage, t reflect.Type, path string, refused func(path string, value json.RawMessage) bool) string {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	if reflect.PointerTo(t).Implements(unmarshaler) {
-		return "" // has a format of its own
+		return "" // The type has a custom JSON format, so its fields cannot be checked.
 	}
 	switch t.Kind() {
 	case reflect.Struct:

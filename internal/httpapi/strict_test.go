@@ -11,7 +11,7 @@ import (
 )
 
 func TestUnknownFields(t *testing.T) {
-	for body, want := range map[string]struct{ docker, own string }{ // the refused field
+	for body, want := range map[string]struct{ docker, own string }{ // the name of the field that is expected to be rejected
 		`{"Name":"a","labels":{"x":"y"}}`: {},
 		`{"Fresh":1}`:                     {own: "Fresh"},
 		`{"TaskTemplate":{"ContainerSpec":{"Image":"b","Fresh":"x"}}}`:    {own: "TaskTemplate.ContainerSpec.Fresh"},
@@ -36,8 +36,8 @@ func TestUnknownFields(t *testing.T) {
 	}
 }
 
-// TestNotesOfClients: the bodies of dockerode (CapRover, Dokploy), Portainer and others have
-// fields that Docker ignores.
+// TestNotesOfClients covers the extra fields that dockerode (used by CapRover and Dokploy), Portainer and
+// other clients send in request bodies, and that Docker ignores.
 func TestNotesOfClients(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -63,8 +63,8 @@ func TestNotesOfClients(t *testing.T) {
 	}
 }
 
-// TestSpecRoundTrip: a spec in the SDK's types comes back unchanged, and an update from
-// an old version is out of sequence.
+// TestSpecRoundTrip checks that a spec built with the Docker SDK's types is returned unchanged, and that an
+// update based on an old version fails as out of sequence.
 func TestSpecRoundTrip(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()

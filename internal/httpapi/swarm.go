@@ -8,9 +8,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/service/clusterapi"
+	"shoal/service/feature"
 )
 
 func (s *server) swarmInit(w http.ResponseWriter, r *request) error {
@@ -40,7 +42,9 @@ func (s *server) swarmJoin(w http.ResponseWriter, r *request) error {
 	if err := readJSON(w, r.Request, &req); err != nil {
 		return err
 	}
-	if s.inSwarm() { // whatever else may be wrong with the request
+	// Report first that this node is already in a swarm, because this error takes precedence over any other
+	// problem with the join request.
+	if s.inSwarm() {
 		return unavailable(msgSwarmExists)
 	}
 	if err := checkListenAddr(req.ListenAddr); err != nil {
@@ -50,6 +54,21 @@ func (s *server) swarmJoin(w http.ResponseWriter, r *request) error {
 		return invalid("at least 1 RemoteAddr is required to join")
 	}
 	return s.node.Join(r.Context(), req)
+}
+
+// swarmReconnect tells this node the new address of its managers.
+func (s *server) swarmReconnect(r *request, in feature.Body[endpoint.ReconnectRequest]) (endpoint.None, error) {
+	if !s.inSwarm() {
+		return endpoint.None{}, unavailable(msgNoSwarm)
+	}
+	if s.node.Status().State == swarm.LocalNodeStateLocked {
+		return endpoint.None{}, unavailable(msgLocked)
+	}
+	if err := s.node.Reconnect(r.Context(), in.Body.Addr); err != nil {
+		return endpoint.None{}, err
+	}
+	s.note(r.Context(), "reconnect", "node", s.node.Status().NodeID)
+	return endpoint.None{}, nil
 }
 
 func checkListenAddr(addr string) error {
@@ -81,27 +100,28 @@ func (s *server) swarmLeave(_ http.ResponseWriter, r *request) error {
 	return s.node.Leave(r.Context(), force)
 }
 
-// awaitDemotion waits until a demoted manager has become a worker, so that a user can
-// demote it and make it leave right after. It asks the leader, because this node may
-// not know of its demotion yet.
+// awaitDemotion waits until a demoted manager has become a worker, so that a user can demote a node and make
+// it leave immediately afterwards. It asks the leader for the node's role, because this node may not know
+// about its demotion yet.
 func (s *server) awaitDemotion(r *request) {
 	st := s.node.Status()
 	if !st.ControlAvailable {
 		return
 	}
-	var self swarm.Node
-	if a, err := s.ask(r, http.MethodGet, "/nodes/"+st.NodeID, nil, nil); err != nil || a.read(&self) != nil || self.Spec.Role != swarm.NodeRoleWorker {
-		return // Leave reports any problem
+	if self, err := s.askForNode(r, st.NodeID); err != nil || self.Spec.Role != swarm.NodeRoleWorker {
+		// Do not wait if the node's role cannot be determined or the node was not demoted. The operation that
+		// leaves the cluster (Leave) reports any problem later.
+		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), demotionTime)
 	defer cancel()
-	notify.Until(ctx, leaderLook, func() bool {
+	notify.Until(ctx, leaderPollInterval, func() bool {
 		st := s.node.Status()
 		return !st.ControlAvailable && st.State != swarm.LocalNodeStatePending
 	})
 }
 
-// demotionTime limits this wait.
+// demotionTime limits how long a leave request waits for a demoted manager to become a worker.
 const demotionTime = 10 * time.Second
 
 func (s *server) swarmUnlock(w http.ResponseWriter, r *request) error {
@@ -126,14 +146,6 @@ func (s *server) swarmUnlock(w http.ResponseWriter, r *request) error {
 func (s *server) swarmInspect(w http.ResponseWriter, r *request) error {
 	cl, err := clusterapi.Swarm(r.control)
 	return respond(w, api.Swarm{Swarm: cl, WireGuard: clusterapi.UnderlayInfo(r.control), ManagersIPv6: clusterapi.ManagersIPv6(r.control)}, err)
-}
-
-func (s *server) swarmWireGuard(w http.ResponseWriter, r *request) error {
-	var asked api.Underlay
-	if err := readJSON(w, r.Request, &asked); err != nil {
-		return err
-	}
-	return clusterapi.StartMove(r.Context(), r.control, asked)
 }
 
 func (s *server) swarmUpdate(w http.ResponseWriter, r *request) error {
@@ -178,12 +190,12 @@ func (s *server) swarmUnlockKey(w http.ResponseWriter, r *request) error {
 	if err := http.NewResponseController(w).Flush(); err != nil {
 		return err
 	}
-	// A new key takes effect once it has been sent to the client, even if the client
-	// has disconnected since.
+	// A new unlock key takes effect once it has been sent to the client, even if the client has disconnected
+	// since then.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), keyTime)
 	defer cancel()
 	return clusterapi.UnlockKeyShown(ctx, r.control, keys.UnlockKey)
 }
 
-// keyTime limits how long that may take.
+// keyTime is the timeout for activating a new unlock key after it was sent to the client.
 const keyTime = 10 * time.Second

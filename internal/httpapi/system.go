@@ -9,35 +9,35 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/control"
-	"shoal/service/admission"
+	"shoal/cluster/endpoint"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/feature"
 )
 
-// distributionTime limits requests to registries. Clients ask for a digest before they
-// create a service and continue without one; an engine that cannot resolve the
-// registry's name would delay them for half a minute.
+// distributionTime is the timeout for digest lookups in registries. Clients look up an image's digest before
+// they create a service, and continue without it if the lookup fails. A Docker engine that cannot resolve the
+// registry's name would otherwise delay them for half a minute.
 const distributionTime = 5 * time.Second
 
-// defaultBuilder is BuildKit; it is used if the engine does not answer.
+// defaultBuilder is the builder version of BuildKit. It is reported to clients if the Docker engine does not respond.
 const defaultBuilder = "2"
 
 func (s *server) passToEngine(w http.ResponseWriter, r *request) error { return s.engine.pass(w, r) }
 
-// volumeCreate rejects cluster volumes, because engines that do not support them would
-// create a local volume.
+// volumeCreate rejects requests for cluster volumes, because Docker engines that do not support them would
+// create a local volume instead.
 func (s *server) volumeCreate(w http.ResponseWriter, r *request) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err != nil {
@@ -51,8 +51,8 @@ func (s *server) volumeCreate(w http.ResponseWriter, r *request) error {
 	return s.engine.pass(w, r)
 }
 
-// distribution requests the image's digest from its registry. If that fails, the
-// cluster may have one, for an image that was rebuilt on the nodes.
+// distribution looks up an image's digest in its registry. If that fails, it asks the cluster, which may know
+// a digest for an image that was rebuilt on the nodes.
 func (s *server) distribution(w http.ResponseWriter, r *request) error {
 	asked := r.Request
 	ctx, cancel := context.WithTimeoutCause(r.Context(), s.registryTime,
@@ -64,9 +64,9 @@ func (s *server) distribution(w http.ResponseWriter, r *request) error {
 	err := s.askRegistry(a, r)
 	if (err != nil || a.failed()) && s.managing() {
 		r.Request = asked
-		q := url.Values{"image": {imageInPath(r)}}
-		if rebuilt, err := s.ask(r, http.MethodGet, "/shoal/rebuilt-image", q, nil); err == nil && rebuilt.status == http.StatusOK {
-			return rebuilt.pass(w)
+		in := feature.Query[endpoint.RebuiltImageParams]{Params: endpoint.RebuiltImageParams{Image: imageInPath(r)}}
+		if rebuilt, err := askCluster(s, r, endpoint.RebuiltImage, in); err == nil {
+			return writeJSON(w, http.StatusOK, rebuilt)
 		}
 	}
 	if err != nil {
@@ -76,43 +76,25 @@ func (s *server) distribution(w http.ResponseWriter, r *request) error {
 	return a.pass(w)
 }
 
-// rebuiltImage answers in the format of a registry. The list of platforms is empty, so
-// that a service is not restricted to the platforms of the nodes that answered.
-func (s *server) rebuiltImage(w http.ResponseWriter, r *request) error {
-	image, err := r.query("image")
-	if err != nil {
-		return err
-	}
-	if r.URL.Query().Has("nodes") { // the command line asks that if no registry has the image
-		names, known := admission.ImageNodes(r.Context(), r.control, image)
-		return writeJSON(w, http.StatusOK, map[string]any{"Known": known, "Nodes": names})
-	}
-	id := admission.RebuiltImage(r.Context(), r.control, image)
-	if id == "" {
-		return errdefs.ErrNotFound.WithMessage("the nodes have no new image " + image)
-	}
-	return writeJSON(w, http.StatusOK, map[string]any{"Descriptor": map[string]string{"digest": id}, "Platforms": []string{}})
-}
-
-// imageInPath returns the image in the path of a request for its digest.
+// imageInPath returns the image name from the URL path of a digest lookup request.
 func imageInPath(r *request) string {
 	_, path, _ := splitVersion(r.URL.Path)
 	return strings.TrimSuffix(strings.TrimPrefix(path, "/distribution/"), "/json")
 }
 
-// logIn adds the cluster's registry credentials to a request if the client sent none.
+// logIn adds the cluster's registry credentials to a request if the client sent no credentials.
 func (s *server) logIn(r *request) {
 	if own := r.Header.Get(registry.AuthHeader); own != "" && own != "e30=" {
 		return
 	}
 	if auth := s.node.RegistryAuth(imageInPath(r)); auth != "" {
-		r.Request = r.Clone(r.Context()) // the client's own header stays unchanged
+		r.Request = r.Clone(r.Context()) // Clone the request so that the client's original headers stay unchanged.
 		r.Header.Set(registry.AuthHeader, auth)
 	}
 }
 
-// ping returns what clients need before any other request. It also works without an
-// engine.
+// ping serves /_ping, which returns the information that clients need before any other request. It works even
+// if the Docker engine is unavailable.
 func (s *server) ping(w http.ResponseWriter, r *request) error {
 	builder := defaultBuilder
 	if facts, err := s.engine.currentFacts(r.Context()); err == nil && facts.builder != "" {
@@ -142,7 +124,8 @@ func swarmHeader(st NodeStatus) string {
 	return "active/worker"
 }
 
-// getVersion returns the engine's answer with shoal's API versions.
+// getVersion returns the Docker engine's version information, with the API versions replaced by those that
+// shoal supports.
 func (s *server) getVersion(w http.ResponseWriter, r *request) error {
 	var v types.Version
 	if err := s.engine.getJSON(r.Context(), "/version", &v); err != nil {
@@ -165,18 +148,18 @@ func (s *server) getVersion(w http.ResponseWriter, r *request) error {
 	return writeJSON(w, http.StatusOK, v)
 }
 
-// getInfo returns the engine's answer with the cluster's state. Unknown fields are
-// kept. Without an engine, it returns only the cluster's part.
+// getInfo returns the Docker engine's system information plus the cluster's state. Unknown fields from the
+// engine are preserved. If the engine is unavailable, getInfo returns only the cluster's part.
 func (s *server) getInfo(w http.ResponseWriter, r *request) error {
 	st := s.node.Status()
 	info := map[string]json.RawMessage{}
 	var warnings []string
 	if err := s.engine.getJSON(r.Context(), s.engine.path(r, "/info"), &info); err != nil {
-		hostname, _ := os.Hostname() // an answer without a name is better than none
+		hostname, _ := os.Hostname() // The error is ignored, because a response without a hostname is better than no response.
 		info = map[string]json.RawMessage{"Name": raw(hostname), "OSType": raw(runtime.GOOS), "NCPU": raw(runtime.NumCPU())}
 		warnings = append(warnings, "WARNING: "+err.Error())
 	} else {
-		_ = json.Unmarshal(info["Warnings"], &warnings) // anything but a list is replaced
+		_ = json.Unmarshal(info["Warnings"], &warnings) // If the engine's Warnings field is not a list, it is replaced.
 	}
 	section, err := s.swarmInfo(st, r.own)
 	if err != nil {
@@ -194,11 +177,18 @@ func (s *server) getInfo(w http.ResponseWriter, r *request) error {
 		}
 		about["APIAddr"] = "tcp://" + net.JoinHostPort(host, port)
 	}
+	if c := s.node.Replica(); c != nil && section.Cluster != nil {
+		if cl := c.View().Cluster(); cl != nil {
+			about["DefaultIPv6"] = strconv.FormatBool(cl.IPv6Pool.IsValid())
+		}
+	}
 	info["Shoal"] = raw(about)
 	return writeJSON(w, http.StatusOK, info)
 }
 
-// swarmInfo describes the cluster as a caller may see it. own is nil for one who may see everything.
+// swarmInfo returns the Swarm section of "docker info", limited to the data that the caller is allowed to
+// see. The parameter "own" reads the cluster state with the caller's permissions. It is nil for a caller who
+// may see everything.
 func (s *server) swarmInfo(st NodeStatus, own *control.Control) (swarm.Info, error) {
 	info := swarm.Info{
 		NodeID:           st.NodeID,
@@ -208,7 +198,8 @@ func (s *server) swarmInfo(st NodeStatus, own *control.Control) (swarm.Info, err
 		Error:            st.Err,
 		RemoteManagers:   st.RemoteManagers,
 	}
-	// This includes the lack of a leader, as users look here first.
+	// If the cluster has no leader, report that in the Error field of "docker info", because users check that
+	// output first.
 	c := s.node.Replica()
 	if c == nil || st.State != swarm.LocalNodeStateActive {
 		return info, nil
@@ -221,7 +212,7 @@ func (s *server) swarmInfo(st NodeStatus, own *control.Control) (swarm.Info, err
 	}
 	cluster, err := clusterapi.Swarm(c)
 	if err != nil {
-		return info, nil // a manager that is not ready returns what it knows
+		return info, nil // A manager that is not ready yet returns the information that it has.
 	}
 	info.Cluster = &cluster.ClusterInfo
 	nodes, err := clusterapi.Nodes(c, filters.NewArgs())
@@ -243,9 +234,4 @@ func raw(v any) json.RawMessage {
 		return json.RawMessage("null")
 	}
 	return b
-}
-
-// diagnose is not part of Docker's API.
-func (s *server) diagnose(w http.ResponseWriter, r *request) error {
-	return writeJSON(w, http.StatusOK, s.doctor.Diagnose(r.Context()))
 }

@@ -21,10 +21,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/access"
+	"shoal/cluster/access"
 )
 
-// fakeGuard accepts clients with the right name.
+// fakeGuard is a fake client authenticator that accepts only clients with the configured name.
 type fakeGuard struct {
 	mu   sync.Mutex
 	lets string
@@ -63,8 +63,8 @@ func selfSigned(name string) (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
 }
 
-// TestOverTheNetwork: clients with a certificate are administrators, but cannot issue
-// certificates. Others cannot send requests.
+// TestOverTheNetwork checks that network clients with a certificate are administrators, but cannot issue
+// certificates. Clients without a valid certificate cannot send requests.
 func TestOverTheNetwork(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
@@ -73,7 +73,8 @@ func TestOverTheNetwork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newTLSListener(tcp, g, time.Hour, zap.NewNop()) // each request is verified separately
+	// the periodic check can be rare here, because each request is also verified separately
+	l := newTLSListener(tcp, g, time.Hour, zap.NewNop())
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- ServeTLS(ctx, l, h.handler, g, zap.NewNop()) }()
@@ -135,14 +136,14 @@ func TestOverTheNetwork(t *testing.T) {
 	if body, _ := io.ReadAll(res.Body); res.StatusCode != 400 || !strings.Contains(string(body), "shoal client-cert") {
 		t.Errorf("without TLS: %d %s", res.StatusCode, body)
 	}
-	g.let("nobody") // as after a rotation of the root: the connection is still open
-	if status, body := call(ann, "GET", "/nodes"); status != 401 || !strings.Contains(body, "not let in any more") {
+	g.let("nobody") // simulate a rotation of the root CA while the client's connection is still open
+	if status, body := call(ann, "GET", "/nodes"); status != 401 || !strings.Contains(body, "certificate is no longer accepted") {
 		t.Errorf("ann's certificate is worth nothing any more: %d %s", status, body)
 	}
 }
 
-// TestIdleStrangersKeepNobodyOut: many idle connections without a handshake do not lock
-// out clients.
+// TestIdleStrangersKeepNobodyOut checks that many idle connections that never complete a TLS handshake do not
+// lock out real clients.
 func TestIdleStrangersKeepNobodyOut(t *testing.T) {
 	l, err := ListenTLS("127.0.0.1:0", &fakeGuard{lets: "ann"}, zap.NewNop())
 	if err != nil {
@@ -178,8 +179,8 @@ func TestIdleStrangersKeepNobodyOut(t *testing.T) {
 	_ = c.Close()
 }
 
-// TestOldClients: TLS 1.2 works with ciphers as strong as those of TLS 1.3, and
-// requires the same certificate.
+// TestOldClients checks that TLS 1.2 clients can connect with ciphers as strong as the TLS 1.3 ciphers, and
+// need the same client certificate.
 func TestOldClients(t *testing.T) {
 	l, err := ListenTLS("127.0.0.1:0", &fakeGuard{lets: "ann"}, zap.NewNop())
 	if err != nil {
@@ -222,7 +223,7 @@ func TestOldClients(t *testing.T) {
 			c, err := tls.Dial("tcp", l.Addr().String(), config)
 			if err == nil {
 				defer c.Close()
-				_, err = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3, the client sees a rejection only here
+				_, err = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3, the client learns that it was rejected only on the first read
 			}
 			switch {
 			case test.want == "" && err != nil:
@@ -234,8 +235,8 @@ func TestOldClients(t *testing.T) {
 	}
 }
 
-// TestShownOut: when a certificate becomes invalid, the client's connections are
-// closed, even during an answer or after hijacking.
+// TestShownOut checks that a client's connections are closed when its certificate becomes invalid, even
+// during a response or after the connection was hijacked.
 func TestShownOut(t *testing.T) {
 	g := &fakeGuard{lets: "ann"}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -300,7 +301,7 @@ func TestShownOut(t *testing.T) {
 	}
 }
 
-// TestClosingTheDoor: closing the listener ends unfinished handshakes.
+// TestClosingTheDoor checks that closing the listener aborts unfinished TLS handshakes.
 func TestClosingTheDoor(t *testing.T) {
 	l, err := ListenTLS("127.0.0.1:0", &fakeGuard{lets: "ann"}, zap.NewNop())
 	if err != nil {
@@ -312,7 +313,7 @@ func TestClosingTheDoor(t *testing.T) {
 	}
 	defer waiting.Close()
 	eventually(t, func() bool { return l.(*tlsListener).unauth.Len() == 1 })
-	if err := l.Close(); err != nil { // waits for all its goroutines
+	if err := l.Close(); err != nil { // Close waits for all goroutines of the listener to exit
 		t.Fatal(err)
 	}
 	_ = waiting.SetReadDeadline(time.Now().Add(10 * time.Second))

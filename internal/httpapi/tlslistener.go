@@ -14,13 +14,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/connlimit"
-	"shoal/internal/notify"
+	"shoal/cluster/lib/connlimit"
+	"shoal/cluster/lib/notify"
+	"shoal/service/clusterapi"
 )
 
-// tlsListener accepts connections of clients with a valid certificate, and closes them
-// when it becomes invalid.
+// tlsListener accepts connections from clients with a valid certificate, and closes a connection when its
+// certificate becomes invalid.
 type tlsListener struct {
 	net.Listener
 	auth     ClientAuth
@@ -30,29 +30,29 @@ type tlsListener struct {
 	accepted chan net.Conn
 	closed   chan struct{}
 	once     sync.Once
-	tasks    sync.WaitGroup // all goroutines of the listener
+	tasks    sync.WaitGroup // tracks all goroutines of the listener
 
 	mu    sync.Mutex
 	conns map[*clientConn]bool
 }
 
-// clientConn is the connection below TLS, so that the listener notices when it is
-// closed. The HTTP server gets the *tls.Conn, because net/http recognizes HTTPS only by
-// this type.
+// clientConn wraps the TCP connection underneath TLS, so that the listener notices when the connection is
+// closed. The HTTP server gets the *tls.Conn itself, because net/http recognizes HTTPS only by that type.
 type clientConn struct {
 	net.Conn
 	listener *tlsListener
 	tls      *tls.Conn
-	place    connlimit.Place // until the client is authenticated
-	// removed is set if the cluster has signed the client's certificate, and removed it since. The client
-	// stays unauthenticated, and is told so in response to its first request.
+	// the connection's slot in the limiter for unauthenticated connections, held until the client authenticates
+	place connlimit.Place
+	// removed is set if the cluster issued the client's certificate but has since revoked it. The client
+	// stays unauthenticated, and gets this error in response to its first request.
 	removed error
-	expiry  *time.Timer // closes the connection unless the client authenticates
+	expiry  *time.Timer // closes the connection if the client does not authenticate in time
 }
 
-// recheckInterval is how often the certificates of open connections are verified again.
-// Within a second after a certificate has expired or the cluster's root was rotated,
-// all connections of the client are closed, including commands in containers.
+// recheckInterval is how often the client certificates of open connections are verified again. Within a
+// second after a certificate expires or the cluster's root CA is rotated, all connections of that client are
+// closed, including exec sessions in containers.
 const recheckInterval = time.Second
 
 func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, log *zap.Logger) *tlsListener {
@@ -63,7 +63,7 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 	l.config = &tls.Config{
 		MinVersion:   tls.VersionTLS12,
 		CipherSuites: clientSuites,
-		NextProtos:   []string{"http/1.1"}, // HTTP/2 connections cannot be hijacked, for attach and exec
+		NextProtos:   []string{"http/1.1"}, // HTTP/2 is disabled because attach and exec need to hijack the connection.
 		ClientAuth:   tls.RequireAnyClientCert,
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			var local net.IP
@@ -72,15 +72,15 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 			}
 			return auth.APICertificate(hello.ServerName, local)
 		},
-		SessionTicketsDisabled: true, // a resumed session would use an outdated certificate
+		SessionTicketsDisabled: true, // A resumed TLS session would use an outdated certificate.
 	}
 	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		config := l.config.Clone()
 		if auth.TakesTokens() || auth.IsFollower() {
 			config.ClientAuth = tls.RequestClientCert
 		}
-		// Not verified by the library, which would need the roots when the daemon
-		// starts.
+		// The client certificate is verified here instead of by crypto/tls, which would need the root CA
+		// certificates already when the daemon starts.
 		config.VerifyConnection = func(cs tls.ConnectionState) error {
 			err := l.admit(hello.Context(), cs.PeerCertificates)
 			if c, ok := hello.Conn.(*clientConn); ok && errors.As(err, new(*clusterapi.UnknownCertificateError)) {
@@ -98,9 +98,9 @@ func newTLSListener(inner net.Listener, auth ClientAuth, recheck time.Duration, 
 
 var errCertificateRequired = errors.New("the client has no certificate, and the cluster has no tokens")
 
-// admit returns an error if a client may not complete its handshake. A follower waits briefly before it refuses a
-// client whose certificate, or the cluster's first token, may still be on its way from the leader.
-// ctx is canceled when the listener drops the connection.
+// admit returns an error if a client may not complete its TLS handshake. A follower waits briefly before it
+// rejects a client, because the client's certificate or the cluster's first token may not have been
+// replicated from the leader yet. ctx is canceled when the listener drops the connection.
 func (l *tlsListener) admit(ctx context.Context, chain []*x509.Certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, tokenLag)
 	defer cancel()
@@ -111,7 +111,7 @@ func (l *tlsListener) admit(ctx context.Context, chain []*x509.Certificate) erro
 		if !mayBeNew || !l.auth.IsFollower() || ctx.Err() != nil {
 			return err
 		}
-		notify.Sleep(ctx, leaderLook)
+		notify.Sleep(ctx, leaderPollInterval)
 	}
 }
 
@@ -135,16 +135,19 @@ func (l *tlsListener) accept() {
 		if err != nil {
 			l.log.Warn("cannot accept a connection to the API", zap.Error(err))
 			select {
-			case <-time.After(time.Second): // for example after too many open files
+			case <-time.After(time.Second): // Wait before retrying, for example after a "too many open files" error.
 				continue
 			case <-l.closed:
 				return
 			}
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), handshakeTime)
-		// In the order in which they came: the limit is for those that have waited longest.
+		// Add connections to the limiter in the order of their arrival, because the limiter evicts the
+		// connection that has waited longest.
 		place := l.unauth.Add(conn.RemoteAddr(), func() {
-			cancel() // a handshake that waits in admit does not notice a closed connection
+			// Cancel the context too, because a handshake that is waiting in admit does not notice that the
+			// connection was closed.
+			cancel()
 			_ = conn.Close()
 		})
 		l.tasks.Go(func() {
@@ -167,7 +170,8 @@ func (l *tlsListener) handshake(ctx context.Context, conn net.Conn, place connli
 		var plain tls.RecordHeaderError
 		if errors.As(err, &plain) && plain.Conn != nil {
 			_ = plain.Conn.SetDeadline(time.Now().Add(time.Second))
-			_, _ = io.WriteString(plain.Conn, plainRefusal) // readable for people who use plain HTTP
+			// Send a readable error to users who connected with plain HTTP instead of TLS.
+			_, _ = io.WriteString(plain.Conn, plainRefusal)
 		}
 		_ = conn.Close()
 		return
@@ -198,10 +202,10 @@ func (l *tlsListener) recheck(every time.Duration) {
 		for _, c := range l.open() {
 			chain := c.tls.ConnectionState().PeerCertificates
 			if len(chain) == 0 {
-				continue // each request has a token
+				continue // This connection has no certificate. Each of its requests is authenticated with a token.
 			}
 			if c.removed != nil {
-				continue // it ends after its first response, or when it expires
+				continue // A connection with a revoked certificate is closed anyway after its first response, or when its timeout expires.
 			}
 			if _, err := l.auth.VerifyClient(chain); err != nil {
 				l.log.Info("connection closed: the client's certificate is no longer valid", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
@@ -217,14 +221,14 @@ func (l *tlsListener) open() []*clientConn {
 	return slices.Collect(maps.Keys(l.conns))
 }
 
-// liftLimits ends the limits of an unauthenticated connection.
+// liftLimits removes the timeout and the connection limit that apply while a connection is unauthenticated.
 func (c *clientConn) liftLimits() {
 	c.place.Leave()
 	c.expiry.Stop()
 }
 
-// Close is called by the TLS connection when the HTTP server closes it, or by the
-// listener.
+// Close closes the connection and removes it from the listener. It is called by the TLS connection when the
+// HTTP server closes that connection, or directly by the listener.
 func (c *clientConn) Close() error {
 	c.liftLimits()
 	c.listener.mu.Lock()
@@ -242,7 +246,8 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close aborts unfinished handshakes. The HTTP server closes accepted connections.
+// Close stops the listener and aborts unfinished TLS handshakes. The HTTP server closes the connections that
+// were already accepted.
 func (l *tlsListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	err := l.Listener.Close()

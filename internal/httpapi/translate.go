@@ -11,25 +11,26 @@ import (
 	"github.com/docker/docker/api/types/filters"
 )
 
-// translation is a request that is translated from the client's API version to the
-// engine's.
+// translation is a request that is being translated from the client's API version to the Docker engine's API version.
 type translation struct {
 	*request
 	engine *engine
 	facts  engineFacts
 	to     version
-	since  version // version of the change that is being handled
-	// serve answers the request itself if the engine cannot.
+	since  version // the API version that introduced the change that is currently being translated
+	// serve is set if shoal must handle the request itself because the Docker engine cannot.
 	serve func(http.ResponseWriter) error
 }
 
-// rule changes a request so that it keeps its meaning, or rejects it.
+// rule rewrites a request so that it keeps its meaning in another Docker API version, or rejects the request
+// if that is impossible.
 type rule func(*translation) error
 
-// translate returns the request for the engine. path has no version.
+// translate converts a request to the Docker engine's API version. path is the request's URL path without the
+// version prefix.
 func (e *engine) translate(r *request, facts engineFacts, path string) (*translation, error) {
 	own := *r
-	t := &translation{request: &own, engine: e, facts: facts, to: facts.speak(r.version)}
+	t := &translation{request: &own, engine: e, facts: facts, to: facts.closestVersion(r.version)}
 	own.Request = r.Clone(r.Context())
 	for _, c := range changes {
 		var apply rule
@@ -50,8 +51,8 @@ func (e *engine) translate(r *request, facts engineFacts, path string) (*transla
 	return t, nil
 }
 
-// matchPath matches paths as the engine does: image names are a single part of the
-// path, including their slashes.
+// matchPath matches a URL path against a pattern as the Docker engine does: an image name counts as a single
+// path variable, even if it contains slashes.
 func matchPath(pattern, path string) bool {
 	before, after, variable := strings.Cut(pattern, "*")
 	if !variable {
@@ -60,10 +61,11 @@ func matchPath(pattern, path string) bool {
 	return len(path) > len(before)+len(after) && strings.HasPrefix(path, before) && strings.HasSuffix(path, after)
 }
 
-// refuse returns the error that Docker's client shows when it uses such an engine
-// directly.
+// refuse returns the error for an option that the local Docker engine is too old to support. It matches the
+// error that the Docker CLI shows when it talks to such an engine directly.
 func (t *translation) refuse(option string) error {
-	return invalid("%q requires API version %s, but the Docker daemon API version is %s (engine %s of this node): leave it out, or upgrade the engine",
+	return invalid("%q requires API version %s, but the Docker daemon API version is %s (engine %s of this node): "+
+		"omit the option, or upgrade the engine",
 		option, t.since, t.to, t.facts.release)
 }
 
@@ -78,7 +80,7 @@ func refuseQuery(name, option string) rule {
 	}
 }
 
-// refuseSeveral rejects a parameter that is given more than once.
+// refuseSeveral returns a rule that rejects a request in which a query parameter is given more than once.
 func refuseSeveral(name, option string) rule {
 	return func(t *translation) error {
 		if len(t.URL.Query()[name]) > 1 {
@@ -98,8 +100,8 @@ func dropQuery(name string) rule {
 	}
 }
 
-// onBody returns a rule for a request's JSON body. change reports whether it modified
-// the body. The engine rejects invalid JSON.
+// onBody returns a rule that operates on a request's JSON body. The change function reports whether it
+// modified the body. Invalid JSON is passed on unchanged for the Docker engine to reject.
 func onBody[T any](change func(*translation, *T) (bool, error)) rule {
 	return func(t *translation) error {
 		raw, err := io.ReadAll(http.MaxBytesReader(nil, t.Body, maxBody))
@@ -153,7 +155,8 @@ func (t *translation) setFilters(q url.Values, f filters.Args) error {
 	return nil
 }
 
-// pruneCache keeps as much of the build cache as the client requests.
+// pruneCache translates a build cache prune request for an older Docker engine, so that the engine keeps as
+// much of the cache as the client requested.
 func pruneCache(t *translation) error {
 	q := t.URL.Query()
 	for _, bound := range []string{"max-used-space", "min-free-space"} {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/access"
+	"shoal/cluster/access"
 )
 
 // seen is a request as the engine received it.
@@ -21,7 +21,7 @@ type seen struct {
 	body  map[string]any
 }
 
-// at returns a value of the body by its path; numbers are positions in a list.
+// at returns the value at a dot-separated path in the request body. Numbers in the path are list indexes.
 func (s seen) at(path string) any {
 	var v any = s.body
 	for _, name := range strings.Split(path, ".") {
@@ -39,8 +39,8 @@ func (s seen) at(path string) any {
 	return v
 }
 
-// translated sends a request through shoal to an engine with the given version, and
-// returns the request that arrived; nil if none did.
+// translated sends a request through shoal to a fake Docker engine with the given API version. It returns the
+// request that the engine received, or nil if the engine received no request.
 func translated(t *testing.T, api, minimum, method, path, body string) (*seen, int, string) {
 	t.Helper()
 	var mu sync.Mutex
@@ -59,9 +59,9 @@ func translated(t *testing.T, api, minimum, method, path, body string) (*seen, i
 	return got, status, answer
 }
 
-// TestOptionsThatAnEngineDoesNotKnow: options that the engine does not support are
-// rejected by name, as by Docker's client, and forwarded unchanged to an engine that
-// does.
+// TestOptionsThatAnEngineDoesNotKnow checks that options that the engine does not support are rejected with
+// an error that names the option, as the Docker client does. The same options are forwarded unchanged to an
+// engine that supports them.
 func TestOptionsThatAnEngineDoesNotKnow(t *testing.T) {
 	host := func(field, value string) string {
 		return fmt.Sprintf(`{"Image":"a","HostConfig":{%q:%s}}`, field, value)
@@ -118,8 +118,8 @@ func TestOptionsThatAnEngineDoesNotKnow(t *testing.T) {
 	}
 }
 
-// TestRequestsKeepTheirMeaning: requests are translated where versions of the API
-// express the same differently.
+// TestRequestsKeepTheirMeaning checks that requests are translated when the API versions of the client and
+// the engine express the same thing differently.
 func TestRequestsKeepTheirMeaning(t *testing.T) {
 	const old, recent = "1.41", "1.52"
 	for _, c := range []struct {
@@ -175,7 +175,8 @@ func TestRequestsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
-// TestNamedVolumesSurvive: for engines before API 1.42, "prune" removes all volumes.
+// TestNamedVolumesSurvive checks that pruning keeps named volumes, even though engines before API 1.42 remove
+// all unused volumes on "prune".
 func TestNamedVolumesSurvive(t *testing.T) {
 	id := func(c string) string { return strings.Repeat(c, 64) }
 	var mu sync.Mutex
@@ -191,7 +192,7 @@ func TestNamedVolumesSurvive(t *testing.T) {
 		case r.URL.Path == "/v1.41/system/df":
 			fmt.Fprintf(w, `{"Volumes":[{"Name":%q,"UsageData":{"Size":5}},{"Name":%q,"UsageData":{"Size":-1}}]}`, id("a"), id("b"))
 		case r.Method == http.MethodDelete && isVolume && name == id("c"):
-			w.WriteHeader(http.StatusConflict) // in use in the meantime
+			w.WriteHeader(http.StatusConflict) // the volume came into use after it was listed
 		case r.Method == http.MethodDelete && isVolume:
 			mu.Lock()
 			defer mu.Unlock()
@@ -232,8 +233,8 @@ func TestNamedVolumesSurvive(t *testing.T) {
 	}
 }
 
-// TestSeveralNetworksAtOnce: engines before API 1.44 accept one network, and the
-// container is connected to the others afterwards.
+// TestSeveralNetworksAtOnce covers engines before API 1.44, which accept only one network when a container is
+// created. The container must be connected to the other networks afterwards.
 func TestSeveralNetworksAtOnce(t *testing.T) {
 	var mu sync.Mutex
 	var log []string
@@ -271,8 +272,8 @@ func TestSeveralNetworksAtOnce(t *testing.T) {
 	}
 }
 
-// TestChangesAreInOrder: changes are sorted by version, except the last one, which
-// sends the request.
+// TestChangesAreInOrder checks that the table of API changes is sorted by API version, except for the last
+// entry, which sends the request.
 func TestChangesAreInOrder(t *testing.T) {
 	for i, c := range changes[:len(changes)-1] {
 		if i > 0 && c.since.less(changes[i-1].since) || maxVersion.less(c.since) || c.what == "" {
@@ -281,7 +282,7 @@ func TestChangesAreInOrder(t *testing.T) {
 	}
 }
 
-// TestUnknownFieldsStay: a request that is translated keeps what Docker's older types do not have.
+// TestUnknownFieldsStay checks that a translated request keeps fields that do not exist in Docker's older API types.
 func TestUnknownFieldsStay(t *testing.T) {
 	body := `{"Image":"a","Future":{"big":12345678901234567890},"HostConfig":{"Umask":18,"KernelMemory":1,"Mounts":[{"Type":"bind","Source":"/a","Target":"/a","New":true}]},"NetworkingConfig":{"EndpointsConfig":{"n":{"New":[1]}}}}`
 	// The engine is so old that KernelMemory must be removed from a newer client's request.
@@ -299,9 +300,10 @@ func TestUnknownFieldsStay(t *testing.T) {
 	}
 }
 
-// TestAttestationsAreRead: who may read images may read their attestations, and change nothing.
+// TestAttestationsAreRead checks that reading an image's attestations requires only the read permission that
+// reading images requires.
 func TestAttestationsAreRead(t *testing.T) {
-	if verb, kind := engineWho("GET", "/images/app/attestations"); verb != access.Read || kind != access.Engine {
+	if verb, kind := enginePermission("GET", "/images/app/attestations"); verb != access.Read || kind != access.Engine {
 		t.Errorf("that needs %v of %v", verb, kind)
 	}
 }

@@ -14,8 +14,8 @@ type version struct{ major, minor int }
 
 var (
 	maxVersion = version{1, 56}
-	// minVersion is the oldest version that is advertised: clients from Docker 29 on
-	// insist on it. Older clients are served nevertheless, down to oldestVersion.
+	// minVersion is the oldest API version that is advertised, because clients from Docker 29 on require it.
+	// Older clients are still served, down to oldestVersion.
 	minVersion    = version{1, 44}
 	oldestVersion = version{1, 24}
 )
@@ -36,8 +36,8 @@ func parseVersion(s string) (version, bool) {
 	return version{int(major), int(minor)}, err1 == nil && err2 == nil
 }
 
-// splitVersion splits a path into version and rest: /v1.50/info is 1.50 and /info. A
-// path without a version has the newest one.
+// splitVersion splits a URL path into the API version and the rest. For example, /v1.50/info becomes 1.50 and
+// /info. A path without a version gets the newest version.
 func splitVersion(path string) (v version, rest string, explicit bool) {
 	if tail, ok := strings.CutPrefix(path, "/v"); ok {
 		first, rest, _ := strings.Cut(tail, "/")
@@ -60,18 +60,20 @@ func (v version) check() error {
 	return nil
 }
 
-// firstMax is the newest version that leaders of release 51ccca4 accept.
-var firstMax = version{1, 50}
+// maxVersionOfOldLeaders is the newest Docker API version that a leader running shoal release 51ccca4 accepts.
+var maxVersionOfOldLeaders = version{1, 50}
 
-// versionHeader has the API version of a forwarded request if its path has firstMax instead.
+// versionHeader is the HTTP header that carries the client's real API version when the path of a forwarded
+// request was lowered to maxVersionOfOldLeaders.
 const versionHeader = "Shoal-Api-Version"
 
-// lowerVersion has a request for the leader accepted whatever release that runs. One of release 51ccca4
-// then answers as for an older client, and refuses fields that it does not know.
+// lowerVersion lowers the API version in the path of a forwarded request, so that the leader accepts the
+// request regardless of which release it runs. A leader running release 51ccca4 then responds as it would to
+// an older client, and rejects fields that it does not know.
 func lowerVersion(r *http.Request) {
-	r.Header.Del(versionHeader) // only managers send it
+	r.Header.Del(versionHeader) // Drop any value that the client sent, because only managers may set this header.
 	v, _, explicit := splitVersion(r.URL.Path)
-	if !explicit || !firstMax.less(v) {
+	if !explicit || !maxVersionOfOldLeaders.less(v) {
 		return
 	}
 	r.Header.Set(versionHeader, v.String())
@@ -80,13 +82,13 @@ func lowerVersion(r *http.Request) {
 			return ""
 		}
 		_, rest, _ := strings.Cut(path[1:], "/")
-		return "/v" + firstMax.String() + "/" + rest
+		return "/v" + maxVersionOfOldLeaders.String() + "/" + rest
 	}
 	r.URL.Path, r.URL.RawPath = lower(r.URL.Path), lower(r.URL.RawPath)
 }
 
-// forwardedVersion returns the API version that another manager's client used, if the path does not
-// have it.
+// forwardedVersion returns the API version of the original client if another manager forwarded the request
+// with a lowered version in its path. Otherwise it returns the version in the path.
 func forwardedVersion(r *http.Request, inPath version) version {
 	if v, ok := parseVersion(r.Header.Get(versionHeader)); ok && callerOf(r.Context()).way == fromManager {
 		return v

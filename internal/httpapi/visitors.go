@@ -3,12 +3,12 @@ package httpapi
 import (
 	"net/http"
 
-	"shoal/internal/access"
+	"shoal/cluster/access"
 )
 
-// Visitors has h answer requests as those of unknown clients on the network, at r.RemoteAddr: only a
-// token gives them rights, however they have come here.
-func Visitors(h http.Handler) http.Handler {
+// AsNetworkClients wraps h so that every request is treated as coming from an unauthenticated network client at
+// r.RemoteAddr. Only a token grants such a client permissions, no matter how the request reached this node.
+func AsNetworkClients(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := caller{way: overNetwork}
 		c.From, c.Node = clientAddr(r), hostname()
@@ -16,7 +16,8 @@ func Visitors(h http.Handler) http.Handler {
 	})
 }
 
-// OnBehalf has h answer all requests as those of a caller, with the rights that they have at that moment.
+// OnBehalf wraps h so that every request is treated as coming from the given caller, with the permissions
+// that the caller has at the time of the request.
 func OnBehalf(h http.Handler, who access.Caller) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.ServeHTTP(w, r.WithContext(withCaller(r.Context(), caller{Caller: who, way: onSocket})))

@@ -11,11 +11,12 @@ import (
 	"github.com/docker/docker/api/types/volume"
 )
 
-// anonymous matches the names that engines before API 1.42 give to unnamed volumes,
-// which nothing else distinguishes from named ones.
+// anonymous matches the names that Docker engines before API 1.42 give to anonymous volumes. On those
+// engines, only the name distinguishes an anonymous volume from a named volume.
 var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// pruneAll is for clients for which "prune" removes all unused volumes.
+// pruneAll adds the filter all=true to a volume prune request from an older client, which expects "prune" to
+// remove all unused volumes.
 func pruneAll(t *translation) error {
 	f, err := t.filters()
 	if err != nil {
@@ -25,7 +26,8 @@ func pruneAll(t *translation) error {
 	return t.setFilters(t.URL.Query(), f)
 }
 
-// pruneAnonymous keeps named volumes on an engine whose prune would also remove them.
+// pruneAnonymous translates a volume prune request for an older Docker engine, whose prune would also remove
+// named volumes. Named volumes are kept unless the client asked for all volumes.
 func pruneAnonymous(t *translation) error {
 	f, err := t.filters()
 	if err != nil {
@@ -51,8 +53,8 @@ func pruneAnonymous(t *translation) error {
 	return nil
 }
 
-// pruneVolumes removes anonymous volumes one by one, with the conditions of the
-// engine's own prune: unused, of driver "local", and created without options.
+// pruneVolumes removes anonymous volumes one at a time. It uses the same conditions as the Docker engine's
+// own prune: the volume is unused, has the driver "local", and was created without options.
 func (e *engine) pruneVolumes(ctx context.Context, prefix string, f filters.Args) (*volume.PruneReport, error) {
 	unused, err := filters.ToJSON(filters.NewArgs(filters.Arg("dangling", "true"), filters.Arg("driver", "local")))
 	if err != nil {
@@ -74,7 +76,7 @@ func (e *engine) pruneVolumes(ctx context.Context, prefix string, f filters.Args
 		}
 		err := e.send(ctx, http.MethodDelete, prefix+"/volumes/"+v.Name, nil)
 		if errdefs.IsConflict(err) || errdefs.IsNotFound(err) {
-			continue // in use or removed since they were listed
+			continue // The volume has come into use or was removed since the volumes were listed.
 		}
 		if err != nil {
 			return nil, err
@@ -85,8 +87,8 @@ func (e *engine) pruneVolumes(ctx context.Context, prefix string, f filters.Args
 	return report, nil
 }
 
-// volumeSizes returns the volumes' sizes, as far as the engine reports them. Unknown
-// sizes do not prevent the removal.
+// volumeSizes returns the sizes of the volumes that the Docker engine reports. Errors are ignored, because an
+// unknown size must not prevent a volume's removal.
 func (e *engine) volumeSizes(ctx context.Context, prefix string) map[string]int64 {
 	sizes := map[string]int64{}
 	var usage struct{ Volumes []volume.Volume }

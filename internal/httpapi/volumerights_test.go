@@ -4,11 +4,12 @@ import (
 	"net/http"
 	"testing"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
 )
 
-// Package volumeapi tests the other right that these commands need, to update the services of the volume's stack.
+// The move and cancel commands also need permission to update the services of the volume's stack. That
+// permission is tested in package volumeapi.
 func TestMoveAndCancelNeedTheRightToUpdateNodes(t *testing.T) {
 	w := newWorld(t)
 	operator := api.Role{Name: "operator", Rules: []api.Rule{{Verbs: []string{"read", "update"}, Kinds: []string{"node", "service"}}}}

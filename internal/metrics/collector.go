@@ -7,18 +7,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// collector makes metrics of facts at each scrape.
+// collector converts the daemon's Facts to Prometheus metrics on each scrape.
 type collector struct {
 	metrics *Metrics
 	version string
 	facts   func(context.Context) Facts
 }
 
-// Describe implements prometheus.Collector. Without descriptions, the registry accepts
-// metrics that exist only on some nodes, and still checks each scrape.
+// Describe implements prometheus.Collector. It sends no descriptions, so that the registry accepts metrics
+// that exist only on some nodes. The registry still validates each scrape.
 func (*collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -30,7 +30,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	s.gauge("shoal_build_info", "The daemon's version.", 1, "version", c.version)
 	s.gauge("shoal_engine_up", "Whether the Docker engine answers.", flag(f.EngineUp))
 	if f.Images != nil {
-		s.gauge("shoal_engine_images_bytes", "Disk space of the engine's images, measured every ten minutes at most.", float64(*f.Images))
+		s.gauge("shoal_engine_images_bytes", "Disk space used by the Docker engine's images, measured at most once every ten minutes.", float64(*f.Images))
 	}
 	if f.Session != nil {
 		s.gauge("shoal_session_up", "Whether this node has a session with the leader.", flag(*f.Session))
@@ -52,6 +52,10 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		s.raft(f.Raft)
 		c.metrics.Commit.Collect(to)
 	}
+	for job, n := range f.JobFailures {
+		// The label is not called "job", because Prometheus uses that name for the scrape configuration.
+		s.counter("shoal_leader_job_failures_total", "Times that a background job of the leader failed on this manager.", float64(n), "name", job)
+	}
 	if f.Cluster != nil {
 		s.cluster(f.Cluster)
 		c.metrics.Plan.Collect(to)
@@ -65,10 +69,10 @@ func flag(yes bool) float64 {
 	return 0
 }
 
-// sink takes metrics with their labels, as pairs of name and value.
+// sink sends metrics to Prometheus. Its methods take labels as alternating names and values.
 type sink struct {
 	to chan<- prometheus.Metric
-	// descs has the descriptions so far: to make one costs more than to send a metric.
+	// descs caches the metric descriptions, because creating a description costs more than sending a metric.
 	descs map[string]*prometheus.Desc
 }
 
@@ -103,15 +107,15 @@ func (s sink) describe(name, help string, labels []string) (d *prometheus.Desc, 
 }
 
 func (s sink) node(u *api.NodeUsage) {
-	s.counter("shoal_node_cpu_seconds_total", "Time that the node's processors were busy, from /proc/stat.", u.CPUSeconds)
-	s.gauge("shoal_node_cpus", "Processors of the node.", float64(u.CPUs))
-	s.gauge("shoal_node_memory_used_bytes", "Memory of the node that is not available to programs.", float64(u.Memory))
-	s.gauge("shoal_node_memory_size_bytes", "Memory of the node.", float64(u.MemorySize))
+	s.counter("shoal_node_cpu_seconds_total", "Time that the node's CPUs were busy, from /proc/stat.", u.CPUSeconds)
+	s.gauge("shoal_node_cpus", "Number of CPUs of the node.", float64(u.CPUs))
+	s.gauge("shoal_node_memory_used_bytes", "Memory in use on the node: the total memory minus the memory that is available to programs.", float64(u.Memory))
+	s.gauge("shoal_node_memory_size_bytes", "Total memory of the node.", float64(u.MemorySize))
 	s.counter("shoal_node_network_receive_bytes_total", "Bytes that the node's own interfaces received.", float64(u.Received))
 	s.counter("shoal_node_network_transmit_bytes_total", "Bytes that the node's own interfaces sent.", float64(u.Sent))
 	if u.DiskSize > 0 {
-		s.gauge("shoal_engine_disk_used_bytes", "Used space of the file system with the engine's data.", float64(u.Disk))
-		s.gauge("shoal_engine_disk_size_bytes", "Size of the file system with the engine's data.", float64(u.DiskSize))
+		s.gauge("shoal_engine_disk_used_bytes", "Used space of the file system that holds the Docker engine's data.", float64(u.Disk))
+		s.gauge("shoal_engine_disk_size_bytes", "Size of the file system that holds the Docker engine's data.", float64(u.DiskSize))
 	}
 	for i := range u.Ports {
 		s.port(&u.Ports[i])
@@ -127,8 +131,10 @@ func (s sink) port(p *api.PortSample) {
 	if t == nil {
 		return
 	}
-	s.counter("shoal_port_connections_opened_total", "Connections that clients opened through this node to a published port, and that a task got.", float64(t.Opened), labels...)
-	s.counter("shoal_port_connections_refused_total", "Connections through this node to a published port that no task could take.", float64(t.Refused), labels...)
+	s.counter("shoal_port_connections_opened_total", "Connections that clients opened through this node to a published port and "+
+		"that were forwarded to a task.", float64(t.Opened), labels...)
+	s.counter("shoal_port_connections_refused_total", "Connections through this node to a published port that were refused "+
+		"because no task was available.", float64(t.Refused), labels...)
 	s.counter("shoal_port_receive_bytes_total", "Bytes that clients sent through this node to a published port.", float64(t.Received), labels...)
 	s.counter("shoal_port_transmit_bytes_total", "Bytes that clients received through this node from a published port.", float64(t.Sent), labels...)
 }
@@ -137,34 +143,43 @@ func (s sink) route(r *Route) {
 	labels := []string{"service", r.Service, "route", r.Name}
 	for digit, n := range r.Requests {
 		if digit < 2 && n == 0 {
-			continue // rare, unlike answers from 2xx on
+			continue // Omit the series for 1xx responses and for requests without a response while they are zero, because both are rare.
 		}
 		status := strconv.Itoa(digit) + "xx"
 		if digit == 0 {
 			status = "none"
 		}
-		s.counter("shoal_http_requests_total", "Requests of an HTTP route that ended on this node, by the class of their status; none if the client left before.", float64(n), append(labels[:4:4], "status", status)...)
+		s.counter("shoal_http_requests_total", "Requests to an HTTP route that finished on this node, by status class. "+
+			"The status is none if the client disconnected before a response.", float64(n), append(labels[:4:4], "status", status)...)
 	}
-	d, values := s.describe("shoal_http_request_seconds", "Time until a request of an HTTP route had its whole answer.", labels)
+	d, values := s.describe("shoal_http_request_seconds", "Time until the response to a request of an HTTP route was complete.", labels)
 	s.to <- prometheus.MustNewConstHistogram(d, r.Count, r.Seconds, r.Durations, values...)
-	s.gauge("shoal_http_requests_open", "Requests of an HTTP route that are being answered on this node, with open WebSockets.", float64(r.Open), labels...)
-	s.counter("shoal_http_retries_total", "Requests of an HTTP route that were sent to a task again, because the first had not got them.", float64(r.Retries), labels...)
+	s.gauge("shoal_http_requests_open", "Requests to an HTTP route that are in progress on this node, including open WebSockets.", float64(r.Open), labels...)
+	s.counter(
+		"shoal_http_retries_total",
+		"Requests to an HTTP route that were retried, because the first task did not receive them.",
+		float64(r.Retries),
+		labels...)
 }
 
 func (s sink) path(p Path) {
-	labels := []string{"peer", p.Hostname, "peer_id", p.NodeID} // hostnames may repeat
-	s.gauge("shoal_path_info", "How this node reaches another in the WireGuard network: direct, tcp, relay or none.", 1, append(labels[:4:4], "kind", string(p.Kind))...)
+	labels := []string{"peer", p.Hostname, "peer_id", p.NodeID} // The node ID is included because hostnames may not be unique.
+	s.gauge(
+		"shoal_path_info",
+		"How this node reaches another node in the WireGuard network: direct, tcp, relay or none.",
+		1,
+		append(labels[:4:4], "kind", string(p.Kind))...)
 	if p.RTT > 0 {
-		s.gauge("shoal_path_round_trip_seconds", "Round trip to another node.", p.RTT.Seconds(), labels...)
-		s.gauge("shoal_path_loss_ratio", "Share of the last round trips to another node that were lost.", p.Loss, labels...)
+		s.gauge("shoal_path_round_trip_seconds", "Round-trip time to another node.", p.RTT.Seconds(), labels...)
+		s.gauge("shoal_path_loss_ratio", "Fraction of the recent round trips to another node that were lost.", p.Loss, labels...)
 	}
 }
 
 func (s sink) raft(r *Raft) {
 	s.gauge("shoal_raft_leader", "Whether this manager is the leader.", flag(r.Leading))
-	s.gauge("shoal_raft_term", "Raft's current term: it grows with each election.", float64(r.Term))
-	s.gauge("shoal_raft_last_index", "Index of the last entry in this manager's log.", float64(r.LastIndex))
-	s.gauge("shoal_raft_applied_index", "Index of the last entry that this manager has applied.", float64(r.Applied))
+	s.gauge("shoal_raft_term", "The current raft term, which increases with each election.", float64(r.Term))
+	s.gauge("shoal_raft_last_index", "Index of the last entry in this manager's raft log.", float64(r.LastIndex))
+	s.gauge("shoal_raft_applied_index", "Index of the last raft log entry that this manager has applied.", float64(r.Applied))
 }
 
 func (s sink) cluster(c *Cluster) {
@@ -173,7 +188,7 @@ func (s sink) cluster(c *Cluster) {
 		s.gauge("shoal_nodes", "Nodes of the cluster by state.", float64(n), "state", state)
 	}
 	for _, v := range c.Services {
-		s.gauge("shoal_service_tasks_desired", "Tasks of a service that should run.", float64(v.Desired), "service", v.Name)
-		s.gauge("shoal_service_tasks_running", "Tasks of a service that should run and do.", float64(v.Running), "service", v.Name)
+		s.gauge("shoal_service_tasks_desired", "Number of tasks of a service that should be running.", float64(v.Desired), "service", v.Name)
+		s.gauge("shoal_service_tasks_running", "Number of tasks of a service that should be running and are running.", float64(v.Running), "service", v.Name)
 	}
 }

@@ -1,9 +1,8 @@
-// Package metrics serves a daemon's figures in the formats of Prometheus.
+// Package metrics serves a daemon's metrics in the Prometheus formats.
 //
-// Tasks are named by service and slot: with their IDs as labels, every update would create
-// series that stay in Prometheus's database. Each daemon has only what it knows itself, and
-// only the leader has what concerns the whole cluster, so that sums over all daemons are
-// right.
+// Tasks are labeled by service and slot. With task IDs as labels, every update would create new series that
+// stay in Prometheus's database. Each daemon exports only its own data, and only the leader exports
+// cluster-wide metrics, so that sums over all daemons are correct.
 package metrics
 
 import (
@@ -15,64 +14,66 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// scrapeTimeout bounds how long the parts of a daemon may take to answer a scrape, which
-// Prometheus ends after 10 s. What is missing by then is left out.
+// scrapeTimeout limits how long the daemon's components may take to provide their metrics, because Prometheus
+// aborts a scrape after 10 s. Metrics that are not ready in time are omitted.
 const scrapeTimeout = 5 * time.Second
 
-// Facts is what a daemon knows when it is scraped.
+// Facts holds the daemon's state at the time of a Prometheus scrape.
 type Facts struct {
 	EngineUp bool
-	Images   *uint64         // bytes of the engine's images; nil if unknown
-	Usage    *api.NodeUsage  // nil outside a cluster
-	Tasks    map[string]Task // by ID: names of the tasks in Usage, and of others of this node
-	Routes   []Route         // HTTP routes of this node
-	Paths    []Path          // through the WireGuard network, as far as they are in use
-	Session  *bool           // whether the node has a session with the leader; nil outside a cluster
+	Images   *uint64         // the size of the Docker engine's images in bytes; nil if unknown
+	Usage    *api.NodeUsage  // nil if the node is not in a cluster
+	Tasks    map[string]Task // this node's tasks by task ID, including all tasks in Usage
+	Routes   []Route         // the routes of this node's built-in reverse proxy
+	Paths    []Path          // the paths through the WireGuard network that are in use
+	Session  *bool           // whether the node has a session with the leader; nil if the node is not in a cluster
 	Raft     *Raft           // nil on a worker
-	Cluster  *Cluster        // nil unless this manager leads
+	Cluster  *Cluster        // nil unless this manager is the leader
+	// JobFailures counts the errors of the leader's jobs by name. It is empty unless this manager has been the leader.
+	JobFailures map[string]uint64
 }
 
-// Path is how this node reaches another.
+// Path describes how this node reaches another node in the WireGuard network.
 type Path struct {
 	api.Path
 	NodeID, Hostname string
 }
 
-// Task is what a node knows of one of its tasks.
+// Task holds a node's information about one of its tasks.
 type Task struct {
 	Service, Slot string
 	State         string
 	Healthy       bool
 	Restarts      uint64
-	Since         time.Time // when it was created
+	Since         time.Time // when the task was created
 }
 
-// Route has the figures of an HTTP route since its router started.
+// Route holds the metrics of one route of the built-in reverse proxy since the proxy started.
 type Route struct {
 	Service, Name string
-	// Requests counts answers by the first digit of their status; those to clients that left
-	// before there was any are at 0.
+	// Requests counts responses by the first digit of their HTTP status. Index 0 counts requests whose client
+	// disconnected before a response was sent.
 	Requests  [6]uint64
-	Durations map[float64]uint64 // requests that took at most so many seconds
-	Count     uint64             // all requests in Durations, and longer ones
-	Seconds   float64            // of these together
+	Durations map[float64]uint64 // histogram buckets: the number of requests that took at most the given number of seconds
+	Count     uint64             // the total number of requests, including those slower than the largest bucket
+	Seconds   float64            // the total duration of all counted requests
 	Open      int64
 	Retries   uint64
 }
 
-// Raft is the state of a manager's log.
+// Raft is the state of a manager's raft log.
 type Raft struct {
 	Leading                  bool
 	Term, LastIndex, Applied uint64
 }
 
-// Cluster is what only the leader knows.
+// Cluster holds the cluster-wide metrics, which only the leader has.
 type Cluster struct {
 	Sessions int
-	Nodes    map[string]int // by state
+	Nodes    map[string]int // the number of nodes in each state
 	Services []Service
 }
 
@@ -82,13 +83,13 @@ type Service struct {
 	Desired, Running int
 }
 
-// Metrics collects the figures of a daemon.
+// Metrics collects the Prometheus metrics of a daemon.
 type Metrics struct {
-	// Commit is the time until a change of the cluster's state is on the disks of most
-	// managers, Plan that of one round of the scheduler, and Apply that until a node's
-	// networks, mesh and tasks have a change of the leader.
+	// Commit measures the time until a change of the cluster's state is on the disks of a majority of
+	// managers. Plan measures one round of the scheduler. Apply measures the time until a node's networks,
+	// routing mesh and tasks have applied a change from the leader.
 	Commit, Plan, Apply prometheus.Histogram
-	// Sessions counts the sessions with the leader that began.
+	// Sessions counts how many sessions with the leader this node has started.
 	Sessions prometheus.Counter
 	// ImagesRemoved counts the images that were removed because the disk was too full.
 	ImagesRemoved prometheus.Counter
@@ -96,17 +97,20 @@ type Metrics struct {
 	registry *prometheus.Registry
 }
 
-// New returns Metrics. facts is called for each scrape.
+// New returns a Metrics. The facts function is called on each scrape.
 func New(version string, facts func(context.Context) Facts) *Metrics {
 	histogram := func(name, help string) prometheus.Histogram {
-		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}})
+		return prometheus.NewHistogram(
+			prometheus.HistogramOpts{Name: name, Help: help, Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}},
+		)
 	}
 	m := &Metrics{
 		Commit: histogram("shoal_raft_commit_seconds", "Time until a change that this manager proposed was committed and applied."),
-		Plan:   histogram("shoal_scheduler_round_seconds", "Time that the leader took to plan the services with changes, and to place and store their tasks."),
-		Apply:  histogram("shoal_session_apply_seconds", "Time until this node's networks and routing mesh had a change of the leader."),
+		Plan: histogram("shoal_scheduler_round_seconds", "Time that the leader took to plan the changed services, and to "+
+			"schedule and store their tasks."),
+		Apply: histogram("shoal_session_apply_seconds", "Time until this node's networks and routing mesh had applied a change from the leader."),
 		Sessions: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "shoal_session_starts_total", Help: "Sessions with the leader that this node began.",
+			Name: "shoal_session_starts_total", Help: "Number of sessions with the leader that this node has started.",
 		}),
 		ImagesRemoved: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "shoal_images_removed_total", Help: "Images that this node removed because its disk was too full.",
@@ -120,9 +124,9 @@ func New(version string, facts func(context.Context) Facts) *Metrics {
 	return m
 }
 
-// ServeHTTP answers a scrape, in Prometheus's text format or as OpenMetrics.
+// ServeHTTP serves a scrape in Prometheus's text format or as OpenMetrics.
 func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	// One figure that cannot be sent must not cost the others.
+	// An error in one metric must not prevent the other metrics from being sent.
 	o := promhttp.HandlerOpts{EnableOpenMetrics: true, ErrorHandling: promhttp.ContinueOnError}
 	promhttp.HandlerFor(m.registry, o).ServeHTTP(w, r)
 }

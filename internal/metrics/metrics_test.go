@@ -13,10 +13,11 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// all is what the leader knows, with two tasks in one slot, as during an update.
+// all returns a complete set of metrics as the leader would report them. Two tasks share one slot, as they do
+// during an update.
 func all(context.Context) Facts {
 	now := time.Now()
 	return Facts{
@@ -32,15 +33,16 @@ func all(context.Context) Facts {
 		Tasks: map[string]Task{
 			"old": {Service: "web", Slot: "1", State: "running", Healthy: true, Since: now.Add(-time.Hour)},
 			"new": {Service: "web", Slot: "1", State: "running", Healthy: true, Restarts: 4, Since: now},
-			// Its node has no figures of it yet.
+			// The node has not reported any metrics for this task yet.
 			"late": {Service: "web", Slot: "2", State: "preparing", Since: now},
 		},
 		Routes: []Route{
 			{Service: "web", Name: "web", Requests: [6]uint64{1, 0, 5}, Durations: map[float64]uint64{.1: 4, 1: 5}, Count: 6, Seconds: 3.5, Open: 2},
 			{Service: "web", Name: "api"},
 		},
-		Paths:   []Path{{api.Path{Kind: api.PathRelay, RTT: time.Second / 4}, "a", "pi"}, {api.Path{Kind: api.PathNone}, "b", "pi"}},
-		Cluster: &Cluster{Sessions: 1, Nodes: map[string]int{"ready": 1}, Services: []Service{{"web", 2, 1}}},
+		Paths:       []Path{{api.Path{Kind: api.PathRelay, RTT: time.Second / 4}, "a", "pi"}, {api.Path{Kind: api.PathNone}, "b", "pi"}},
+		JobFailures: map[string]uint64{"alerts": 3},
+		Cluster:     &Cluster{Sessions: 1, Nodes: map[string]int{"ready": 1}, Services: []Service{{"web", 2, 1}}},
 	}
 }
 
@@ -56,7 +58,7 @@ func scrape(t *testing.T, facts func(context.Context) Facts, accept string) (bod
 	return w.Body.String(), w.Header().Get("Content-Type")
 }
 
-// TestConventions has Prometheus's own parser and linter read everything that there is.
+// TestConventions checks all metrics with the parser and linter of Prometheus.
 func TestConventions(t *testing.T) {
 	text, _ := scrape(t, all, "")
 	problems, err := promlint.New(strings.NewReader(text)).Lint()
@@ -112,6 +114,12 @@ func TestConventions(t *testing.T) {
 	}
 }
 
+func TestJobFailures(t *testing.T) {
+	if text, _ := scrape(t, all, ""); !strings.Contains(text, "\nshoal_leader_job_failures_total{name=\"alerts\"} 3\n") {
+		t.Error(text)
+	}
+}
+
 func TestOpenMetrics(t *testing.T) {
 	text, kind := scrape(t, all, "application/openmetrics-text; version=1.0.0")
 	if !strings.HasPrefix(kind, "application/openmetrics-text") || !strings.HasSuffix(text, "# EOF\n") {
@@ -119,7 +127,8 @@ func TestOpenMetrics(t *testing.T) {
 	}
 }
 
-// TestOutside: without a cluster, there are the daemon and its engine.
+// TestOutside checks that a node that is not in a cluster reports only the metrics of the daemon and its
+// Docker engine.
 func TestOutside(t *testing.T) {
 	text, _ := scrape(t, func(context.Context) Facts { return Facts{} }, "")
 	if !strings.Contains(text, "\nshoal_engine_up 0\n") || strings.Contains(text, "shoal_session") || strings.Contains(text, "shoal_raft") {
@@ -127,7 +136,7 @@ func TestOutside(t *testing.T) {
 	}
 }
 
-// BenchmarkScrape formats the figures of 100 tasks.
+// BenchmarkScrape measures how long it takes to format the metrics of 100 tasks.
 func BenchmarkScrape(b *testing.B) {
 	f := Facts{Usage: &api.NodeUsage{}, Tasks: map[string]Task{}}
 	for i := range 100 {

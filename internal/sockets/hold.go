@@ -14,22 +14,24 @@ import (
 )
 
 const (
-	// controlFD is the control socket, which the process inherits from the daemon.
+	// controlFD is the file descriptor of the control socket, which the socket holder process inherits from
+	// the daemon.
 	controlFD = 3
-	// lostCheck is how often the process looks whether its sockets still have their paths.
+	// lostCheck is how often the socket holder process checks whether its sockets are still reachable at their paths.
 	lostCheck = time.Minute
 )
 
-// Hold has the daemon's sockets from its start on, and gives them to the next daemon. In
-// between, clients are refused at once. It returns when ctx ends, or when it has no socket any
-// more: an earlier release of the daemon makes its own.
+// Hold runs the socket holder process. It keeps the daemon's API sockets open from the daemon's start, and
+// passes them to the next daemon. While no daemon is running, clients are refused immediately. Hold returns
+// when ctx is canceled, or when it has no sockets left, which happens if a daemon of an earlier release has
+// replaced them with its own.
 func Hold(ctx context.Context) error {
 	file := os.NewFile(controlFD, "control")
 	l, err := net.FileListener(file)
 	if err != nil {
-		return fmt.Errorf("this process is started by the daemon, which passes its control socket: %w", err)
+		return fmt.Errorf("this process must be started by the daemon, which passes it a control socket: %w", err)
 	}
-	_ = file.Close() // the listener has a copy
+	_ = file.Close() // The listener has its own copy of the file descriptor.
 	control := l.(*net.UnixListener)
 	defer control.Close()
 	defer context.AfterFunc(ctx, func() { _ = control.Close() })()
@@ -40,7 +42,7 @@ func hold(ctx context.Context, control *net.UnixListener, check time.Duration) e
 	held := set{}
 	defer func() { held.close() }()
 	for {
-		_ = control.SetDeadline(time.Now().Add(check)) // fails only on a closed socket
+		_ = control.SetDeadline(time.Now().Add(check)) // This call fails only if the socket is closed.
 		c, err := control.AcceptUnix()
 		switch {
 		case ctx.Err() != nil:
@@ -60,21 +62,22 @@ func hold(ctx context.Context, control *net.UnixListener, check time.Duration) e
 	}
 }
 
-// lend gives the sockets to a daemon, and returns those that it had when it ended.
+// lend passes the held sockets to a daemon and waits until that daemon exits. It returns the sockets that the
+// daemon was listening on.
 func (s set) lend(ctx context.Context, c *net.UnixConn) set {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	_ = s.send(c) // if this fails, the daemon has ended, or knows that there are none
+	_ = s.send(c) // The error is ignored. If sending fails, the daemon has exited or already knows that no sockets are held.
 	now, err := receive(c)
 	if err != nil {
-		return s // it ended before it had opened its sockets
+		return s // The daemon exited before it had opened its sockets.
 	}
 	s.close()
-	_, _ = c.Read(make([]byte, 1)) // returns when the daemon ends
+	_, _ = c.Read(make([]byte, 1)) // This read returns when the daemon exits.
 	return now
 }
 
-// dropLost closes sockets whose paths belong to others.
+// dropLost closes the held sockets whose paths now belong to a different socket.
 func (s set) dropLost() {
 	for path, l := range s {
 		if !refuses(dial(path)) {
@@ -84,9 +87,10 @@ func (s set) dropLost() {
 	}
 }
 
-// refuse has clients fail at once instead of waiting for a daemon that may not come. The kernel
-// has no call for that, but refuses clients of a socket whose queue is full (EAGAIN; those
-// that block wait). Earlier releases take this for a socket without a daemon, and replace it.
+// refuse makes connections to a held socket fail immediately, so that clients do not wait for a daemon that
+// may never start. The kernel has no call for this, so refuse fills the socket's accept queue. Non-blocking
+// clients then get EAGAIN, although blocking clients still wait. Daemons of earlier releases treat such a
+// socket as stale and replace it.
 func refuse(path string, l *net.UnixListener) {
 	fd, err := descriptor(l)
 	if err != nil || unix.Listen(fd, 0) != nil {
@@ -94,7 +98,7 @@ func refuse(path string, l *net.UnixListener) {
 	}
 	for range backlog {
 		if dial(path) == nil {
-			return // this connection fills the queue, and is no client that would wait
+			return // This connection now fills the accept queue, and no real client is left waiting in the queue.
 		}
 		_ = l.SetDeadline(time.Now().Add(time.Second))
 		c, err := l.Accept()

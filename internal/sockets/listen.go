@@ -16,19 +16,19 @@ import (
 
 const (
 	socketMode = 0o660
-	// socketGroup has the same access to the API as root, like with Docker's own
-	// socket.
+	// socketGroup is the Unix group that has the same access to the API as root, as with Docker's own socket.
 	socketGroup = "docker"
 	probeTime   = time.Second
 )
 
-// listen opens a new socket. It replaces a stale one, but not one on which another daemon
-// answers.
+// listen opens a new Unix socket. It replaces a stale socket file, but not a socket on which another daemon
+// is listening.
 func listen(path string) (*net.UnixListener, error) {
 	if err := removeStale(path); err != nil {
 		return nil, err
 	}
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"}) // accessible only to its owner until openToGroup
+	// The socket is accessible only to its owner until openToGroup is called.
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return nil, fmt.Errorf("listen for the API: %w", err)
 	}
@@ -46,7 +46,8 @@ func removeStale(path string) error {
 	case err != nil:
 		return fmt.Errorf("listen for the API: %w", err)
 	case info.IsDir():
-		// An engine creates it for a container that mounts the path while there is no socket.
+		// The Docker engine creates a directory at this path if a container mounts the path while the socket
+		// does not exist.
 		if os.Remove(path) != nil {
 			return fmt.Errorf("listen for the API: %s is a directory, and not empty", path)
 		}
@@ -63,15 +64,18 @@ func removeStale(path string) error {
 	return nil
 }
 
-// answersFor reports whether the socket accepts clients during all this time. One that Hold got
-// back from a daemon does so for another moment, and then refuses them for good.
+// answersFor reports whether a socket keeps accepting connections for the whole given duration. A single
+// attempt is not enough, because a socket that was just returned to the holder process (Hold) accepts
+// connections for a moment before it starts refusing them.
 func answersFor(path string, d time.Duration) bool {
 	refused := 0
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(d / 20) {
 		switch err := dial(path); {
 		case err == nil:
 			refused = 0
-		case refuses(err) && refused < 2: // also by a daemon that has too many clients for a moment
+		// Tolerate a few refusals, because a running daemon also refuses connections while its accept queue
+		// is briefly full.
+		case refuses(err) && refused < 2:
 			refused++
 		default:
 			return false
@@ -88,8 +92,8 @@ func dial(path string) error {
 	return conn.Close()
 }
 
-// refuses reports whether an error of dial means that the socket is one that Hold keeps while
-// there is no daemon.
+// refuses reports whether a dial error indicates a socket that the holder process (Hold) keeps open while no
+// daemon is running.
 func refuses(err error) bool { return errors.Is(err, syscall.EAGAIN) }
 
 func openToGroup(path string) error {

@@ -23,7 +23,7 @@ func TestListenReplacesOnlyADeadSocket(t *testing.T) {
 	if _, err := listen(path); err == nil || !strings.Contains(err.Error(), "another daemon already answers") {
 		t.Fatalf("took over a live socket: %v", err)
 	}
-	l.SetUnlinkOnClose(false) // as if killed
+	l.SetUnlinkOnClose(false) // leave the socket file behind, as if the daemon had been killed
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,8 @@ func TestListenReplacesOnlyADeadSocket(t *testing.T) {
 		t.Fatalf("replaced a file: %v", err)
 	}
 
-	// An engine makes a directory for a container that mounts the path while there is no socket.
+	// If a container mounts the socket path while no socket exists, the Docker engine creates a directory at
+	// that path.
 	dir := t.TempDir()
 	if l, err = listen(dir); err != nil {
 		t.Fatalf("empty directory: %v", err)

@@ -1,9 +1,9 @@
 //go:build linux
 
-// Package sockets opens the Unix sockets on which the daemon answers its API, and keeps them
-// while there is no daemon. A container that mounts a socket has that file, not its path: with
-// a new file it would be cut off. A socket's file cannot be used again once the last process
-// has closed the socket, so a small process of its own (Hold) has the sockets, too.
+// Package sockets opens the Unix sockets on which the daemon serves its API, and keeps them open while no
+// daemon is running. A container that mounts a socket is bound to that particular file, not to its path, so a
+// new socket file would cut the container off. A socket file cannot be reused after the last process has
+// closed the socket, so a small separate process (Hold) also keeps the sockets open.
 package sockets
 
 import (
@@ -12,44 +12,47 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
-	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
+
+	"shoal/cluster/lib/helper"
 )
 
 const (
-	// controlSocket is where the holding process and daemons meet, in the data directory.
+	// controlSocket is the name of the socket in the data directory through which daemons connect to the
+	// socket holder process.
 	controlSocket = "sockets.sock"
-	// takeTime limits how long a daemon waits for the sockets of the previous one.
+	// takeTime limits how long a daemon waits to receive the previous daemon's sockets from the holder process.
 	takeTime = 5 * time.Second
-	// backlog is reduced to the kernel's limit (net.core.somaxconn).
+	// backlog is the listen backlog of the API sockets. The kernel reduces it to its own limit (net.core.somaxconn).
 	backlog = 1 << 16
 )
 
-// Holder is the process that has the sockets while there is no daemon.
+// Holder describes the process that keeps the API sockets open while no daemon is running.
 type Holder struct {
-	Dir     string   // of the daemon's data; only root can read it
-	Command []string // starts the process, which calls Hold; Dir is appended, to recognize it
+	Dir string // the daemon's data directory, which only root can read
+	// the command that starts the holder process, which must call Hold; Dir is appended so that the process
+	// can be identified
+	Command []string
 }
 
-// Sockets are open until Close. Their files remain.
+// Sockets holds the daemon's API sockets, which stay open until Close is called. Close does not remove their files.
 type Sockets struct {
-	Listeners []net.Listener // in the order of the paths
-	holder    *net.UnixConn  // its end tells the holder that there is no daemon; nil without one
+	Listeners []net.Listener // in the same order as the paths passed to Open
+	// the connection to the holder process, which learns from its closing that the daemon has exited; nil if
+	// there is no holder process
+	holder *net.UnixConn
 }
 
-// Open opens sockets at the given paths: those of the previous daemon if its holder still has
-// them. Without a holder, clients that mounted the sockets lose them when the daemon ends, but
-// it works otherwise.
+// Open opens Unix sockets at the given paths. It reuses the previous daemon's sockets if the holder process
+// still has them. If no holder process can be started, the API still works, but containers that mounted the
+// sockets lose access when the daemon exits.
 func Open(paths []string, h Holder, log *zap.Logger) (*Sockets, error) {
 	holder, held, err := h.take()
 	if err != nil {
-		log.Warn("containers that mount the API's socket will lose it when this daemon ends", zap.Error(err))
+		log.Warn("containers that mount the API socket will lose access to it when this daemon exits", zap.Error(err))
 	}
 	s := &Sockets{holder: holder}
 	now := set{}
@@ -65,21 +68,21 @@ func Open(paths []string, h Holder, log *zap.Logger) (*Sockets, error) {
 		l.SetUnlinkOnClose(holder == nil)
 		s.Listeners, now[path] = append(s.Listeners, l), l
 	}
-	for path := range held { // the daemon's settings have changed
+	for path := range held { // Clean up held sockets that are no longer used because the daemon's settings have changed.
 		if now[path] == nil && refuses(dial(path)) {
-			_ = os.Remove(path) // nobody will answer there
+			_ = os.Remove(path) // No daemon will listen on this path again.
 		}
 	}
 	held.close()
 	if holder != nil {
 		if err := now.send(holder); err != nil {
-			log.Warn("containers that mount the API's socket will lose it when this daemon ends", zap.Error(err))
+			log.Warn("containers that mount the API socket will lose access to it when this daemon exits", zap.Error(err))
 		}
 	}
 	return s, nil
 }
 
-// Close closes the sockets, and has the holder refuse clients until the next daemon.
+// Close closes the daemon's sockets. The holder process then refuses clients until the next daemon starts.
 func (s *Sockets) Close() error {
 	var errs []error
 	for _, l := range s.Listeners {
@@ -93,8 +96,8 @@ func (s *Sockets) Close() error {
 	return errors.Join(errs...)
 }
 
-// adopt takes a socket out of the set, and accepts clients again. It fails if the path belongs
-// to another socket by now.
+// adopt removes a held socket from the set and makes it accept connections again. It fails if the path now
+// belongs to a different socket.
 func (s set) adopt(path string) (*net.UnixListener, error) {
 	l := s[path]
 	if l == nil || !refuses(dial(path)) {
@@ -111,22 +114,24 @@ func (s set) adopt(path string) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// take connects to the holder, and gets the sockets that it has. It starts one if there is none.
+// take connects to the holder process and receives the sockets that it holds. It starts a holder process if
+// none is running.
 func (h Holder) take() (*net.UnixConn, set, error) {
 	dir, err := os.OpenFile(h.Dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer dir.Close()
-	// The address of a socket has at most 108 bytes, which the directory's path may exceed.
+	// Use a path through /proc, because a Unix socket address is limited to 108 bytes, which the data
+	// directory's path may exceed.
 	path := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), controlSocket)
 	addr := &net.UnixAddr{Name: path, Net: "unix"}
 	c, err := net.DialUnix("unix", nil, addr)
 	if err == nil {
-		_ = c.SetDeadline(time.Now().Add(takeTime)) // fails only on a closed connection
+		_ = c.SetDeadline(time.Now().Add(takeTime)) // This call fails only if the connection is closed.
 		held, err := receive(c)
 		if err != nil {
-			return nil, nil, errors.Join(fmt.Errorf("take the sockets of the previous daemon: %w", err), c.Close())
+			return nil, nil, errors.Join(fmt.Errorf("take over the API sockets of the previous daemon: %w", err), c.Close())
 		}
 		return c, held, c.SetDeadline(time.Time{})
 	}
@@ -139,7 +144,7 @@ func (h Holder) take() (*net.UnixConn, set, error) {
 	if c, err = net.DialUnix("unix", nil, addr); err != nil {
 		return nil, nil, err
 	}
-	return c, nil, nil // it has nothing yet: there is no need to wait for it
+	return c, nil, nil // A newly started holder process has no sockets yet, so there is no need to wait for its message.
 }
 
 func (h Holder) start(addr *net.UnixAddr) error {
@@ -155,23 +160,5 @@ func (h Holder) start(addr *net.UnixAddr) error {
 	if err := os.Chmod(addr.Name, 0o600); err != nil {
 		return err
 	}
-	control, err := l.File()
-	if err != nil {
-		return err
-	}
-	defer control.Close()
-	dir, err := filepath.Abs(h.Dir)
-	if err != nil {
-		return err
-	}
-	cmd := exec.Command(h.Command[0], append(slices.Clone(h.Command[1:]), dir)...)
-	cmd.Stderr = os.Stderr
-	cmd.Dir = "/"
-	cmd.ExtraFiles = []*os.File{control}                 // as controlFD
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it must outlive the daemon
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	go func() { _ = cmd.Wait() }() // it may outlive us
-	return nil
+	return helper.StartWithSocket(h.Command, h.Dir, l)
 }

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// holderArg makes the test binary the process that holds the sockets.
+// holderArg is the argument that makes the test binary run as the helper process that keeps the sockets open.
 const holderArg = "hold-sockets"
 
 func TestMain(m *testing.M) {
@@ -41,7 +41,7 @@ func testHolder(t *testing.T) Holder {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		all, _ := filepath.Glob("/proc/[0-9]*/cmdline") // only bad patterns are errors
+		all, _ := filepath.Glob("/proc/[0-9]*/cmdline") // Glob fails only if the pattern is malformed
 		for _, file := range all {
 			if b, _ := os.ReadFile(file); strings.Contains(string(b), holderArg+"\x00"+h.Dir) {
 				var pid int
@@ -63,7 +63,7 @@ func open(t *testing.T, h Holder, paths ...string) *Sockets {
 	return s
 }
 
-// answers fails the test unless a client of the path reaches the daemon that has s.
+// answers fails the test unless a client that connects to path reaches the daemon that owns the sockets s.
 func answers(t *testing.T, s *Sockets, i int, path string) {
 	t.Helper()
 	c, err := net.Dial("unix", path)
@@ -74,7 +74,7 @@ func answers(t *testing.T, s *Sockets, i int, path string) {
 	if _, err := c.Write([]byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	for { // the holder's own connection comes first
+	for { // skip the connection from the socket holder process, which is accepted first
 		got, err := s.Listeners[i].Accept()
 		if err != nil {
 			t.Fatal(err)
@@ -100,13 +100,13 @@ func refused(t *testing.T, path string) {
 	}
 }
 
-// TestOutliveDaemon: a container that has mounted a socket reaches the next daemon, and every
-// later one.
+// TestOutliveDaemon checks that a container that has mounted a socket can still reach the daemon after every
+// daemon restart.
 func TestOutliveDaemon(t *testing.T) {
 	h, dir := testHolder(t), t.TempDir()
 	first, second := filepath.Join(dir, "a.sock"), filepath.Join(dir, "b.sock")
 	s := open(t, h, first, second)
-	// Like a bind mount, this has the file, not its path.
+	// Like a bind mount, this file descriptor refers to the socket file itself, not to its path.
 	file, err := os.OpenFile(second, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestOutliveDaemon(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s = open(t, h, first) // other settings
+	s = open(t, h, first) // restart with settings that no longer include the second socket
 	defer s.Close()
 	answers(t, s, 0, first)
 	if _, err := os.Lstat(second); !errors.Is(err, os.ErrNotExist) {
@@ -136,7 +136,8 @@ func TestOutliveDaemon(t *testing.T) {
 	}
 }
 
-// TestEarlierRelease: it does not know the holder, and gets the path.
+// TestEarlierRelease checks that a daemon of an earlier release, which does not know about the socket holder
+// process, can still listen on the socket path.
 func TestEarlierRelease(t *testing.T) {
 	h, path := testHolder(t), filepath.Join(t.TempDir(), "api.sock")
 	s := open(t, h, path)
@@ -159,8 +160,8 @@ func TestEarlierRelease(t *testing.T) {
 	answers(t, s, 0, path)
 }
 
-// TestOtherDirectory: the next daemon has another data directory, so it does not find the holder,
-// which may not refuse clients yet.
+// TestOtherDirectory covers a daemon that restarts with a different data directory. The new daemon does not
+// find the old socket holder process, which may not have started to refuse clients yet.
 func TestOtherDirectory(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "api.sock")
 	for range 10 {
@@ -172,7 +173,7 @@ func TestOtherDirectory(t *testing.T) {
 	}
 }
 
-// TestHolderEnds: it ends once its sockets have lost their paths.
+// TestHolderEnds checks that the socket holder process exits once its sockets are no longer reachable at their paths.
 func TestHolderEnds(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "api.sock")

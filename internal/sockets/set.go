@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// set has listening sockets by their paths.
+// set maps paths to listening sockets.
 //
-// Daemon and holder send each other sets: the holder what it has, then the daemon what it
-// listens on from now on. The holder may be of another release, so this format must not change:
-// one message with a JSON list of the paths, and the sockets attached (SCM_RIGHTS) in the same
-// order.
+// The daemon and the holder process exchange sets. First the holder sends the sockets that it has, and then
+// the daemon sends the sockets that it will listen on. The holder may run a different release, so the format
+// must not change: one message with a JSON list of the paths, and the sockets attached (SCM_RIGHTS) in the
+// same order.
 type set map[string]*net.UnixListener
 
-// maxSockets limits how many sockets a message has. A daemon has one or two.
+// maxSockets limits how many sockets one message can carry. A daemon has one or two sockets.
 const maxSockets = 8
 
 func (s set) send(c *net.UnixConn) error {
@@ -52,7 +52,7 @@ func receive(c *net.UnixConn) (set, error) {
 	var files []*os.File
 	defer func() {
 		for _, f := range files {
-			_ = f.Close() // listeners have copies
+			_ = f.Close() // The listeners have their own copies of the file descriptors.
 		}
 	}()
 	for _, msg := range messages {
@@ -69,7 +69,7 @@ func receive(c *net.UnixConn) (set, error) {
 		return nil, err
 	}
 	if len(paths) != len(files) {
-		return nil, fmt.Errorf("%d paths for %d sockets", len(paths), len(files))
+		return nil, fmt.Errorf("received %d socket paths for %d sockets", len(paths), len(files))
 	}
 	s := set{}
 	for i, path := range paths {
@@ -89,8 +89,8 @@ func (s set) close() {
 	}
 }
 
-// descriptor returns a listener's own descriptor, which is valid until it is closed.
-// File().Fd() would make the socket block, for all of its owners.
+// descriptor returns a listener's own file descriptor, which is valid until the listener is closed.
+// File().Fd() is avoided because it would put the socket into blocking mode for all processes that share it.
 func descriptor(l *net.UnixListener) (fd int, err error) {
 	raw, err := l.SyscallConn()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// BenchmarkConnect opens connections through a published port, with more and more services
-// in the table. Straight connects to the task itself.
+// BenchmarkConnect opens connections through a published port, with an increasing number of services in the
+// table. The Straight case connects directly to the task.
 func BenchmarkConnect(b *testing.B) {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
@@ -58,7 +58,7 @@ func BenchmarkConnect(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			_ = c.(*net.TCPConn).SetLinger(0) // ports would run out
+			_ = c.(*net.TCPConn).SetLinger(0) // avoid TIME_WAIT, or local ports would run out
 			_ = c.Close()
 		}
 	}
@@ -77,8 +77,7 @@ func BenchmarkConnect(b *testing.B) {
 	}
 }
 
-// BenchmarkForget deletes the entries that an ended task left, among more and more tracked
-// connections.
+// BenchmarkForget deletes the conntrack entries of a stopped task, with an increasing number of tracked connections.
 func BenchmarkForget(b *testing.B) {
 	p := newMesh(zaptest.NewLogger(b))
 	h, err := netlink.NewHandle(unix.NETLINK_NETFILTER)

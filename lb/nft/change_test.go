@@ -18,13 +18,13 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestPacketsDuringChanges changes the number of a service's backends all the time, while
-// datagrams come in as fast as the kernel takes them. A packet that is looked up just then must
-// find a backend, too; otherwise it ends at the host itself, which refuses it. That hits one in
-// some 10,000 if a change is a single transaction.
+// TestPacketsDuringChanges constantly changes the number of a service's backends while datagrams arrive as
+// fast as the kernel accepts them. A packet that is looked up during a change must still find a backend.
+// Otherwise it reaches the host itself, which refuses it. If a change is a single transaction, that happens
+// to about one packet in 10,000.
 func TestPacketsDuringChanges(t *testing.T) {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
@@ -63,7 +63,7 @@ func TestPacketsDuringChanges(t *testing.T) {
 		t.Cleanup(func() { l.Close() })
 	}
 	p := newMesh(zaptest.NewLogger(t))
-	p.forget = func(stale) error { return nil } // it takes longer than the changes
+	p.forget = func(stale) error { return nil } // skip the conntrack cleanup, which takes longer than the changes
 	t.Cleanup(func() {
 		_ = p.Clear(ctx)
 		_ = netlink.ConntrackTableFlush(netlink.ConntrackTable)
@@ -79,7 +79,7 @@ func TestPacketsDuringChanges(t *testing.T) {
 		senders.Go(func() { sent[i] = sendFromManyPorts(t, node, published, uint16(2000+i*30000), end) })
 	}
 	senders.Go(func() {
-		for time.Now().Before(end) { // so that each datagram is the first of a connection
+		for time.Now().Before(end) { // keep flushing conntrack, so that each datagram is the first of a connection
 			time.Sleep(100 * time.Millisecond)
 			_ = netlink.ConntrackTableFlush(netlink.ConntrackTable)
 		}
@@ -98,7 +98,7 @@ func TestPacketsDuringChanges(t *testing.T) {
 	}
 }
 
-// sendFromManyPorts sends datagrams from one port after the other, and returns how many.
+// sendFromManyPorts sends datagrams from consecutive source ports, and returns how many it sent.
 func sendFromManyPorts(t *testing.T, to netip.Addr, port, from uint16, end time.Time) (sent int) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_RAW)
 	if err != nil {
@@ -123,7 +123,7 @@ func sendFromManyPorts(t *testing.T, to netip.Addr, port, from uint16, end time.
 	return sent
 }
 
-// refusedDatagrams returns how many came to this host's own ports, where nobody listens.
+// refusedDatagrams returns how many datagrams arrived at ports of this host on which nothing listens.
 func refusedDatagrams(t *testing.T) int {
 	t.Helper()
 	text, err := os.ReadFile("/proc/thread-self/net/snmp")

@@ -10,36 +10,39 @@ import (
 	"shoal/network/netkit"
 )
 
-// The kernel's numbers for a handshake without a reply, and for a connection that both
-// sides have closed.
+// These are the kernel's conntrack TCP states for a handshake that has had no reply, and for a connection
+// that both sides have closed.
 const (
 	tcpSynSent  = 1
 	tcpTimeWait = 7
 )
 
-// stale selects the connection tracking entries that contradict a new table. The kernel
-// keeps a redirected connection on its backend. That is right for TCP while the backend
-// runs, but a UDP client that never pauses would send to a dead address forever. So would a
-// TCP client that reuses a source port: a task may end without closing a connection, and
-// for the kernel the new connection is the old one.
+// stale selects the connection tracking entries that contradict a new load balancer table. The kernel keeps a
+// redirected connection on its backend. That is correct for TCP while the backend is running, but a UDP
+// client that never pauses would send to a dead IP address forever. The same happens to a TCP client that
+// reuses a source port: a task may exit without closing a connection, and the kernel then treats the new
+// connection as the old one.
 type stale struct {
 	family netkit.Family
-	gone   map[netip.Addr]bool // backends that left
-	opened map[uint16]bool     // UDP ports published since: earlier entries are not redirected
-	dead   map[netip.Addr]bool // containers that ended
-	// unlisted are tasks that nothing reaches any more, but that may still be clients.
+	gone   map[netip.Addr]bool // the IP addresses of backends that were removed from the table
+	opened map[uint16]bool     // newly published UDP ports, whose existing conntrack entries are not redirected to a backend
+	dead   map[netip.Addr]bool // the IP addresses of containers that have exited
+	// unlisted holds the IP addresses of tasks that no longer get traffic from this node, but that may still
+	// connect as clients.
 	unlisted map[netip.Addr]bool
-	fresh    []netip.Prefix // subnets known since: packets to them were masqueraded
-	// networks, serving and living are set if it is unknown what the kernel had before.
-	// Every address of these networks that is no backend then counts as one that left, and
-	// as that of an ended container if no container has it.
+	fresh    []netip.Prefix // newly added subnets, to which packets were masqueraded until now
+	// networks, serving and living are set if the kernel's previous load balancer table is unknown. Every IP
+	// address in these networks that is not a current backend then counts as a removed backend. If no running
+	// container has the address, it also counts as the address of an exited container.
 	networks []netip.Prefix
 	serving  map[netip.Addr]bool
 	living   map[netip.Addr]bool
-	ingress  []netip.Prefix // living lacks some of the clients there
+	// the subnets of the ingress network, which may contain running clients that this node does not know about
+	ingress []netip.Prefix
 }
 
-// allStale selects the entries that contradict a table, whatever the table was before.
+// allStale selects the conntrack entries that contradict a load balancer table, regardless of what the
+// previous table was.
 func allStale(now lb.Table, living map[netip.Addr]bool, ingress []netip.Prefix) stale {
 	s := staleness(lb.Table{}, now)
 	s.networks, s.serving, s.living, s.ingress = now.Subnets, map[netip.Addr]bool{}, living, ingress
@@ -52,18 +55,18 @@ func allStale(now lb.Table, living map[netip.Addr]bool, ingress []netip.Prefix) 
 	return s
 }
 
-// left reports whether an address was that of a backend that left.
+// left reports whether an IP address belonged to a backend that was removed from the table.
 func (s stale) left(a netip.Addr) bool { return s.gone[a] || !s.serving[a] && within(s.networks, a) }
 
-// unknown reports whether this node is told of no container at an address.
+// unknown reports whether an IP address in a cluster network belongs to no container that this node knows about.
 func (s stale) unknown(a netip.Addr) bool {
 	return !s.living[a] && !s.serving[a] && within(s.networks, a)
 }
 
-// lost reports whether nothing answers at an address any more.
+// lost reports whether no backend answers at an IP address any more.
 func (s stale) lost(a netip.Addr) bool { return s.dead[a] || s.unlisted[a] || s.unknown(a) }
 
-// ended reports whether an address was that of a client that ended.
+// ended reports whether an IP address belonged to a client container that has exited.
 func (s stale) ended(a netip.Addr) bool {
 	return s.dead[a] || s.unknown(a) && !within(s.ingress, a)
 }
@@ -72,7 +75,7 @@ func within(subnets []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(subnets, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
-// staleness selects the entries that contradict a change of the table.
+// staleness selects the conntrack entries that contradict a change of the load balancer table.
 func staleness(old, now lb.Table) stale {
 	s := stale{gone: map[netip.Addr]bool{}, opened: map[uint16]bool{}}
 	for _, p := range old.Ports {
@@ -99,7 +102,8 @@ func staleness(old, now lb.Table) stale {
 	return s.except(now)
 }
 
-// except removes backends that still serve, perhaps by another port.
+// except removes the backends that are still in the new table, possibly for another port, from the set of
+// removed backends.
 func (s stale) except(now lb.Table) stale {
 	if len(s.gone) == 0 {
 		return s
@@ -125,7 +129,7 @@ func remove(set map[netip.Addr]bool, addrs []netip.Addr) {
 	}
 }
 
-// flush deletes the stale entries.
+// flush deletes the stale conntrack entries.
 func (p *Plane) flush(s stale) error {
 	s.family = p.family
 	if s.empty() {
@@ -139,7 +143,7 @@ func (p *Plane) flush(s stale) error {
 		p.conntrack = c
 	}
 	if err := p.conntrack.Delete(s.filters(netkit.Tracked()), s.contradicts); err != nil {
-		p.conntrack.Close() // the next attempt opens another
+		p.conntrack.Close() // The next attempt opens a new conntrack socket.
 		p.conntrack = nil
 		return err
 	}
@@ -150,12 +154,12 @@ func (s stale) empty() bool {
 	return len(s.gone) == 0 && len(s.opened) == 0 && len(s.dead) == 0 && len(s.unlisted) == 0 && len(s.fresh) == 0 && len(s.networks) == 0
 }
 
-// listWorth is how many tracked connections justify one more filtered list: for each, the
-// kernel walks its whole table, which takes as long as sending us some 1000 connections.
-const listWorth = 1000
+// connectionsPerFilteredDump is how many tracked connections justify one more filtered conntrack dump. For each dump the
+// kernel walks its whole table, which takes as long as sending about 1000 connections to this process.
+const connectionsPerFilteredDump = 1000
 
-// filters returns what to list out of this many connections: those of each address and
-// port, or simply all.
+// filters returns the conntrack dump filters to use, given the number of tracked connections. It returns one
+// filter for each affected IP address and port, or a single filter for all connections if that is cheaper.
 func (s stale) filters(connections int) (out []netkit.FlowFilter) {
 	if len(s.fresh) > 0 || len(s.networks) > 0 {
 		return []netkit.FlowFilter{{Family: s.family}}
@@ -176,30 +180,31 @@ func (s stale) filters(connections int) (out []netkit.FlowFilter) {
 	for port := range s.opened {
 		out = append(out, netkit.FlowFilter{Family: s.family, Proto: unix.IPPROTO_UDP, Port: port})
 	}
-	if (len(out)-1)*listWorth >= connections {
+	if (len(out)-1)*connectionsPerFilteredDump >= connections {
 		return []netkit.FlowFilter{{Family: s.family}}
 	}
 	return out
 }
 
-// contradicts reports whether a connection is stale.
+// contradicts reports whether a tracked connection is stale and must be deleted.
 func (s stale) contradicts(f netkit.Flow) bool {
 	if s.lost(f.Answers) || s.ended(f.From) {
-		// If both sides have closed it, the kernel itself starts a new connection, and a
-		// busy service has tens of thousands of these.
+		// Skip TCP connections in TIME_WAIT. The kernel starts a new connection for them automatically, and a
+		// busy service has tens of thousands of them.
 		return f.Proto != unix.IPPROTO_TCP || f.State != tcpTimeWait
 	}
 	rewritten := f.To != f.Answers
 	plain := !rewritten && f.From == f.Asker
-	if !rewritten && !plain && within(s.fresh, f.To) {
-		return true // masqueraded: a sender that never pauses would keep the wrong address
+	// The source address of the built-in reverse proxy's connections is translated on purpose.
+	fromRouter := netkit.RouterRange.Contains(f.Asker)
+	if !rewritten && !plain && !fromRouter && within(s.fresh, f.To) {
+		return true // The connection was masqueraded. A sender that never pauses would keep the wrong source address forever.
 	}
 	switch f.Proto {
 	case unix.IPPROTO_UDP:
 		return rewritten && s.left(f.Answers) || plain && s.opened[f.Port]
 	case unix.IPPROTO_TCP:
-		// A client that connects to an ended task would repeat its first packet to it until
-		// it gives up.
+		// A client that is connecting to a removed task would retransmit its SYN to that task until it times out.
 		return f.State == tcpSynSent && rewritten && s.left(f.Answers)
 	}
 	return false

@@ -17,13 +17,12 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// TestClientThatNeverPauses: a UDP client keeps its socket, and thus its entry in
-// connection tracking, through every change that makes the entry wrong. It must always
-// reach a task that serves.
+// TestClientThatNeverPauses covers a UDP client that keeps its socket, and therefore its conntrack entry,
+// through every change that makes the entry stale. The client must always reach a serving task.
 func TestClientThatNeverPauses(t *testing.T) { eachFamily(t, testClientThatNeverPauses) }
 
 func testClientThatNeverPauses(t *testing.T, f netkit.Family) {
@@ -108,7 +107,7 @@ func testClientThatNeverPauses(t *testing.T, f netkit.Family) {
 		}
 	}
 
-	// This process has the port until the service does.
+	// This socket simulates another process that uses the port until the service publishes it.
 	other, err := net.ListenPacket("udp", netip.AddrPortFrom(node, published).String())
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +118,8 @@ func testClientThatNeverPauses(t *testing.T, f netkit.Family) {
 		_, _, err := other.ReadFrom(make([]byte, 10))
 		return err
 	}
-	// A socket that was connected before the kernel had finished adding an IPv6 address never reaches it.
+	// Retry, because a socket that was connected before the kernel had finished adding an IPv6 address never
+	// reaches that address.
 	for tries := 0; ; tries++ {
 		err := comesToOther()
 		if err == nil {
@@ -139,7 +139,7 @@ func testClientThatNeverPauses(t *testing.T, f netkit.Family) {
 	set(p, state(12))
 	comesTo("its task left", 12)
 
-	p = newMeshOf(f, Config{Log: zaptest.NewLogger(t)}) // a daemon that was down while the task left
+	p = newMeshOf(f, Config{Log: zaptest.NewLogger(t)}) // simulates a daemon that was down while the task was removed
 	set(p, state(11))
 	comesTo("its task left while no daemon ran", 11)
 
@@ -163,8 +163,8 @@ func testClientThatNeverPauses(t *testing.T, f netkit.Family) {
 	other.Close()
 }
 
-// TestPortOfBefore: a client reuses a source port for which the kernel still has a
-// connection that was never closed, to a task that ended. It must reach a task that serves.
+// TestPortOfBefore covers a client that reuses a source port for which the kernel still tracks an unclosed
+// connection to a stopped task. The client must reach a serving task.
 func TestPortOfBefore(t *testing.T) { eachFamily(t, testPortOfBefore) }
 
 func testPortOfBefore(t *testing.T, f netkit.Family) {
@@ -225,8 +225,8 @@ func testPortOfBefore(t *testing.T, f netkit.Family) {
 		return c.(*net.TCPConn), nil
 	}
 
-	// A task that is told to stop resets the connections that it does not answer. The
-	// kernel remembers them, and the client may reuse its port at once.
+	// A task that is told to stop resets the connections that it does not answer. The kernel keeps their
+	// conntrack entries, and the client may reuse its port immediately.
 	t.Run("a connection that its task has reset", func(t *testing.T) {
 		p := newMeshOf(f, Config{Log: zaptest.NewLogger(t)})
 		t.Cleanup(func() { _ = p.Clear(ctx) })
@@ -318,7 +318,7 @@ func testPortOfBefore(t *testing.T, f netkit.Family) {
 	}
 }
 
-// vanish ends a connection without notifying the other end.
+// vanish closes a connection without notifying the other end.
 func vanish(t *testing.T, c *net.TCPConn) {
 	t.Helper()
 	raw, err := c.SyscallConn()
@@ -332,7 +332,7 @@ func vanish(t *testing.T, c *net.TCPConn) {
 	}
 }
 
-// TestForgottenLater: entries that a change failed to delete are deleted with the next.
+// TestForgottenLater checks that conntrack entries that one change failed to delete are deleted with the next change.
 func TestForgottenLater(t *testing.T) {
 	p := newMesh(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = p.Clear(ctx) })

@@ -11,19 +11,19 @@ import (
 	"shoal/network/netkit"
 )
 
-// content is what services add to the kernel's table: elements, by the name of their set,
-// and the numbers of backends that occur, each of which needs a chain.
+// content holds what services contribute to the nftables table: the elements of each set, keyed by set name,
+// and the distinct backend counts. Each distinct backend count needs its own chain.
 type content struct {
 	elements    map[string]netkit.Elements
 	portSizes   map[int]bool
-	portAtSizes map[int]bool // of ports on one address
+	portAtSizes map[int]bool // the backend counts of ports that are published on a single host IP address
 	vipSizes    map[int]bool
 }
 
 func contentOf(t lb.Table) content {
 	c := content{
 		elements: map[string]netkit.Elements{
-			mapPorts: {}, mapVIPs: {}, mapPortTo: {}, mapVIPTo: {}, setLoops: {}, setClosed: {},
+			mapPorts: {}, mapVIPs: {}, mapPortTo: {}, mapVIPTo: {}, setHairpins: {}, setClosed: {},
 			mapPortsAt: {}, mapPortToAt: {}, setClosedAt: {},
 		},
 		portSizes: map[int]bool{}, portAtSizes: map[int]bool{}, vipSizes: map[int]bool{},
@@ -66,7 +66,7 @@ func contentOf(t lb.Table) content {
 		}
 	}
 	for _, l := range t.Hairpins {
-		c.elements[setLoops].Add(netkit.Element{Key: netkit.AddrKey(l.From) + netkit.AddrKey(l.To)})
+		c.elements[setHairpins].Add(netkit.Element{Key: netkit.AddrKey(l.From) + netkit.AddrKey(l.To)})
 	}
 	return c
 }
@@ -75,8 +75,8 @@ func portChain(n int) string   { return "port" + strconv.Itoa(n) }
 func portAtChain(n int) string { return "port_at" + strconv.Itoa(n) }
 func vipChain(n int) string    { return "vip" + strconv.Itoa(n) }
 
-// chains returns a chain for each number of backends that occurs, which chooses one of
-// them.
+// chains returns one nftables chain for each distinct backend count. The chain picks one of that many
+// backends at random.
 func (c content) chains(f netkit.Family, remember []netkit.Timeouts) []netkit.Chain {
 	var out []netkit.Chain
 	var first []expr.Any
@@ -84,10 +84,22 @@ func (c content) chains(f netkit.Family, remember []netkit.Timeouts) []netkit.Ch
 		first = append(first, t.Use()...)
 	}
 	for _, n := range slices.Sorted(maps.Keys(c.portSizes)) {
-		out = append(out, netkit.Chain{Name: portChain(n), Rules: []netkit.Rule{{Why: "one of " + strconv.Itoa(n), Exprs: pickForPort(f, n, portKey(), netkit.Reg0+2, mapPortTo, first)}}})
+		out = append(
+			out,
+			netkit.Chain{
+				Name:  portChain(n),
+				Rules: []netkit.Rule{{Why: "one of " + strconv.Itoa(n), Exprs: pickForPort(f, n, portKey(), netkit.Reg0+2, mapPortTo, first)}},
+			},
+		)
 	}
 	for _, n := range slices.Sorted(maps.Keys(c.portAtSizes)) {
-		out = append(out, netkit.Chain{Name: portAtChain(n), Rules: []netkit.Rule{{Why: "one of " + strconv.Itoa(n), Exprs: pickForPort(f, n, portKeyAt(f), f.After(netkit.Reg0)+2, mapPortToAt, first)}}})
+		out = append(
+			out,
+			netkit.Chain{
+				Name:  portAtChain(n),
+				Rules: []netkit.Rule{{Why: "one of " + strconv.Itoa(n), Exprs: pickForPort(f, n, portKeyAt(f), f.After(netkit.Reg0)+2, mapPortToAt, first)}},
+			},
+		)
 	}
 	for _, n := range slices.Sorted(maps.Keys(c.vipSizes)) {
 		out = append(out, netkit.Chain{Name: vipChain(n), Rules: []netkit.Rule{{Why: "one of " + strconv.Itoa(n), Exprs: pickForVIP(f, n, first)}}})

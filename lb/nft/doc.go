@@ -1,3 +1,3 @@
-// Package nft serves an lb.Table from the kernel: one nftables table redirects the first
-// packet of a connection, and connection tracking does the rest.
+// Package nft implements an lb.Table in the kernel. One nftables table redirects the first packet of a
+// connection, and connection tracking handles the remaining packets.
 package nft

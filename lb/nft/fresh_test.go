@@ -14,8 +14,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// TestEntriesOfBeforeASubnet: packets to an address that was in no network here were
-// masqueraded, which must stop when a network gets the address.
+// TestEntriesOfBeforeASubnet covers packets that were masqueraded because their destination was in no cluster
+// network. The masquerading must stop when a network gets a subnet with that IP address.
 func TestEntriesOfBeforeASubnet(t *testing.T) {
 	first, second := netip.MustParsePrefix("10.0.0.0/29"), netip.MustParsePrefix("10.0.0.8/29")
 	s := staleness(lb.Table{Subnets: []netip.Prefix{first}}, lb.Table{Subnets: []netip.Prefix{first, second}})
@@ -44,7 +44,7 @@ func TestEntriesOfBeforeASubnet(t *testing.T) {
 	}
 }
 
-// TestFilters: every stale entry is in one of the lists that the kernel is asked for.
+// TestFilters checks that every stale conntrack entry matches one of the filters that are sent to the kernel.
 func TestFilters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		some := rapid.Custom(func(t *rapid.T) netip.Addr { return addr(rapid.IntRange(1, 4).Draw(t, "address")) })

@@ -12,8 +12,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// BenchmarkMemory measures what the daemon keeps for 10,000 services with three backends each, by IPv4
-// alone and by both IP versions.
+// BenchmarkMemory measures the daemon's memory use for 10,000 services with three backends each, with IPv4
+// only and with both IP versions.
 func BenchmarkMemory(b *testing.B) {
 	s := cluster(10_000, 3)
 	kernel := func(f netkit.Family) lb.Plane {
@@ -38,8 +38,9 @@ func BenchmarkMemory(b *testing.B) {
 	}
 }
 
-// TestKeepsNoElements: the elements of the kernel's sets are computed when they are needed. Kept, they take
-// 1,700 bytes for each of these services, and as much again once they were read back.
+// TestKeepsNoElements checks that the elements of the nftables sets are computed on demand. Keeping them in
+// memory would take 1,700 bytes for each of these services, and as much again after they were read back from
+// the kernel.
 func TestKeepsNoElements(t *testing.T) {
 	const services = 1000
 	s := cluster(services, 3)
@@ -63,7 +64,7 @@ func TestKeepsNoElements(t *testing.T) {
 	}
 }
 
-// heap returns the bytes in use.
+// heap returns the number of heap bytes in use after a garbage collection.
 func heap() float64 {
 	var m runtime.MemStats
 	runtime.GC()

@@ -15,24 +15,24 @@ import (
 	"shoal/network/netkit"
 )
 
-// Meter counts what comes in by the published ports that the kernel serves, in a table of
-// its own: a change of the mesh's rules resets no counter, and neither does a restart of the
-// daemon. It is a plane of the mesh that serves nothing, and never fails a change.
+// Meter counts the traffic on the published ports that the kernel serves. It uses a separate nftables table,
+// so that neither a change of the routing mesh's rules nor a daemon restart resets the counters. Meter is a
+// data plane of the mesh that forwards nothing, and its Apply never fails.
 type Meter struct {
 	log    *zap.Logger
 	family netkit.Family
 	table  *netkit.Table
 	takes  func(lb.Port) bool
 
-	used   start       // with the first Apply
-	synced atomic.Bool // whether the kernel has the ports of the last change
+	used   start       // triggered by the first call to Apply
+	synced atomic.Bool // whether the kernel has counters for the ports of the last change
 
-	mu  sync.Mutex // orders Apply and Clear
-	can *bool      // whether the kernel can count; nil before it was tried
+	mu  sync.Mutex // serializes Apply and Clear
+	can *bool      // whether the kernel supports the counters; nil until that has been tested
 }
 
-// NewMeter returns a meter for the ports that takes selects. The kernel is not touched
-// before Apply.
+// NewMeter returns a Meter for the ports that the takes function selects. It does not change the kernel until
+// Apply is called.
 func NewMeter(f netkit.Family, log *zap.Logger, takes func(lb.Port) bool) *Meter {
 	return &Meter{log: log, family: f, table: netkit.NewTable(f, meterTable, log), takes: portsOf(f, takes), used: newStart()}
 }
@@ -47,7 +47,7 @@ func (m *Meter) Apply(_ context.Context, c lb.Change) error {
 	}
 	var err error
 	if m.synced.Load() && c.Old.NodeAddr == c.New.NodeAddr && slices.Equal(c.Old.Subnets, c.New.Subnets) {
-		// A port that stays keeps its counters, whatever its tasks are and on whatever address.
+		// A port that stays published keeps its counters, even if its tasks or its host IP address change.
 		counted := m.counted(c)
 		err = m.table.Patch(netkit.Patch{
 			Del: meterElements(c.Old.WithPorts(counted)), Add: meterElements(c.New.WithPorts(counted)),
@@ -57,13 +57,13 @@ func (m *Meter) Apply(_ context.Context, c lb.Change) error {
 	}
 	m.synced.Store(err == nil)
 	if err != nil {
-		m.log.Error("cannot count the connections of published ports; trying again with the next change", zap.Error(err))
+		m.log.Error("cannot count the connections of published ports; retrying at the next change", zap.Error(err))
 	}
 	return nil
 }
 
-// counted selects the ports that a change concerns, without those that are also published on another
-// address of the host, which goes on.
+// counted returns a filter for the ports whose counters a change affects. It excludes a port that remains
+// published on another IP address of the host.
 func (m *Meter) counted(c lb.Change) func(lb.Port) bool {
 	id := func(p lb.Port) lb.PortID { return lb.PortID{Protocol: p.Protocol, Published: p.Published} }
 	bound := func(p lb.Port) bool { return p.HostIP.IsValid() }
@@ -83,19 +83,21 @@ func (m *Meter) counted(c lb.Change) func(lb.Port) bool {
 	return func(p lb.Port) bool { return m.takes(p) && !stays[id(p)] }
 }
 
-// usable reports whether the kernel can count.
+// usable reports whether the kernel supports the nftables counters that the Meter needs.
 func (m *Meter) usable() bool {
 	if m.can == nil {
 		err := netkit.CanCount()
-		if m.can = new(err == nil); err != nil {
-			m.log.Warn("there are no figures of connections through published ports: the kernel cannot count them (Linux can since 5.7)", zap.Error(err))
+		m.can = new(err == nil)
+		if err != nil {
+			m.log.Warn("metrics for connections through published ports are not available: "+
+				"the kernel cannot count them (requires Linux 5.7 or later)", zap.Error(err))
 		}
 	}
 	return *m.can
 }
 
-// Traffic implements lb.Counter. Changes do not wait for it: with thousands of ports, it takes
-// longer than they do.
+// Traffic implements lb.Counter. It does not block changes to the table, because with thousands of ports,
+// reading the counters takes longer than a change.
 func (m *Meter) Traffic() (map[lb.PortID]lb.Traffic, error) {
 	if !m.synced.Load() {
 		return nil, nil
@@ -115,7 +117,7 @@ func (m *Meter) Traffic() (map[lb.PortID]lb.Traffic, error) {
 		for _, protocol := range metered {
 			for key, n := range found[counterSet(what, protocol)] {
 				if len(key) < 2 {
-					continue // another program's set; Run restores ours
+					continue // Another program has replaced this set. Run restores shoal's own set.
 				}
 				id := lb.PortID{Protocol: protocol, Published: binary.BigEndian.Uint16([]byte(key))}
 				t := out[id]
@@ -127,8 +129,8 @@ func (m *Meter) Traffic() (map[lb.PortID]lb.Traffic, error) {
 	return out, nil
 }
 
-// Run restores the counters' table until ctx ends, if another program changes it. They
-// begin again at zero then.
+// Run restores the nftables table with the counters if another program changes it, until ctx is canceled. The
+// counters then restart at zero.
 func (m *Meter) Run(ctx context.Context) error {
 	if !m.used.wait(ctx) {
 		return nil
@@ -138,7 +140,7 @@ func (m *Meter) Run(ctx context.Context) error {
 		if err != nil {
 			m.log.Error("cannot verify the counters of published ports", zap.Error(err))
 		} else if repaired {
-			m.log.Warn("the firewall table that counts connections was changed from outside; restored")
+			m.log.Warn("the firewall table that counts connections was changed by another program; restored")
 		}
 	})
 }
@@ -151,5 +153,6 @@ func (m *Meter) Clear(context.Context) error {
 	return m.table.Clear()
 }
 
-// Differs implements lb.Plane. Missing counters are no fault of the mesh.
+// Differs implements lb.Plane. It always returns "", because missing counters do not mean that the routing
+// mesh is broken.
 func (*Meter) Differs() (string, error) { return "", nil }

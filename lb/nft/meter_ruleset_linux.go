@@ -12,11 +12,12 @@ import (
 	"shoal/network/netkit"
 )
 
-// meterTable is the table of the counters, one for each IP version.
+// meterTable is the name of the nftables table with the traffic counters. There is one such table for each IP
+// version.
 const meterTable = "shoal_traffic"
 
-// What is counted. There is a set of ports for each of these and each protocol, whose
-// elements count.
+// These are the traffic quantities that are counted. For each quantity and each protocol there is an nftables
+// set of ports whose elements have counters.
 const (
 	opened   = "opened"
 	refused  = "refused"
@@ -24,10 +25,10 @@ const (
 	sent     = "sent"
 )
 
-// counted lists what is counted.
+// counted lists the traffic quantities that are counted for each published port.
 var counted = []string{opened, refused, received, sent}
 
-// read takes what a port's counter says.
+// read copies the value of one of a port's nftables counters into the matching field of t.
 func read(t *lb.Traffic, what string, n netkit.Count) {
 	switch what {
 	case opened:
@@ -43,15 +44,15 @@ func read(t *lb.Traffic, what string, n netkit.Count) {
 
 func counterSet(what, protocol string) string { return what + "_" + protocol }
 
-// metered lists the protocols, the most frequent first.
+// metered lists the protocols whose traffic is counted, the most common first.
 var metered = []string{"tcp", "udp", "sctp"}
 
-// The meter sees a connection after the mesh has chosen a task, and before the mesh refuses
-// it or decides on its source.
+// These chain priorities make the counters see a connection after the routing mesh has chosen a task, but
+// before the mesh rejects the connection or rewrites its source address.
 var (
 	prioOpened  = prioSNAT - 10
 	prioRefused = prioFilter - 10
-	// prioBytes comes after the rules of others, which may drop a packet.
+	// prioBytes makes the byte counters run after the filter rules of other programs, which may drop a packet.
 	prioBytes = *nftables.ChainPriorityFilter + 10
 )
 
@@ -63,14 +64,15 @@ func meterRuleset(f netkit.Family, t lb.Table) *netkit.Ruleset {
 	for name, ports := range meterElements(t) {
 		r.Sets = append(r.Sets, netkit.Set{Name: name, Key: nftables.TypeInetService, Counter: true, Elements: ports})
 	}
-	// The mesh redirects connections to virtual addresses, too. Only containers use those.
+	// The routing mesh also redirects connections to virtual IPs. Only containers use those, so they are not
+	// counted as traffic on published ports.
 	others := []netkit.Rule{
 		{Why: "not of the mesh", Exprs: netkit.Join(netkit.NotRedirected(), netkit.Return())},
 		{Why: "virtual addresses serve no published ports", Exprs: netkit.Join(toVirtual(f, t), netkit.Return())},
 	}
 	r.Chains = []netkit.Chain{
 		{
-			// The kernel consults such a chain for the first packet of a connection only.
+			// The kernel evaluates a NAT chain only for the first packet of a connection.
 			Name: opened, Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPostrouting, Priority: prioOpened,
 			Rules: slices.Concat(others, count(opened, netkit.OriginalPort(netkit.Reg0))),
 		},
@@ -112,9 +114,10 @@ func meterRuleset(f netkit.Family, t lb.Table) *netkit.Ruleset {
 	return r
 }
 
-// toVirtual matches connections to virtual addresses. Most are to the node's own address, which the first
-// comparison excludes. With IPv6, the host may have several; those of networks are usually unique local ones,
-// and those of hosts are not. The rules must not depend on more: counters begin again if they change.
+// toVirtual matches connections to virtual IPs. Most connections go to the node's own IP address, which the
+// first comparison excludes quickly. With IPv6 the host may have several addresses, so the first comparison
+// uses the fact that cluster networks usually have unique local addresses and hosts do not. The rules must
+// not depend on anything else, because the counters are reset whenever the rules change.
 func toVirtual(f netkit.Family, t lb.Table) []expr.Any {
 	if f == netkit.IPv4 {
 		return f.OriginalDestIn(setSubnets, t.NodeAddr)
@@ -128,7 +131,8 @@ func toVirtual(f netkit.Family, t lb.Table) []expr.Any {
 
 var uniqueLocal = netip.MustParsePrefix("fc00::/7")
 
-// count returns rules that count a packet for the port that load loads to Reg0.
+// count returns the nftables rules that count a packet for its port. The load expression must load the port
+// into Reg0.
 func count(what string, load expr.Any) (rules []netkit.Rule) {
 	for _, p := range metered {
 		rules = append(rules, netkit.Rule{Why: what, Exprs: netkit.Join(
@@ -140,7 +144,7 @@ func count(what string, load expr.Any) (rules []netkit.Rule) {
 	return rules
 }
 
-// meterElements returns the elements of all sets that count.
+// meterElements returns the elements of all nftables sets that have traffic counters.
 func meterElements(t lb.Table) map[string]netkit.Elements {
 	out := map[string]netkit.Elements{}
 	for _, what := range counted {

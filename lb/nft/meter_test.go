@@ -10,13 +10,13 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb"
 	"shoal/network/netkit"
 )
 
-// TestMeterRestores: another program's change of the table is undone, nft can list the table,
-// and nothing is left of it in the end.
+// TestMeterRestores checks that another program's change to the meter's table is undone, that nft can list
+// the table, and that the table is removed completely in the end.
 func TestMeterRestores(t *testing.T) {
 	m := NewMeter(netkit.IPv4, zaptest.NewLogger(t), func(lb.Port) bool { return true })
 	mesh := lb.New(lb.Compile, m)
@@ -48,15 +48,15 @@ func TestMeterRestores(t *testing.T) {
 	}
 }
 
-// TestTrafficNeedsNoLock: whoever reads the counters holds up no change, and no change them.
+// TestTrafficNeedsNoLock checks that reading the traffic counters and changing the table do not block each other.
 func TestTrafficNeedsNoLock(t *testing.T) {
 	m := NewMeter(netkit.IPv4, zaptest.NewLogger(t), func(lb.Port) bool { return true })
 	mesh := lb.New(lb.Compile, m)
 	if err := mesh.Set(ctx, cluster(20, 3)); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = mesh.Clear(ctx) }) // other tests list all tables
-	m.mu.Lock()                               // as a change does
+	t.Cleanup(func() { _ = mesh.Clear(ctx) }) // needed because other tests list all tables
+	m.mu.Lock()                               // hold the lock, as a table change does
 	defer m.mu.Unlock()
 	read := make(chan int, 1)
 	go func() {
@@ -76,8 +76,7 @@ func TestTrafficNeedsNoLock(t *testing.T) {
 	}
 }
 
-// BenchmarkChangeWhileRead changes one of 10,000 published ports while somebody reads all
-// counters, again and again.
+// BenchmarkChangeWhileRead changes one of 10,000 published ports while all counters are being read continuously.
 func BenchmarkChangeWhileRead(b *testing.B) {
 	m := NewMeter(netkit.IPv4, zaptest.NewLogger(b), func(lb.Port) bool { return true })
 	mesh := lb.New(lb.Compile, m)

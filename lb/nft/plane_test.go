@@ -20,7 +20,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { nettest.Main(m) }
 
 var ctx = context.Background()
 
-// mesh is a routing mesh whose only plane is the kernel.
+// mesh is a routing mesh whose only data plane is the kernel.
 type mesh struct {
 	*lb.Mesh
 	kernel
@@ -40,7 +40,7 @@ type kernel struct{ *Plane }
 
 func newMesh(log *zap.Logger) *mesh { return newMeshOf(netkit.IPv4, Config{Log: log}) }
 
-// newMeshOf returns a mesh that serves everything by one IP version.
+// newMeshOf returns a mesh that serves all ports over one IP version.
 func newMeshOf(f netkit.Family, c Config) *mesh {
 	c.Family, c.Takes = f, func(lb.Port) bool { return true }
 	p := New(c)
@@ -57,7 +57,7 @@ func eachFamily(t *testing.T, test func(t *testing.T, f netkit.Family)) {
 	}
 }
 
-// of returns an address, or the IPv6 one that belongs to it.
+// of returns the IPv4 address a unchanged, or its corresponding IPv6 address if f is IPv6.
 func of(f netkit.Family, a netip.Addr) netip.Addr {
 	if f == netkit.IPv6 {
 		return (&api.Network{IPv6: netip.MustParsePrefix("fd00:1::/96")}).IPv6Of(a)
@@ -65,7 +65,7 @@ func of(f netkit.Family, a netip.Addr) netip.Addr {
 	return a
 }
 
-// on returns the attachment of the test network's nth address.
+// on returns a network attachment with the test network's nth IP address.
 func on(n int) []api.Attachment {
 	return []api.Attachment{{NetworkID: "ing", Addr: netip.PrefixFrom(addr(n), 8), Dual: true}}
 }
@@ -75,7 +75,7 @@ func addr(n int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)})
 }
 
-// cluster returns a state of many services with some backends each.
+// cluster returns a node state with the given number of services and of backends per service.
 func cluster(services, backends int) *api.NodeState {
 	s := &api.NodeState{
 		Node: &api.Node{Meta: api.Meta{ID: "n1"}, Features: []api.Feature{api.FeatureIPv6}},
@@ -106,7 +106,7 @@ func endpoint(id string, i, backends int) *api.Endpoint {
 	return e
 }
 
-// with returns a copy of a state in which one service has another number of backends.
+// with returns a copy of a state in which service i has the given number of backends.
 func with(s *api.NodeState, i, backends int) *api.NodeState {
 	c := *s
 	c.Endpoints = make(map[string]*api.Endpoint, len(s.Endpoints))
@@ -189,7 +189,7 @@ func nft(t testing.TB, script string) {
 	}
 }
 
-// TestSetTwice: the second Set of a state changes nothing, nor does one after a restart.
+// TestSetTwice checks that setting the same state again changes nothing, even after a restart.
 func TestSetTwice(t *testing.T) { eachFamily(t, testSetTwice) }
 
 func testSetTwice(t *testing.T, f netkit.Family) {
@@ -222,7 +222,7 @@ func generationOf(t testing.TB) uint32 {
 	return n
 }
 
-// TestConverge starts from what other tools and crashed daemons leave behind.
+// TestConverge checks that the table is repaired from the states that other tools and crashed daemons leave behind.
 func TestConverge(t *testing.T) { eachFamily(t, testConverge) }
 
 func testConverge(t *testing.T, f netkit.Family) {
@@ -271,7 +271,7 @@ func testConverge(t *testing.T, f netkit.Family) {
 	}
 }
 
-// normal sorts the lines of a listing: sets have no order.
+// normal sorts the lines of an nft listing, because the elements of sets have no fixed order.
 func normal(listing string) string {
 	lines := strings.FieldsFunc(listing, func(r rune) bool { return r == '\n' || r == ',' })
 	for i := range lines {
@@ -282,7 +282,7 @@ func normal(listing string) string {
 	return strings.Join(lines, "\n")
 }
 
-// TestRun: a flushed table is restored well before the next regular check.
+// TestRun checks that a flushed table is restored well before the next periodic check.
 func TestRun(t *testing.T) {
 	p := newMesh(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = p.Clear(ctx) })
@@ -309,7 +309,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestWalk sets random tables: after each, the kernel must have exactly what a fresh load
+// TestWalk sets a sequence of random tables. After each table, the kernel must have exactly what a fresh load
 // would write.
 func TestWalk(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
@@ -343,7 +343,7 @@ func TestWalk(t *testing.T) {
 	})
 }
 
-// TestLarge sets many times more elements than fit into one message.
+// TestLarge writes many times more set elements than fit into one netlink message.
 func TestLarge(t *testing.T) { eachFamily(t, testLarge) }
 
 func testLarge(t *testing.T, f netkit.Family) {
@@ -373,8 +373,8 @@ func testLarge(t *testing.T, f netkit.Family) {
 	}
 }
 
-// TestPatch changes single services at random: the kernel must then have what a new daemon
-// would load.
+// TestPatch changes single services at random. The kernel must then have the same table that a newly started
+// daemon would load.
 func TestPatch(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		f := rapid.SampledFrom([]netkit.Family{netkit.IPv4, netkit.IPv6}).Draw(r, "family")
@@ -391,10 +391,10 @@ func TestPatch(t *testing.T) {
 				delete(s.Endpoints, fmt.Sprintf("service%05d", rapid.IntRange(0, 44).Draw(r, "removed")))
 			}
 			if rapid.IntRange(0, 4).Draw(r, "contest") == 0 {
-				s.Endpoints["thief"] = endpoint("thief", 7, 1) // takes another's port and address
+				s.Endpoints["thief"] = endpoint("thief", 7, 1) // conflicts with another service's port and IP address
 			}
 			delete(s.Endpoints, "own")
-			if port := rapid.SampledFrom([]uint32{0, 9, 7000, 7001}).Draw(r, "host port"); port != 0 { // 9 may be a service's
+			if port := rapid.SampledFrom([]uint32{0, 9, 7000, 7001}).Draw(r, "host port"); port != 0 { // port 9 may belong to a service
 				publishing(s, port)
 			}
 			if err := p.Set(ctx, s); err != nil {
@@ -411,17 +411,17 @@ func TestPatch(t *testing.T) {
 			if want := elements(list(t)); got != want {
 				r.Fatalf("patched, then as loaded:\n%s", cmp.Diff(got, want))
 			}
-			if _, err := p.table.Verify(); err != nil { // fresh removed the chains that p keeps
+			if _, err := p.table.Verify(); err != nil { // needed because fresh has removed the chains that p keeps
 				r.Fatal(err)
 			}
 		}
 	})
 }
 
-// publishing adds a task of the node that publishes a port in host mode.
+// publishing adds a task on the local node that publishes a port in host mode.
 func publishing(s *api.NodeState, port uint32) {
 	at := on(77)
-	id := fmt.Sprint("own", port) // a task never changes its ports
+	id := fmt.Sprint("own", port) // a new task ID for each port, because a task never changes its ports
 	a := &api.Assignment{Task: &api.Task{Meta: api.Meta{ID: id}, NodeID: "n1", Networks: at}, Revision: &api.Revision{}}
 	a.Revision.Spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{
 		{Protocol: "tcp", TargetPort: 80, PublishedPort: port, PublishMode: swarm.PortConfigPublishModeHost},

@@ -10,39 +10,41 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb"
 	"shoal/network/netkit"
 )
 
-// tableName is our nftables table, one for each IP version in use.
+// tableName is the name of the routing mesh's nftables table. There is one such table for each IP version in use.
 const tableName = "shoal_lb"
 
-// Sets and maps of the table. A connection costs two lookups, whatever their size: the
-// first finds the number of backends, the second one of them.
+// These are the sets and maps of the routing mesh's nftables table. A connection needs two lookups regardless
+// of the size of the maps. The first finds the number of backends, and the second picks one backend.
 const (
-	setSubnets = "subnets"       // all networks' addresses
-	mapPorts   = "ports"         // protocol . port -> chain for its number of backends
-	mapVIPs    = "vips"          // address -> chain for its number of backends
-	mapPortTo  = "port_backends" // protocol . port . n -> address . port
-	mapVIPTo   = "vip_backends"  // address . n -> address
-	setLoops   = "loops"         // source . destination that are one container
-	setClosed  = "closed"        // protocol . port published without backends
-	setBack    = "back"          // source . next hop that are one node
-	mapKin     = "kin"           // address of a task -> chain for the subnets of its other networks
+	setSubnets = "subnets"       // the subnets of all cluster networks
+	mapPorts   = "ports"         // maps protocol and port to the chain for that port's number of backends
+	mapVIPs    = "vips"          // maps a virtual IP to the chain for its number of backends
+	mapPortTo  = "port_backends" // maps protocol, port and backend index to the backend's IP address and port
+	mapVIPTo   = "vip_backends"  // maps a virtual IP and backend index to the backend's IP address
+	// pairs of source and destination IP addresses that belong to the same container (hairpin traffic)
+	setHairpins       = "loops"
+	setClosed         = "closed" // the protocol and port of each published port that has no backends
+	setBack           = "back"   // pairs of source and next hop IP addresses that belong to the same node
+	mapSharedNetworks = "kin"    // maps a task's IP address to the chain for the subnets of the task's other networks
 
-	// The same for ports that are open on one address of the host, whose keys begin with it.
+	// These are the equivalent maps and sets for ports that are published on a single host IP address. Their
+	// keys begin with that IP address.
 	mapPortsAt  = "ports_at"
 	mapPortToAt = "port_backends_at"
 	setClosedAt = "closed_at"
 )
 
-// chainNone leaves a packet as it is: for published ports and virtual addresses without
-// backends.
+// chainNone is an empty nftables chain that leaves a packet unchanged. It is used for published ports and
+// virtual IPs that have no backends.
 const chainNone = "none"
 
-// Chains run a little before the engine's own at the same hook, so that the
-// mesh decides first.
+// These priorities make the routing mesh's chains run slightly before the Docker engine's chains at the same
+// hook, so that the mesh decides first.
 var (
 	prioDNAT   = *nftables.ChainPriorityRef(-110)
 	prioFilter = *nftables.ChainPriorityRef(-10)
@@ -56,7 +58,7 @@ var (
 	typePortPick = nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark)
 )
 
-// withAddr returns the type of a key or value that begins with an address.
+// withAddr returns the nftables type of a key or value that begins with an IP address.
 func withAddr(f netkit.Family, rest ...nftables.SetDatatype) nftables.SetDatatype {
 	return nftables.MustConcatSetType(append([]nftables.SetDatatype{f.AddrType()}, rest...)...)
 }
@@ -65,12 +67,13 @@ func typePortAt(f netkit.Family) nftables.SetDatatype {
 	return withAddr(f, nftables.TypeInetProto, nftables.TypeInetService)
 }
 
-// ruleset returns a table in the kernel's form.
+// ruleset converts a load balancer table to an nftables ruleset.
 //
-// nftables picks a random number below a constant, so a rule can serve only services with
-// the same number of backends. There is a chain per such number, and never one per service:
-// services and their tasks are elements of maps, which change one by one and are found by
-// hash. remember has timeouts for the mesh's connections; without it, they have the host's.
+// nftables can only pick a random number below a constant, so one rule can serve only services with the same
+// number of backends. There is therefore one chain for each distinct backend count, and never one chain per
+// service. Services and their tasks are elements of maps, which can be changed individually and are looked up
+// by hash. remember holds the conntrack timeouts for the mesh's connections. If it is empty, the host's
+// default timeouts apply.
 func ruleset(f netkit.Family, t lb.Table, remember []netkit.Timeouts) *netkit.Ruleset {
 	c := contentOf(t)
 	back := netkit.Elements{}
@@ -79,28 +82,34 @@ func ruleset(f netkit.Family, t lb.Table, remember []netkit.Timeouts) *netkit.Ru
 	}
 	client := f.HostClient(t.NodeAddr)
 	typeAddr, typePair, typeTarget := f.AddrType(), withAddr(f, f.AddrType()), withAddr(f, nftables.TypeInetService)
-	kin, kinChains := kinOf(t.SharedNetworks, netkit.SourceNAT(client))
+	kin, kinChains := sharedNetworkChains(t.SharedNetworks, netkit.SourceNAT(client))
 	r := &netkit.Ruleset{Table: tableName, Timeouts: remember, Sets: []netkit.Set{
 		{Name: setSubnets, Key: typeAddr, Interval: true, Elements: netkit.Subnets(t.Subnets)},
 		{Name: mapPorts, Key: typePort, Data: nftables.TypeVerdict, Elements: c.elements[mapPorts]},
 		{Name: mapVIPs, Key: typeAddr, Data: nftables.TypeVerdict, Elements: c.elements[mapVIPs]},
 		{Name: mapPortTo, Key: typePortPick, Data: typeTarget, Elements: c.elements[mapPortTo]},
 		{Name: mapVIPTo, Key: withAddr(f, nftables.TypeMark), Data: typeAddr, Elements: c.elements[mapVIPTo]},
-		{Name: setLoops, Key: typePair, Elements: c.elements[setLoops]},
+		{Name: setHairpins, Key: typePair, Elements: c.elements[setHairpins]},
 		{Name: setClosed, Key: typePort, Elements: c.elements[setClosed]},
 		{Name: mapPortsAt, Key: typePortAt(f), Data: nftables.TypeVerdict, Elements: c.elements[mapPortsAt]},
-		{Name: mapPortToAt, Key: withAddr(f, nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark), Data: typeTarget, Elements: c.elements[mapPortToAt]},
+		{
+			Name:     mapPortToAt,
+			Key:      withAddr(f, nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark),
+			Data:     typeTarget,
+			Elements: c.elements[mapPortToAt],
+		},
 		{Name: setClosedAt, Key: typePortAt(f), Elements: c.elements[setClosedAt]},
 		{Name: setBack, Key: typePair, Elements: back},
-		{Name: mapKin, Key: typeAddr, Data: nftables.TypeVerdict, Elements: kin},
+		{Name: mapSharedNetworks, Key: typeAddr, Data: nftables.TypeVerdict, Elements: kin},
 	}}
 	r.Chains = slices.Concat(c.chains(f, remember), kinChains, baseChains(f, client))
 	return r
 }
 
-// kinOf returns a chain for each task that shares networks with its clients, which applies
-// then to their packets. Tasks with the same subnets share one.
-func kinOf(shared []lb.SharedNetwork, then []expr.Any) (netkit.Elements, []netkit.Chain) {
+// sharedNetworkChains returns an nftables chain for each task that shares networks with its clients. The
+// chain applies the given expressions (the "then" parameter) to packets from those clients. Tasks with the
+// same subnets share one chain.
+func sharedNetworkChains(shared []lb.SharedNetwork, then []expr.Any) (netkit.Elements, []netkit.Chain) {
 	subnets := map[netip.Addr][]netip.Prefix{}
 	for _, k := range shared {
 		subnets[k.To] = append(subnets[k.To], k.From)
@@ -114,14 +123,14 @@ func kinOf(shared []lb.SharedNetwork, then []expr.Any) (netkit.Elements, []netki
 	return elements, slices.SortedFunc(maps.Values(chains), func(a, b netkit.Chain) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// baseChains returns the chains that do not depend on services.
+// baseChains returns the nftables chains that do not depend on any service.
 func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
-	// Whether an address is the host's takes a route lookup, so it is asked once.
+	// Checking whether a destination is local requires a route lookup, so it is done only once per packet.
 	toHost := netkit.Rule{Why: "the host's addresses serve published ports", Exprs: netkit.Join(netkit.DestLocal(), netkit.Goto("published"))}
 	return []netkit.Chain{
 		{Name: chainNone},
 		{Name: "kin", Rules: []netkit.Rule{{
-			Why: "by the task", Exprs: []expr.Any{f.Dest(netkit.Reg0), netkit.Continue(mapKin)},
+			Why: "by the task", Exprs: []expr.Any{f.Dest(netkit.Reg0), netkit.Continue(mapSharedNetworks)},
 		}}},
 		{Name: "vip", Rules: []netkit.Rule{{
 			Why:   "services by their virtual address",
@@ -160,17 +169,18 @@ func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
 				{Why: "not of the mesh", Exprs: netkit.Join(f.DestNotIn(setSubnets), netkit.Return())},
 				{
 					Why:   "a container that reaches itself would answer itself",
-					Exprs: netkit.Join(f.PairIn(setLoops), netkit.SourceNAT(f.Gateway())),
+					Exprs: netkit.Join(f.PairIn(setHairpins), netkit.SourceNAT(f.Gateway())),
 				},
 				{
-					// It would answer a datagram on the network that they share, from an
-					// address that the client did not use.
+					// Without source NAT, the task would reply to a UDP datagram over the network that it
+					// shares with the client, from an IP address that the client did not send to.
 					Why:   "a task that shares a network with the client",
 					Exprs: netkit.Join(netkit.FromContainer(), netkit.IsProto(unix.IPPROTO_UDP), netkit.Jump("kin")),
 				},
 				{Why: "127.0.0.1 means another host to the container", Exprs: netkit.Join(f.SourceLoopback(), netkit.SourceNAT(client))},
 				{
-					// The other node may have the same address, for example on a bridge.
+					// Rewrite the source, because the other node may have the same local IP address, for
+					// example on a bridge.
 					Why:   "one of the host's addresses is known to all",
 					Exprs: netkit.Join(netkit.ToTunnel(), netkit.SourceLocal(), netkit.SourceNAT(client)),
 				},
@@ -190,7 +200,8 @@ func baseChains(f netkit.Family, client netip.Addr) []netkit.Chain {
 	}
 }
 
-// portKey loads the key of a published port, and portKeyAt that of one which is open on one address.
+// portKey returns the nftables expressions that load the lookup key of a published port. portKeyAt does the
+// same for a port that is published on a single host IP address.
 func portKey() []expr.Any {
 	return []expr.Any{netkit.Proto(netkit.Reg0), netkit.DestPort(netkit.Reg0 + 1)}
 }
@@ -200,14 +211,15 @@ func portKeyAt(f netkit.Family) []expr.Any {
 	return []expr.Any{f.Dest(netkit.Reg0), netkit.Proto(proto), netkit.DestPort(proto + 1)}
 }
 
-// found matches if a set has the key that was loaded.
+// found returns the nftables expression that matches if the named set contains the previously loaded key.
 func found(set string) []expr.Any {
 	return []expr.Any{&expr.Lookup{SourceRegister: netkit.Reg0, SetName: set}}
 }
 
-// noLoopback excludes what comes in from outside for the host's loopback addresses. The kernel would
-// drop it, but only after the mesh has redirected it: a neighbor that sends it here would reach what
-// is published for this host alone. With IPv6, it drops it before.
+// noLoopback returns a rule that skips packets that arrive from outside for the host's loopback addresses.
+// The kernel would drop them, but only after the routing mesh has redirected them, so a neighboring host
+// could reach ports that are published only on loopback. For IPv6 no rule is needed, because the kernel drops
+// such packets earlier.
 func noLoopback(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv6 {
 		return nil
@@ -215,9 +227,9 @@ func noLoopback(f netkit.Family) []netkit.Rule {
 	return []netkit.Rule{{Why: "loopback addresses are for the host itself", Exprs: netkit.Join(f.DestLoopback(), netkit.Return())}}
 }
 
-// exceptLocalServices excludes addresses of this host that do not serve published ports:
-// the containers' DNS server, and the loopback addresses other than 127.0.0.1, where the
-// host's own resolver may be. Of IPv6, it excludes clients with link-local addresses.
+// exceptLocalServices returns rules that skip the host's IP addresses that do not serve published ports.
+// These are the containers' DNS server, and the loopback addresses other than 127.0.0.1, where the host's own
+// resolver may listen. For IPv6, the rules also skip clients with link-local addresses.
 func exceptLocalServices(f netkit.Family) []netkit.Rule {
 	rules := []netkit.Rule{{
 		Why:   "localhost is 127.0.0.1; the rest is for programs of the host",
@@ -240,8 +252,9 @@ func exceptLocalServices(f netkit.Family) []netkit.Rule {
 
 var linkLocal = netip.MustParsePrefix("fe80::/10")
 
-// pickForPort chooses one of n backends, which a map has for a key and a number. load loads the key to the
-// registers before next.
+// pickForPort returns the nftables expressions that pick one of n backends at random from a map that is keyed
+// by a port and a backend index. The load expressions must put the port's lookup key into the registers that
+// precede the register given by the "next" parameter.
 func pickForPort(f netkit.Family, n int, load []expr.Any, next uint32, from string, remember []expr.Any) []expr.Any {
 	return netkit.Join(remember, load, []expr.Any{
 		&expr.Numgen{Register: next, Modulus: uint32(n), Type: unix.NFT_NG_RANDOM},
@@ -262,8 +275,9 @@ func pickForVIP(f netkit.Family, n int, remember []expr.Any) []expr.Any {
 	})
 }
 
-// sentBack changes the source of packets whose next hop is the node that sent them: a node drops packets
-// from outside that have its own address as the source. For IPv6, the overlay of that node handles them.
+// sentBack returns a rule that rewrites the source of packets whose next hop is the node that sent them,
+// because a node drops incoming packets that have its own IP address as the source. For IPv6, the overlay
+// network on the sending node handles this case.
 func sentBack(f netkit.Family, client netip.Addr) []netkit.Rule {
 	if f == netkit.IPv6 {
 		return nil
@@ -279,8 +293,9 @@ func sentBack(f netkit.Family, client netip.Addr) []netkit.Rule {
 	}}
 }
 
-// withoutIPv4 lets the daemon of a node with IPv6 alone reach tasks on other nodes, as HTTP routes do. The
-// kernel sends from an address such as that of the engine's bridge, which the other node has, too.
+// withoutIPv4 returns a rule that lets the daemon on an IPv6-only node reach tasks on other nodes, as the
+// built-in reverse proxy does. Without the rule, the kernel would use a source address such as that of the
+// Docker engine's bridge, which the other node also has.
 func withoutIPv4(f netkit.Family, client netip.Addr) []netkit.Rule {
 	if client != api.NoIPv4 {
 		return nil
@@ -291,9 +306,9 @@ func withoutIPv4(f netkit.Family, client netip.Addr) []netkit.Rule {
 	}}
 }
 
-// keepSource rewrites the source to itself. A connection is rewritten only once, so later
-// rules of other programs, such as the engine's masquerading of its bridges, leave it
-// alone.
+// keepSource returns a source NAT that rewrites the source address to itself. A connection's source is
+// translated only once, so later rules of other programs, such as the Docker engine's masquerading for its
+// bridges, leave the address unchanged.
 func keepSource(f netkit.Family) []expr.Any {
 	return []expr.Any{
 		f.Source(netkit.Reg0),

@@ -10,7 +10,7 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestKernel418 checks for what kernels before 5.6 lack.
+// TestKernel418 checks that the ruleset uses no feature that kernels before 5.6 do not have.
 func TestKernel418(t *testing.T) {
 	nettest.NoRangesOverFields(t, ruleset(netkit.IPv4, lb.Table{}, nil))
 }

@@ -16,49 +16,50 @@ import (
 	"shoal/network/netkit"
 )
 
-// A service that nobody uses may have no tasks. The first packet of a connection to it is
-// then held, a task is requested, and when it serves, the packet goes on as if it had just
-// come. So clients notice nothing but the delay, and the task sees their address.
+// An unused service may be scaled to zero tasks. The kernel then holds the first packet of a new connection
+// to the service, and a task is requested. When the task is ready, the packet continues as if it had just
+// arrived. Clients notice only the delay, and the task sees their IP address.
 //
-// The rules are in a table of their own, which exists only while a service sleeps: they
-// see every packet, while those of the mesh see only the first of each connection.
+// These rules are in a separate nftables table that exists only while some service is scaled to zero, because
+// they see every packet, while the routing mesh's rules see only the first packet of each connection.
 
-// sleepTable is the name of that table, one for each IP version.
+// sleepTable is the name of the nftables table that holds packets for services that are scaled to zero. There
+// is one such table for each IP version.
 const sleepTable = "shoal_sleep"
 
 const (
-	setSleepingPorts   = "ports" // protocol . port
+	setSleepingPorts   = "ports" // keyed by protocol and port
 	setSleepingPortsAt = "ports_at"
 	setSleepingVIPs    = "vips"
 )
 
 const (
-	// askEvery is how often to repeat the request for a task while a client waits: the
-	// leader may have changed.
+	// askEvery is how often the request for a task is repeated while a client waits, because the leader may
+	// have changed.
 	askEvery = time.Second
-	// holdFor bounds how long a packet is held. TCP clients repeat it for about two minutes.
+	// holdFor limits how long a packet is held. TCP clients keep retransmitting their SYN for about two minutes.
 	holdFor = 30 * time.Second
-	// maxHeld is how many packets wait for one port or address. So a flood of them to a
-	// service that cannot start leaves room in the queue for others.
+	// maxHeld limits how many packets are held for one port or virtual IP. A flood of packets to a service
+	// that cannot start then leaves room in the queue for other services.
 	maxHeld = 2000
-	// removeAfter is how long the table stays without a service that sleeps. With the last chain of
-	// a table, the kernel drops all held packets: also those of the other IP version, which go on
-	// a moment later.
+	// removeAfter is how long the nftables table is kept after no service is scaled to zero any more. When
+	// the last chain of a table is removed, the kernel drops all held packets, including those of the other
+	// IP version, which are released a moment later.
 	removeAfter = time.Second
 )
 
-// prioHold is before connection tracking, so that a held packet leaves no trace.
+// prioHold makes packets be held before connection tracking, so that a held packet creates no conntrack entry.
 var prioHold = *nftables.ChainPriorityRef(-310)
 
-// destination is where a packet goes: a virtual address, or else a published port, perhaps on one
-// address of the host.
+// destination identifies where a packet is going: a virtual IP, or a published port that may be restricted to
+// one host IP address.
 type destination struct {
 	addr  netip.Addr
 	proto byte
 	port  uint16
 }
 
-// sleepers holds packets to services without tasks.
+// sleepers holds packets for services that are scaled to zero until the services have a task.
 type sleepers struct {
 	log    *zap.Logger
 	family netkit.Family
@@ -66,14 +67,14 @@ type sleepers struct {
 	hold   []expr.Any // nil if the kernel cannot hold packets
 	ask    func(service string)
 
-	change  sync.Mutex  // held while the table changes
-	removal *time.Timer // nil unless the table is to be removed
+	change  sync.Mutex  // held while the nftables table is being changed
+	removal *time.Timer // the timer that removes the nftables table; nil unless a removal is scheduled
 
 	mu     sync.Mutex
 	asleep map[destination]*lb.Sleeper
-	queue  *netkit.PacketQueue // nil until one sleeps
+	queue  *netkit.PacketQueue // nil until a service is first scaled to zero
 	held   map[uint32]heldPacket
-	count  map[destination]int // of held
+	count  map[destination]int // the number of held packets for each destination
 	timer  *time.Timer         // runs while packets are held
 }
 
@@ -93,7 +94,7 @@ func newSleepers(c Config) *sleepers {
 	return s
 }
 
-// sleeping returns the destinations of a table that have no backends and get one on request.
+// sleeping returns the destinations in a load balancer table that have no backends and that get a task on demand.
 func sleeping(t lb.Table) map[destination]*lb.Sleeper {
 	out := map[destination]*lb.Sleeper{}
 	for _, p := range t.Ports {
@@ -109,7 +110,8 @@ func sleeping(t lb.Table) map[destination]*lb.Sleeper {
 	return out
 }
 
-// add has packets to more destinations held. It comes before they lose their last backend.
+// add starts holding packets for additional destinations. It must be called before those destinations lose
+// their last backend.
 func (s *sleepers) add(more map[destination]*lb.Sleeper) {
 	if len(more) == 0 || s.hold == nil {
 		return
@@ -120,7 +122,7 @@ func (s *sleepers) add(more map[destination]*lb.Sleeper) {
 	s.apply()
 }
 
-// wake lets packets to these destinations go on, now that they have backends or are gone.
+// wake releases the held packets for the given destinations, which now have backends or no longer exist.
 func (s *sleepers) wake(now map[destination]*lb.Sleeper) {
 	if len(now) == 0 || s.hold == nil {
 		return
@@ -139,7 +141,7 @@ func (s *sleepers) wake(now map[destination]*lb.Sleeper) {
 	s.apply()
 }
 
-// replace has packets to exactly these destinations held, whatever was there before.
+// replace makes exactly the given destinations hold packets, and releases the packets of all other destinations.
 func (s *sleepers) replace(all map[destination]*lb.Sleeper) {
 	s.mu.Lock()
 	others := maps.Clone(s.asleep)
@@ -149,7 +151,8 @@ func (s *sleepers) replace(all map[destination]*lb.Sleeper) {
 	s.apply()
 }
 
-// apply brings the kernel in line. If that fails, clients are refused while a service sleeps.
+// apply updates the kernel's rules to match the current set of services that are scaled to zero. If this
+// fails, connections to those services are refused instead of held.
 func (s *sleepers) apply() {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -167,7 +170,7 @@ func (s *sleepers) apply() {
 	}
 	there := needed
 	if !needed {
-		there, err = s.table.Exists() // perhaps from the daemon's last run
+		there, err = s.table.Exists() // The nftables table may be left over from the daemon's previous run.
 	}
 	if err == nil && there {
 		if err = s.table.Set(rules); !needed {
@@ -175,11 +178,11 @@ func (s *sleepers) apply() {
 		}
 	}
 	if err != nil {
-		s.log.Error("cannot hold connections to services without replicas; they are refused", zap.Error(err))
+		s.log.Error("cannot hold connections to services that are scaled to zero; such connections are refused", zap.Error(err))
 	}
 }
 
-// remove removes the table unless a service sleeps.
+// remove removes the nftables table that holds packets, unless a service is scaled to zero.
 func (s *sleepers) remove() {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -191,11 +194,11 @@ func (s *sleepers) remove() {
 	}
 	s.removal = nil
 	if err := s.table.Clear(); err != nil {
-		s.log.Error("cannot remove the rules that hold connections to services without replicas", zap.Error(err))
+		s.log.Error("cannot remove the firewall rules that hold connections to services that are scaled to zero", zap.Error(err))
 	}
 }
 
-// restore undoes changes by other programs, and tries again what has failed.
+// restore reverts changes that other programs made to the nftables table, and retries a setup that failed earlier.
 func (s *sleepers) restore() {
 	s.mu.Lock()
 	failed := s.queue == nil && len(s.asleep) > 0
@@ -206,14 +209,14 @@ func (s *sleepers) restore() {
 	}
 	repaired, err := s.table.Verify()
 	if err != nil {
-		s.log.Error("cannot verify the rules that hold connections to services without replicas", zap.Error(err))
+		s.log.Error("cannot verify the firewall rules that hold connections to services that are scaled to zero", zap.Error(err))
 	} else if repaired {
-		s.log.Warn("the firewall table that holds connections to services without replicas was changed from outside; restored")
+		s.log.Warn("the firewall table that holds connections to services that are scaled to zero was changed by another program; restored")
 	}
 }
 
-// openQueue tries again if packets came in while the queue was configured: the library takes
-// them for the kernel's answer.
+// openQueue opens the kernel packet queue. It retries if packets arrive while the queue is being configured,
+// because the library mistakes them for the kernel's reply.
 func openQueue(f netkit.Family, handle func(netkit.Packet)) (q *netkit.PacketQueue, err error) {
 	for range 10 {
 		if q, err = netkit.OpenPacketQueue(f, handle); err == nil {
@@ -223,7 +226,8 @@ func openQueue(f netkit.Family, handle func(netkit.Packet)) (q *netkit.PacketQue
 	return nil, err
 }
 
-// ruleset returns the table that holds packets. The caller holds s.mu.
+// ruleset returns the nftables table that holds packets for services that are scaled to zero. The caller must
+// hold s.mu.
 func (s *sleepers) ruleset() *netkit.Ruleset {
 	ports, portsAt, vips := netkit.Elements{}, netkit.Elements{}, netkit.Elements{}
 	for to := range s.asleep {
@@ -258,18 +262,24 @@ func (s *sleepers) ruleset() *netkit.Ruleset {
 			{Name: setSleepingVIPs, Key: s.family.AddrType(), Elements: vips},
 		},
 		Chains: []netkit.Chain{
-			{Name: "prerouting", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPrerouting, Priority: prioHold, Rules: slices.Concat(first, []netkit.Rule{virtual}, noLoopback(s.family), published)},
+			{
+				Name:     "prerouting",
+				Type:     nftables.ChainTypeFilter,
+				Hook:     nftables.ChainHookPrerouting,
+				Priority: prioHold,
+				Rules:    slices.Concat(first, []netkit.Rule{virtual}, noLoopback(s.family), published),
+			},
 			{Name: "output", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookOutput, Priority: prioHold, Rules: slices.Concat(first, published)},
 		},
 	}
 }
 
-// packet decides on a packet that the kernel holds.
+// packet decides whether to accept, drop or keep holding a packet from the kernel's queue.
 func (s *sleepers) packet(p netkit.Packet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queue == nil {
-		return // clear is about to close the queue, which drops the packet
+		return // The clear method is about to close the queue, which drops the packet.
 	}
 	var to destination
 	var sleeper *lb.Sleeper
@@ -279,7 +289,7 @@ func (s *sleepers) packet(p netkit.Packet) {
 		}
 	}
 	if sleeper == nil || !sleeper.By(p.From) {
-		s.queue.Accept(p.ID) // to a task, or to be refused
+		s.queue.Accept(p.ID) // Let the packet continue, either to a task or to be refused by the routing mesh.
 		return
 	}
 	if s.count[to] >= maxHeld {
@@ -294,7 +304,7 @@ func (s *sleepers) packet(p netkit.Packet) {
 	s.ask(sleeper.Service)
 }
 
-// release forgets a packet that was decided on. The caller holds s.mu.
+// release removes a packet that was accepted or dropped from the set of held packets. The caller must hold s.mu.
 func (s *sleepers) release(id uint32) {
 	to := s.held[id].to
 	delete(s.held, id)
@@ -303,7 +313,7 @@ func (s *sleepers) release(id uint32) {
 	}
 }
 
-// askAgain repeats the request for tasks while packets are held, and drops old ones.
+// askAgain repeats the request for tasks while packets are held, and drops packets that have been held for too long.
 func (s *sleepers) askAgain() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -315,12 +325,14 @@ func (s *sleepers) askAgain() {
 			s.ask(sleeper.Service)
 		}
 	}
-	if s.timer = nil; len(s.held) > 0 {
+	s.timer = nil
+	if len(s.held) > 0 {
 		s.timer = time.AfterFunc(askEvery, s.askAgain)
 	}
 }
 
-// clear removes everything; clients are refused then.
+// clear releases all held packets and removes the rules. Connections to services that are scaled to zero are
+// then refused.
 func (s *sleepers) clear() error {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -340,7 +352,8 @@ func (s *sleepers) clear() error {
 	s.mu.Unlock()
 	err := s.table.Clear()
 	if queue != nil {
-		err = errors.Join(err, queue.Close()) // waits for packet, which needs the lock
+		// Close the queue without holding s.mu, because Close waits for the packet method, which needs that lock.
+		err = errors.Join(err, queue.Close())
 	}
 	return err
 }

@@ -12,11 +12,12 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// asleep returns a mesh that holds packets, and a state with a service that sleeps at UDP port 1.
+// asleep returns a mesh that holds back packets, and a state with a service that is scaled to zero and
+// publishes UDP port 1.
 func asleep(t *testing.T, f netkit.Family) (*mesh, *api.NodeState) {
 	t.Helper()
 	hold, err := netkit.HoldRule()
@@ -32,8 +33,8 @@ func asleep(t *testing.T, f netkit.Family) (*mesh, *api.NodeState) {
 	return m, s
 }
 
-// TestSleepRestored: if another program flushes the firewall, connections to services without
-// tasks are held again, or nothing would ever wake these.
+// TestSleepRestored checks that connections to services that are scaled to zero are held back again after
+// another program has flushed the firewall. Otherwise nothing would ever scale these services up.
 func TestSleepRestored(t *testing.T) { eachFamily(t, testSleepRestored) }
 
 func testSleepRestored(t *testing.T, f netkit.Family) {
@@ -67,7 +68,7 @@ func testSleepRestored(t *testing.T, f netkit.Family) {
 	}
 }
 
-// TestClearWhileAsked removes the mesh while clients connect to a service that sleeps.
+// TestClearWhileAsked removes the mesh while clients connect to a service that is scaled to zero.
 func TestClearWhileAsked(t *testing.T) { eachFamily(t, testClearWhileAsked) }
 
 func testClearWhileAsked(t *testing.T, f netkit.Family) {

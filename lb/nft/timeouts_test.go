@@ -12,8 +12,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// TestHostsTimeouts: except for resets, the mesh's connections have the host's timeouts,
-// even if these changed after the table was written.
+// TestHostsTimeouts checks that mesh connections use the host's conntrack timeouts, except after a reset,
+// even if the timeouts changed after the table was written.
 func TestHostsTimeouts(t *testing.T) { eachFamily(t, testHostsTimeouts) }
 
 func testHostsTimeouts(t *testing.T, f netkit.Family) {
@@ -29,7 +29,7 @@ func testHostsTimeouts(t *testing.T, f netkit.Family) {
 		if err := netkit.Sysctl(seconds, sysctl...); err != nil {
 			t.Fatal(err)
 		}
-		p = newMeshOf(f, Config{Log: zaptest.NewLogger(t)}) // a daemon that starts, and finds the table
+		p = newMeshOf(f, Config{Log: zaptest.NewLogger(t)}) // simulates a daemon that starts and finds the existing table
 		if err := p.Set(ctx, cluster(2, 3)); err != nil {
 			t.Fatal(err)
 		}

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asked returns the address that a datagram was sent to. A link-local one has the index of its interface
-// as its zone.
-func asked(oob []byte) netip.Addr {
+// datagramDestination returns the destination IP address of a received datagram. For a link-local address, the zone is the
+// index of the receiving interface.
+func datagramDestination(oob []byte) netip.Addr {
 	msgs, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
 		return netip.Addr{}
@@ -38,7 +38,7 @@ func answerFrom(a netip.Addr) []byte {
 	case a.Is4():
 		return unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: a.As4()})
 	case a.Is6():
-		index, _ := strconv.Atoi(a.Zone()) // 0 without one
+		index, _ := strconv.Atoi(a.Zone()) // The interface index is 0 if the address has no zone.
 		return unix.PktInfo6(&unix.Inet6Pktinfo{Addr: a.As16(), Ifindex: uint32(index)})
 	}
 	return nil

@@ -19,35 +19,36 @@ import (
 	"shoal/lb"
 )
 
-// dialTimeout bounds one attempt to connect to a task, after which another is tried. The
-// last one left gets lastDialTimeout, since there is no alternative.
+// dialTimeout limits one attempt to connect to a task, after which another task is tried. The last remaining
+// task gets the longer lastDialTimeout, because there is no alternative.
 const (
 	dialTimeout     = 3 * time.Second
 	lastDialTimeout = 30 * time.Second
 )
 
-// backends are the tasks behind a port.
+// backends holds the tasks that serve a published port.
 type backends struct {
 	mu  sync.Mutex
 	now *round
 }
 
-// round is the state of a port in one table, and the dials that use it.
+// round is one version of a port's backend list, together with the dials in progress that use it.
 type round struct {
 	lb.Port
-	from    netip.Addr // the address that tasks see; invalid: the kernel chooses
+	from    netip.Addr // the source IP address that tasks see; if it is invalid, the kernel chooses the address
 	ctx     context.Context
 	end     context.CancelFunc
 	dialing sync.WaitGroup
 }
 
-var errNoBackend = errors.New("no task can take the connection")
+var errNoBackend = errors.New("no task is available to accept the connection")
 
-// set replaces the backends. When it returns, no dial to the old ones continues.
+// set replaces the backends. When it returns, no dial to an old backend is still in progress.
 func (b *backends) set(p lb.Port, from netip.Addr) {
 	b.mu.Lock()
 	old := b.now
-	if old != nil && old.from == from && old.Target == p.Target && old.ProxyProtocol == p.ProxyProtocol && slices.Equal(old.Backends, p.Backends) && reflect.DeepEqual(old.Sleeper, p.Sleeper) {
+	if old != nil && old.from == from && old.Target == p.Target && old.ProxyProtocol == p.ProxyProtocol && slices.Equal(old.Backends, p.Backends) &&
+		reflect.DeepEqual(old.Sleeper, p.Sleeper) {
 		b.mu.Unlock()
 		return
 	}
@@ -60,10 +61,10 @@ func (b *backends) set(p lb.Port, from netip.Addr) {
 	}
 }
 
-// dial connects to a backend chosen at random. If that fails, it tries the others;
-// if the backends are replaced meanwhile, it starts over with the new ones. ready
-// completes a connection before it counts. It returns errAsleep if there is no backend until
-// one is requested for this client.
+// dial connects to a randomly chosen backend, and tries the other backends if that fails. If the backends are
+// replaced in the meantime, it starts over with the new backends. The ready function finishes setting up a
+// connection before the connection counts as successful. dial returns errAsleep if the service is scaled to
+// zero and this client may start a task.
 func (b *backends) dial(network string, client netip.Addr, ready func(*round, net.Conn) error) (c net.Conn, to netip.Addr, err error) {
 	var (
 		tried  []netip.Addr
@@ -94,7 +95,7 @@ func (b *backends) dial(network string, client netip.Addr, ready func(*round, ne
 		case err == nil:
 			return c, to, nil
 		case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE):
-			return nil, netip.Addr{}, err // not the task's fault
+			return nil, netip.Addr{}, err // This process has run out of file descriptors, so trying another task would not help.
 		case !replaced:
 			tried, failed = append(tried, to), append(failed, err)
 		}
@@ -104,7 +105,8 @@ func (b *backends) dial(network string, client netip.Addr, ready func(*round, ne
 func (r *round) dial(network string, to netip.Addr, timeout time.Duration, ready func(*round, net.Conn) error) (net.Conn, error) {
 	d := net.Dialer{Timeout: timeout, KeepAlive: -1, Control: bindLate}
 	if r.from.IsValid() && r.from.Is4() == to.Is4() {
-		if d.LocalAddr = net.Addr(net.TCPAddrFromAddrPort(netip.AddrPortFrom(r.from, 0))); network == "udp" {
+		d.LocalAddr = net.Addr(net.TCPAddrFromAddrPort(netip.AddrPortFrom(r.from, 0)))
+		if network == "udp" {
 			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(r.from, 0))
 		}
 	}
@@ -114,19 +116,19 @@ func (r *round) dial(network string, to netip.Addr, timeout time.Duration, ready
 	}
 	if ready != nil {
 		if err := ready(r, c); err != nil {
-			return nil, errors.Join(fmt.Errorf("send %s its client's address: %w", to, err), c.Close())
+			return nil, errors.Join(fmt.Errorf("send the client's address to task %s: %w", to, err), c.Close())
 		}
 	}
 	return c, nil
 }
 
-// bindLate has the kernel choose the local port when it connects: one port can then serve
-// many destinations. At bind, the port would have to be entirely unused, which allows some
-// 28,000 connections.
+// bindLate makes the kernel choose the local port at connect time instead of at bind time, so that one local
+// port can be used for many destinations. A port chosen at bind time must be entirely unused, which would
+// allow only about 28,000 connections.
 func bindLate(network, address string, c syscall.RawConn) error {
 	err := control(c, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
 	if err != nil || strings.HasPrefix(network, "udp") {
 		return err
 	}
-	return noticeSilence(network, address, c)
+	return enableKeepAlive(network, address, c)
 }

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// BenchmarkConnection opens a connection, sends a request and reads the response until
-// the end: directly to the task, and through the plane.
+// BenchmarkConnection opens a connection, sends a request and reads the whole response, both directly to the
+// task and through the userspace proxy.
 func BenchmarkConnection(b *testing.B) {
 	port, target := free(b), free(b)
 	startTask(b, "127.0.0.2", int(target), func(c *net.TCPConn) {

@@ -1,5 +1,5 @@
-// Package proxy serves the published ports of an lb.Table in userspace: instead of the
-// kernel, and for services with options that the kernel cannot provide.
+// Package proxy serves the published ports of an lb.Table in userspace. It is used as an alternative to the
+// kernel data plane, and for services with options that the kernel cannot provide.
 package proxy
 
 import (
@@ -21,48 +21,52 @@ import (
 	"shoal/network/netkit"
 )
 
-// retryEvery is how often to retry a port that another process holds.
+// retryEvery is how often to retry opening a port that another process is using.
 const retryEvery = time.Second
 
-// bufferSize is the most that is copied at once, and enough for any datagram. Each
-// connection with a slow reader uses as much.
+// bufferSize is the size of a copy buffer, which is large enough for any UDP datagram. Each connection with a
+// slow reader occupies one such buffer.
 const bufferSize = 64 << 10
 
-// Plane serves published ports for as long as the process runs. Open connections stay when
-// the table changes.
+// Plane is the userspace data plane, which serves published ports for as long as the daemon process runs.
+// Established connections stay open when the load balancer table changes.
 type Plane struct {
 	log   *zap.Logger
 	takes func(lb.Port) bool
 	ask   func(service string)
 
-	mu      sync.Mutex // orders Apply, Clear and what Run retries
+	mu      sync.Mutex // serializes Apply, Clear and the retries that Run makes
 	wanted  map[key]lb.Port
-	from    netip.Addr // the address that tasks see, see ownAddr
+	from    netip.Addr // the source IP address that tasks see; see ownAddr
 	ports   map[key]server
 	traffic map[key]*traffic
-	refused map[key]error // why a port is not served
+	refused map[key]error // why each port that could not be opened is not being served
 	closed  bool
-	life    context.Context // of the open TCP connections
+	life    context.Context // the context of the open TCP connections; canceling it closes them
 	cut     context.CancelFunc
 
-	buffers sync.Pool      // of bufferSize bytes
-	work    sync.WaitGroup // every other goroutine of the plane
+	buffers sync.Pool      // a pool of buffers with bufferSize bytes each
+	work    sync.WaitGroup // tracks all goroutines of the plane except the one that calls Run
 
-	// acceptWarning is shared by all ports, because they run out of file descriptors together.
+	// acceptWarning rate-limits warnings about failed accepts. It is shared by all ports, because they all
+	// run out of file descriptors at the same time.
 	acceptWarning rate.Sometimes
 }
 
-// key is a port on an address of the host, or on all of an IP version.
+// key identifies a listening port on one IP address of the host, or on all addresses of one IP version.
 type key struct {
 	protocol string
 	port     uint16
 	at       netip.Addr
 }
 
-// keysOf returns where to listen for a port's clients.
+// keysOf returns the addresses to listen on for a published port.
 func keysOf(p lb.Port) []key {
-	if p.HostIP.IsValid() {
+	switch {
+	case p.HostIP.IsValid():
 		return []key{{p.Protocol, p.Published, p.HostIP}}
+	case p.ToIPv4:
+		return []key{{p.Protocol, p.Published, netip.IPv6Unspecified()}}
 	}
 	return []key{{p.Protocol, p.Published, netip.IPv4Unspecified()}, {p.Protocol, p.Published, netip.IPv6Unspecified()}}
 }
@@ -77,7 +81,8 @@ func (k key) String() string {
 	return fmt.Sprintf("%s port %d on %s", k.protocol, k.port, k.at)
 }
 
-// network returns the name of a protocol with the IP version of the port, for package net: tcp4.
+// network returns the network name for package net, which combines the port's protocol and IP version, for
+// example tcp4.
 func (k key) network() string {
 	if k.at.Is4() {
 		return k.protocol + "4"
@@ -87,17 +92,17 @@ func (k key) network() string {
 
 func (k key) listen() string { return netip.AddrPortFrom(k.at, k.port).String() }
 
-// server is one open port.
+// server is one listening port of the userspace proxy.
 type server interface {
-	// set replaces the backends. When it returns, no new connection goes to one that left;
-	// open ones stay.
+	// set replaces the backends. When it returns, no new connection goes to a removed backend. Established
+	// connections stay open.
 	set(p lb.Port, from netip.Addr)
-	// close accepts no more clients. Open TCP connections stay.
+	// close stops accepting new clients. Established TCP connections stay open.
 	close()
 }
 
-// New returns a plane that serves the ports that takes selects. ask requests a task of a
-// service without any. Nothing is opened before Apply.
+// New returns a Plane that serves the ports that the takes function selects. The ask function requests a task
+// for a service that is scaled to zero. No port is opened until Apply is called.
 func New(log *zap.Logger, takes func(lb.Port) bool, ask func(service string)) *Plane {
 	p := &Plane{
 		log: log, takes: takes, ask: ask, wanted: map[key]lb.Port{}, ports: map[key]server{}, traffic: map[key]*traffic{}, refused: map[key]error{},
@@ -108,19 +113,21 @@ func New(log *zap.Logger, takes func(lb.Port) bool, ask func(service string)) *P
 	return p
 }
 
-// Apply implements lb.Plane. A port that cannot be opened is no error: Run retries
-// it, and Differs names it.
+// Apply implements lb.Plane. A port that cannot be opened does not cause an error. Run retries such a port,
+// and Differs reports it.
 func (p *Plane) Apply(_ context.Context, c lb.Change) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, port := range c.Old.Ports {
 		for _, k := range keysOf(port) {
-			delete(p.wanted, k)
+			if !p.wanted[k].ToIPv4 { // Ports marked ToIPv4 are managed by the IPv6 load balancer table.
+				delete(p.wanted, k)
+			}
 		}
 	}
 	for _, port := range c.New.Ports {
-		// A port without backends is closed, so that clients are refused at once, unless
-		// they can wait for a task.
+		// A port without backends is closed, so that clients are refused immediately. The exception is a
+		// service that is scaled to zero, whose clients wait for a task.
 		if (len(port.Backends) > 0 || port.Sleeper != nil) && p.takes(port) {
 			for _, k := range keysOf(port) {
 				p.wanted[k] = port
@@ -133,7 +140,7 @@ func (p *Plane) Apply(_ context.Context, c lb.Change) error {
 	return nil
 }
 
-// serve opens and closes ports to match wanted.
+// serve opens and closes listening ports so that they match p.wanted.
 func (p *Plane) serve() {
 	if p.closed {
 		return
@@ -156,19 +163,24 @@ func (p *Plane) serve() {
 			continue
 		}
 		switch {
-		case errors.Is(err, unix.EAFNOSUPPORT): // this kernel has no IPv6
+		case errors.Is(err, unix.EAFNOSUPPORT): // This kernel does not support IPv6.
 			delete(p.wanted, k)
-		case !errors.Is(err, unix.EADDRNOTAVAIL): // other hosts have the address
+		// EADDRNOTAVAIL is not reported, because it means that the IP address belongs to another host.
+		case !errors.Is(err, unix.EADDRNOTAVAIL):
 			refused[k] = err
 		}
 	}
 	for k := range refused {
 		if k.at == netip.IPv6Unspecified() && refused[key{k.protocol, k.port, netip.IPv4Unspecified()}] != nil {
-			delete(refused, k) // one reason is enough
+			delete(refused, k) // The port also failed on IPv4, and reporting one error is enough.
 		}
 	}
 	for k, err := range refused {
-		if was := p.refused[k]; was == nil || was.Error() != err.Error() {
+		switch was := p.refused[k]; {
+		case was != nil && was.Error() == err.Error():
+		case p.wanted[k].ToIPv4:
+			p.log.Warn("cannot serve a published port on IPv6; retrying", zap.Stringer("port", k), zap.Error(err))
+		default:
 			p.log.Error("cannot serve a published port; retrying", zap.Stringer("port", k), zap.Error(err))
 		}
 	}
@@ -187,12 +199,13 @@ func (p *Plane) Holds(protocol string, port uint16) bool {
 	return false
 }
 
-// open listens on an address, or on every one of the host. Then port 53 is not possible: the
-// node's DNS server needs it, and whichever came first would block the other.
+// open listens on one IP address of the host, or on all of its addresses. Port 53 cannot be opened on all
+// addresses, because the node's DNS server needs that port, and whichever started first would block the
+// other.
 func (p *Plane) open(k key, port lb.Port, from netip.Addr) (server, error) {
 	if k.port == netkit.NamesPort && k.at.IsUnspecified() {
-		return nil, fmt.Errorf("containers ask for names on %s:%d, and a port served in userspace takes every address; "+
-			"publish another port, or let the node serve it with nftables", netkit.Gateway, k.port)
+		return nil, fmt.Errorf("the DNS server for containers listens on %s:%d, which conflicts with a port that is served in "+
+			"userspace on all IP addresses; publish another port, or let the node serve this port with nftables", netkit.Gateway, k.port)
 	}
 	switch k.protocol {
 	case "tcp":
@@ -203,8 +216,8 @@ func (p *Plane) open(k key, port lb.Port, from netip.Addr) (server, error) {
 	return nil, errors.New("only tcp and udp can be served in userspace")
 }
 
-// Run retries ports that could not be opened, until ctx ends. Then it closes everything:
-// connections cannot outlive the process.
+// Run retries ports that could not be opened, until ctx is canceled. It then closes all ports and
+// connections, because they cannot outlive the process.
 func (p *Plane) Run(ctx context.Context) error {
 	again := time.NewTicker(retryEvery)
 	defer again.Stop()
@@ -245,7 +258,7 @@ func (p *Plane) drop() {
 	p.cut()
 }
 
-// Differs returns which ports are not served and why, or "".
+// Differs describes which ports are not being served and why. It returns "" if all ports are served.
 func (p *Plane) Differs() (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -257,8 +270,9 @@ func (p *Plane) Differs() (string, error) {
 	return strings.Join(out, "; "), nil
 }
 
-// ownAddr returns the address that tasks see for this node, if the host has it: another
-// node cannot have the same. If it is zero, the kernel chooses.
+// ownAddr returns the node's IP address for use as the source address toward tasks, if the host has that
+// address. It is preferred because no other node can have the same address. If the result is zero, the kernel
+// chooses the source address.
 func ownAddr(node netip.Addr) netip.Addr {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

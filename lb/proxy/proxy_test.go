@@ -20,14 +20,14 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// task is a server on an address of its own in 127.0.0.0/8, all of which every host has.
+// task is a server on its own IP address in 127.0.0.0/8, a range that is available on every host.
 type task struct {
 	addr     string
 	listener net.Listener
@@ -64,7 +64,7 @@ func (s *task) end() {
 	s.work.Wait()
 }
 
-// echo sends its name, then returns what it receives.
+// echo returns a handler that sends its name and then echoes what it receives.
 func echo(name string) func(*net.TCPConn) {
 	return func(c *net.TCPConn) {
 		_, _ = io.WriteString(c, name+"\n")
@@ -91,7 +91,7 @@ func free(t testing.TB) uint16 {
 	return 0
 }
 
-// state returns one in which a service publishes one port with these backends.
+// state returns a node state in which a service publishes one port with the given backends.
 func state(protocol string, published, target uint16, header bool, backends ...string) *api.NodeState {
 	s := &api.NodeState{
 		Node:      &api.Node{Meta: api.Meta{ID: "n1"}},
@@ -112,7 +112,7 @@ func state(protocol string, published, target uint16, header bool, backends ...s
 
 func all(lb.Port) bool { return true }
 
-// mesh is a routing mesh whose only plane is in userspace.
+// mesh is a routing mesh whose only data plane is the userspace proxy.
 type mesh struct {
 	*lb.Mesh
 	userspace
@@ -186,8 +186,8 @@ func set(t testing.TB, p *mesh, s *api.NodeState) {
 	}
 }
 
-// TestChange: new connections follow the table as soon as Set returns, and open ones
-// survive every change, even the end of the port.
+// TestChange checks that new connections use the new table as soon as Set returns, and that open connections
+// survive every change, even the removal of the port.
 func TestChange(t *testing.T) { eachLocalhost(t, testChange) }
 
 func testChange(t *testing.T, localhost string) {
@@ -234,7 +234,7 @@ func testChange(t *testing.T, localhost string) {
 	}
 }
 
-// TestDeadTask: tasks that refuse connections cost clients nothing while another serves.
+// TestDeadTask checks that tasks that refuse connections do not affect clients as long as another task serves.
 func TestDeadTask(t *testing.T) {
 	target, published := free(t), free(t)
 	startTask(t, "127.0.2.1", int(target), echo("alive"))
@@ -247,7 +247,7 @@ func TestDeadTask(t *testing.T) {
 	}
 }
 
-// TestEnds: each end sees the connection close as the other end closed it.
+// TestEnds checks that each side sees the connection close in the same way that the other side closed it.
 func TestEnds(t *testing.T) {
 	target, published := free(t), free(t)
 	got := make(chan error, 1)
@@ -260,7 +260,7 @@ func TestEnds(t *testing.T) {
 		switch string(word) {
 		case "reset":
 			_ = c.SetLinger(0)
-		case "half.": // it ends its direction before the client sends
+		case "half.": // the task half-closes the connection before the client sends
 			_ = c.CloseWrite()
 			rest, err := io.ReadAll(c)
 			if err == nil && string(rest) != "more" {
@@ -297,7 +297,7 @@ func TestEnds(t *testing.T) {
 	t.Run("reset by the client", func(t *testing.T) {
 		c := dial(t, published)
 		_, _ = io.WriteString(c, "await")
-		if err := <-got; err != nil { // data is not lost when the connection ends
+		if err := <-got; err != nil { // wait until the task has read the data, so that closing the connection loses none
 			t.Fatal(err)
 		}
 		_ = c.SetLinger(0)
@@ -308,8 +308,8 @@ func TestEnds(t *testing.T) {
 	})
 }
 
-// TestShutdown: when the plane ends, it closes every connection, including those of a port
-// that was closed before.
+// TestShutdown checks that the proxy closes every connection when it stops, including the connections of a
+// port that was closed earlier.
 func TestShutdown(t *testing.T) {
 	target, published := free(t), free(t)
 	startTask(t, "127.0.5.1", int(target), echo("a"))
@@ -332,7 +332,8 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
-// TestHeader: only a task that requests it gets a header with its client's address.
+// TestHeader checks that a task only gets a PROXY protocol header with the client's IP address if its service
+// requests it.
 func TestHeader(t *testing.T) { eachLocalhost(t, testHeader) }
 
 func testHeader(t *testing.T, localhost string) {
@@ -362,7 +363,7 @@ func testHeader(t *testing.T, localhost string) {
 	}
 }
 
-// TestNamesPort: port 53 is never opened, since a listener on every address would keep
+// TestNamesPort checks that the proxy never opens port 53, because a listener on all addresses would keep
 // containers from using DNS.
 func TestNamesPort(t *testing.T) {
 	for _, protocol := range []string{"tcp", "udp"} {
@@ -370,13 +371,13 @@ func TestNamesPort(t *testing.T) {
 		if err := p.Set(t.Context(), state(protocol, 53, 80, false, "127.0.5.1")); err != nil {
 			t.Fatal(err)
 		}
-		if d, _ := p.Differs(); !strings.Contains(d, protocol+" port 53: containers ask for names on 169.254.1.1:53") || p.Holds(protocol, 53) {
+		if d, _ := p.Differs(); !strings.Contains(d, protocol+" port 53: the DNS server for containers listens on 169.254.1.1:53") || p.Holds(protocol, 53) {
 			t.Errorf("differs: %q, held: %v", d, p.Holds(protocol, 53))
 		}
 	}
 }
 
-// TestTakenPort: a port that another process holds is retried.
+// TestTakenPort checks that the proxy keeps trying to open a port that another process is using.
 func TestTakenPort(t *testing.T) { eachLocalhost(t, testTakenPort) }
 
 func testTakenPort(t *testing.T, localhost string) {
@@ -409,8 +410,8 @@ func testTakenPort(t *testing.T, localhost string) {
 	}
 }
 
-// TestDatagrams: a client keeps its task while that exists, gets replies from the address
-// that it sent to, and gets another task when its own leaves.
+// TestDatagrams checks that a UDP client stays with the same task while that task exists, gets replies from
+// the address that it sent to, and moves to another task when its task is removed.
 func TestDatagrams(t *testing.T) { eachLocalhost(t, testDatagrams) }
 
 func testDatagrams(t *testing.T, localhost string) {
@@ -447,7 +448,7 @@ func testDatagrams(t *testing.T, localhost string) {
 	}
 	ask := func(c *net.UDPConn) (task string) {
 		buf := make([]byte, 100)
-		for range 20 { // the first after a change may be lost
+		for range 20 { // the first datagram after a change may be lost
 			_, _ = io.WriteString(c, "hello")
 			_ = c.SetReadDeadline(time.Now().Add(2 * time.Second))
 			if n, err := c.Read(buf); err == nil {
@@ -465,7 +466,7 @@ func testDatagrams(t *testing.T, localhost string) {
 	if localhost == "::1" {
 		another = localhost
 	}
-	c := client(another) // connected: a reply from any other address is dropped
+	c := client(another) // the socket is connected, so a reply from any other address is dropped
 	first := ask(c)
 	for range 20 {
 		if got := ask(c); got != first {
@@ -490,7 +491,7 @@ func testDatagrams(t *testing.T, localhost string) {
 	}
 }
 
-// TestNobodyIsLost changes the table constantly while clients come and go: each must be
+// TestNobodyIsLost changes the table constantly while clients connect and disconnect. Each client must be
 // served by a task that was in the table.
 func TestNobodyIsLost(t *testing.T) {
 	target, published := free(t), free(t)
@@ -536,8 +537,8 @@ func TestNobodyIsLost(t *testing.T) {
 	t.Logf("%d connections through 300 tables", served.Load())
 }
 
-// TestTraffic counts what clients send and get, also while the port is closed because it has
-// no tasks. A port that is gone has no figures.
+// TestTraffic checks the counts of bytes that clients send and receive, including while the port is closed
+// because it has no tasks. A removed port has no metrics.
 func TestTraffic(t *testing.T) {
 	port, target := free(t), free(t)
 	startTask(t, "127.0.0.2", int(target), func(c *net.TCPConn) { _, _ = io.Copy(c, c) })
@@ -554,7 +555,7 @@ func TestTraffic(t *testing.T) {
 		}
 	}
 	set("127.0.0.2")
-	const size = 3 * bufferSize // some of it is spliced
+	const size = 3 * bufferSize // large enough that part of the data is spliced
 	for range 2 {
 		c, err := net.Dial("tcp4", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {

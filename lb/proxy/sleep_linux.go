@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// A port whose service has no tasks while nobody uses it stays open. Clients wait until a
-// task serves them.
+// The port of a service that is scaled to zero stays open. Clients wait until a task is available to serve them.
 
 const (
-	// askEvery is how often to repeat the request for a task: the leader may have changed.
+	// askEvery is how often the request for a task is repeated, because the leader may have changed.
 	askEvery = time.Second
-	// waitFor is how long a client waits for a task. It is as long as the kernel tries to
-	// connect.
+	// waitFor is how long a client waits for a task of a service that is scaled to zero. It matches how long
+	// the kernel retries a TCP connection attempt.
 	waitFor = 2 * time.Minute
-	// maxWaiting bounds the datagrams that wait for the first task of a port.
+	// maxWaiting limits how many UDP datagrams are queued for a port while its first task starts.
 	maxWaiting = 64
 )
 
 var errAsleep = errors.New("the service has no task yet")
 
-// asleep returns the present round if it has no backends and gets one for this client.
+// asleep returns the port's current backend state if the service is scaled to zero and this client may start
+// a task. Otherwise it returns nil.
 func (b *backends) asleep(client netip.Addr) *round {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -35,7 +35,8 @@ func (r *round) sleeps(client netip.Addr) bool {
 	return len(r.Backends) == 0 && r.Sleeper != nil && r.Sleeper.By(client)
 }
 
-// awaken requests a task until the port has one, and reports whether that is so.
+// awaken repeatedly requests a task for a service that is scaled to zero until the port has a backend. It
+// returns false if it times out or the end channel is closed first.
 func (p *Plane) awaken(b *backends, client netip.Addr, end <-chan struct{}) bool {
 	limit, again := time.NewTimer(waitFor), time.NewTicker(askEvery)
 	defer limit.Stop()
@@ -54,13 +55,13 @@ func (p *Plane) awaken(b *backends, client netip.Addr, end <-chan struct{}) bool
 	return true
 }
 
-// datagram waits for the first task of a port.
+// datagram is a UDP datagram that is queued until its port has a task.
 type datagram struct {
 	from flowKey
 	data []byte
 }
 
-// wait keeps a datagram until there is a task. Further ones may be lost.
+// wait queues a UDP datagram until the port has a task. Datagrams beyond the queue limit are dropped.
 func (s *udpPort) wait(d datagram) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

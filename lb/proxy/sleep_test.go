@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestSleepingService: clients of a service without tasks wait for the first one, except for
-// those that may not start it.
+// TestSleepingService checks that clients of a service that is scaled to zero wait for its first task, except
+// for clients that are not allowed to start the service.
 func TestSleepingService(t *testing.T) { eachLocalhost(t, testSleepingService) }
 
 func testSleepingService(t *testing.T, localhost string) {

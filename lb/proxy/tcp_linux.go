@@ -20,26 +20,25 @@ import (
 )
 
 const (
-	// descriptorPause is the pause before a retry when file descriptors have run out.
+	// descriptorPause is the delay before a retry after the process has run out of file descriptors.
 	descriptorPause = 50 * time.Millisecond
-	// warnInterval is the least time between two warnings that clients wait.
+	// warnInterval is the minimum time between two warnings that connections cannot be accepted.
 	warnInterval = time.Minute
 )
 
-// tcpPort is one open TCP port.
+// tcpPort is one listening TCP port of the userspace proxy.
 type tcpPort struct {
 	backends
 	plane    *Plane
 	traffic  *traffic
-	life     context.Context // of its connections, which outlive the port
+	life     context.Context // the context of the port's connections, which outlive the port
 	listener *net.TCPListener
 	closed   chan struct{}
 }
 
 func (p *Plane) openTCP(k key, port lb.Port, from netip.Addr, count *traffic) (server, error) {
-	// Accepted connections inherit the options of the listener, which saves five system
-	// calls for each.
-	l, err := (&net.ListenConfig{KeepAlive: -1, Control: noticeSilence}).Listen(p.life, k.network(), k.listen())
+	// Accepted connections inherit the socket options of the listener, which saves five system calls per connection.
+	l, err := (&net.ListenConfig{KeepAlive: -1, Control: enableKeepAlive}).Listen(p.life, k.network(), k.listen())
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +48,9 @@ func (p *Plane) openTCP(k key, port lb.Port, from netip.Addr, count *traffic) (s
 	return s, nil
 }
 
-// noticeSilence has the kernel end a connection whose peer has been gone for two and a half
-// minutes: it asks every keepAlive seconds, nine times.
-func noticeSilence(_, _ string, c syscall.RawConn) error {
+// enableKeepAlive enables TCP keepalives, so that the kernel closes a connection whose peer has been
+// unreachable for two and a half minutes. The kernel sends nine probes, one every keepAlive seconds.
+func enableKeepAlive(_, _ string, c syscall.RawConn) error {
 	const keepAlive = 15
 	return control(c, func(fd int) error {
 		return errors.Join(
@@ -69,7 +68,8 @@ func control(c syscall.RawConn, set func(fd int) error) error {
 	return errors.Join(err, failed)
 }
 
-// close accepts no more clients. Those that have a task keep it; the others are refused.
+// close stops accepting clients. Clients that are already connected to a task stay connected, and all other
+// clients are refused.
 func (s *tcpPort) close() {
 	close(s.closed)
 	_ = s.listener.Close()
@@ -87,7 +87,7 @@ func (s *tcpPort) accept() {
 			return
 		}
 		s.plane.acceptWarning.Do(func() {
-			s.plane.log.Warn("cannot accept connections; clients wait", zap.Stringer("address", s.listener.Addr()), zap.Error(err))
+			s.plane.log.Warn("cannot accept connections on a published port; clients are waiting", zap.Stringer("address", s.listener.Addr()), zap.Error(err))
 		})
 		select {
 		case <-s.closed:
@@ -96,8 +96,8 @@ func (s *tcpPort) accept() {
 	}
 }
 
-// acceptOne accepts a client only if there is a spare descriptor for its task. Otherwise
-// clients could use up all descriptors, and none would be served.
+// acceptOne accepts a client only if a spare file descriptor is available for the connection to its task.
+// Otherwise clients could use up all file descriptors, and no client would be served.
 func (s *tcpPort) acceptOne() (client *net.TCPConn, spare int, err error) {
 	if spare, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err != nil {
 		return nil, -1, err
@@ -114,7 +114,7 @@ func (s *tcpPort) handle(client *net.TCPConn, spare int) {
 	_ = unix.Close(spare)
 	task, err := s.connect(client)
 	if err != nil {
-		s.plane.log.Debug("refused a client", zap.Stringer("client", client.RemoteAddr()), zap.Error(err))
+		s.plane.log.Debug("refused a client connection to a published port", zap.Stringer("client", client.RemoteAddr()), zap.Error(err))
 		s.traffic.refused.Add(1)
 		reset(client)
 		return
@@ -123,7 +123,7 @@ func (s *tcpPort) handle(client *net.TCPConn, spare int) {
 	defer closeWith(s.life, task)()
 	var (
 		both sync.WaitGroup
-		open atomic.Int32 // directions
+		open atomic.Int32 // the number of directions of the connection that are still open
 	)
 	open.Store(2)
 	both.Go(func() { s.plane.carry(task, client, &s.traffic.received, &open) })
@@ -131,8 +131,7 @@ func (s *tcpPort) handle(client *net.TCPConn, spare int) {
 	both.Wait()
 }
 
-// closeWith closes a connection when ctx ends, or when the returned function is
-// called.
+// closeWith closes a connection when ctx is canceled or when the returned function is called.
 func closeWith(ctx context.Context, c *net.TCPConn) func() {
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	return func() {
@@ -141,8 +140,8 @@ func closeWith(ctx context.Context, c *net.TCPConn) func() {
 	}
 }
 
-// connect connects a client to a task, and sends the task the client's address if its
-// service requests that.
+// connect connects a client to a task. If the service uses the PROXY protocol, it also sends the client's
+// address to the task.
 func (s *tcpPort) connect(client *net.TCPConn) (*net.TCPConn, error) {
 	from := client.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	for {
@@ -165,32 +164,32 @@ func (s *tcpPort) connect(client *net.TCPConn) (*net.TCPConn, error) {
 		select {
 		case <-s.life.Done():
 			return nil, err
-		case <-time.After(descriptorPause): // another connection took the spare one
+		case <-time.After(descriptorPause): // Another connection has taken the spare file descriptor, so wait and retry.
 		}
 	}
 }
 
-// carry copies one direction of a connection, and passes on how it ends: an end of the
-// stream as such, with the other direction still open, and a reset as a reset. It adds the
-// bytes to carried.
+// carry copies one direction of a connection, and propagates how it ends. An EOF is passed on as a half-close
+// that leaves the other direction open, and a reset is passed on as a reset. The copied bytes are added to
+// carried.
 func (p *Plane) carry(to, from *net.TCPConn, carried *atomic.Uint64, open *atomic.Int32) {
 	if err := p.copy(to, from, carried); err != nil {
 		reset(to)
 		reset(from)
 		return
 	}
-	if open.Add(-1) > 0 { // otherwise the caller closes both connections now
+	if open.Add(-1) > 0 { // If this was the last open direction, the caller closes both connections instead.
 		_ = to.CloseWrite()
 	}
 }
 
-// spliceTime bounds how long a connection keeps the pipe that splicing needs: one that
-// waits for its client should have none.
+// spliceTime limits how long a connection holds the pipe that splicing needs, so that an idle connection does
+// not hold a pipe.
 const spliceTime = time.Second
 
-// copy copies data until the end of the stream. If a read fills the buffer, more data is
-// likely, and io.Copy lets the kernel move it by splicing. That stops at an urgent byte as
-// it does at the end, so only a plain read can tell them apart.
+// copy copies data until the end of the stream. If a read fills the buffer, more data is likely to follow,
+// and io.Copy then lets the kernel move it by splicing. Splicing stops at a TCP urgent byte just as it does
+// at EOF, so only a plain read can distinguish the two.
 func (p *Plane) copy(to, from *net.TCPConn, carried *atomic.Uint64) error {
 	raw, err := from.SyscallConn()
 	for n := 1; err == nil && n > 0; {
@@ -219,8 +218,8 @@ func splice(to, from *net.TCPConn, carried *atomic.Uint64) error {
 	return from.SetReadDeadline(time.Time{})
 }
 
-// receive waits for data and handles it. A waiting connection has no buffer: there may be
-// thousands. Empty data is the end of the stream.
+// receive waits for data and passes it to handle. A connection holds no buffer while it waits, because there
+// may be thousands of idle connections. Empty data means the end of the stream.
 func (p *Plane) receive(from syscall.RawConn, handle func([]byte) error) error {
 	var (
 		buf    *[bufferSize]byte
@@ -248,7 +247,8 @@ func (p *Plane) receive(from syscall.RawConn, handle func([]byte) error) error {
 	return handle(buf[:n])
 }
 
-// reset closes a connection so that its peer does not take it for a normal end.
+// reset closes a connection with a TCP reset, so that its peer does not mistake the close for a normal end of
+// the stream.
 func reset(c *net.TCPConn) {
 	_ = c.SetLinger(0)
 	_ = c.Close()

@@ -26,7 +26,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// eventually waits for something that must happen.
+// eventually waits up to a minute for a condition, and fails the test otherwise.
 func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !is(); time.Sleep(time.Millisecond) {
@@ -36,14 +36,13 @@ func eventually(t *testing.T, what string, is func() bool) {
 	}
 }
 
-// States of a TCP socket, as the kernel numbers them.
+// These are the kernel's numbers for the states of a TCP socket.
 const (
 	synSent = 2
 	listens = 10
 )
 
-// sockets counts the open sockets of this network namespace that match, without those that
-// no process has open.
+// sockets counts the matching sockets in this network namespace. It ignores sockets that no process has open.
 func sockets(t *testing.T, match func(local, remote netip.AddrPort, state uint64) bool) (n int) {
 	t.Helper()
 	all, err := os.ReadFile("/proc/net/tcp")
@@ -76,8 +75,7 @@ func open(t *testing.T, published uint16) int {
 	return sockets(t, func(local, _ netip.AddrPort, state uint64) bool { return local.Port() == published && state != listens })
 }
 
-// speech returns the bytes that one end of a connection sends: random, but fixed by the
-// seed.
+// speech returns the pseudo-random payload that one end of a connection sends. The seed determines the payload.
 func speech(seed uint64) []byte {
 	var key [32]byte
 	binary.BigEndian.PutUint64(key[:], seed)
@@ -88,7 +86,7 @@ func speech(seed uint64) []byte {
 	return all
 }
 
-// say sends a speech in pieces of all sizes.
+// say sends the payload for a seed in writes of random sizes.
 func say(c *net.TCPConn, seed uint64) error {
 	all, pieces := speech(seed), rand.New(rand.NewPCG(seed, 1))
 	for len(all) > 0 {
@@ -101,7 +99,7 @@ func say(c *net.TCPConn, seed uint64) error {
 	return c.CloseWrite()
 }
 
-// hear compares all received data with a speech.
+// hear reads all data from a connection and compares it with the payload for a seed.
 func hear(c *net.TCPConn, seed uint64) error {
 	want := speech(seed)
 	got, err := io.ReadAll(c)
@@ -111,8 +109,8 @@ func hear(c *net.TCPConn, seed uint64) error {
 	return err
 }
 
-// TestEveryByte: many connections at once, whose ends send at the same time or one after
-// the other, and finish at different times.
+// TestEveryByte checks that data arrives intact on many concurrent connections, whose ends send at the same
+// time or in turn, and finish at different times.
 func TestEveryByte(t *testing.T) {
 	target, published := free(t), free(t)
 	bad := make(chan error, 1000)
@@ -151,9 +149,10 @@ func TestEveryByte(t *testing.T) {
 	eventually(t, "every connection is forgotten", func() bool { return open(t, published) == 0 })
 }
 
-// talk sends one speech and receives another: in this order, in the other, or both at once.
+// talk sends one payload and receives another. Depending on the seeds, it sends first, receives first, or
+// does both at once.
 func talk(c *net.TCPConn, mine, other uint64) error {
-	// Both seeds decide together, or both ends might wait for each other.
+	// Derive the order from both seeds. Otherwise both ends might wait for each other.
 	switch how := min(mine, other) / 2 % 3; {
 	case how == 0 && mine < other, how == 1 && mine > other:
 		return errors.Join(say(c, mine), hear(c, other))
@@ -165,8 +164,8 @@ func talk(c *net.TCPConn, mine, other uint64) error {
 	return errors.Join(hear(c, other), <-said)
 }
 
-// TestSlowReader: data that a task does not read stays with the client, except for what
-// sockets buffer, and arrives when the task reads.
+// TestSlowReader checks backpressure: data that a task does not read stays with the client, except for what
+// the sockets buffer, and arrives when the task reads.
 func TestSlowReader(t *testing.T) {
 	target, published := free(t), free(t)
 	listen := make(chan struct{})
@@ -221,8 +220,8 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 
-// TestBroken: if a connection breaks during a transfer, the other end sees an error, not a
-// normal end.
+// TestBroken checks that if a connection breaks during a transfer, the other end sees an error and not a
+// normal close.
 func TestBroken(t *testing.T) {
 	target, published := free(t), free(t)
 	seen := make(chan error, 1)
@@ -232,7 +231,7 @@ func TestBroken(t *testing.T) {
 			seen <- err
 			return
 		}
-		if word[0] == 'v' { // the task vanishes
+		if word[0] == 'v' { // the task resets the connection
 			_, _ = io.CopyN(c, zeros{}, 8<<20)
 			_ = c.SetLinger(0)
 			return
@@ -262,8 +261,8 @@ func TestBroken(t *testing.T) {
 	eventually(t, "every connection is forgotten", func() bool { return open(t, published) == 0 })
 }
 
-// TestUrgent: a read stops before an urgent byte, as if there was no more data. The byte
-// itself is out of band, and not forwarded.
+// TestUrgent covers TCP urgent data. A read stops before an urgent byte, as if there were no more data. The
+// byte itself is out of band, and is not forwarded.
 func TestUrgent(t *testing.T) {
 	target, published := free(t), free(t)
 	deaf(t, "127.0.11.2", target)
@@ -292,7 +291,7 @@ func TestUrgent(t *testing.T) {
 	}
 }
 
-// deaf listens on an address but lets no client connect: its queue is full.
+// deaf listens on an address but lets no client connect, because its accept queue is full.
 func deaf(t *testing.T, addr string, port uint16) {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -316,8 +315,8 @@ func deaf(t *testing.T, addr string, port uint16) {
 	}
 }
 
-// TestDeafTask: a task that does not answer is skipped, and a new table ends the wait for
-// it at once.
+// TestDeafTask checks that a task that does not respond is skipped, and that a new table immediately ends the
+// wait for that task.
 func TestDeafTask(t *testing.T) {
 	target, published := free(t), free(t)
 	deaf(t, "127.0.12.1", target)
@@ -328,7 +327,7 @@ func TestDeafTask(t *testing.T) {
 		deaf := netip.MustParseAddrPort(fmt.Sprintf("127.0.12.1:%d", target))
 		return sockets(t, func(_, remote netip.AddrPort, state uint64) bool { return remote == deaf && state == synSent }) - tried
 	}
-	tried = dialing() // by the test itself
+	tried = dialing() // do not count the connection attempts of the test itself
 	set(t, p, state("tcp", published, target, false, "127.0.12.1"))
 	var clients []*net.TCPConn
 	for i := range 3 {
@@ -344,7 +343,7 @@ func TestDeafTask(t *testing.T) {
 		}
 	}
 	set(t, p, state("tcp", published, target, false, "127.0.12.1", "127.0.12.2"))
-	for range 6 { // most likely, one of them tries the deaf task first
+	for range 6 { // most likely, one of the clients tries the unresponsive task first
 		clients = append(clients, dial(t, published))
 	}
 	for _, c := range clients[3:] {
@@ -371,11 +370,11 @@ func TestDeafTask(t *testing.T) {
 	}
 }
 
-// TestNoDescriptors: clients wait while there are no descriptors, and are served as soon as
-// there are. None is refused.
+// TestNoDescriptors checks that clients wait while the process is out of file descriptors, and are served as
+// soon as descriptors are available. No client is refused.
 func TestNoDescriptors(t *testing.T) {
 	target, published := free(t), free(t)
-	// Until there are descriptors, connections wait in this listener's queue.
+	// Until file descriptors are available, connections wait in this listener's queue.
 	l, err := net.Listen("tcp4", fmt.Sprintf("127.0.13.1:%d", target))
 	if err != nil {
 		t.Fatal(err)
@@ -436,15 +435,14 @@ func TestNoDescriptors(t *testing.T) {
 	}
 }
 
-// leaveDescriptors allows the process n more descriptors, until restore.
+// leaveDescriptors limits the process to n more file descriptors, until restore is called.
 func leaveDescriptors(t *testing.T, n int) (restore func()) {
 	t.Helper()
 	var was unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &was); err != nil {
 		t.Fatal(err)
 	}
-	// The limit applies to descriptor numbers: first use up all free ones below the
-	// highest.
+	// The limit applies to descriptor numbers, so first use up all free numbers below the highest open descriptor.
 	var fill []int
 	for fd, top := -1, highest(t); fd <= top; fill = append(fill, fd) {
 		var err error
@@ -482,7 +480,8 @@ func highest(t *testing.T) (fd int) {
 	return fd
 }
 
-// TestShutdownAmongClients: no connection outlives the plane, whatever state it was in.
+// TestShutdownAmongClients checks that no connection stays open after the proxy has stopped, whatever state
+// the connection was in.
 func TestShutdownAmongClients(t *testing.T) {
 	target, published := free(t), free(t)
 	startTask(t, "127.0.15.1", int(target), echo("a"))
@@ -502,7 +501,7 @@ func TestShutdownAmongClients(t *testing.T) {
 				if err != nil {
 					return // the port is closed
 				}
-				defer c.Close() // it stays open until the plane closes it
+				defer c.Close() // the connection stays open until the proxy closes it
 				if _, err := c.Read(make([]byte, 1)); err != nil {
 					return
 				}

@@ -6,11 +6,11 @@ import (
 	"shoal/lb"
 )
 
-// traffic counts what came in by a port. It outlives the port's server, which is closed
-// while there are no tasks.
+// traffic holds the traffic counters of a published port. It outlives the port's listener, which is closed
+// while the service has no tasks.
 type traffic struct{ opened, refused, received, sent atomic.Uint64 }
 
-// count gives new ports their counters, and deletes those of ports that are gone.
+// count creates the traffic counters of new ports, and deletes the counters of removed ports.
 func (p *Plane) count(c lb.Change) {
 	published := map[key]bool{}
 	for _, port := range c.New.Ports {
@@ -26,15 +26,14 @@ func (p *Plane) count(c lb.Change) {
 	}
 	for _, port := range c.Old.Ports {
 		for _, k := range keysOf(port) {
-			if !published[k] {
+			if !published[k] && !p.wanted[k].ToIPv4 {
 				delete(p.traffic, k)
 			}
 		}
 	}
 }
 
-// Traffic implements lb.Counter. The kernel refuses clients of a port without tasks, and
-// does not count them.
+// Traffic implements lb.Counter. Clients of a port without tasks are refused by the kernel and are not counted.
 func (p *Plane) Traffic() (map[lb.PortID]lb.Traffic, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// flowIdle is how long a client of a UDP port may be silent before its task is
-	// forgotten, and unansweredIdle the same if the task never answered. The kernel uses
-	// the same times.
+	// flowIdle is how long a UDP client may be idle before the proxy forgets which task serves it.
+	// unansweredIdle applies instead if the task never replied. The kernel's connection tracking uses the
+	// same timeouts.
 	flowIdle       = 2 * time.Minute
 	unansweredIdle = 30 * time.Second
-	// maxFlows bounds the clients of one port. Each costs a socket, and their addresses can
-	// be forged.
+	// maxFlows limits the number of clients of one UDP port. Each client needs a socket, and client addresses
+	// can be spoofed.
 	maxFlows = 4096
 )
 
-// udpPort is one open UDP port.
+// udpPort is one listening UDP port of the userspace proxy.
 type udpPort struct {
 	backends
 	plane   *Plane
@@ -38,24 +38,24 @@ type udpPort struct {
 
 	mu      sync.Mutex
 	flows   map[flowKey]*flow
-	full    bool // the warning about too many clients was logged
+	full    bool // true once the warning about too many clients has been logged
 	waiting []datagram
 }
 
-// flowKey is a client, and the address of this host that it sent to: it expects the reply
-// from there.
+// flowKey identifies a UDP flow by the client's address and the host IP address that the client sent to. The
+// client expects the reply from that host address.
 type flowKey struct {
 	client netip.AddrPort
 	asked  netip.Addr
 }
 
-// flow is one client's exchange with its task.
+// flow is the UDP traffic between one client and the task that serves it.
 type flow struct {
 	key  flowKey
 	task netip.Addr
 	conn *net.UDPConn
-	last atomic.Int64 // Unix nanoseconds
-	// answered is used by answer only.
+	last atomic.Int64 // the time of the flow's last datagram, in Unix nanoseconds
+	// answered is set once the task has replied. Only the answer method uses this field.
 	answered bool
 }
 
@@ -64,7 +64,7 @@ func (p *Plane) openUDP(k key, port lb.Port, from netip.Addr, count *traffic) (s
 	if err != nil {
 		return nil, err
 	}
-	if err := tellAsked(c, k.at.Is6()); err != nil {
+	if err := enablePacketInfo(c, k.at.Is6()); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	s := &udpPort{plane: p, traffic: count, conn: c, flows: map[flowKey]*flow{}, closed: make(chan struct{})}
@@ -73,8 +73,8 @@ func (p *Plane) openUDP(k key, port lb.Port, from netip.Addr, count *traffic) (s
 	return s, nil
 }
 
-// tellAsked makes the kernel report the address that each datagram was sent to.
-func tellAsked(c *net.UDPConn, ipv6 bool) error {
+// enablePacketInfo makes the kernel report the destination IP address of each received datagram.
+func enablePacketInfo(c *net.UDPConn, ipv6 bool) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func tellAsked(c *net.UDPConn, ipv6 bool) error {
 	return set
 }
 
-// set replaces the backends. Clients of one that left get another with their next datagram.
+// set replaces the backends. Clients of a removed backend are assigned a new backend with their next datagram.
 func (s *udpPort) set(p lb.Port, from netip.Addr) {
 	s.backends.set(p, from)
 	s.mu.Lock()
@@ -105,7 +105,7 @@ func (s *udpPort) set(p lb.Port, from netip.Addr) {
 	}
 }
 
-// close also ends the exchanges: without the port, no reply could be sent.
+// close closes the UDP port and all its flows, because replies cannot be sent without the port.
 func (s *udpPort) close() {
 	close(s.closed)
 	_ = s.conn.Close()
@@ -130,14 +130,14 @@ func (s *udpPort) receive() {
 				s.cut()
 				return
 			}
-			continue // an earlier reply could not be delivered
+			continue // The error only means that an earlier reply could not be delivered.
 		}
-		k := flowKey{client: netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), asked: asked(oob[:oobn])}
+		k := flowKey{client: netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), asked: datagramDestination(oob[:oobn])}
 		s.forward(datagram{k, buf[:n]})
 	}
 }
 
-// forward sends a datagram to its client's task.
+// forward sends a UDP datagram to the task that serves its client.
 func (s *udpPort) forward(d datagram) {
 	f, err := s.flow(d.from)
 	switch {
@@ -145,16 +145,16 @@ func (s *udpPort) forward(d datagram) {
 		s.wait(datagram{d.from, slices.Clone(d.data)})
 		return
 	case err != nil:
-		s.plane.log.Debug("dropped a datagram", zap.Stringer("client", d.from.client), zap.Error(err))
+		s.plane.log.Debug("dropped a UDP datagram to a published port", zap.Stringer("client", d.from.client), zap.Error(err))
 		s.traffic.refused.Add(1)
 		return
 	}
 	f.last.Store(time.Now().UnixNano())
 	s.traffic.received.Add(uint64(len(d.data)))
-	_, _ = f.conn.Write(d.data) // a datagram may be lost
+	_, _ = f.conn.Write(d.data) // The error is ignored, because UDP datagrams may be lost anyway.
 }
 
-// flow returns a client's exchange, or begins one.
+// flow returns the UDP flow of a client, and creates the flow if it does not exist.
 func (s *udpPort) flow(k flowKey) (*flow, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,13 +164,17 @@ func (s *udpPort) flow(k flowKey) (*flow, error) {
 	if n := len(s.flows); n >= maxFlows {
 		if !s.full {
 			s.full = true
-			s.plane.log.Warn("a UDP port has too many clients; new ones are dropped until others are silent", zap.Stringer("address", s.conn.LocalAddr()), zap.Int("clients", n))
+			s.plane.log.Warn(
+				"a UDP port has too many clients; new clients are dropped until existing clients become idle",
+				zap.Stringer("address", s.conn.LocalAddr()),
+				zap.Int("clients", n),
+			)
 		}
 		return nil, errors.New("too many clients")
 	}
 	s.full = false
-	// Dialing UDP sends no packet, so it does not block set. It needs the lock so that set
-	// misses no exchange with a task that left.
+	// Dialing UDP sends no packet, so it does not block the set method. The lock is held so that set cannot
+	// miss a flow to a removed task.
 	c, task, err := s.dial("udp", k.client.Addr(), nil)
 	if err != nil {
 		return nil, err
@@ -183,7 +187,7 @@ func (s *udpPort) flow(k flowKey) (*flow, error) {
 	return f, nil
 }
 
-// answer forwards a task's replies, until the client has been silent for long.
+// answer forwards a task's UDP replies to the client until the flow has been idle for too long.
 func (s *udpPort) answer(f *flow) {
 	defer s.forget(f)
 	raw, err := f.conn.SyscallConn()
@@ -201,14 +205,15 @@ func (s *udpPort) answer(f *flow) {
 			f.answered = true
 			f.last.Store(time.Now().UnixNano())
 			s.traffic.sent.Add(uint64(len(datagram)))
-			_, _, _ = s.conn.WriteMsgUDPAddrPort(datagram, oob, f.key.client) // may be lost
+			// The error is ignored, because UDP datagrams may be lost anyway.
+			_, _, _ = s.conn.WriteMsgUDPAddrPort(datagram, oob, f.key.client)
 			return nil
 		})
 		if err != nil {
 			if errors.Is(err, os.ErrDeadlineExceeded) && time.Since(time.Unix(0, f.last.Load())) < idle {
 				continue
 			}
-			return // also if the task's port is closed: the next datagram begins a new exchange
+			return // This also happens if the task's port is closed. The client's next datagram starts a new flow.
 		}
 	}
 }

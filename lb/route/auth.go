@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// readUsers reads users as htpasswd writes them, separated by lines or commas. Messages never
-// contain a hash.
+// readUsers parses users in htpasswd format, separated by line breaks or commas. The errors never contain a
+// password hash.
 func readUsers(s string) (map[string]string, error) {
 	users := map[string]string{}
 	for _, line := range strings.FieldsFunc(s, func(c rune) bool { return c == '\n' || c == ',' || c == '\r' }) {
@@ -17,22 +17,24 @@ func readUsers(s string) (map[string]string, error) {
 		}
 		name, hash, found := strings.Cut(line, ":")
 		if name = strings.TrimSpace(name); !found || name == "" {
-			return nil, errors.New("it has a part that is not NAME:HASH: write what htpasswd -nB NAME prints")
+			return nil, errors.New("an entry does not have the form NAME:HASH: write what htpasswd -nB NAME prints")
 		}
-		// Compose files have two dollar signs for one. Other tools pass both on.
+		// Compose files escape a dollar sign as $$. Other deployment tools pass both characters through, so
+		// undo the escaping here.
 		hash = strings.ReplaceAll(strings.TrimSpace(hash), "$$", "$")
 		if !validHash(hash) {
-			return nil, fmt.Errorf("the password of %s is not hashed, or a part of the hash is missing: write what htpasswd -nB %s prints, with $$ for each $ in compose files, and in single quotes in shells", name, name)
+			return nil, fmt.Errorf("the password of %s is not hashed, or a part of the hash is missing: "+
+				"use the output of htpasswd -nB %s, with $$ for each $ in Compose files, and in single quotes in shells", name, name)
 		}
 		users[name] = hash
 	}
 	if len(users) == 0 {
-		return nil, errors.New("it names no user: write what htpasswd -nB NAME prints")
+		return nil, errors.New("the list of users is empty: write what htpasswd -nB NAME prints")
 	}
 	return users, nil
 }
 
-// validHash reports whether a hash is complete and of a kind that BasicAuth has.
+// validHash reports whether a password hash is complete and uses an algorithm that BasicAuth supports.
 func validHash(h string) bool {
 	parts := strings.Split(h, "$")
 	switch {

@@ -7,17 +7,17 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Names finds services by the names that containers use for each other.
+// Names looks up services by the DNS names that containers use to reach each other.
 type Names struct {
 	full   map[string]*Service
-	parts  map[string][]*Service // by what follows an underscore in the name
+	parts  map[string][]*Service // services keyed by each suffix of their name that follows an underscore
 	stacks stacks
 }
 
-// NewNames returns the names of those services whose labels ask for routes.
+// NewNames returns a name index of the services whose labels define HTTP routes.
 func NewNames(services []Service) Names {
 	n := Names{map[string]*Service{}, map[string][]*Service{}, stacks{}}
 	for i := range services {
@@ -37,24 +37,25 @@ func NewNames(services []Service) Names {
 	return n
 }
 
-// AuthServer is what the address of an authentication server leads to. The zero value is nothing:
-// the route then refuses all requests.
+// AuthServer is the result of resolving the URL of an authentication server. The zero value means that no
+// server was found, in which case the route refuses all requests.
 type AuthServer struct {
-	ID      string // of a service
-	Outside bool   // of the cluster
-	// Withheld is the name of a service of another stack that the address would lead to if the route's
-	// service might use it. Named is set if the address can mean nothing else.
+	ID      string // the ID of the service that acts as the authentication server
+	Outside bool   // true if the server is outside the cluster
+	// Withheld is the name of a service in another stack that the authentication server's URL would resolve
+	// to if the route's service were allowed to use it. Named is set if the URL cannot refer to any other
+	// service.
 	Withheld string
 	Named    bool
 }
 
-// Server returns the authentication server of a route. The address means what it means for the
-// service whose labels have it. Within a stack, names need no prefix; those of other stacks only if
-// several would be meant.
+// Server resolves the authentication server of a route. The URL is interpreted from the point of view of the
+// service whose labels contain it. Within the same stack, a service name needs no stack prefix. A service in
+// another stack needs its prefix only if the name would be ambiguous.
 func (n Names) Server(r *Route, a *ForwardAuth) AuthServer {
 	u, err := url.Parse(a.Address)
 	if err != nil {
-		return AuthServer{} // it was checked when the label was read
+		return AuthServer{} // This should not happen, because the URL was validated when the label was parsed.
 	}
 	host := strings.ToLower(strings.TrimPrefix(u.Hostname(), "tasks."))
 	if strings.ContainsAny(host, ".:") {
@@ -73,21 +74,23 @@ func (n Names) Server(r *Route, a *ForwardAuth) AuthServer {
 	return AuthServer{Withheld: withheld.Name, Named: n.full[host] == withheld}
 }
 
-// MayBeTask reports whether an address outside the cluster may lead to a task nevertheless: one by
-// its number, or a name elsewhere that has the task's address. A service that may not use the
-// authentication servers of others must not reach them that way.
+// MayBeTask reports whether an authentication server URL that appears to be outside the cluster is allowed to
+// resolve to a task. That can happen with an IP address, or with an external domain that resolves to a task's
+// IP address. A service that may not use the authentication servers of other stacks must not be able to reach
+// them this way.
 func (a *ForwardAuth) MayBeTask(r *Route) bool {
 	return cmp.Or(a.by, r.by, &Service{}).Scope.Allows(api.UseAuthServer, "")
 }
 
-// find returns the service that another means by a name. Without one, withheld may be a service of the
-// name that it does not know, or may not use.
+// find returns the service that a host name refers to when the name appears in the labels of another service
+// (the "by" parameter). If no service is found, withheld may be a service with that name that the referring
+// service cannot see or is not allowed to use.
 func (n Names) find(by *Service, host string) (found, withheld *Service) {
 	try := func(s *Service, name string) bool {
 		if s == nil {
 			return false
 		}
-		if mayUse(by, s) && n.stacks.knows(by, s, name) {
+		if mayUse(by, s) && n.stacks.canReferTo(by, s, name) {
 			found = s
 			return true
 		}
@@ -118,9 +121,9 @@ func (n Names) find(by *Service, host string) (found, withheld *Service) {
 	return found, withheld
 }
 
-// absent returns a problem for each route whose authentication server is not there.
-func absent(routes []*Route, all []*parsed) (problems []Problem) {
-	names := sync.OnceValue(func() Names { // few clusters need them
+// missingAuthServers returns a problem for each route whose authentication server cannot be found.
+func missingAuthServers(routes []*Route, all []*parsed) (problems []Problem) {
+	names := sync.OnceValue(func() Names { // Build the name index lazily, because few clusters need it.
 		services := make([]Service, len(all))
 		for i, p := range all {
 			services[i] = p.service
@@ -140,17 +143,23 @@ func absent(routes []*Route, all []*parsed) (problems []Problem) {
 	return problems
 }
 
-// problem says why a route of a service refuses all requests.
+// problem returns the message that explains why a route refuses all requests when its authentication server
+// is unavailable.
 func (s AuthServer) problem(m Middleware, of *Service) string {
 	address := m.ForwardAuth.Address
 	if by := m.ForwardAuth.by; by != nil && !of.Scope.Owns(by.home()) {
-		address = "middleware " + m.Name // the address may have a secret
+		// Show the middleware's name instead, because the URL belongs to another stack and may contain a secret.
+		address = "of middleware " + m.Name
 	}
 	switch {
 	case s.Withheld == "":
-		return fmt.Sprintf("all requests are refused until there is a service for %s that has HTTP routes itself: nodes do not reach others; for one outside the cluster, write its full name", address)
+		return fmt.Sprintf("all requests are refused until a service exists for the authentication server %s and has HTTP routes "+
+			"itself, because nodes cannot reach services without routes; "+
+			"for a server outside the cluster, use its fully qualified domain name", address)
 	case of.Scope == nil:
-		return fmt.Sprintf("all requests are refused, as %s may mean service %s of another stack: write its full name, which must begin with its stack's", address, s.Withheld)
+		return fmt.Sprintf("all requests are refused, because the authentication server %s may refer to service %s of another "+
+			"stack: use the service's full name, which must begin with the name of its stack", address, s.Withheld)
 	}
-	return fmt.Sprintf("all requests are refused, as %s leads to service %s of another stack: an administrator can allow it with --allow %s:%[2]s", address, s.Withheld, api.UseAuthServer)
+	return fmt.Sprintf("all requests are refused, because the authentication server %s resolves to service %s of another stack: "+
+		"an administrator can allow it with --allow %s:%[2]s", address, s.Withheld, api.UseAuthServer)
 }

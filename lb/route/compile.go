@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// Compiler compiles tables, and reads only labels that have changed since the last one. Routes
-// of a service that has not changed stay the same objects, unless they refer to other services.
-// It must not be used by several goroutines at the same time.
+// Compiler compiles routing tables, and parses only the labels that have changed since the previous table.
+// The routes of an unchanged service remain the same objects, unless they refer to other services. A Compiler
+// is not safe for concurrent use.
 type Compiler struct{ last map[string]*parsed }
 
 // NewCompiler returns a Compiler.
 func NewCompiler() *Compiler { return &Compiler{} }
 
-// parsed is what a service's labels say.
+// parsed holds the routes, routers and middlewares that were parsed from one service's labels.
 type parsed struct {
 	service     Service
-	name        string // of the service, as Traefik writes it
+	name        string // the service's name, normalized as Traefik does
 	targets     map[string]*target
 	middlewares map[string]*definition
-	routers     []*router // those that refer to other services
+	routers     []*router // the routers that refer to definitions in other services
 	routes      []*Route
 	problems    []Problem
 }
@@ -59,7 +59,7 @@ func parseLabels(s Service) *parsed {
 	return p
 }
 
-// setDefiner notes in routes and addresses which service's labels have them.
+// setDefiner records in each route and authentication server which service's labels define it.
 func (p *parsed) setDefiner() {
 	set := func(list []Middleware) {
 		for _, m := range list {
@@ -80,7 +80,8 @@ func (p *parsed) setDefiner() {
 	}
 }
 
-// Compile does what the function Compile does.
+// Compile builds the reverse proxy's routing table from the services' labels. Unlike the package-level
+// Compile function, it reuses the parsed labels of unchanged services.
 func (c *Compiler) Compile(services []Service) (*Table, []Problem) {
 	present := make(map[string]*parsed, len(services))
 	all := make([]*parsed, 0, len(services))
@@ -129,7 +130,7 @@ func (c *Compiler) Compile(services []Service) (*Table, []Problem) {
 	slices.SortStableFunc(served, compareRoutes)
 	served = merge(served)
 	problems = append(problems, conflicts(served)...)
-	problems = append(problems, absent(served, all)...)
+	problems = append(problems, missingAuthServers(served, all)...)
 	if others != nil {
 		problems = append(problems, others.clashes()...)
 	}
@@ -139,8 +140,8 @@ func (c *Compiler) Compile(services []Service) (*Table, []Problem) {
 	return newTable(served, waiting), slices.Compact(problems)
 }
 
-// conflicts tells services that claim the same requests with the same priority of each other.
-// The routes are sorted, so that the first of them has the requests.
+// conflicts reports a problem to each of two services whose routes match the same requests with the same
+// priority. The routes must be sorted. The first of the conflicting routes gets the requests.
 func conflicts(routes []*Route) []Problem {
 	type request struct {
 		text     string
@@ -156,7 +157,7 @@ func conflicts(routes []*Route) []Problem {
 			with = ""
 		}
 		problems = append(problems, Problem{Service: r.by.Name, Label: r.origin, Rival: other.by.Name, Text: fmt.Sprintf(
-			"service %s also answers %s%s: choose another host or path for one of them", other.by.Name, short(text), with)})
+			"service %s also answers %s%s: choose another host or path for one of the two services", other.by.Name, short(text), with)})
 	}
 	for _, r := range routes {
 		for _, text := range r.claims {

@@ -38,7 +38,8 @@ func TestConflict(t *testing.T) {
 	}
 }
 
-// TestRedirect checks that a name that has HTTPS is sent there, although a wildcard answers HTTP.
+// TestRedirect checks that HTTP requests for a domain that has HTTPS are redirected to HTTPS, even if a
+// wildcard route serves plain HTTP.
 func TestRedirect(t *testing.T) {
 	table := compile(t, service("wild", "shoal.http=*.example.com", "shoal.http.tls=off"), service("app", "shoal.http=app.example.com"))
 	if r := request("http://app.example.com/"); table.Find(r, false) != nil || !table.Redirects(r) {
@@ -70,12 +71,12 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestCompiler checks that a compiler keeps what did not change, and sees each change.
+// TestCompiler checks that a Compiler reuses the routes of unchanged services, and detects every change.
 func TestCompiler(t *testing.T) {
 	c := NewCompiler()
 	a, b := service("a", "shoal.http=a.example.com"), service("b", "shoal.http=b.example.com")
 	first, _ := c.Compile([]Service{a, b})
-	b.Labels["shoal.http"] = "c.example.com" // in place
+	b.Labels["shoal.http"] = "c.example.com" // the label is changed in place
 	second, _ := c.Compile([]Service{b, a})
 	if q := request("http://a.example.com/"); first.Find(q, true) != second.Find(q, true) {
 		t.Error("the route of an unchanged service is another object")
@@ -85,7 +86,7 @@ func TestCompiler(t *testing.T) {
 	}
 }
 
-// TestAnyLabels compiles labels made of pieces of valid ones. Nothing may panic or take long.
+// TestAnyLabels compiles random labels made from fragments of valid labels. Compiling must not panic or take long.
 func TestAnyLabels(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pieces := strings.Split("traefik|.|http|.|routers|services|middlewares|x|y|rule|service|loadbalancer|server|port|Host(|`|)|,|a.b|&&|!|{|}|:|shoal.http|/|=|tls|domains[0]|main|basicauth|users|$|chain|headers|sticky|cookie|\u212a|İ|\xff| |*|\"|\\|true|8080|HostRegexp(|+|@file|healthcheck|entrypoints|web|enable|ratelimit|average", "|")
@@ -116,7 +117,7 @@ func TestAnyLabels(t *testing.T) {
 	}
 }
 
-// TestChains checks that chains that contain each other end.
+// TestChains checks that compiling terminates for middleware chains that contain each other.
 func TestChains(t *testing.T) {
 	list := []string{"traefik.http.routers.x.rule=Host(`a`)", "traefik.http.routers.x.middlewares=m0"}
 	for i := range 40 {
@@ -169,7 +170,7 @@ func BenchmarkCompile(b *testing.B) {
 			c.Compile(services)
 		}
 	})
-	// Each service uses a middleware that another defines.
+	// Each service uses a middleware that another service defines.
 	b.Run("shared", func(b *testing.B) {
 		services := many(5000)
 		for i, s := range services {

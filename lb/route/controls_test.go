@@ -5,17 +5,18 @@ import (
 	"testing"
 )
 
-// TestControlCharacters: what no header can contain is left out, and the rest of the service works as before.
+// TestControlCharacters checks that label values with characters that no HTTP header can contain are ignored,
+// and that the rest of the service's configuration still works.
 func TestControlCharacters(t *testing.T) {
 	const labels = "traefik.http.middlewares.m."
 	for _, test := range []struct {
 		label, value, want string
 		left               int
 	}{
-		{"stripprefix.prefixes", "/a\r\nX-User: admin,/b", `"/a\r\nX-User: admin" has a line break`, 1},
+		{"stripprefix.prefixes", "/a\r\nX-User: admin,/b", `"/a\r\nX-User: admin" is ignored because it contains a line break`, 1},
 		{"stripprefix.prefixes", "/a\n/b", "separate paths with commas", 0},
 		{"stripprefix.prefixes", "/a,\n /b", "", 2},
-		{"headers.customrequestheaders.X A", "x", "cannot be the name of a header", 0},
+		{"headers.customrequestheaders.X A", "x", "is not a valid header name", 0},
 		{"headers.customrequestheaders.X-A", "x\ny", "", 1},
 	} {
 		s := service("app", "traefik.http.routers.x.rule=Host(`a`)", "traefik.http.routers.x.middlewares=m")

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// entryPoint returns which port the name of one of Traefik's entry points usually stands for.
-// Their ports are in Traefik's own settings, which nobody can see from here.
+// entryPoint reports whether the name of a Traefik entry point usually refers to the HTTP port or the HTTPS
+// port. It has to guess from the name, because the actual ports are in Traefik's static configuration, which
+// shoal cannot see.
 func entryPoint(name string) (plain, secure bool) {
 	name = strings.Trim(strings.Map(func(c rune) rune {
 		if c == '-' || c == '_' || c == ':' || c == ' ' {
@@ -17,14 +18,32 @@ func entryPoint(name string) (plain, secure bool) {
 	switch name {
 	case "web", "http", "80", "insecure", "webinsecure", "httpinsecure", "unsecure", "plain", "web80", "http80", "port80":
 		return true, false
-	case "websecure", "https", "443", "secure", "websecured", "secureweb", "httpsecure", "webhttps", "websec", "webs", "tls", "ssl", "webtls", "webssl", "web443", "https443", "port443", "http3", "h3":
+	case "websecure",
+		"https",
+		"443",
+		"secure",
+		"websecured",
+		"secureweb",
+		"httpsecure",
+		"webhttps",
+		"websec",
+		"webs",
+		"tls",
+		"ssl",
+		"webtls",
+		"webssl",
+		"web443",
+		"https443",
+		"port443",
+		"http3",
+		"h3":
 		return false, true
 	}
 	return false, false
 }
 
-// readPorts sets whether a router answers on the ports for HTTP and HTTPS. tls says that it has
-// a TLS section, which makes it answer only to TLS.
+// readPorts determines whether a Traefik router serves HTTP, HTTPS or both. tls is true if the router has a
+// TLS section, in which case it serves only HTTPS.
 func readPorts(r *reader, tls bool, route *Route) {
 	const key = "entrypoints"
 	names := r.list(key)
@@ -38,7 +57,7 @@ func readPorts(r *reader, tls bool, route *Route) {
 	}
 	if len(unknown) > 0 {
 		text := fmt.Sprintf("there is no entry point %s: there are web (HTTP, port 80) and websecure (HTTPS, port 443)", strings.Join(unknown, ", "))
-		// A router on such a port alone is often not meant for the public.
+		// Reject a router that has only unknown entry points, because such a router is often not meant to be public.
 		r.add(key, route.Plain || route.Secure, "%s", text)
 		return
 	}
@@ -49,7 +68,7 @@ func readPorts(r *reader, tls bool, route *Route) {
 		return
 	}
 	if !route.Secure {
-		r.note(key, "a router with tls cannot answer on web: it answers on websecure (HTTPS), where clients of HTTP are sent")
+		r.note(key, "a router with tls cannot use the entry point web: it is served on websecure (HTTPS), and HTTP clients are redirected there")
 	}
 	route.Plain, route.Secure = false, true
 }

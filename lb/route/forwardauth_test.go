@@ -12,7 +12,7 @@ func server(n Names, address, from string) AuthServer {
 	return n.Server(&Route{by: &Service{Name: from}}, &ForwardAuth{Address: address})
 }
 
-// TestForwardAuthOptions: those of Traefik count.
+// TestForwardAuthOptions checks that Traefik's forward authentication options take effect.
 func TestForwardAuthOptions(t *testing.T) {
 	const define = "traefik.http.middlewares.sso.forwardauth."
 	table := compile(t, service("web", "traefik.http.routers.web.rule=Host(`web.test`)", "traefik.http.routers.web.middlewares=sso",
@@ -26,8 +26,8 @@ func TestForwardAuthOptions(t *testing.T) {
 	}
 }
 
-// TestAuthServer: an address names a service as containers do, and one that nodes do not reach is
-// told of.
+// TestAuthServer checks that the URL of an authentication server refers to a service by the same names that
+// containers use, and that a server that the nodes cannot reach is reported.
 func TestAuthServer(t *testing.T) {
 	const enable = "traefik.enable=true"
 	names := NewNames([]Service{
@@ -66,7 +66,7 @@ func TestAuthServer(t *testing.T) {
 	if len(table.Routes()) != 1 || table.Routes()[0].Middleware[0].ForwardAuth == nil {
 		t.Error("a route without its authentication server")
 	}
-	if len(problems) != 1 || !problems[0].Ignored || problems[0].Label != "shoal.http.forward-auth" || !strings.Contains(problems[0].Text, "all requests are refused until there is a service for http://sso:9091") {
+	if len(problems) != 1 || !problems[0].Ignored || problems[0].Label != "shoal.http.forward-auth" || !strings.Contains(problems[0].Text, "all requests are refused until a service exists for the authentication server http://sso:9091") {
 		t.Errorf("%v", problems)
 	}
 }

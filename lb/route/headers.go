@@ -41,7 +41,7 @@ func readHeaders(r *reader) []Middleware {
 		set(name, r.text(key))
 	}
 	for name, value := range r.headers("customresponseheaders") {
-		h.Response[name] = value // also an empty one, which removes the header
+		h.Response[name] = value // Keep empty values too, because an empty value removes the header.
 	}
 	h.CORS = readCORS(r)
 	h.ForceSTS = r.flag("forcestsheader")
@@ -51,12 +51,12 @@ func readHeaders(r *reader) []Middleware {
 	}
 	if r.has("allowedhosts") {
 		r.skip("allowedhosts")
-		r.fail("allowedhosts", "this is not supported: name the hosts in the router's rule, as in Host(`app.example.com`)")
+		r.fail("allowedhosts", "this setting is not supported: list the hosts in the router's rule, as in Host(`app.example.com`)")
 	}
 	for _, key := range []string{"sslhost", "sslforcehost"} {
 		if r.has(key) {
 			r.skip(key)
-			r.note(key, "this is not supported: use the middleware redirectregex")
+			r.note(key, "this setting is not supported: use the middleware redirectregex")
 		}
 	}
 
@@ -71,7 +71,7 @@ func readHeaders(r *reader) []Middleware {
 	return all
 }
 
-// headers reads headers, each of which has a label of its own.
+// headers reads a set of HTTP headers, each of which is defined by its own label below key.
 func (r *reader) headers(key string) map[string]string {
 	headers := map[string]string{}
 	for name := range r.under(key) {
@@ -80,7 +80,7 @@ func (r *reader) headers(key string) map[string]string {
 		}
 		value := r.text(key + "." + name)
 		if !httpguts.ValidHeaderFieldName(name) {
-			r.note(key+"."+name, "%q cannot be the name of a header, so it is left out: use letters, digits and dashes", name)
+			r.note(key+"."+name, "%q is not a valid header name and is ignored: use letters, digits and dashes", name)
 			continue
 		}
 		headers[http.CanonicalHeaderKey(name)] = value
@@ -115,7 +115,7 @@ func readCORS(r *reader) *CORS {
 		Credentials:   r.flag(prefix + "allowcredentials"),
 		MaxAge:        time.Duration(r.number(prefix+"maxage", 0)) * time.Second,
 	}
-	if old := r.text(prefix + "alloworigin"); old != "" { // until Traefik 2.2
+	if old := r.text(prefix + "alloworigin"); old != "" { // This setting existed until Traefik 2.2.
 		c.Origins = append(c.Origins, old)
 	}
 	for _, re := range c.OriginRegexes {

@@ -6,17 +6,18 @@ import (
 	"strings"
 )
 
-// Label returns the label with the route's rule.
+// Label returns the name of the label that contains the route's rule.
 func (r *Route) Label() string { return r.origin }
 
-// Hiding returns the route of another service that answers all requests for a route, because it
-// has a higher priority; nil if there is none. Several that do so only together are not found.
+// Hiding returns a route of another service that shadows the given route, because it matches all of the same
+// requests with a higher priority. It returns nil if there is no such route. It does not detect several
+// routes that shadow the route only in combination.
 func (t *Table) Hiding(r *Route) *Route {
 	for _, positions := range t.index.around(r.keys) {
 		for _, i := range positions {
 			other := t.routes[i]
 			if other.Priority <= r.Priority {
-				break // the routes are sorted
+				break // The routes are sorted by priority, so no later route can shadow this one.
 			}
 			if other.Service != r.Service && (!r.Plain || other.claimsPort(false)) && (!r.Secure || other.Secure) && (implication{}).holds(r.rule, other.rule) {
 				return other
@@ -26,7 +27,7 @@ func (t *Table) Hiding(r *Route) *Route {
 	return nil
 }
 
-// around returns where routes are that may apply to all hosts of a rule with some keys.
+// around returns the positions of the routes that may match all hosts of a rule with the given index keys.
 func (x *index) around(keys []string) [][]int32 {
 	lists := [][]int32{x.others}
 	if len(keys) == 0 {
@@ -42,11 +43,11 @@ func (x *index) around(keys []string) [][]int32 {
 	return lists
 }
 
-// implication remembers which rules imply which, so that nested ones are compared once.
+// implication caches which routing rules imply which other rules, so that nested rules are compared only once.
 type implication map[[2]*rule]bool
 
-// holds reports whether b applies to each request that a applies to. It is sometimes false where
-// that is so, but never true where it is not.
+// holds reports whether rule b matches every request that rule a matches. It may return a false negative, but
+// never a false positive.
 func (m implication) holds(a, b *rule) bool {
 	pair := [2]*rule{a, b}
 	known, ok := m[pair]
@@ -86,7 +87,7 @@ func impliesMatcher(a, b *rule) bool {
 		if b.name == "HostRegexp" {
 			wants = "(?i)" + wants
 		}
-		return regexp.MustCompile(wants).MatchString(has) // newMatcher has checked it
+		return regexp.MustCompile(wants).MatchString(has) // newMatcher has already validated the regular expression.
 	case a.name == "Host" && b.name == "Host":
 		domain, wildcard := strings.CutPrefix(wants, "*")
 		label, found := strings.CutSuffix(has, domain)

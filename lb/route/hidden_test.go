@@ -2,7 +2,7 @@ package route
 
 import "testing"
 
-// TestHidden: a route is hidden if another service gets each of its requests.
+// TestHidden checks that a route counts as hidden if another service receives all of its requests.
 func TestHidden(t *testing.T) {
 	for _, c := range []struct {
 		route, other string

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// hostOf returns the name in a Host header without port and trailing dot, in lower case.
+// hostOf returns the host name from a Host header in lower case, without the port and without a trailing dot.
 func hostOf(header string) string {
 	h := header
 	if i := strings.LastIndexByte(h, ':'); i >= 0 && strings.IndexByte(h[i:], ']') < 0 {
@@ -19,11 +19,11 @@ func hostOf(header string) string {
 	if strings.HasPrefix(h, "[") {
 		h = strings.TrimSuffix(h[1:], "]")
 	}
-	return strings.ToLower(strings.TrimSuffix(h, ".")) // copies only if there are capitals
+	return strings.ToLower(strings.TrimSuffix(h, ".")) // ToLower allocates only if the name contains capital letters.
 }
 
-// readHost returns the name that requests have for a host as users write it: *.example.com
-// stands for each name with one more label.
+// readHost converts a host as a user wrote it to the form in which it appears in requests. A wildcard such as
+// *.example.com matches any name with exactly one more DNS label.
 func readHost(s string) (string, error) {
 	if err := checkCharacters(s); err != nil {
 		return "", err
@@ -32,21 +32,22 @@ func readHost(s string) (string, error) {
 	s = strings.TrimSpace(s)
 	if _, rest, found := strings.Cut(s, "://"); found {
 		rest, _, _ = strings.Cut(rest, "/")
-		return "", fmt.Errorf("%q is an address, not a name: write %s", given, rest)
+		return "", fmt.Errorf("%q is a URL, not a host name: write %s", given, rest)
 	}
 	if a, err := netip.ParseAddr(strings.Trim(s, "[]")); err == nil {
 		return a.String(), nil
 	}
 	if name, path, found := strings.Cut(s, "/"); found {
-		return "", fmt.Errorf("%q has a path: write Host(`%s`) && PathPrefix(`/%s`)", given, name, path)
+		return "", fmt.Errorf("the host %q has a path: write Host(`%s`) && PathPrefix(`/%s`)", given, name, path)
 	}
 	if name, port, found := strings.Cut(s, ":"); found {
-		return "", fmt.Errorf("%q has a port: write %s; for the port of the containers there is a label of its own: shoal.http.port=%s, or traefik.http.services.NAME.loadbalancer.server.port=%s", given, name, port, port)
+		return "", fmt.Errorf("the host %q has a port: write %s; set the port of the containers with a separate label: "+
+			"shoal.http.port=%s, or traefik.http.services.NAME.loadbalancer.server.port=%s", given, name, port, port)
 	}
 	s = strings.TrimSuffix(s, ".")
 	name, wildcard := strings.CutPrefix(s, "*.")
 	if strings.Contains(name, "*") {
-		return "", fmt.Errorf("%q: a * can only stand for the whole first part, as in *.example.com", given)
+		return "", fmt.Errorf("%q: a * is allowed only as the whole first part of a host name, as in *.example.com", given)
 	}
 	if lower(name) == strings.ToLower(name) && validName(lower(name)) {
 		return s[:len(s)-len(name)] + lower(name), nil
@@ -56,7 +57,7 @@ func readHost(s string) (string, error) {
 		if strings.ContainsAny(s, " \t") {
 			return "", fmt.Errorf("%q has spaces: separate several hosts with commas", given)
 		}
-		return "", fmt.Errorf("%q is no host name: write one such as app.example.com", given)
+		return "", fmt.Errorf("%q is not a valid host name: use a name such as app.example.com", given)
 	}
 	if wildcard {
 		return "*." + ascii, nil
@@ -78,19 +79,19 @@ func validName(s string) bool {
 	return true
 }
 
-// checkCharacters finds what word processors and web pages put into copied text, and nobody
-// sees.
+// checkCharacters detects hard-to-see characters that word processors and web pages put into copied text,
+// such as typographic quotes, long dashes and invisible spaces.
 func checkCharacters(s string) error {
 	for i, c := range s {
 		switch {
 		case strings.ContainsRune("“”„‘’‚´«»", c):
-			return fmt.Errorf("character %d is %c, a quotation mark of a word processor: type ` instead", i+1, c)
+			return fmt.Errorf("character %d is %c, a typographic quotation mark: type ` instead", i+1, c)
 		case strings.ContainsRune("–—−", c):
 			return fmt.Errorf("character %d is %c, a long dash: type - instead", i+1, c)
 		case c == unicode.ReplacementChar:
-			return errors.New("it is not UTF-8: type it again")
+			return errors.New("the value is not UTF-8: type it again")
 		case c > 0x7f && (unicode.IsSpace(c) || !unicode.IsPrint(c)), c < ' ' && c != '\t' && c != '\n' && c != '\r', c == 0x7f:
-			return fmt.Errorf("character %d is invisible (%U): delete it, or type a usual space", i+1, c)
+			return fmt.Errorf("character %d is invisible (%U): delete it, or replace it with a normal space", i+1, c)
 		}
 	}
 	return nil

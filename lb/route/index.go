@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// index finds the routes that may answer for a host. It has their positions in the table, the
-// one that wins first.
+// index finds the routes that may match a host. It stores the routes' positions in the table, in order of precedence.
 type index struct {
-	byHost map[string][]int32 // by name, or by a suffix that begins with a dot
-	others []int32            // for any host
+	byHost map[string][]int32 // keyed by host name, or by a domain suffix that begins with a dot
+	others []int32            // the routes that may match any host
 }
 
 func newIndex(routes []*Route) index {
@@ -27,7 +26,7 @@ func newIndex(routes []*Route) index {
 	return x
 }
 
-// find returns the position of the first route for a request; len(routes) if there is none.
+// find returns the position of the first route that matches a request, or len(routes) if no route matches.
 func (x *index) find(routes []*Route, q *http.Request, secure bool) int {
 	host := hostOf(q.Host)
 	best := first(routes, x.others, len(routes), q, secure)
@@ -40,8 +39,8 @@ func (x *index) find(routes []*Route, q *http.Request, secure bool) int {
 	return best
 }
 
-// first returns the first of some positions below a limit whose route answers a request, or the
-// limit.
+// first returns the first of the given positions that is below limit and whose route matches the request. It
+// returns limit if there is none.
 func first(routes []*Route, positions []int32, limit int, q *http.Request, secure bool) int {
 	for _, p := range positions {
 		if int(p) >= limit {
@@ -54,8 +53,8 @@ func first(routes []*Route, positions []int32, limit int, q *http.Request, secur
 	return limit
 }
 
-// keys returns where the index has a rule: each host that it applies to is one of them, or ends
-// with one that begins with a dot. nil stands for all hosts.
+// keys returns the index keys of a rule. Every host that the rule matches is either equal to a key, or ends
+// with a key that begins with a dot. nil means that the rule may match any host.
 func (r *rule) keys() []string {
 	switch {
 	case r.op == match && r.name == "Host":
@@ -64,7 +63,7 @@ func (r *rule) keys() []string {
 		if s := suffix(r.args[0]); s != "" {
 			return []string{s}
 		}
-	case r.op == and: // the part with the fewest is enough
+	case r.op == and: // For an AND rule, it is enough to use the operand with the fewest keys.
 		var least []string
 		for _, k := range r.kids {
 			if keys := k.keys(); keys != nil && (least == nil || len(keys) < len(least)) {
@@ -87,8 +86,8 @@ func (r *rule) keys() []string {
 	return nil
 }
 
-// suffix returns the domain, with a dot in front, that all hosts of a regular expression are in;
-// "" if there is none.
+// suffix returns the domain, with a leading dot, that every host matching a regular expression ends with. It
+// returns "" if there is no such domain.
 func suffix(re string) string {
 	tree, err := syntax.Parse(re, syntax.Perl)
 	if err != nil || tree.Op != syntax.OpConcat || len(tree.Sub) < 2 {

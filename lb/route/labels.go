@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
@@ -14,12 +14,12 @@ const (
 	httpPrefix    = traefikPrefix + "http."
 )
 
-// Concerns reports whether a label has to do with HTTP routes.
+// Concerns reports whether a label configures routes of the built-in reverse proxy.
 func Concerns(label string) bool { return api.ConcernsHTTP(label) }
 
 func ours(label string) bool { return label == hostLabel || strings.HasPrefix(label, hostLabel+".") }
 
-// Routed reports whether a service's labels, as api.HTTPLabels selects them, ask for routes.
+// Routed reports whether a service's labels, as selected by api.HTTPLabels, define any HTTP routes.
 func Routed(labels map[string]string) bool {
 	return labels[hostLabel] != "" || api.TraefikRoutes(labels)
 }
@@ -27,14 +27,15 @@ func Routed(labels map[string]string) bool {
 // label is a label as the user wrote it.
 type label struct{ name, value string }
 
-// section has the labels below a prefix, by the rest of their names in lower case: Traefik does
-// not distinguish it.
+// section holds the labels that share a prefix. The key is the rest of the label name in lower case, because
+// Traefik's label names are case-insensitive.
 type section map[string]label
 
-// traefikLabels returns all labels for Traefik.
+// traefikLabels returns all of a service's Traefik labels.
 func traefikLabels(labels map[string]string) section {
 	s := section{}
-	for _, name := range slices.Sorted(maps.Keys(labels)) { // so that of two spellings, the same one always counts
+	// Sort the names so that the same label always wins if two differ only in case.
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		if !ours(name) && Concerns(name) {
 			s[lower(name[len(traefikPrefix):])] = label{name, labels[name]}
 		}
@@ -42,7 +43,7 @@ func traefikLabels(labels map[string]string) section {
 	return s
 }
 
-// below returns the sections below a prefix by their names, as in http.routers.NAME.
+// below groups the labels under a prefix by the next name component, such as NAME in http.routers.NAME.
 func (s section) below(prefix string) map[string]section {
 	found := map[string]section{}
 	for key, l := range s.under(prefix) {
@@ -55,7 +56,7 @@ func (s section) below(prefix string) map[string]section {
 	return found
 }
 
-// under returns the labels below a prefix; the one that is the prefix has the key "".
+// under returns the labels under a prefix. A label whose name equals the prefix has the key "".
 func (s section) under(prefix string) section {
 	found := section{}
 	for key, l := range s {
@@ -67,7 +68,7 @@ func (s section) under(prefix string) section {
 	return found
 }
 
-// lower returns a label's name in lower case, with the same length.
+// lower converts the ASCII letters of a label name to lower case, which preserves the name's length.
 func lower(s string) string {
 	return strings.Map(func(c rune) rune {
 		if 'A' <= c && c <= 'Z' {
@@ -77,7 +78,8 @@ func lower(s string) string {
 	}, s)
 }
 
-// label returns the full name of a setting, for messages about one that is missing.
+// label returns the full label name for a setting in this section, for use in messages about a setting that
+// is missing.
 func (s section) label(key string) string {
 	for _, k := range slices.Sorted(maps.Keys(s)) {
 		name := s[k].name

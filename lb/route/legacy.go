@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/nearest"
+	"shoal/cluster/lib/nearest"
 )
 
-// foreignLabels tells of labels for Traefik that are not about HTTP routes, or are those of its
-// first version.
+// foreignLabels reports problems for Traefik labels that do not configure HTTP routes, or that use the syntax
+// of Traefik 1.
 func foreignLabels(all section) []Problem {
 	var problems []Problem
 	add := func(l label, ignored bool, format string, args ...any) {
@@ -28,46 +28,49 @@ func foreignLabels(all section) []Problem {
 			switch part {
 			case "routers", "services", "middlewares":
 			case "serverstransports":
-				add(l, true, "this setting is not supported: certificates of tasks are not verified")
+				add(l, true, "this setting is not supported: the TLS certificates of tasks are not verified")
 			default:
 				near := nearest.Word(part, []string{"routers", "services", "middlewares"})
 				if near == "" {
-					add(l, true, "there are only routers, services and middlewares below traefik.http")
+					add(l, true, "only routers, services and middlewares are supported under traefik.http")
 					continue
 				}
-				// A misspelt middleware may be the protection of a route.
+				// Treat this as an error, because a misspelled middleware may be what protects a route.
 				add(l, false, "there is no traefik.http.%s; did you mean traefik.http.%s?", part, near)
 			}
 			continue
 		case "tcp", "udp":
 			if strings.Contains(rest, "loadbalancer.server.port") {
-				add(l, true, "only HTTP is routed by name: remove the labels traefik.%s..., and publish the port, as in --publish %s:%s/%s", top, l.value, l.value, top)
+				add(l, true, "only HTTP can be routed by host name: remove the labels traefik.%s..., and publish the port, as in "+
+					"--publish %s:%s/%s", top, l.value, l.value, top)
 			} else if !hasPort(all, top) {
-				add(l, true, "only HTTP is routed by name: remove the labels traefik.%s..., and publish the port, as in --publish 5432:5432/%s", top, top)
+				add(l, true, "only HTTP can be routed by host name: remove the labels traefik.%s..., and publish the port, as in "+
+					"--publish 5432:5432/%s", top, top)
 			}
 			continue
 		}
 		switch {
-		case strings.HasPrefix(key, "constraint"): // chooses among several instances of Traefik
+		// Constraint labels only select among several Traefik instances, so they are ignored.
+		case strings.HasPrefix(key, "constraint"):
 		case key == "port" || strings.HasSuffix(key, ".port"):
 			add(l, current, "this is a label of Traefik 1: write traefik.http.services.NAME.loadbalancer.server.port=%s", l.value)
 		case strings.HasSuffix(key, "frontend.rule"):
 			add(l, current, "this is a label of Traefik 1: write %s", newRule(l.value))
 		case top == "frontend" || top == "backend" || top == "protocol" || top == "weight" || strings.Contains(key, ".frontend.") || strings.HasSuffix(key, ".backend"):
-			add(l, current, "this is a label of Traefik 1: write those of version 3, which begin with traefik.http")
+			add(l, current, "this is a label of Traefik 1: use the labels of Traefik 3, which begin with traefik.http")
 		default:
 			if near := nearest.Word(top, []string{"http", "enable", "docker"}); near != "" {
 				add(l, near != "http", "there is no traefik.%s; did you mean traefik.%s?", top, near)
 				continue
 			}
-			add(l, true, "there is no such setting: remove it")
+			add(l, true, "there is no such setting: remove the label")
 		}
 	}
 	return problems
 }
 
-// hasPort reports whether a label names the port of a router for TCP or UDP: then one message
-// about that is enough.
+// hasPort reports whether a label sets the port of a Traefik TCP or UDP service. In that case, only that
+// label gets a message, which is enough.
 func hasPort(all section, protocol string) bool {
 	for key := range all {
 		if strings.HasPrefix(key, protocol+".") && strings.HasSuffix(key, "loadbalancer.server.port") {
@@ -77,7 +80,7 @@ func hasPort(all section, protocol string) bool {
 	return false
 }
 
-// newRule returns the label for a rule of Traefik 1, such as Host:a.example.com,b.example.com.
+// newRule converts a Traefik 1 rule, such as Host:a.example.com,b.example.com, to the equivalent Traefik 3 label.
 func newRule(old string) string {
 	var parts []string
 	for part := range strings.SplitSeq(old, ";") {
@@ -85,7 +88,7 @@ func newRule(old string) string {
 		parts = append(parts, name+"(`"+strings.Join(splitList(values), "`, `")+"`)")
 	}
 	label := strings.Replace(ruleLabel, "NAME", "app", 1)
-	rule, err := parse(strings.Join(parts, " && "), false)
+	rule, err := parseRule(strings.Join(parts, " && "), false)
 	if err != nil {
 		return label + "=Host(`app.example.com`)"
 	}

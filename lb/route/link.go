@@ -7,14 +7,15 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/nearest"
+	"shoal/cluster/lib/nearest"
 )
 
-// maxChain is how many middlewares a router may have, and how deeply chains may be nested.
+// maxChain limits how many middlewares a router may have, and how deeply middleware chains may be nested.
 const maxChain = 64
 
-// link returns the route of a router, or the problem that it has. Without the definitions of
-// other services, it returns neither if the router needs them.
+// link resolves a Traefik router's references to middlewares and services. It returns the resulting route, or
+// the problem that prevents the route. If the router needs definitions from other services and the "others"
+// parameter is nil, both results are nil.
 func (rt *router) link(p *parsed, others *shared) (*Route, *Problem) {
 	r := rt.route
 	t, problem := rt.findTarget(p, others)
@@ -26,9 +27,10 @@ func (rt *router) link(p *parsed, others *shared) (*Route, *Problem) {
 	if !l.add(rt.chain, p, 0) {
 		return nil, l.problem
 	}
-	r.Middleware, r.uses = l.list, l.uses
+	r.Middleware, r.uses, r.noTasks = l.list, l.uses, rt.redirects
 	if rt.redirects && !slices.ContainsFunc(l.list, func(m Middleware) bool { return m.RedirectRegex != nil || m.RedirectScheme != nil }) {
-		return nil, &Problem{Label: rt.service, Ignored: true, Text: "noop@internal answers nothing, so the router is left out: give it a middleware that redirects, or another service"}
+		return nil, &Problem{Label: rt.service, Ignored: true, Text: "the router is ignored because its service noop@internal " +
+			"serves no requests: give the router a middleware that redirects, or another service"}
 	}
 	return &r, nil
 }
@@ -51,34 +53,35 @@ func (rt *router) findTarget(p *parsed, others *shared) (*target, *Problem) {
 	if withheld != nil {
 		return nil, others.withheldTarget(&p.service, withheld, rt)
 	}
-	text := "no service defines " + rt.target + ", so the router waits for it"
+	text := "no service defines the Traefik service " + rt.target + ", so the router is inactive until it is defined"
 	if near := nearest.Word(rt.target, slices.Sorted(maps.Keys(p.targets))); near != "" {
 		text += "; did you mean " + near + "?"
 	} else if len(p.targets) > 0 {
-		text += "; for this service, write " + rt.service + "=" + firstKey(p.targets)
+		text += "; to route to this service, write " + rt.service + "=" + firstKey(p.targets)
 	} else {
-		text += "; for this service, add traefik.http.services." + rt.target + ".loadbalancer.server.port=8080, with its port"
+		text += "; to route to this service, add traefik.http.services." + rt.target + ".loadbalancer.server.port=8080, using the service's actual port"
 	}
 	return nil, &Problem{Label: rt.service, Text: text, Ignored: true}
 }
 
-// linker collects the middlewares of a router.
+// linker resolves and collects the middlewares of a router.
 type linker struct {
-	of      *parsed // has the router
+	of      *parsed // the service that defines the router
 	others  *shared
-	label   string // of the router's list
+	label   string // the name of the label that lists the router's middlewares
 	list    []Middleware
-	uses    []string // IDs of other services that define some
+	uses    []string // the IDs of other services that define some of the middlewares
 	steps   int
 	problem *Problem
 }
 
-// add adds middlewares by name, as a service means them. It reports false if a route without them
-// would lack something.
+// add resolves middleware names from the point of view of the given service, and adds the middlewares. It
+// returns false if a middleware cannot be resolved or used, in which case the route must not be served.
 func (l *linker) add(names []string, user *parsed, depth int) bool {
 	for _, name := range names {
 		if l.steps++; l.steps > maxChain || depth > maxChain {
-			l.problem = &Problem{Label: l.label, Text: "these are more than 64 middlewares, or a chain that contains itself: remove some"}
+			l.problem = &Problem{Label: l.label, Text: "the router has more than 64 middlewares, or a middleware chain that " +
+				"contains itself: remove some middlewares"}
 			return false
 		}
 		by, d := user, user.middlewares[name]
@@ -101,7 +104,8 @@ func (l *linker) add(names []string, user *parsed, depth int) bool {
 		}
 		if header := d.secretHeader(); header != "" && !l.of.service.Scope.Owns(by.service.home()) {
 			l.problem = &Problem{Label: l.label, Ignored: true, Withheld: by.service.ID, Text: fmt.Sprintf(
-				"middleware %s of service %s sets the header %s, which may be a secret: define one of your own under another name", name, by.service.Name, header)}
+				"middleware %s of service %s sets the header %s, which may be a secret of another stack: "+
+					"define your own middleware under another name", name, by.service.Name, header)}
 			return false
 		}
 		if d.chain != nil && !l.add(d.chain, by, depth+1) {
@@ -112,15 +116,17 @@ func (l *linker) add(names []string, user *parsed, depth int) bool {
 	return true
 }
 
-// secretHeader returns a header that a middleware adds to requests and that may be a secret of its
-// stack; "" if there is none. Those that say how a request came are no secret.
+// secretHeader returns the name of a request header that a middleware adds and that may contain a secret of
+// the middleware's stack. It returns "" if there is none. Headers that describe how a request arrived, such
+// as X-Forwarded-*, are not secret.
 func (d *definition) secretHeader() string {
 	for _, m := range d.list {
 		if m.Headers == nil {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(m.Headers.Request)) {
-			if m.Headers.Request[name] != "" && !strings.HasPrefix(name, "X-Forwarded-") && !slices.Contains([]string{"Host", "X-Real-Ip", "X-Scheme", "X-Script-Name"}, name) {
+			if m.Headers.Request[name] != "" && !strings.HasPrefix(name, "X-Forwarded-") &&
+				!slices.Contains([]string{"Host", "X-Real-Ip", "X-Scheme", "X-Script-Name"}, name) {
 				return name
 			}
 		}
@@ -132,20 +138,26 @@ func (l *linker) broken(name string, d *definition, by *parsed) *Problem {
 	switch {
 	case by == l.of:
 		return &Problem{Label: d.label, Text: d.broken}
-	case !l.of.service.Scope.Owns(by.service.home()): // the text may have a value
-		return &Problem{Label: l.label, Text: "middleware " + name + " of another stack does not work: define one of your own under another name"}
+	// Omit the error details, because they may contain a value from another stack.
+	case !l.of.service.Scope.Owns(by.service.home()):
+		return &Problem{Label: l.label, Text: "middleware " + name + " of another stack does not work: define your own middleware under another name"}
 	}
 	return &Problem{Label: l.label, Text: "middleware " + name + " of another service, label " + d.label + ": " + d.broken}
 }
 
 func (l *linker) missing(name string, user *parsed, withheld *Service) *Problem {
 	if withheld != nil {
-		return &Problem{Label: l.label, Ignored: true, Withheld: withheld.ID, Text: "middleware " + name + " of service " + withheld.Name + withheldText(withheld, name)}
+		return &Problem{
+			Label:    l.label,
+			Ignored:  true,
+			Withheld: withheld.ID,
+			Text:     "middleware " + name + " of service " + withheld.Name + withheldText(withheld, name),
+		}
 	}
-	text := "no service defines middleware " + name + ", so the router waits for it"
+	text := "no service defines middleware " + name + ", so the router is inactive until it is defined"
 	var known []string
 	for other, by := range l.others.middlewares.byName {
-		if slices.ContainsFunc(by, func(p *parsed) bool { return l.others.stacks.knows(&user.service, &p.service, other) }) {
+		if slices.ContainsFunc(by, func(p *parsed) bool { return l.others.stacks.canReferTo(&user.service, &p.service, other) }) {
 			known = append(known, other)
 		}
 	}
@@ -156,19 +168,27 @@ func (l *linker) missing(name string, user *parsed, withheld *Service) *Problem 
 	return &Problem{Label: l.label, Text: text, Ignored: true}
 }
 
-// withheldText says why other stacks do not know what a service defines.
+// withheldText returns the part of a message that explains why other stacks cannot use a name that a service defines.
 func withheldText(s *Service, name string) string {
-	return fmt.Sprintf(" is only for its own stack: others know names that begin with the stack's, such as %s-%s", flat(s.home()), name)
+	return fmt.Sprintf(
+		" is only for its own stack: other stacks can use only names that begin with the defining stack's name, such as %s-%s",
+		flat(s.home()),
+		name,
+	)
 }
 
-// withheldTarget returns the problem of a router that names a service which is not for it.
+// withheldTarget returns the problem for a router that refers to a Traefik service that it is not allowed to use.
 func (s *shared) withheldTarget(user, withheld *Service, rt *router) *Problem {
 	p := &Problem{Label: rt.service, Ignored: true, Withheld: withheld.ID}
 	if mayUse(user, withheld) {
 		p.Text = rt.target + " of service " + withheld.Name + withheldText(withheld, rt.target)
 		return p
 	}
-	p.Text = fmt.Sprintf("the router waits for a service of its own stack that defines %s, as service %s belongs to another one", rt.target, withheld.Name)
+	p.Text = fmt.Sprintf(
+		"the router is inactive until a service of its own stack defines %s, because service %s belongs to another stack",
+		rt.target,
+		withheld.Name,
+	)
 	p.Named = s.stacks.own(rt.target, withheld.home())
 	return p
 }
@@ -183,7 +203,7 @@ func firstKey[V any](m map[string]V) string {
 func compareRoutes(a, b *Route) int {
 	return cmp.Or(
 		cmp.Compare(b.Priority, a.Priority),
-		cmp.Compare(wildcards(a), wildcards(b)), // a name before a wildcard
+		cmp.Compare(wildcards(a), wildcards(b)), // An exact host name takes precedence over a wildcard.
 		cmp.Compare(len(b.Rule), len(a.Rule)),
 		strings.Compare(a.Rule, b.Rule),
 	)

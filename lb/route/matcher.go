@@ -8,10 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// matcher returns the function for a rule that newMatcher and join made.
+// matcher returns the function that tests a request against a rule. The rule must have been built by
+// newMatcher and join.
 func (r *rule) matcher() matcher {
 	switch r.op {
 	case not:
@@ -22,7 +23,7 @@ func (r *rule) matcher() matcher {
 		for i, k := range r.kids {
 			kids[i] = k.matcher()
 		}
-		stop := r.op == or // the result of a part that decides
+		stop := r.op == or // This is the operand result that short-circuits the evaluation.
 		return func(q *http.Request) bool {
 			for _, m := range kids {
 				if m(q) == stop {
@@ -35,7 +36,8 @@ func (r *rule) matcher() matcher {
 	return single(r.name, r.args)
 }
 
-// single returns the function for one matcher, whose arguments newMatcher has checked.
+// single returns the function that tests a request against one matcher, whose arguments newMatcher has
+// already validated.
 func single(name string, args []string) matcher {
 	first, last := args[0], args[len(args)-1]
 	switch name {
@@ -79,5 +81,5 @@ func single(name string, args []string) matcher {
 			return err == nil && unknown == nil && subnet.Contains(client.Addr().Unmap().WithZone(""))
 		}
 	}
-	panic(fmt.Sprintf("matcher %s is checked, but not implemented", name))
+	panic(fmt.Sprintf("matcher %s passed validation but is not implemented", name))
 }

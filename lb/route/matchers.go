@@ -8,11 +8,11 @@ import (
 	"regexp/syntax"
 	"strings"
 
-	"shoal/internal/api"
-	"shoal/internal/nearest"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/nearest"
 )
 
-// matcherNames are the matchers of Traefik's versions 2 and 3.
+// matcherNames returns the names of the rule matchers of Traefik 2 and 3.
 func matcherNames() []string {
 	return []string{
 		"Host", "HostRegexp", "Path", "PathPrefix", "PathRegexp", "Method", "Header",
@@ -20,8 +20,9 @@ func matcherNames() []string {
 	}
 }
 
-// newMatcher returns the rule for a matcher with its arguments. In version 2 there may be
-// several, of which one has to apply, and patterns in braces. old says that it is version 2.
+// newMatcher returns the rule for a matcher with its arguments. In Traefik 2 syntax, a matcher may have
+// several arguments, of which any one must match, and the arguments may contain patterns in braces. old is
+// true if the rule uses Traefik 2 syntax.
 func newMatcher(name string, args []string, old bool) (*rule, error) {
 	for _, a := range args {
 		old = old || hasPattern(a)
@@ -78,16 +79,16 @@ func newMatcher(name string, args []string, old bool) (*rule, error) {
 		}
 		return pairs("QueryRegexp", args)
 	case "hostsni", "hostsniregexp", "alpn":
-		return nil, fmt.Errorf("%s is for TCP: write Host(`app.example.com`)", name)
+		return nil, fmt.Errorf("the matcher %s is for TCP routers: write Host(`app.example.com`)", name)
 	}
 	if near := nearest.Word(name, matcherNames()); near != "" {
 		return nil, fmt.Errorf("there is no matcher %s; did you mean %s?", name, near)
 	}
-	return nil, fmt.Errorf("there is no matcher %s; there are %s", name, strings.Join(matcherNames(), ", "))
+	return nil, fmt.Errorf("there is no matcher %s; the supported matchers are %s", name, strings.Join(matcherNames(), ", "))
 }
 
-// hosts returns the rule for names: *.example.com has one more part than the domain, **.example.com
-// any number of them, and * stands for all hosts.
+// hosts returns the rule that matches any of the given host names. *.example.com matches exactly one
+// additional DNS label, **.example.com matches any number of additional labels, and * matches all hosts.
 func hosts(names []string) (*rule, error) {
 	var rules []*rule
 	for _, name := range names {
@@ -109,8 +110,8 @@ func hosts(names []string) (*rule, error) {
 	return join(or, rules...), nil
 }
 
-// pairs returns the rule for a matcher with a name and a value. In version 2 there may be
-// several pairs, which all have to apply.
+// pairs returns the rule for a matcher that takes a name and a value. In Traefik 2 syntax there may be
+// several such pairs, which must all match.
 func pairs(name string, args []string) (*rule, error) {
 	if len(args)%2 != 0 {
 		return nil, fmt.Errorf("%s needs a name and a value: write %s(`X-Name`, `value`)", name, name)
@@ -131,11 +132,12 @@ func pairs(name string, args []string) (*rule, error) {
 	return join(and, rules...), nil
 }
 
-// query reads Query(`name`, `value`) of version 3 and Query(`name=value`, ...) of version 2.
+// query parses a Query matcher, either as Query(`name`, `value`) of Traefik 3 or as Query(`name=value`, ...)
+// of Traefik 2.
 func query(args []string) (*rule, error) {
 	if !strings.Contains(args[0], "=") {
 		if len(args) > 2 {
-			return nil, errors.New("a query has one name and one value: write Query(`name`, `value`)")
+			return nil, errors.New("the matcher Query takes one name and one value: write Query(`name`, `value`)")
 		}
 		return call("Query", args...), nil
 	}
@@ -173,18 +175,19 @@ func readPathPattern(s, end string) (string, error) {
 func readRegexp(s string) (string, error) {
 	tree, err := syntax.Parse(s, syntax.Perl)
 	if err != nil {
-		return "", fmt.Errorf("%q is no regular expression as Go has them: %w", s, err)
+		return "", fmt.Errorf("%q is not a valid Go regular expression: %w", s, err)
 	}
 	if size(tree) > maxRegexp {
-		return "", fmt.Errorf("%q is too large: use smaller numbers in braces", short(s))
+		return "", fmt.Errorf("the regular expression %q is too large: use smaller repetition counts in braces", short(s))
 	}
 	return s, nil
 }
 
-// maxRegexp limits the size of regular expressions, in which a few digits can stand for much.
+// maxRegexp limits the expanded size of a regular expression, because a short repetition count such as {1000}
+// can make it very large.
 const maxRegexp = 5000
 
-// size returns about how many steps a regular expression has.
+// size estimates the number of instructions in a compiled regular expression.
 func size(re *syntax.Regexp) int {
 	n := 1 + len(re.Rune)
 	for _, sub := range re.Sub {
@@ -196,8 +199,9 @@ func size(re *syntax.Regexp) int {
 	return n
 }
 
-// hasPattern reports whether a value has a pattern of version 2, such as {name:[a-z]+}. In a
-// regular expression, braces with a letter follow only \p, \P or \x.
+// hasPattern reports whether a value contains a Traefik 2 pattern, such as {name:[a-z]+}. This can be
+// distinguished from a regular expression, in which a brace followed by a letter occurs only after \p, \P or
+// \x.
 func hasPattern(s string) bool {
 	for i := range len(s) - 1 {
 		if s[i] == '{' && (isLetter(s[i+1]) || s[i+1] == '_') &&
@@ -208,8 +212,9 @@ func hasPattern(s string) bool {
 	return false
 }
 
-// readPattern returns the regular expression for a value of version 2: {name:regexp} stands for
-// the expression, {name} for any, and all else for itself.
+// readPattern converts a Traefik 2 pattern to a regular expression. {name:regexp} becomes the given
+// expression, a plain {name} becomes the default expression (the "unnamed" parameter), and all other text is
+// matched literally.
 func readPattern(s, unnamed, end string) (string, error) {
 	var b strings.Builder
 	b.WriteByte('^')
@@ -236,7 +241,7 @@ func readPattern(s, unnamed, end string) (string, error) {
 			}
 		}
 		if stop < 0 {
-			return "", fmt.Errorf("%q has a brace that does not end: write {name:[a-z]+}", s)
+			return "", fmt.Errorf("%q has a brace that is not closed: write {name:[a-z]+}", s)
 		}
 		_, re, found := strings.Cut(s[1:stop], ":")
 		if !found {

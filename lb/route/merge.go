@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// Server is a service whose tasks answer the requests of a route.
+// Server is a service whose tasks handle the requests of a route.
 type Server struct {
-	Service string // its ID
-	Port    uint16 // of its tasks; 0: the only one that their image exposes
+	Service string // the service's ID
+	Port    uint16 // the port of the service's tasks; 0 means the only port that their image exposes
 }
 
-// Servers returns the services whose tasks answer.
+// Servers returns the services whose tasks handle the route's requests.
 func (r *Route) Servers() []Server {
 	return append([]Server{{r.Service, r.Port}}, r.Also...)
 }
 
-// merge makes one route of those that several services of a stack define alike, for the same of Traefik's
-// services: as in Traefik, the tasks of all of them answer. The routes are sorted.
+// merge combines routes that several services of one stack define identically for the same Traefik service.
+// As in Traefik, the tasks of all those services then handle the requests. The routes must be sorted.
 func merge(routes []*Route) []*Route {
 	merged := make([]*Route, 0, len(routes))
 	for _, r := range routes {
@@ -32,7 +32,8 @@ func merge(routes []*Route) []*Route {
 	return merged
 }
 
-// sharing returns the position of a route that is defined like r; -1 if there is none.
+// sharing returns the position of a route that can be merged with r because it is defined identically, or -1
+// if there is none.
 func sharing(sorted []*Route, r *Route) int {
 	for i := len(sorted) - 1; i >= 0 && sorted[i].Priority == r.Priority && sorted[i].Rule == r.Rule; i-- {
 		if sorted[i].shares(r) {
@@ -51,7 +52,8 @@ func (r *Route) shares(o *Route) bool {
 	}
 	same := *o
 	same.Service, same.Port, same.Also = r.Service, r.Port, r.Also
-	if r.Sticky != nil && o.Sticky != nil { // by default, its name is the service's
+	// Ignore the name of the sticky cookie, because by default it is derived from the service's name.
+	if r.Sticky != nil && o.Sticky != nil {
 		a, b := *r.Sticky, *o.Sticky
 		a.Name, b.Name = "", ""
 		if reflect.DeepEqual(a, b) {

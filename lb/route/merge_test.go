@@ -4,10 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestMerge: services of a stack that define the same router and service answer together; others still clash.
+// TestMerge checks that services of one stack that define the same router and Traefik service share its
+// requests, and that other services still conflict.
 func TestMerge(t *testing.T) {
 	const router, target = "traefik.http.routers.app.", "traefik.http.services.app.loadbalancer."
 	same := []string{router + "rule=Host(`a`)", router + "middlewares=gz", "traefik.http.middlewares.gz.compress=true", target + "sticky.cookie=true", target + "server.port="}

@@ -8,22 +8,24 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/nearest"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/nearest"
 )
 
-// definition is a middleware as a service's labels define it.
+// definition is a middleware as it is defined by a service's labels.
 type definition struct {
-	label  string
-	list   []Middleware
-	chain  []string // names of others, instead of a list
-	broken string   // why no route may use it; "" if it may
+	label string
+	list  []Middleware
+	// For a chain middleware, chain holds the names of the middlewares that the chain contains. It is used
+	// instead of the list field.
+	chain  []string
+	broken string // why no route may use this middleware; "" if the middleware is valid
 }
 
 // kind is a type of middleware.
 type kind struct {
 	read func(r *reader) []Middleware
-	// protects is set if it keeps clients out: then none of its settings may be left out.
+	// protects is set if the middleware restricts access. None of its settings may then be ignored.
 	protects bool
 }
 
@@ -47,18 +49,22 @@ func kinds() map[string]kind {
 		"ipwhitelist":      {readAllow, true},
 
 		"encodedcharacters": {readEncoded, true},
-		// Services work without these.
-		"retry": {read: leaveOut}, "errors": {read: leaveOut}, "circuitbreaker": {read: leaveOut}, "grpcweb": {read: leaveOut},
-		// Nobody is asked for a certificate, and tasks never see the headers for them that clients make up.
-		"passtlsclientcert": {read: leaveOut},
+		// These middlewares are not supported, but they are ignored because services work without them.
+		"retry": {
+			read: ignoreUnsupportedMiddleware,
+		}, "errors": {read: ignoreUnsupportedMiddleware}, "circuitbreaker": {read: ignoreUnsupportedMiddleware}, "grpcweb": {read: ignoreUnsupportedMiddleware},
+		// This middleware can be ignored because the proxy never asks clients for a certificate, and tasks
+		// never see certificate headers that a client has forged.
+		"passtlsclientcert": {read: ignoreUnsupportedMiddleware},
 	}
 }
 
-// unsupported returns what to do instead of a type of middleware that no route can do without.
+// unsupported returns the error message for an unknown or unsupported middleware type that cannot be safely
+// ignored. The message suggests an alternative.
 func unsupported(name string) string {
 	switch name {
 	case "digestauth":
-		return "digestauth is not supported: use basicauth, which is as safe with HTTPS"
+		return "digestauth is not supported: use basicauth, which is equally secure over HTTPS"
 	case "inflightreq":
 		return "inflightreq is not supported: use ratelimit"
 	case "plugin", "tap":
@@ -68,11 +74,11 @@ func unsupported(name string) string {
 	if near := nearest.Word(name, names); near != "" {
 		return "there is no middleware " + name + "; did you mean " + near + "?"
 	}
-	return "there is no middleware " + name + "; there are " + strings.Join(names, ", ")
+	return "there is no middleware " + name + "; the known middleware types are " + strings.Join(names, ", ")
 }
 
-// readMiddleware reads the labels below traefik.http.middlewares.NAME. The problems are those
-// that do not keep routes from using it.
+// readMiddleware parses the labels under traefik.http.middlewares.NAME. It returns only the problems that do
+// not prevent routes from using the middleware.
 func readMiddleware(name string, labels section) (*definition, []Problem) {
 	types := map[string]bool{}
 	for key := range labels {
@@ -82,7 +88,7 @@ func readMiddleware(name string, labels section) (*definition, []Problem) {
 	sorted := slices.Sorted(maps.Keys(types))
 	d := &definition{label: labels[firstKey(labels)].name}
 	if len(sorted) > 1 {
-		d.broken = "middleware " + name + " has several types, " + strings.Join(sorted, " and ") + ": give each a name of its own"
+		d.broken = "middleware " + name + " has several types, " + strings.Join(sorted, " and ") + ": define a separately named middleware for each type"
 		return d, nil
 	}
 	r := read(labels.under(sorted[0]))
@@ -91,9 +97,10 @@ func readMiddleware(name string, labels section) (*definition, []Problem) {
 	case ok:
 		d.list = k.read(r)
 	case sorted[0] == "chain":
-		k.protects = true // as any of its parts may
-		if d.chain = r.list("middlewares"); len(d.chain) == 0 {
-			r.fail("middlewares", "it names none: write their names, separated by commas")
+		k.protects = true // A chain counts as restricting access, because any of its middlewares may do so.
+		d.chain = r.list("middlewares")
+		if len(d.chain) == 0 {
+			r.fail("middlewares", "the chain lists no middlewares: list their names, separated by commas")
 		}
 	default:
 		d.broken = unsupported(sorted[0])
@@ -106,18 +113,18 @@ func readMiddleware(name string, labels section) (*definition, []Problem) {
 	for _, p := range r.finish(k.protects) {
 		if p.Ignored {
 			notes = append(notes, p)
-		} else { // the last: a misspelt name is often why another setting is missing
+		} else { // Keep the last error, because a misspelled label name is often the reason why another setting is missing.
 			d.label, d.broken = p.Label, p.Text
 		}
 	}
 	return d, notes
 }
 
-func leaveOut(r *reader) []Middleware {
+func ignoreUnsupportedMiddleware(r *reader) []Middleware {
 	for key := range r.section {
 		r.skip(key)
 	}
-	r.note(firstKey(r.section), "this middleware is not supported, and left out")
+	r.note(firstKey(r.section), "this middleware is not supported and is ignored")
 	return nil
 }
 
@@ -125,7 +132,7 @@ func readBasicAuth(r *reader) []Middleware {
 	users, err := readUsers(r.text("users"))
 	if r.has("usersfile") {
 		r.skip("usersfile")
-		r.fail("usersfile", "files are not read: write the file's lines into the label basicauth.users, separated by commas")
+		r.fail("usersfile", "user files are not read: put the file's lines into the label basicauth.users, separated by commas")
 	} else if err != nil {
 		r.fail("users", "%v", err)
 	}
@@ -143,19 +150,21 @@ func readAllow(r *reader) []Middleware {
 	if v := r.text("rejectstatuscode"); v != "" {
 		if status, err = strconv.Atoi(v); err != nil || status < 200 || http.StatusText(status) == "" {
 			status = 0
-			r.note("rejectstatuscode", "%q is no status, so refused clients get 403: write one such as 404", v)
+			r.note("rejectstatuscode", "%q is not a valid HTTP status, so refused clients get 403: use a status such as 404", v)
 		}
 	}
 	return []Middleware{{AllowFrom: &AllowFrom{Ranges: ranges, By: ClientKey{Depth: readDepth(r, "ipstrategy")}, Status: status}}}
 }
 
-// readDepth reads which address of X-Forwarded-For is the client's.
+// readDepth parses the ipstrategy settings, which select the client's IP address from X-Forwarded-For. It
+// rejects them as unsupported and always returns 0.
 func readDepth(r *reader, prefix string) int {
 	r.skip(prefix)
 	for _, key := range []string{".depth", ".excludedips"} {
 		if r.has(prefix + key) {
 			r.skip(prefix + key)
-			r.fail(prefix+key, "this is not supported: clients could write any address into X-Forwarded-For, and the one that they come from counts; leave it out")
+			r.fail(prefix+key, "this setting is not supported: clients can put any IP address into X-Forwarded-For, so the IP "+
+				"address that they connect from is used; remove the label")
 		}
 	}
 	return 0
@@ -175,7 +184,7 @@ func readRateLimit(r *reader) []Middleware {
 		r.fail("average", "average, burst and period cannot be negative: write average=100 for 100 requests per second")
 	}
 	if l.Average == 0 {
-		r.note("average", "no number of requests per second is set, so there is no limit")
+		r.note("average", "the average number of requests per second is not set, so there is no rate limit")
 		return nil
 	}
 	l.Burst = max(l.Burst, 1)
@@ -192,7 +201,8 @@ func readCompress(r *reader) []Middleware {
 	}}}
 }
 
-// readEncoded reads which escapes a path may have. All of these are refused that it does not allow.
+// readEncoded parses the encodedcharacters middleware. Each percent-encoded character that the middleware
+// does not explicitly allow is refused in request paths.
 func readEncoded(r *reader) []Middleware {
 	var refused []string
 	for _, c := range [][2]string{
@@ -205,7 +215,7 @@ func readEncoded(r *reader) []Middleware {
 	return []Middleware{{RefuseEscapes: refused}}
 }
 
-// readContentType reads a middleware that is on unless it says otherwise.
+// readContentType parses the contenttype middleware, which is enabled unless autodetect is explicitly set to false.
 func readContentType(r *reader) []Middleware {
 	if on := r.flag("autodetect"); !on && r.has("autodetect") {
 		return nil
@@ -216,12 +226,12 @@ func readContentType(r *reader) []Middleware {
 func readBuffering(r *reader) []Middleware {
 	n := r.number("maxrequestbodybytes", 0)
 	if n < 0 {
-		r.fail("maxrequestbodybytes", "%d is no size: write a number of bytes, such as 10000000", n)
+		r.fail("maxrequestbodybytes", "%d is not a valid size: use a number of bytes, such as 10000000", n)
 	}
 	r.skip("memrequestbodybytes", "memresponsebodybytes", "maxresponsebodybytes")
 	if r.has("retryexpression") {
 		r.skip("retryexpression")
-		r.note("retryexpression", "requests are not repeated")
+		r.note("retryexpression", "this setting is ignored: a request is retried only if the task certainly did not process it")
 	}
 	if n == 0 {
 		return nil
@@ -234,7 +244,7 @@ func (r *reader) regexp(key string) string {
 	if _, err := readRegexp(v); err != nil {
 		r.fail(key, "%v", err)
 	} else if v == "" {
-		r.fail(key, "it is empty: write a regular expression")
+		r.fail(key, "the value is empty: provide a regular expression")
 	}
 	return v
 }

@@ -4,21 +4,22 @@ import (
 	"maps"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// This file says which services a name in labels can mean. What a service's labels define is known
-// in its stack, and to all others as well. But if its requester may only change some stacks, others
-// know only those names that begin with its stack's. So no stack can take a name that labels of
-// another refer to, neither before nor after they do.
+// This file determines which services a name in routing labels can refer to. A name that a service's labels
+// define is visible in its own stack and normally in all other stacks too. However, if the user who deployed
+// the service is restricted to certain stacks, other stacks see only the names that begin with that service's
+// stack name. A stack therefore cannot hijack a name that another stack's labels refer to, either before or
+// after those labels are set.
 
-// Equal reports whether two versions of a service define the same.
+// Equal reports whether two versions of a service have the same routing configuration.
 func (s *Service) Equal(o *Service) bool {
 	return s.ID == o.ID && s.Name == o.Name && s.Stack == o.Stack && s.Scope.Equal(o.Scope) && maps.Equal(s.Labels, o.Labels)
 }
 
-// home returns the stack that a service belongs to. A new version beside the present one has no
-// label for it.
+// home returns the stack that a service belongs to. A canary has no stack label, so its stack is taken from
+// its access control scope.
 func (s *Service) home() string {
 	if s.Stack == "" && s.Scope != nil {
 		return s.Scope.Stack
@@ -26,14 +27,16 @@ func (s *Service) home() string {
 	return s.Stack
 }
 
-// stacks has the names of all stacks, as flat writes them.
+// stacks is the set of all stack names, normalized by the flat function.
 type stacks map[string]bool
 
 func stacksOf(all []*parsed) stacks {
 	s := stacks{}
 	last := ""
 	for _, p := range all {
-		if home := p.service.home(); home != last { // services are sorted by name, and so mostly by stack
+		// Skip repeated stacks cheaply. The services are sorted by name, so services of the same stack are
+		// mostly adjacent.
+		if home := p.service.home(); home != last {
 			s[flat(home)] = true
 			last = home
 		}
@@ -41,8 +44,8 @@ func stacksOf(all []*parsed) stacks {
 	return s
 }
 
-// own reports whether a name says that it belongs to a stack: it is the stack's, or begins with it.
-// What begins with a_b is of stack a_b, if there is one, not of stack a.
+// own reports whether a name belongs to a stack, which is the case if it equals the stack's name or begins
+// with it. If a stack a_b exists, a name that begins with a_b belongs to that stack and not to stack a.
 func (s stacks) own(name, stack string) bool {
 	name, stack = flat(name), flat(stack)
 	if stack == "" || name != stack && !strings.HasPrefix(name, stack+"-") {
@@ -56,15 +59,16 @@ func (s stacks) own(name, stack string) bool {
 	return true
 }
 
-// flat returns a name as Traefik writes names of services: with dashes, in lower case.
+// flat normalizes a name as Traefik normalizes service names: in lower case, with dashes as separators.
 func flat(name string) string { return lower(normalize(name)) }
 
-// knows reports whether the labels of one service can mean what another calls by a name.
-func (s stacks) knows(user, of *Service, name string) bool {
+// canReferTo reports whether the routing labels of one service (the parameter user) can refer to a name that
+// the labels of another service (the parameter of) define.
+func (s stacks) canReferTo(user, of *Service, name string) bool {
 	return of.Scope.Owns(user.home()) || s.own(name, of.home()) || user.Scope != nil && user.Scope.Allows(api.UseAuthServer, of.Name)
 }
 
-// mayUse reports whether the labels of one service may lead requests to the tasks of another.
+// mayUse reports whether the labels of one service are allowed to route requests to the tasks of another service.
 func mayUse(user, of *Service) bool {
 	return user.Scope.Owns(of.home()) || user.Scope.Allows(api.UseAuthServer, of.Name)
 }

@@ -6,17 +6,17 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// in returns a service of a stack, which an administrator deployed.
+// in returns a service of a stack, as deployed by an administrator.
 func in(stack, name string, list ...string) Service {
 	s := service(stack+"_"+name, list...)
 	s.Stack = stack
 	return s
 }
 
-// limited returns a service of a stack, which a caller limited to it deployed.
+// limited returns a service of a stack, as deployed by a caller who is limited to that stack.
 func limited(stack, name string, list ...string) Service {
 	s := in(stack, name, list...)
 	s.Scope = &api.Scope{Stack: stack}
@@ -40,27 +40,28 @@ const (
 	askM       = "traefik.http.middlewares.m.forwardauth.address=http://sso/verify"
 )
 
-// TestNames: a name means what the own stack defines, then what others do, but never what somebody
-// defines who is limited to another stack.
+// TestNames checks name resolution in labels. A name resolves first to a definition in the service's own
+// stack, and then to one in another stack, but never to a definition by a caller who is limited to another
+// stack.
 func TestNames(t *testing.T) {
 	router := []string{ruleOfR, toWeb}
 	user := []string{ruleOfR, usesM}
 	for name, c := range map[string]struct {
 		services []Service
-		want     string // the service that answers, and who defines the middleware; "" for no route
+		want     string // the service that answers, and the service that defines the middleware; "" for no route
 		problem  string
 	}{
 		"service of the own stack":              {[]Service{in("shop", "r", router...), in("blog", "web", defineWeb), in("shop", "web", defineWeb)}, "shop_web", ""},
 		"service of another":                    {[]Service{in("shop", "r", router...), in("blog", "web", defineWeb)}, "blog_web", ""},
-		"limited, of another":                   {[]Service{limited("shop", "r", router...), in("blog", "web", defineWeb)}, "", "waits for a service of its own stack that defines web, as service blog_web belongs to another one"},
+		"limited, of another":                   {[]Service{limited("shop", "r", router...), in("blog", "web", defineWeb)}, "", "is inactive until a service of its own stack defines web, because service blog_web belongs to another stack"},
 		"limited, of another, allowed":          {[]Service{allowed(limited("shop", "r", router...), "auth-server:blog_web"), in("blog", "web", defineWeb)}, "blog_web", ""},
 		"of one who is limited":                 {[]Service{in("shop", "r", router...), limited("blog", "web", defineWeb)}, "", "web of service blog_web is only for its own stack"},
 		"of one who is limited, by stack":       {[]Service{in("shop", "r", ruleOfR, "traefik.http.routers.r.service=blog-web"), limited("blog", "web", compressM)}, "blog_web", ""},
 		"of one who is limited, by another one": {[]Service{in("shop", "r", ruleOfR, "traefik.http.routers.r.service=blog-b-web"), limited("blog", "x", "traefik.http.services.blog-b-web.loadbalancer.server.port=80"), in("blog_b", "db", compressM)}, "", "only for its own stack"},
 
 		"middleware of the own stack":             {[]Service{in("shop", "r", user...), in("blog", "m", stripM), in("shop", "m", compressM)}, "shop_r shop_m", ""},
-		"different ones in the own stack":         {[]Service{in("shop", "r", user...), in("shop", "a", stripM), in("shop", "m", compressM)}, "", "service shop_m defines it in another way"},
-		"different ones in others":                {[]Service{in("shop", "r", user...), in("blog", "m", stripM), in("proxy", "m", compressM)}, "", "service proxy_m defines it in another way"},
+		"different ones in the own stack":         {[]Service{in("shop", "r", user...), in("shop", "a", stripM), in("shop", "m", compressM)}, "", "service shop_m defines the same middleware differently"},
+		"different ones in others":                {[]Service{in("shop", "r", user...), in("blog", "m", stripM), in("proxy", "m", compressM)}, "", "service proxy_m defines the same middleware differently"},
 		"different ones, of which one is limited": {[]Service{in("shop", "r", user...), limited("blog", "m", stripM), in("proxy", "m", compressM)}, "shop_r proxy_m", ""},
 		"limited, a shared one":                   {[]Service{limited("shop", "r", user...), in("proxy", "m", compressM)}, "shop_r proxy_m", ""},
 		"only of one who is limited":              {[]Service{limited("shop", "r", user...), limited("blog", "m", compressM)}, "", "such as blog-m"},
@@ -73,7 +74,7 @@ func TestNames(t *testing.T) {
 			in("proxy", "all", "traefik.http.middlewares.all.chain.middlewares=m"), in("proxy", "m", compressM),
 		}, "shop_r proxy_all proxy_m", ""},
 	} {
-		for range 2 { // in any order
+		for range 2 { // the result must not depend on the order of the services
 			slices.Reverse(c.services)
 			table, problems := Compile(c.services)
 			got := ""
@@ -95,7 +96,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestScopesAreNotConfused: a stack may have the name of a privilege.
+// TestScopesAreNotConfused checks that a stack that has the same name as a privilege does not grant that privilege.
 func TestScopesAreNotConfused(t *testing.T) {
 	mayUseIt := allowed(limited("a", "r", ruleOfR, usesM), api.UseAuthServer)
 	other := limited("b", "s", "traefik.http.routers.s.rule=Host(`s.test`)", "traefik.http.routers.s.middlewares=m")
@@ -106,13 +107,13 @@ func TestScopesAreNotConfused(t *testing.T) {
 	}
 }
 
-// TestNamesOfAuthServers: an address means what it means where it is written, and nobody who is
-// limited to another stack can take it over.
+// TestNamesOfAuthServers checks that the URL of an authentication server is resolved relative to the stack
+// that specifies it, and that a caller who is limited to another stack cannot take over the name.
 func TestNamesOfAuthServers(t *testing.T) {
 	const enable, ask = "shoal.http=sso.test", "shoal.http.forward-auth=http://sso/verify"
 	const web = "shoal.http=web.test"
 	for name, c := range map[string]struct {
-		services []Service // the first has the route
+		services []Service // the first service has the route
 		want     AuthServer
 	}{
 		"of the own stack":             {[]Service{in("shop", "web", web, ask), in("shop", "sso", enable), in("blog", "sso", enable)}, AuthServer{ID: "id-shop_sso"}},
@@ -140,7 +141,7 @@ func TestNamesOfAuthServers(t *testing.T) {
 				}
 			}
 		}
-		if text := fmt.Sprint(problems); name == "limited, of a shared one" && !strings.Contains(text, "middleware m leads to service proxy_sso of another stack: an administrator can allow it with --allow auth-server:proxy_sso") {
+		if text := fmt.Sprint(problems); name == "limited, of a shared one" && !strings.Contains(text, "middleware m resolves to service proxy_sso of another stack: an administrator can allow it with --allow auth-server:proxy_sso") {
 			t.Errorf("%s: %s", name, text)
 		}
 		refused := slices.ContainsFunc(problems, func(p Problem) bool { return strings.HasPrefix(p.Text, "all requests are refused") })

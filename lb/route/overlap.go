@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Overlaps reports whether both routes may apply to requests for the same host.
+// Overlaps reports whether two routes may match requests for the same host.
 func (r *Route) Overlaps(o *Route) bool {
 	if r.keys == nil || o.keys == nil {
 		return true
@@ -21,23 +21,23 @@ func (r *Route) Overlaps(o *Route) bool {
 	return false
 }
 
-// within reports whether a host, or a domain that begins with a dot, is in a domain.
+// within reports whether a host, or a domain with a leading dot, lies within the given domain.
 func within(host, domain string) bool {
 	return strings.HasPrefix(domain, ".") && strings.HasSuffix(host, domain)
 }
 
-// AnyHost reports whether the route may answer for any host, or any in a top-level domain.
+// AnyHost reports whether the route may match any host, or any host in a whole top-level domain.
 func (r *Route) AnyHost() bool {
 	return r.keys == nil || slices.ContainsFunc(r.keys, func(k string) bool { return strings.LastIndexByte(k, '.') == 0 })
 }
 
-// SendsAllToHTTPS reports whether the route only sends clients to HTTPS, whatever their host. What
-// answers for a host itself takes nothing from it.
+// SendsAllToHTTPS reports whether the route does nothing but redirect clients of any host to HTTPS. A route
+// that serves a specific host is not considered to take requests away from such a route.
 func (r *Route) SendsAllToHTTPS() bool {
 	return r.keys == nil && !r.Secure && len(r.Middleware) > 0 && r.Middleware[0].RedirectScheme != nil && r.Middleware[0].RedirectScheme.Scheme == "https"
 }
 
-// Same reports whether two versions of a route answer alike.
+// Same reports whether two versions of a route handle requests in the same way.
 func (r *Route) Same(o *Route) bool {
 	if r == o {
 		return true
@@ -46,7 +46,7 @@ func (r *Route) Same(o *Route) bool {
 		return false
 	}
 	a, b := *r, *o
-	for _, x := range []*Route{&a, &b} { // what follows from the rest, or was compared
+	for _, x := range []*Route{&a, &b} { // Clear the fields that are derived from other fields or that were already compared.
 		x.rule, x.match, x.by, x.uses, x.Middleware = nil, nil, nil, nil, nil
 	}
 	return reflect.DeepEqual(a, b)

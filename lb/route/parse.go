@@ -7,16 +7,17 @@ import (
 	"strings"
 )
 
-// parse reads a rule in the syntax of Traefik 3 or 2. old says that it can only be the latter.
-func parse(text string, old bool) (*rule, error) {
+// parseRule parses a router rule in the syntax of Traefik 3 or Traefik 2. If old is true, the rule is parsed
+// only as Traefik 2 syntax.
+func parseRule(text string, old bool) (*rule, error) {
 	if err := checkCharacters(text); err != nil {
 		return nil, err
 	}
 	if len(text) > maxRule {
-		return nil, fmt.Errorf("it has %d characters, and may have %d: divide it among several routers", len(text), maxRule)
+		return nil, fmt.Errorf("the rule has %d characters, but at most %d are allowed: split it across several routers", len(text), maxRule)
 	}
 	if n := strings.Count(text, "`"); n%2 != 0 && !strings.Contains(text, `"`) {
-		return nil, fmt.Errorf("a backtick is missing, there are %d: write Host(`app.example.com`)", n)
+		return nil, fmt.Errorf("a backtick is missing, because the rule has an odd number of them (%d): write Host(`app.example.com`)", n)
 	}
 	p := &parser{text: text, old: old}
 	r, err := p.any(0)
@@ -41,7 +42,7 @@ func (p *parser) space() {
 	}
 }
 
-// next skips a token if it is the next one.
+// next consumes the given token if it comes next in the rule, and reports whether it did.
 func (p *parser) next(token string) bool {
 	p.space()
 	if !strings.HasPrefix(p.text[p.at:], token) {
@@ -70,7 +71,7 @@ func (p *parser) list(op operator, sign string, depth int, part func(int) (*rule
 
 func (p *parser) one(depth int) (*rule, error) {
 	if depth > maxNesting {
-		return nil, fmt.Errorf("it is nested more than %d levels deep: remove parentheses", maxNesting)
+		return nil, fmt.Errorf("the rule is nested more than %d levels deep: remove some parentheses", maxNesting)
 	}
 	if p.next("!") {
 		r, err := p.one(depth + 1)
@@ -112,7 +113,8 @@ func (p *parser) args(name string) ([]string, error) {
 	for {
 		if p.next(")") {
 			if len(args) == 0 {
-				return nil, fmt.Errorf("%s() has no value: shells run what stands between backticks, so put the label in single quotes there, as in --label 'traefik.http.routers.app.rule=Host(`app.example.com`)'", name)
+				return nil, fmt.Errorf("%s() has no value: shells execute text between backticks, so put the label in single "+
+					"quotes on the command line, as in --label 'traefik.http.routers.app.rule=Host(`app.example.com`)'", name)
 			}
 			return args, nil
 		}
@@ -131,7 +133,7 @@ func (p *parser) quoted(name string) (string, error) {
 	p.space()
 	rest := p.text[p.at:]
 	if rest == "" {
-		return "", fmt.Errorf("it ends within %s(", name)
+		return "", fmt.Errorf("the rule ends unexpectedly inside %s(", name)
 	}
 	switch rest[0] {
 	case '`':
@@ -143,7 +145,7 @@ func (p *parser) quoted(name string) (string, error) {
 	case '"':
 		q, err := strconv.QuotedPrefix(rest)
 		if err != nil {
-			return "", fmt.Errorf("%s( has a double quote that does not end: write %s(`...`), with backticks", name, name)
+			return "", fmt.Errorf("%s( has a double quote that is not closed: write %s(`...`), with backticks", name, name)
 		}
 		p.at += len(q)
 		return strconv.Unquote(q)
@@ -155,22 +157,22 @@ func (p *parser) quoted(name string) (string, error) {
 	value = strings.Trim(strings.TrimSpace(value), `'\"`)
 	reason := "needs its value in backticks"
 	if rest[0] == '\'' {
-		reason = "has its value in single quotes, which rules do not know"
+		reason = "has its value in single quotes, which are not valid in rules"
 	}
 	return "", fmt.Errorf("%s %s: write %s(`%s`)", name, reason, name, value)
 }
 
-// unexpected is the error for the text at the parser's position.
+// unexpected returns the syntax error for the text at the parser's position. want describes what was expected.
 func (p *parser) unexpected(want string) error {
 	p.space()
 	rest := p.text[p.at:]
 	if rest == "" {
-		return fmt.Errorf("it ends where %s should be", want)
+		return fmt.Errorf("the rule ends where %s should be", want)
 	}
 	if len(rest) > 20 {
 		rest = rest[:20] + "..."
 	}
-	return fmt.Errorf("at character %d, %q stands where %s should be", p.at+1, rest, want)
+	return fmt.Errorf("syntax error at character %d: found %q where %s should be", p.at+1, rest, want)
 }
 
 func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }

@@ -10,7 +10,7 @@ import (
 func readAddPrefix(r *reader) []Middleware {
 	prefix := r.text("prefix")
 	if !strings.HasPrefix(prefix, "/") {
-		r.fail("prefix", "%q does not begin with a slash: write one such as /api", prefix)
+		r.fail("prefix", "%q does not begin with a slash: use a path prefix such as /api", prefix)
 	}
 	return []Middleware{{AddPrefix: prefix}}
 }
@@ -19,13 +19,14 @@ func readStripPrefix(r *reader) []Middleware {
 	prefixes := r.list("prefixes")
 	r.skip("forceslash")
 	if len(prefixes) == 0 {
-		r.fail("prefixes", "it names no path: write one such as /api")
+		r.fail("prefixes", "the list of path prefixes is empty: use a prefix such as /api")
 	}
-	// Tasks are told the prefix in a header. Other prefixes of the list, and the rest of the service, work without it.
+	// The stripped prefix is sent to tasks in a header, so drop prefixes that are not valid header values.
+	// The other prefixes and the rest of the service still work without them.
 	prefixes = slices.DeleteFunc(prefixes, func(p string) bool {
 		bad := !httpguts.ValidHeaderFieldValue(p)
 		if bad {
-			r.note("prefixes", "%q has a line break or another control character, so it is left out: separate paths with commas", p)
+			r.note("prefixes", "the prefix %q is ignored because it contains a line break or another control character: separate paths with commas", p)
 		}
 		return bad
 	})
@@ -46,7 +47,7 @@ func readStripRegex(r *reader) []Middleware {
 		}
 	}
 	if all == nil {
-		r.fail("regex", "it names no path: write one such as /api/[a-z]+")
+		r.fail("regex", "the list of path patterns is empty: use a pattern such as /api/[a-z]+")
 	}
 	return []Middleware{{StripRegex: all}}
 }
@@ -69,8 +70,9 @@ func readRedirectRegex(r *reader) []Middleware {
 	}}}
 }
 
-// replacement reads a text with references such as ${1}. Compose files have two dollar signs for
-// one; other tools pass both on, and no address contains any.
+// replacement reads a replacement string with references such as ${1}. It converts $$ to $, because Compose
+// files escape a dollar sign that way and other deployment tools pass both characters through. No real URL
+// contains $$.
 func (r *reader) replacement() string {
 	return strings.ReplaceAll(r.text("replacement"), "$$", "$")
 }
@@ -82,7 +84,7 @@ func readRedirectScheme(r *reader) []Middleware {
 	}
 	if to.Port != "" {
 		if _, err := readPort(to.Port); err != nil {
-			r.fail("port", "%q is no port: remove it for the usual one", to.Port)
+			r.fail("port", "%q is not a valid port: remove the label to use the scheme's default port", to.Port)
 		}
 	}
 	return []Middleware{{RedirectScheme: to}}

@@ -8,10 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/nearest"
+	"shoal/cluster/lib/nearest"
+	"shoal/cluster/lib/parse"
 )
 
-// reader reads the settings of a section, and collects what is wrong with them.
+// reader parses the settings in a section of labels, and collects the problems that it finds.
 type reader struct {
 	section
 	known    map[string]bool
@@ -20,10 +21,10 @@ type reader struct {
 
 func read(s section) *reader { return &reader{section: s, known: map[string]bool{}} }
 
-// fail adds a problem that keeps the service from being deployed.
+// fail records a label problem that prevents the service from being deployed.
 func (r *reader) fail(key, format string, args ...any) { r.add(key, false, format, args...) }
 
-// note adds a problem with a setting that the service can do without.
+// note records a problem with a setting that can be ignored, because the service works without it.
 func (r *reader) note(key, format string, args ...any) { r.add(key, true, format, args...) }
 
 func (r *reader) add(key string, ignored bool, format string, args ...any) {
@@ -49,7 +50,7 @@ func (r *reader) flag(key string) bool {
 	if v == "" {
 		return false
 	}
-	b, err := strconv.ParseBool(v)
+	b, err := parse.BasicBool(v)
 	if err != nil {
 		r.fail(key, "%q is neither true nor false", v)
 	}
@@ -63,7 +64,7 @@ func (r *reader) number(key string, missing int64) int64 {
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil {
-		r.fail(key, "%q is no number: write one such as 100", v)
+		r.fail(key, "%q is not a valid number: use a number such as 100", v)
 	}
 	return n
 }
@@ -83,12 +84,12 @@ func (r *reader) port(key string) uint16 {
 func readPort(s string) (uint16, error) {
 	n, err := strconv.ParseUint(strings.TrimSpace(s), 10, 16)
 	if err != nil || n == 0 {
-		return 0, fmt.Errorf("%q is no port: write the one on which the containers listen, such as 8080", s)
+		return 0, fmt.Errorf("%q is not a valid port: use the port on which the containers listen, such as 8080", s)
 	}
 	return uint16(n), nil
 }
 
-// duration reads a time; a number without a unit is in seconds.
+// duration parses a duration setting. A number without a unit is in seconds.
 func (r *reader) duration(key string, missing time.Duration) time.Duration {
 	v := r.text(key)
 	if v == "" {
@@ -97,16 +98,16 @@ func (r *reader) duration(key string, missing time.Duration) time.Duration {
 	if n, err := strconv.ParseInt(v, 10, 32); err == nil {
 		return time.Duration(n) * time.Second
 	}
-	d, err := time.ParseDuration(v)
+	d, err := parse.BasicDuration(v)
 	if err != nil {
-		r.fail(key, "%q is no duration: write one such as 30s or 5m", v)
+		r.fail(key, "%q is not a valid duration: use a duration such as 30s or 5m", v)
 	}
 	return d
 }
 
 func (r *reader) list(key string) []string { return splitList(r.text(key)) }
 
-// splitList returns the parts of a list with commas that are not empty.
+// splitList splits a comma-separated list and returns its non-empty items.
 func splitList(s string) []string {
 	var parts []string
 	for part := range strings.SplitSeq(s, ",") {
@@ -117,26 +118,28 @@ func splitList(s string) []string {
 	return parts
 }
 
-// skip marks settings that have no meaning here and do no harm.
+// skip marks settings as known, so that they are silently ignored. Use it for harmless settings that have no
+// meaning in shoal.
 func (r *reader) skip(keys ...string) {
 	for _, k := range keys {
 		r.known[k] = true
 	}
 }
 
-// finish adds a problem for each setting that nothing has read. protects says that the section
-// keeps clients out: then a misspelt setting may not be left out, but one of a later Traefik may.
+// finish adds a problem for each setting that was not read, and returns all problems. protects is true if the
+// section restricts access. A misspelled setting is then an error, but an unknown setting from a later
+// Traefik version is still only ignored.
 func (r *reader) finish(protects bool) []Problem {
 	for _, key := range slices.Sorted(maps.Keys(r.section)) {
 		if r.known[key] || key == "" {
 			continue
 		}
-		// Of two that are as near, the same one is always suggested.
+		// Sort the candidates so that the same one is always suggested if two are equally similar.
 		if near := nearest.Word(key, slices.Sorted(maps.Keys(r.known))); near != "" {
 			r.add(key, !protects || r.has(near), "there is no such setting; did you mean %s?", r.label(near))
 			continue
 		}
-		r.note(key, "this setting is not supported, and left out")
+		r.note(key, "this setting is not supported and is ignored")
 	}
 	return r.problems
 }

@@ -6,34 +6,35 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/nearest"
+	"shoal/cluster/lib/nearest"
 )
 
-// router is a router of Traefik. It may refer to what other services define.
+// router is a Traefik router that was parsed from labels. It may refer to Traefik services and middlewares
+// that other services define.
 type router struct {
 	route  Route
-	target string   // name of Traefik's service; "" for the only one here
-	chain  []string // names of middlewares
-	// redirects is set if there is no service behind it.
+	target string   // the name of the Traefik service; "" for the only Traefik service in the same labels
+	chain  []string // the names of the router's middlewares
+	// redirects is set if the router only redirects and has no backend service (noop@internal).
 	redirects bool
-	// Labels, for messages.
+	// service and middlewares are the names of the corresponding labels, for use in messages.
 	service, middlewares string
 }
 
-// readRouter reads the labels below traefik.http.routers.NAME. It returns nil if no route comes
-// of them.
+// readRouter parses the labels under traefik.http.routers.NAME. It returns nil if they do not result in a route.
 func readRouter(s *Service, p *parsed, name string, labels section) (rt *router) {
 	r := read(labels)
 	defer func() {
 		for _, problem := range r.finish(false) {
-			if problem.router = true; !problem.Ignored {
-				rt = nil // it might lack its protection
+			problem.router = true
+			if !problem.Ignored {
+				rt = nil // Drop the router, because the invalid setting might be what restricts access to it.
 			}
 			p.problems = append(p.problems, problem)
 		}
 	}()
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		// Without these, the route might lack its protection.
+		// Treat a misspelling of these settings as an error, because without them the route might be unprotected.
 		near := nearest.Word(key, []string{"middlewares", "tls.options"})
 		if near != "" && near != key && len(key) > 4 {
 			r.skip(key)
@@ -65,26 +66,28 @@ func readRouter(s *Service, p *parsed, name string, labels section) (rt *router)
 	old := strings.EqualFold(r.text("rulesyntax"), "v2")
 	if text == "" {
 		text = "Host(`" + p.name + "`)"
-		r.note("rule", "there is none, so only requests for the host %s are answered: add %s=Host(`app.example.com`)",
+		r.note("rule", "the router has no rule, so it matches only requests for the host %s: add %s=Host(`app.example.com`)",
 			p.name, strings.Replace(ruleLabel, "NAME", name, 1))
 	}
-	rule, err := parse(text, old)
+	rule, err := parseRule(text, old)
 	if err != nil {
 		r.fail("rule", "%s: %v", short(text), err)
 		return nil
 	}
 	priority := int(r.number("priority", 0))
 	if priority == 0 {
-		priority = len(text) - len("**")*strings.Count(text, "`**.") // such a host comes after all others
+		// Lower the priority so that a **. wildcard host ranks below all other hosts.
+		priority = len(text) - len("**")*strings.Count(text, "`**.")
 	}
-	names := rt.route.names // of tls.domains
+	names := rt.route.names // These are the host names from tls.domains.
 	rt.route.set(rule, priority, labels.label("rule"))
 	rt.route.names = append(slices.Clip(rt.route.names), names...)
 
 	target := lower(r.text("service"))
 	if base, internal := strings.CutSuffix(target, "@internal"); internal {
 		if base != "noop" {
-			r.note("service", "%s is a part of Traefik itself, so there is no route to it: remove the router; shoal service ls shows the services, and shoal doctor what is wrong", target)
+			r.note("service", "%s is an internal part of Traefik, so shoal cannot route to it: remove the router; "+
+				"use shoal service ls to list the services, and shoal doctor to find problems", target)
 			return nil
 		}
 		rt.redirects = true
@@ -95,24 +98,30 @@ func readRouter(s *Service, p *parsed, name string, labels section) (rt *router)
 		return nil
 	}
 	if target == "" && len(p.targets) > 1 {
-		r.fail("service", "this service has %d of Traefik's services: name one of them, as in %s=%s", len(p.targets), rt.service, firstKey(p.targets))
+		r.fail(
+			"service",
+			"this service's labels define %d Traefik services: choose one of them for the router, as in %s=%s",
+			len(p.targets),
+			rt.service,
+			firstKey(p.targets),
+		)
 	}
 	return rt
 }
 
 const ruleLabel = "traefik.http.routers.NAME.rule"
 
-// reference returns the name that a label refers to, without the provider that defines it.
+// reference returns the name that a label refers to, without the Traefik provider suffix such as @docker.
 func reference(name string) (string, error) {
 	name, provider, found := strings.Cut(lower(name), "@")
 	if found && provider != "docker" && provider != "swarm" {
-		return name, fmt.Errorf("%s@%s is not defined by labels, and Traefik's other settings are not read: define it by labels, which begin with traefik.http.middlewares.%s", name, provider, name)
+		return name, fmt.Errorf("%s@%s is not defined by labels, and shoal does not read Traefik's other configuration sources: "+
+			"define it with labels that begin with traefik.http.middlewares.%s", name, provider, name)
 	}
 	return name, nil
 }
 
-// readTLSSection reports whether a router answers only to TLS, and reads the names for its
-// certificate.
+// readTLSSection reports whether a router serves only HTTPS, and reads the host names for its certificate.
 func readTLSSection(r *reader, route *Route) bool {
 	on := false
 	for key, l := range r.under("tls") {
@@ -122,7 +131,8 @@ func readTLSSection(r *reader, route *Route) bool {
 			continue
 		}
 		if key == "options" && !slices.Contains([]string{"", "default"}, lower(r.text(full))) {
-			r.fail(full, "%s can make clients show certificates, which is not supported: remove the label if it only chooses versions of TLS", l.value)
+			r.fail(full, "the TLS options %s may require client certificates, which is not supported: "+
+				"remove the label if the options only select TLS versions", l.value)
 		}
 		on = true
 	}
@@ -146,7 +156,7 @@ func readTLSSection(r *reader, route *Route) bool {
 	return on
 }
 
-// short returns the beginning of a text for a message.
+// short truncates a text for use in a message.
 func short(s string) string {
 	const most = 200
 	if len(s) > most {

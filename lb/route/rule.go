@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// Limits of a rule. They keep the time that any label can cost small; the longest rules in use
-// name some hundred hosts.
+// These limits on a router rule keep the processing time for any label small. The longest rules in real use
+// list a few hundred hosts.
 const (
-	maxRule    = 16 << 10 // bytes
-	maxNesting = 32       // parentheses and negations within each other
+	maxRule    = 16 << 10 // the maximum length of a rule in bytes
+	maxNesting = 32       // the maximum nesting depth of parentheses and negations
 )
 
-// rule is a rule in the syntax of Traefik 3: a matcher with arguments, or other rules with an
-// operator.
+// rule is a parsed router rule in the syntax of Traefik 3. It is either a matcher with arguments, or an
+// operator that combines other rules.
 type rule struct {
 	op   operator
 	kids []*rule
@@ -31,10 +31,10 @@ const (
 	not
 )
 
-// call returns the rule that is one matcher.
+// call returns a rule that consists of a single matcher.
 func call(name string, args ...string) *rule { return &rule{name: name, args: args} }
 
-// join combines rules with and or or.
+// join combines rules with the AND or the OR operator.
 func join(op operator, rules ...*rule) *rule {
 	if len(rules) == 1 {
 		return rules[0]
@@ -58,7 +58,7 @@ func negate(r *rule) *rule {
 	return &rule{op: not, kids: []*rule{r}}
 }
 
-// String returns the rule as text that parse reads.
+// String returns the rule as text that parseRule reads.
 func (r *rule) String() string {
 	var b strings.Builder
 	r.print(&b)
@@ -107,8 +107,8 @@ func (r *rule) printWithin(b *strings.Builder, parentheses bool) {
 	r.print(b)
 }
 
-// claims returns a text for each alternative of a rule, the same for rules that differ only in
-// their order.
+// claims returns a canonical string for each OR alternative of a rule. Rules that differ only in the order of
+// their operands yield the same strings.
 func (r *rule) claims() []string {
 	if r.op != or {
 		return []string{r.sorted()}
@@ -132,7 +132,7 @@ func (r *rule) sorted() string {
 	return strings.Join(parts, " && ")
 }
 
-// names returns the hosts that a rule names, with wildcards.
+// names returns the host names in a rule's Host matchers, including wildcard names.
 func (r *rule) names() []string {
 	switch {
 	case r.op == match && r.name == "Host":

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// request returns a request as a server gets it.
+// request returns an HTTP request as a server would receive it.
 func request(url string, change ...func(*http.Request)) *http.Request {
 	r := httptest.NewRequest(http.MethodGet, url, nil)
 	r.RemoteAddr = "192.0.2.7:40000"
@@ -49,7 +49,7 @@ func TestRules(t *testing.T) {
 		{rule: "Headers(`x-mode`, `test`) && HeadersRegexp(`X-Mode`, `t`)", yes: []string{"http://x/"}},
 		{rule: "Header(`X-Mode`, `tes`)", no: []string{"http://x/"}},
 	} {
-		r, err := parse(test.rule, test.old)
+		r, err := parseRule(test.rule, test.old)
 		if err != nil {
 			t.Errorf("%s: %v", test.rule, err)
 			continue
@@ -67,25 +67,25 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestMistakes checks that each usual mistake has a message that says what to write.
+// TestMistakes checks that each common mistake in a rule produces an error that says how to correct it.
 func TestMistakes(t *testing.T) {
 	for rule, want := range map[string]string{
 		"Host(a.example.com)":                 "write Host(`a.example.com`)",
 		"Host('a.example.com')":               "single quotes",
 		"Host(`a.example.com)":                "a backtick is missing",
 		"Host(a.example.com`)":                "a backtick is missing",
-		"Host()":                              "shells run",
+		"Host()":                              "shells execute",
 		"Host(`https://a.example.com`)":       "write a.example.com",
 		"Host(`a.example.com:8080`)":          "has a port",
 		"Host(`a.example.com/api`)":           "PathPrefix(`/api`)",
 		"Host(`a.example.com b.example.com`)": "commas",
-		"Host(“a.example.com”)":               "word processor",
+		"Host(“a.example.com”)":               "typographic quotation mark",
 		"Host(`a.example.com\u00a0`)":         "invisible",
 		"Host(`a.example.com\u200b`)":         "invisible",
 		"Host(`a.*.com`)":                     "*.example.com",
 		"Host(`a`) & Path(`/b`)":              "&& or ||",
 		"Host(`a`) and Path(`/b`)":            "&& or ||",
-		"Host(`a`) &&":                        "it ends",
+		"Host(`a`) &&":                        "the rule ends",
 		"(Host(`a`)":                          "closing parenthesis",
 		"Hots(`a`)":                           "did you mean Host?",
 		"HostSNI(`a`)":                        "TCP",
@@ -94,18 +94,18 @@ func TestMistakes(t *testing.T) {
 		"HostRegexp(`(`)":                      "regular expression",
 		"ClientIP(`10.0.0.0/99`)":              "address or subnet",
 		"Header(`X-Mode`)":                     "needs a name and a value",
-		"":                                     "it ends",
+		"":                                     "the rule ends",
 		strings.Repeat("(", 100) + "Host(`a`)": "nested",
-		strings.Repeat("!", 20000):             "divide it",
-		"Host(`a`)" + strings.Repeat("||Host(`a`)", 9999): "divide it",
+		strings.Repeat("!", 20000):             "split it",
+		"Host(`a`)" + strings.Repeat("||Host(`a`)", 9999): "split it",
 	} {
-		if _, err := parse(rule, false); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseRule(rule, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: %v, want %q", rule, err, want)
 		}
 	}
 }
 
-// TestPrint checks that a rule's text is read as the same rule.
+// TestPrint checks that printing a rule and parsing the text again gives the same rule.
 func TestPrint(t *testing.T) {
 	var draw func(t *rapid.T, depth int) *rule
 	draw = func(t *rapid.T, depth int) *rule {
@@ -134,7 +134,7 @@ func TestPrint(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		want := draw(t, 1)
-		got, err := parse(want.String(), false)
+		got, err := parseRule(want.String(), false)
 		if err != nil {
 			t.Fatalf("%s: %v", want, err)
 		}

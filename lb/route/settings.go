@@ -5,28 +5,25 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
-	"github.com/docker/go-units"
-
-	"shoal/internal/api"
-	"shoal/internal/nearest"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/nearest"
+	"shoal/cluster/lib/parse"
 )
 
-// Setting is a service label under shoal.http.
+// Setting describes one of the service labels under shoal.http.
 type Setting struct {
 	Label   string
-	Value   string // accepted values, for users
+	Value   string // a description of the accepted values, shown to users
 	Meaning string
 	read    func(value string, into *options) error
 }
 
-// forwardAuthLabel is the setting for ForwardAuth.
+// forwardAuthLabel is the label that configures ForwardAuth.
 const forwardAuthLabel = "shoal.http.forward-auth"
 
-// options are the settings that apply to all routes of a service's label shoal.http.
+// options holds the settings that apply to all routes in a service's shoal.http label.
 type options struct {
 	route     Route
 	strip     bool
@@ -38,12 +35,13 @@ type options struct {
 	forwardAuth *ForwardAuth
 }
 
-// Settings returns all labels under shoal.http.
+// Settings returns the descriptions of all labels under shoal.http.
 func Settings() []Setting {
 	return []Setting{
 		{
-			hostLabel, "hosts, with a path or not, such as app.example.com,example.com/api,*.example.org",
-			"requests for these addresses go to the service's tasks; to port 9000, as in admin.example.com to port 9000, chooses another port of the tasks for one of them",
+			hostLabel, "domains, each with an optional path, such as app.example.com,example.com/api,*.example.org",
+			"route requests for these domains and paths to the service's tasks; " +
+				"to use a different task port for one entry, append the port, as in admin.example.com to port 9000",
 			nil,
 		},
 		{
@@ -51,20 +49,24 @@ func Settings() []Setting {
 			func(v string, o *options) (err error) { o.route.Port, err = readPort(v); return err },
 		},
 		{
-			"shoal.http.scheme", "http, https or h2c", "how the tasks are asked; http without it, h2c for gRPC",
+			"shoal.http.scheme", "http, https or h2c", "the protocol for requests to the tasks; the default is http, and h2c is for gRPC",
 			func(v string, o *options) error { return readScheme(v, &o.route.Scheme) },
 		},
 		{
 			"shoal.http.tls", "auto, internal, off or secret:NAME",
-			"where the certificate comes from: a public authority (the cluster's own for names that only exist internally), the cluster's own, or a secret with certificate and key; off serves HTTP only",
+			"where the TLS certificate comes from: auto uses a public certificate authority (or the cluster's own CA for " +
+				"internal names), internal uses the cluster's own CA, and secret:NAME uses a secret with the certificate and key; " +
+				"off serves HTTP only",
 			readTLS,
 		},
 		{
-			"shoal.http.sticky", "true, false or the name of a cookie", "a client's requests all go to the same task while it runs",
+			"shoal.http.sticky", "true, false or the name of a cookie", "sticky sessions: send all requests of a client to the " +
+				"same task for as long as that task is running",
 			readSticky,
 		},
 		{
-			"shoal.http.health", "a path, such as /health", "tasks get requests only while they answer this one with a status from 200 to 399",
+			"shoal.http.health", "a path, such as /health", "health check path: a task gets requests only while it answers this " +
+				"path with a status from 200 to 399",
 			func(v string, o *options) error {
 				path, err := readPath(v)
 				o.route.Health = &Health{Path: path, Method: http.MethodGet, Interval: healthInterval, Timeout: healthTimeout}
@@ -72,7 +74,8 @@ func Settings() []Setting {
 			},
 		},
 		{
-			"shoal.http.auth", "lines of htpasswd -nB NAME, separated by commas or line breaks", "clients need one of these names and its password",
+			"shoal.http.auth", "lines of output from htpasswd -nB NAME, separated by commas or line breaks", "require HTTP basic " +
+				"authentication with one of these user names and its password",
 			func(v string, o *options) error {
 				users, err := readUsers(v)
 				o.auth = &BasicAuth{Users: users}
@@ -80,9 +83,10 @@ func Settings() []Setting {
 			},
 		},
 		{
-			api.StripAuthLabel, "true or false", "tasks do not get the name and password for shoal.http.auth: for those that would take them for their own",
+			api.StripAuthLabel, "true or false", "do not pass the user name and password for shoal.http.auth on to the tasks; " +
+				"use this for applications that would treat them as their own login",
 			func(v string, o *options) (err error) {
-				if o.stripAuth, err = strconv.ParseBool(v); err != nil {
+				if o.stripAuth, err = parse.Bool(v); err != nil {
 					err = fmt.Errorf("%q is neither true nor false: write %s=true", v, api.StripAuthLabel)
 				}
 				return err
@@ -90,7 +94,7 @@ func Settings() []Setting {
 		},
 		{
 			forwardAuthLabel, "the URL of Authelia, Authentik, oauth2-proxy or another authentication server, such as http://authelia:9091/api/authz/forward-auth",
-			"it decides about each request; the tasks see the headers with which it names the user",
+			"the authentication server decides whether each request is allowed; the tasks get the headers in which the server identifies the user",
 			func(v string, o *options) error {
 				address, err := readAuthServer(v)
 				o.forwardAuth = &ForwardAuth{Address: address, ResponseRegex: userHeaders}
@@ -98,7 +102,8 @@ func Settings() []Setting {
 			},
 		},
 		{
-			"shoal.http.allow", "addresses or subnets, such as 192.0.2.7,10.0.0.0/8", "all other clients are refused",
+			"shoal.http.allow", "IP addresses or subnets, such as 192.0.2.7,10.0.0.0/8", "allow only clients from these IP " +
+				"addresses or subnets, and refuse all other clients",
 			func(v string, o *options) error {
 				ranges, err := api.ParseSubnets(v)
 				o.allow = &AllowFrom{Ranges: ranges}
@@ -106,28 +111,30 @@ func Settings() []Setting {
 			},
 		},
 		{
-			"shoal.http.strip", "true or false", "tasks see the path without the part that shoal.http names: /users instead of /api/users",
+			"shoal.http.strip", "true or false", "remove the path prefix given in shoal.http before passing a request to the " +
+				"tasks, so that they see /users instead of /api/users",
 			func(v string, o *options) (err error) {
-				if o.strip, err = strconv.ParseBool(v); err != nil {
+				if o.strip, err = parse.Bool(v); err != nil {
 					err = fmt.Errorf("%q is neither true nor false: write shoal.http.strip=true", v)
 				}
 				return err
 			},
 		},
 		{
-			"shoal.http.timeout", "a duration, such as 30s", "clients get status 504 if no task has begun to answer by then; no limit without it",
+			"shoal.http.timeout", "a duration, such as 30s", "respond with status 504 if no task has begun its response within " +
+				"this time; by default there is no timeout",
 			func(v string, o *options) (err error) {
-				if o.route.Timeout, err = time.ParseDuration(v); err != nil || o.route.Timeout <= 0 {
-					err = fmt.Errorf("%q is no duration: write one such as shoal.http.timeout=30s", v)
+				if o.route.Timeout, err = parse.Duration(v); err != nil || o.route.Timeout <= 0 {
+					err = fmt.Errorf("%q is not a valid duration: use a value such as shoal.http.timeout=30s", v)
 				}
 				return err
 			},
 		},
 		{
-			"shoal.http.max-body", "a size, such as 10m", "larger requests are refused; any size is accepted without it",
+			"shoal.http.max-body", "a size, such as 10m", "refuse requests whose body is larger than this size; by default any size is accepted",
 			func(v string, o *options) (err error) {
-				if o.body, err = units.RAMInBytes(v); err != nil || o.body <= 0 {
-					err = fmt.Errorf("%q is no size: write one such as shoal.http.max-body=10m", v)
+				if o.body, err = parse.Size(v); err != nil || o.body <= 0 {
+					err = fmt.Errorf("%q is not a valid size: use a value such as shoal.http.max-body=10m", v)
 				}
 				return err
 			},
@@ -138,7 +145,7 @@ func Settings() []Setting {
 func readScheme(v string, into *Scheme) error {
 	s := Scheme(strings.ToLower(v))
 	if s != HTTP && s != HTTPS && s != H2C {
-		return fmt.Errorf("%q is none of http, https and h2c", v)
+		return fmt.Errorf("%q is not a valid scheme: use http, https or h2c", v)
 	}
 	*into = s
 	return nil
@@ -155,26 +162,26 @@ func readTLS(v string, o *options) error {
 	case v == "off":
 		o.route.Plain, o.route.Secure = true, false
 	default:
-		return fmt.Errorf("%q is none of auto, internal, off and secret:NAME: for a certificate of your own, write shoal.http.tls=secret:NAME", v)
+		return fmt.Errorf("%q is not valid: use auto, internal, off or secret:NAME; for your own certificate, write shoal.http.tls=secret:NAME", v)
 	}
 	return nil
 }
 
 func readSticky(v string, o *options) error {
 	name := v
-	if on, err := strconv.ParseBool(v); err == nil {
+	if on, err := parse.Bool(v); err == nil {
 		if !on {
 			return nil
 		}
 		name = ""
 	} else if !regexp.MustCompile(`^[A-Za-z0-9_.-]+$`).MatchString(v) {
-		return fmt.Errorf("%q is neither true nor a name for a cookie: write shoal.http.sticky=true", v)
+		return fmt.Errorf("%q is not true, false or a valid cookie name: write shoal.http.sticky=true", v)
 	}
 	o.route.Sticky = &Cookie{Name: name, HTTPOnly: true, SameSite: "lax"}
 	return nil
 }
 
-// unknownSetting is the text about a misspelt label.
+// unknownSetting returns the error message for an unknown or misspelled label under shoal.http.
 func unknownSetting(name string) string {
 	var names []string
 	for _, s := range Settings() {
@@ -183,5 +190,5 @@ func unknownSetting(name string) string {
 	if near := nearest.Word(name, names); near != "" {
 		return fmt.Sprintf("there is no such setting; did you mean %s?", near)
 	}
-	return "there is no such setting; there are " + strings.Join(slices.Sorted(slices.Values(names)), ", ")
+	return "there is no such setting; the valid settings are " + strings.Join(slices.Sorted(slices.Values(names)), ", ")
 }

@@ -6,37 +6,40 @@ import (
 	"strings"
 )
 
-// shared finds what services define for each other. A name means what the own stack defines, and
-// only if that defines nothing of the name, what others do.
+// shared resolves the Traefik services and middlewares that one service defines and other services refer to.
+// A name refers to a definition in the same stack first. Definitions in other stacks are used only if the
+// same stack has none with that name.
 type shared struct {
-	all                  []*parsed // sorted by name
+	all                  []*parsed // sorted by service name
 	stacks               stacks
-	targets, middlewares *definers // nil until a router needs one
+	targets, middlewares *definers // nil until a router needs to look up a definition
 }
 
-// definers are the services that define something, by its name.
+// definers indexes the services that define a Traefik service or a middleware, by the name of the definition.
 type definers struct {
 	stacks  stacks
-	targets bool // what they define is where requests go
+	targets bool // true if the definitions are Traefik services, and false if they are middlewares
 	byName  map[string][]*parsed
 	answers map[question]*answer
-	// byStack is set if an answer for others depends on their stack.
+	// byStack is set if the result of a lookup in other stacks depends on the stack of the service that asks.
 	byStack bool
 }
 
 type question struct {
 	name, stack string
-	scope       string // of who asks for definitions of other stacks; "" for those of the own one
+	// scope is the access control scope of the service that looks up a Traefik service or middleware in other
+	// stacks. It is "" for a lookup in the service's own stack.
+	scope string
 }
 
-// answer has the services whose definitions count.
+// answer is the cached result of a name lookup. It holds the services whose definitions apply.
 type answer struct {
 	by []*parsed
-	// withheld is a service that defines the name, but not for the one that asks.
+	// withheld is a service that defines the name, but whose definition the requesting service may not use.
 	withheld *Service
 
-	merged *definition // of a middleware
-	rivals []*parsed   // services that define it in different ways
+	merged *definition // the combined definition, if the name is that of a middleware
+	rivals []*parsed   // the services that define the middleware in conflicting ways
 }
 
 func share(all []*parsed) *shared { return &shared{all: all, stacks: stacksOf(all)} }
@@ -57,7 +60,7 @@ func (d *definers) add(name string, p *parsed) {
 	a.by = append(a.by, p)
 }
 
-// find returns who defines a name for a service.
+// find returns the services that define a name, from the point of view of the given service.
 func (d *definers) find(user *Service, name string) *answer {
 	if a := d.answers[question{name: name, stack: user.home()}]; a != nil {
 		return a
@@ -78,7 +81,7 @@ func (d *definers) find(user *Service, name string) *answer {
 	var named []*parsed
 	for _, p := range d.byName[name] {
 		switch of := &p.service; {
-		case d.targets && !mayUse(user, of) || !d.stacks.knows(user, of, name):
+		case d.targets && !mayUse(user, of) || !d.stacks.canReferTo(user, of, name):
 			if a.withheld == nil || d.stacks.own(name, of.home()) {
 				a.withheld = of
 			}
@@ -94,9 +97,9 @@ func (d *definers) find(user *Service, name string) *answer {
 	return a
 }
 
-// target returns what a router of a service means by the name of one of Traefik's services. Of
-// several with the same name, the first counts. Without one, withheld may be a service that has it, but
-// not for this one.
+// target resolves the name of a Traefik service for a router of the given service. If several services define
+// the name, the first one wins. If none is found, withheld may be a service that defines the name but that
+// the given service may not use.
 func (s *shared) target(user *Service, name string) (t *target, withheld *Service) {
 	if s.targets == nil {
 		s.targets = s.newDefiners(true)
@@ -105,7 +108,7 @@ func (s *shared) target(user *Service, name string) (t *target, withheld *Servic
 				s.targets.add(name, p)
 			}
 		}
-		for _, p := range s.all { // names that services have without labels for them
+		for _, p := range s.all { // A service without Traefik service labels implicitly defines a Traefik service with its own name.
 			if len(p.targets) == 0 {
 				s.targets.add(p.name, p)
 			}
@@ -121,9 +124,9 @@ func (s *shared) target(user *Service, name string) (t *target, withheld *Servic
 	return newTarget(&a.by[0].service), nil
 }
 
-// middleware returns what a service means by the name of a middleware that it does not define
-// itself, and who defines that. Several definitions have to be the same: the weaker one may be a
-// mistake.
+// middleware resolves the name of a middleware that a service uses but does not define itself. It also
+// returns the service that defines the middleware. If several services define it, their definitions must be
+// identical, because the less restrictive one may be a mistake.
 func (s *shared) middleware(user *Service, name string) (d *definition, by *parsed, withheld *Service) {
 	if s.middlewares == nil {
 		s.middlewares = s.newDefiners(false)
@@ -153,16 +156,16 @@ func (a *answer) merge(name string) {
 	a.rivals = append([]*parsed{first}, a.by[i:]...)
 	a.merged = &definition{
 		label:  a.merged.label,
-		broken: "service " + a.by[i].service.Name + " defines it in another way: give one of them another name",
+		broken: "service " + a.by[i].service.Name + " defines the same middleware differently: rename one of the two middlewares",
 	}
 }
 
-// same reports whether two services define a middleware alike.
+// same reports whether two middleware definitions are identical.
 func (d *definition) same(o *definition) bool {
 	return d == o || d.broken == o.broken && slices.Equal(d.chain, o.chain) && slices.EqualFunc(d.list, o.list, Middleware.same)
 }
 
-// same compares what middlewares do, whichever service defines them.
+// same reports whether two middlewares behave identically, regardless of which service defines them.
 func (m Middleware) same(o Middleware) bool {
 	if m.ForwardAuth != nil && o.ForwardAuth != nil {
 		a, b := *m.ForwardAuth, *o.ForwardAuth
@@ -172,8 +175,8 @@ func (m Middleware) same(o Middleware) bool {
 	return reflect.DeepEqual(m, o)
 }
 
-// clashes tells services that define a middleware in different ways of each other, if another
-// service uses it.
+// clashes reports a problem to each of the services that define the same middleware differently, if another
+// service uses that middleware.
 func (s *shared) clashes() []Problem {
 	if s.middlewares == nil {
 		return nil
@@ -187,7 +190,8 @@ func (s *shared) clashes() []Problem {
 			}
 			problems = append(problems, Problem{
 				Service: p.service.Name, Label: p.middlewares[key.name].label,
-				Text: "service " + other.service.Name + " defines middleware " + key.name + " in another way, and other services use it: give one of them another name",
+				Text: "service " + other.service.Name + " defines middleware " + key.name + " differently, and other services use " +
+					"it: rename one of the two middlewares",
 			})
 		}
 	}

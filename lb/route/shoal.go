@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// readShoal returns the routes of a service's label shoal.http.
+// readShoal returns the routes that a service's shoal.http labels define.
 func readShoal(s *Service) ([]*Route, []Problem) {
 	var problems []Problem
 	fail := func(label string, err error) {
@@ -49,7 +49,7 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 	}
 	addresses := splitList(s.Labels[hostLabel])
 	if len(addresses) == 0 && len(problems) == 0 {
-		fail(hostLabel, errors.New("it names no host: write one such as shoal.http=app.example.com"))
+		fail(hostLabel, errors.New("the label lists no host: use a value such as shoal.http=app.example.com"))
 	}
 	if c := o.route.Sticky; c != nil {
 		c.Secure = o.route.Secure
@@ -69,7 +69,7 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 	return routes, problems
 }
 
-// at returns the route for an address, such as app.example.com/api to port 8080.
+// at returns the route for one entry of the shoal.http label, such as "app.example.com/api to port 8080".
 func (o *options) at(address string) (*Route, error) {
 	if err := checkCharacters(address); err != nil {
 		return nil, fmt.Errorf("%q: %w", address, err)
@@ -86,23 +86,29 @@ func (o *options) at(address string) (*Route, error) {
 	host, path, _ := strings.Cut(address, "/")
 	if strings.Contains(address, "://") {
 		_, rest, _ := strings.Cut(address, "://")
-		return nil, fmt.Errorf("%q has a scheme: write shoal.http=%s", address, rest)
+		return nil, fmt.Errorf("%q must not include a URL scheme: write shoal.http=%s", address, rest)
 	}
 	if host == "" {
-		return nil, fmt.Errorf("%q has no host: write one such as shoal.http=app.example.com%s", address, address)
+		return nil, fmt.Errorf("%q has no host: use a value such as shoal.http=app.example.com%s", address, address)
 	}
 	if name, port, found := strings.Cut(host, ":"); found && !strings.HasPrefix(host, "[") {
-		return nil, fmt.Errorf("%q has a port, but clients use the usual ones: if the tasks listen on it, write shoal.http=%s to port %s, or shoal.http.port=%s", address, strings.TrimSuffix(name+"/"+path, "/"), port, port)
+		return nil, fmt.Errorf("%q has a port, but clients always connect to the standard HTTP and HTTPS ports: "+
+			"if the tasks listen on this port, write shoal.http=%s to port %s, or shoal.http.port=%s", address, strings.TrimSuffix(name+"/"+path, "/"), port, port)
 	}
 	if strings.ContainsAny(address, " \t\n") {
-		return nil, fmt.Errorf("%q has spaces: separate addresses with commas, and write a port as in shoal.http=app.example.com to port 8080", address)
+		return nil, fmt.Errorf("%q has spaces: separate entries with commas, and write a port as in shoal.http=app.example.com to port 8080", address)
 	}
 	host, err := readHost(host)
 	if err != nil {
 		return nil, err
 	}
 	if strings.ContainsAny(path, "*?#{}") {
-		return nil, fmt.Errorf("%q: a path has no %q; it stands for all paths below it, as in shoal.http=%s/api", address, path[strings.IndexAny(path, "*?#{}")], host)
+		return nil, fmt.Errorf(
+			"%q: a path must not contain %q; a plain path already matches all paths below it, as in shoal.http=%s/api",
+			address,
+			path[strings.IndexAny(path, "*?#{}")],
+			host,
+		)
 	}
 	rule := call("Host", host)
 	priority := len(rule.String())
@@ -111,7 +117,7 @@ func (o *options) at(address string) (*Route, error) {
 		rule = join(and, rule, join(or, call("Path", "/"+path), call("PathPrefix", "/"+path+"/")))
 	}
 	if !strings.HasPrefix(host, "*") {
-		priority = len(rule.String()) // a name comes before a wildcard, whatever their paths
+		priority = len(rule.String()) // An exact host name takes precedence over a wildcard, regardless of their paths.
 	}
 	r.set(rule, priority, hostLabel)
 	r.redirects = !r.Plain
@@ -139,7 +145,7 @@ func (o *options) middleware(path string) []Middleware {
 	return all
 }
 
-// cutPort separates the port of one address from it.
+// cutPort splits an entry of the form "ADDRESS to port PORT" into the address and the port.
 func cutPort(s string) (address, port string, found bool) {
 	parts := regexp.MustCompile(`^(\S+)\s+to\s+port\s+(\S+)$`).FindStringSubmatch(s)
 	if parts == nil {
@@ -148,13 +154,14 @@ func cutPort(s string) (address, port string, found bool) {
 	return parts[1], parts[2], true
 }
 
-// cookieName is the default name of a service's cookie. Services may share a host.
+// cookieName returns the default name of a service's sticky session cookie. It includes the service's name,
+// because several services may share a host.
 func cookieName(service string) string {
 	return "shoal_" + normalize(service)
 }
 
-// normalize returns a name with a dash for what is neither letter nor digit, as Traefik does to
-// names of services.
+// normalize replaces each run of characters other than letters and digits with a dash, as Traefik does in
+// service names.
 func normalize(name string) string {
 	return strings.Join(strings.FieldsFunc(name, func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9')

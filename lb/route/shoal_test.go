@@ -25,7 +25,7 @@ func service(name string, list ...string) Service {
 	return Service{ID: "id-" + name, Name: name, Labels: labels(list...)}
 }
 
-// compile returns a table, and fails the test if there is any problem.
+// compile compiles services into a route table, and fails the test if there is any problem.
 func compile(t *testing.T, services ...Service) *Table {
 	t.Helper()
 	table, problems := Compile(services)
@@ -80,7 +80,7 @@ func TestShoal(t *testing.T) {
 	}
 }
 
-// exported makes cmp ignore what only this package sees.
+// exported returns an option that makes cmp ignore unexported fields.
 func exported() cmp.Option {
 	return cmp.FilterPath(func(p cmp.Path) bool {
 		f, ok := p.Last().(cmp.StructField)
@@ -111,12 +111,12 @@ func TestShoalMistakes(t *testing.T) {
 		{"shoal.http=app.example.com:8080", "shoal.http=app.example.com to port 8080"},
 		{"shoal.http=app.example.com b.example.com", "commas"},
 		{"shoal.http=/api", "has no host"},
-		{"shoal.http=", "names no host"},
+		{"shoal.http=", "lists no host"},
 		{"shoal.http=app.example.com/*", "all paths below"},
 		{"shoal.http=*", "*.example.com"},
-		{"shoal.http=app.example.com to port web", "is no port"},
+		{"shoal.http=app.example.com to port web", "is not a valid port"},
 		{"shoal.http.prot=80", "did you mean shoal.http.port?"},
-		{"shoal.http.port=0", "is no port"},
+		{"shoal.http.port=0", "is not a valid port"},
 		{"shoal.http.scheme=ftp", "h2c"},
 		{"shoal.http.tls=cert", "secret:NAME"},
 		{"shoal.http.sticky=a b", "shoal.http.sticky=true"},

@@ -5,21 +5,23 @@ import (
 	"slices"
 )
 
-// matcher reports whether a rule applies to a request.
+// matcher is a function that reports whether a router rule matches a request.
 type matcher func(*http.Request) bool
 
-// Table has the routes of all services.
+// Table is the routing table of the built-in reverse proxy, with the routes of all services.
 type Table struct {
-	routes []*Route // the one that wins first
+	routes []*Route // sorted by precedence, highest first
 	index  index
 	hosts  map[string]Certificate
-	// waiting are those that lack something, such as a middleware that no service defines yet.
+	// waiting holds the routes that are inactive because something that they refer to is missing, such as a
+	// middleware that no service defines yet.
 	waiting []*Route
 }
 
-// Compile returns the table of some services. Services with a problem that is not Ignored have
-// no routes. If several claim the same requests, the first by name has them, and each has a
-// problem that names the other; their other routes work. The order of services does not matter.
+// Compile returns the routing table for the given services. A service with a problem that is not marked
+// Ignored gets no routes. If several services match the same requests, the first service by name gets those
+// requests, and each of the services gets a problem that names the other. Their other routes still work. The
+// order of the services argument does not matter.
 func Compile(services []Service) (*Table, []Problem) { return NewCompiler().Compile(services) }
 
 func newTable(routes, waiting []*Route) *Table {
@@ -29,7 +31,8 @@ func newTable(routes, waiting []*Route) *Table {
 			continue
 		}
 		for _, name := range r.names {
-			// One certificate serves all routes of a host, so one that a label asks for counts.
+			// All routes of a host share one certificate, so a certificate that a label explicitly requests
+			// takes precedence over the default.
 			if old, ok := t.hosts[name]; !ok || old == (Certificate{}) {
 				t.hosts[name] = r.Certificate
 			}
@@ -38,7 +41,7 @@ func newTable(routes, waiting []*Route) *Table {
 	return t
 }
 
-// Hosts returns the names at which the route answers over HTTPS, as far as its rule lists them.
+// Hosts returns the host names that the route serves over HTTPS, as far as its rule lists them explicitly.
 func (r *Route) Hosts() []string {
 	if !r.Secure {
 		return nil
@@ -46,7 +49,7 @@ func (r *Route) Hosts() []string {
 	return r.names
 }
 
-// Addresses returns the URLs at which the route answers, as far as its rule lists hosts.
+// Addresses returns the URLs that the route serves, as far as its rule lists hosts explicitly.
 func (r *Route) Addresses() (out []string) {
 	scheme := "http://"
 	if r.Secure {
@@ -58,8 +61,8 @@ func (r *Route) Addresses() (out []string) {
 	return out
 }
 
-// Find returns the route for a request; nil if there is none. secure says that it came by TLS.
-// The path of a request must be without ".." and ".".
+// Find returns the route for a request, or nil if no route matches. secure is true if the request arrived
+// over TLS. The request's path must not contain ".." or "." segments.
 func (t *Table) Find(r *http.Request, secure bool) *Route {
 	i := t.index.find(t.routes, r, secure)
 	if i == len(t.routes) || !secure && !t.routes[i].Plain {
@@ -68,10 +71,11 @@ func (t *Table) Find(r *http.Request, secure bool) *Route {
 	return t.routes[i]
 }
 
-// Names reports whether the rule names a host.
+// Names reports whether the route's rule explicitly lists the given host.
 func (r *Route) Names(host string) bool { return slices.Contains(r.names, host) }
 
-// Naming returns a route whose rule names a host, also one that still lacks something; nil if there is none.
+// Naming returns a route whose rule explicitly lists the given host, or nil if there is none. It also
+// considers routes that are inactive because something that they refer to is missing.
 func (t *Table) Naming(host string) *Route {
 	for _, list := range [][]*Route{t.routes, t.waiting} {
 		for _, r := range list {
@@ -83,8 +87,8 @@ func (t *Table) Naming(host string) *Route {
 	return nil
 }
 
-// Claims returns a text for each request that the routes ask for, also those that still lack something. Two routes
-// that ask for the same one have the same text.
+// Claims returns a canonical string for each request pattern that the routes match, including inactive
+// routes. Two routes that match the same pattern yield the same string.
 func (t *Table) Claims() (out []string) {
 	for _, list := range [][]*Route{t.routes, t.waiting} {
 		for _, r := range list {
@@ -94,17 +98,17 @@ func (t *Table) Claims() (out []string) {
 	return out
 }
 
-// Redirects reports whether a request that came without TLS and has no route should be sent to
-// HTTPS, where it has one.
+// Redirects reports whether a plain HTTP request without a matching route should be redirected to HTTPS,
+// because a route matches it there.
 func (t *Table) Redirects(r *http.Request) bool { return t.Find(r, true) != nil }
 
-// Routes returns all routes, the one that wins first.
+// Routes returns all routes in order of precedence, highest first.
 func (t *Table) Routes() []*Route { return t.routes }
 
-// Hosts returns the names for which the routes need certificates. Some may be wildcards, such as
+// Hosts returns the host names for which the routes need TLS certificates. Some may be wildcards, such as
 // *.example.com.
 func (t *Table) Hosts() map[string]Certificate { return t.hosts }
 
-// Waiting returns the routes that are not served as they lack something that may still come. Their
-// hosts are taken nevertheless.
+// Waiting returns the routes that are not served because something that they refer to is missing and may
+// still be defined later. Their hosts are reserved nevertheless.
 func (t *Table) Waiting() []*Route { return t.waiting }

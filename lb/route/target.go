@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// Defaults of health checks, as Traefik has them.
+// These defaults for health checks are the same as in Traefik.
 const (
 	healthInterval = 30 * time.Second
 	healthTimeout  = 5 * time.Second
 )
 
-// target is what Traefik calls a service: how a service's tasks are asked.
+// target is what Traefik calls a service: the settings for sending requests to the tasks of a shoal service.
 type target struct {
-	name     string // in labels; "" if none define it
-	service  string // ID of the service with the tasks
+	name     string // the Traefik service's name in the labels; "" if no labels define it
+	service  string // the ID of the shoal service whose tasks get the requests
 	port     uint16
 	scheme   Scheme
 	passHost bool
@@ -33,7 +33,7 @@ func (t *target) apply(r *Route) {
 	r.Sticky, r.Health, r.target = t.sticky, t.health, t.name
 }
 
-// readTarget reads the labels below traefik.http.services.NAME.
+// readTarget parses the labels under traefik.http.services.NAME.
 func readTarget(s *Service, labels section) (*target, []Problem) {
 	t := newTarget(s)
 	r := read(labels)
@@ -50,28 +50,31 @@ func readTarget(s *Service, labels section) (*target, []Problem) {
 	if r.has("loadbalancer.passhostheader") {
 		t.passHost = r.flag("loadbalancer.passhostheader")
 	}
-	r.skip(server+"weight", server+"preservepath", "loadbalancer.strategy", "loadbalancer.serverstransport", // tasks' certificates are not verified
+	// serverstransport is ignored because the TLS certificates of tasks are not verified.
+	r.skip(server+"weight", server+"preservepath", "loadbalancer.strategy", "loadbalancer.serverstransport",
 		"loadbalancer.responseforwarding", "loadbalancer.responseforwarding.flushinterval")
 	t.sticky = readCookie(r, s.Name)
 	t.health = readHealth(r)
 	for _, kind := range []string{"weighted", "mirroring", "failover", "highestrandomweight"} {
 		for key := range labels.under(kind) {
-			r.fail(strings.TrimSuffix(kind+"."+key, "."), "services that combine others are not supported: give the router one service")
+			r.fail(strings.TrimSuffix(kind+"."+key, "."), "Traefik services that combine other services are not supported: "+
+				"give the router a single service")
 		}
 	}
 	return t, r.finish(false)
 }
 
-// readURL takes port and scheme from an address of the service itself.
+// readURL takes the port and scheme from a server URL, which must point to the service itself.
 func (t *target) readURL(r *reader, key, value, service string) {
 	u, err := url.Parse(value)
 	if err != nil || u.Host == "" {
-		r.fail(key, "%q is no address: remove it, and set loadbalancer.server.port", value)
+		r.fail(key, "%q is not a valid URL: remove the label, and set loadbalancer.server.port", value)
 		return
 	}
 	host := u.Hostname()
 	if host != "localhost" && host != "127.0.0.1" && host != service && !strings.HasSuffix(service, "_"+host) {
-		r.fail(key, "requests go to tasks of the cluster, not to %s: remove it, and set loadbalancer.server.port for the port of this service's tasks", u.Host)
+		r.fail(key, "requests can be routed only to tasks of the cluster, not to %s: "+
+			"remove the label, and set loadbalancer.server.port to the port of this service's tasks", u.Host)
 		return
 	}
 	if err := readScheme(u.Scheme, &t.scheme); err != nil {
@@ -106,7 +109,7 @@ func readCookie(r *reader, service string) *Cookie {
 	switch c.SameSite {
 	case "", "none", "lax", "strict":
 	default:
-		r.fail(sticky+".cookie.samesite", "%q is none of none, lax and strict", c.SameSite)
+		r.fail(sticky+".cookie.samesite", "%q is not a valid SameSite value: use none, lax or strict", c.SameSite)
 	}
 	if !on {
 		return nil
@@ -115,7 +118,7 @@ func readCookie(r *reader, service string) *Cookie {
 		c.Name = cookieName(service)
 	}
 	if err := (&http.Cookie{Name: c.Name, Value: "x"}).Valid(); err != nil {
-		r.fail(sticky+".cookie.name", "%q is no name for a cookie: use letters, digits and dashes", c.Name)
+		r.fail(sticky+".cookie.name", "%q is not a valid cookie name: use letters, digits and dashes", c.Name)
 	}
 	return c
 }
@@ -155,11 +158,13 @@ func readHealth(r *reader) *Health {
 		h.Method = http.MethodGet
 	}
 	if h.Interval <= 0 || h.Timeout <= 0 || h.SickInterval < 0 {
-		r.fail(prefix+"interval", "interval and timeout have to be longer than 0s: write one such as 30s")
+		r.fail(prefix+"interval", "the health check's interval and timeout must be longer than 0s: use a duration such as 30s")
 	}
-	// A check that the tasks do not understand would find all of them unhealthy.
+	// Disable the health check for an unsupported mode, because an HTTP check that the tasks do not
+	// understand would mark all of them unhealthy.
 	if mode := r.text(prefix + "mode"); mode != "" && !strings.EqualFold(mode, "http") {
-		r.note(prefix+"mode", "health checks do not support this, so there is none: tasks get requests while they run and their own health check succeeds")
+		r.note(prefix+"mode", "this health check mode is not supported, so the proxy does not check the tasks: "+
+			"tasks get requests while they are running and their own health check succeeds")
 		return nil
 	}
 	return h

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
+
+	"shoal/cluster/lib/parse"
 )
 
 // readTraefik reads a service's labels for Traefik into p.
@@ -16,14 +17,14 @@ func readTraefik(s *Service, p *parsed) {
 	}
 	for _, l := range all {
 		if err := checkCharacters(l.name); err != nil {
-			p.problems = append(p.problems, Problem{Label: l.name, Text: "the label's name: " + err.Error()})
+			p.problems = append(p.problems, Problem{Label: l.name, Text: "invalid label name: " + err.Error()})
 			return
 		}
 	}
 	enabled := true
 	if l, ok := all["enable"]; ok {
 		var err error
-		if enabled, err = strconv.ParseBool(strings.TrimSpace(l.value)); err != nil {
+		if enabled, err = parse.BasicBool(strings.TrimSpace(l.value)); err != nil {
 			p.problems = append(p.problems, Problem{Label: l.name, Text: fmt.Sprintf("%q is neither true nor false", l.value)})
 			return
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestTraefik has labels as people use them, with the routes that come of them. Each route is
-// written as a line.
+// TestTraefik checks the routes that result from typical real-world Traefik labels. Each expected route is
+// written as one line.
 func TestTraefik(t *testing.T) {
 	for name, test := range map[string]struct {
 		labels []string
@@ -81,7 +81,7 @@ func TestTraefik(t *testing.T) {
 	}
 }
 
-// TestMiddlewares checks what becomes of each type of middleware.
+// TestMiddlewares checks how each type of Traefik middleware is translated.
 func TestMiddlewares(t *testing.T) {
 	for _, test := range []struct {
 		labels []string
@@ -163,11 +163,11 @@ func TestTargets(t *testing.T) {
 	}
 }
 
-// TestAcrossServices checks routers that refer to what other services define.
+// TestAcrossServices checks routers that refer to middlewares and Traefik services that other services define.
 func TestAcrossServices(t *testing.T) {
 	app := service("app", "traefik.http.routers.app.rule=Host(`a`)", "traefik.http.routers.app.middlewares=auth@swarm")
 	table, problems := Compile([]Service{app})
-	if len(table.Routes()) > 0 || len(problems) != 1 || !problems[0].Ignored || !strings.Contains(problems[0].Text, "waits") {
+	if len(table.Routes()) > 0 || len(problems) != 1 || !problems[0].Ignored || !strings.Contains(problems[0].Text, "is inactive until") {
 		t.Errorf("without the middleware: %d routes, %v", len(table.Routes()), problems)
 	}
 	proxy := service("proxy", "traefik.http.middlewares.auth.basicauth.users=ann:"+hash, "traefik.http.routers.old.rule=Host(`b`)", "traefik.http.routers.old.service=app")
@@ -180,7 +180,8 @@ func TestAcrossServices(t *testing.T) {
 	}
 }
 
-// TestClash checks that no router gets one of two different middlewares with the same name.
+// TestClash checks that a router gets neither middleware if two different middlewares have the name that it
+// refers to.
 func TestClash(t *testing.T) {
 	const users, allow = "traefik.http.middlewares.auth.basicauth.users=ann:", "traefik.http.middlewares.auth.ipallowlist.sourcerange=0.0.0.0/0"
 	app := service("app", "traefik.http.routers.app.rule=Host(`a`)", "traefik.http.routers.app.middlewares=auth")
@@ -196,7 +197,7 @@ func TestClash(t *testing.T) {
 	}
 }
 
-// TestTraefikMistakes checks messages, and whether the service can be deployed.
+// TestTraefikMistakes checks the messages for invalid Traefik labels, and whether the service can still be deployed.
 func TestTraefikMistakes(t *testing.T) {
 	const router, middleware = "traefik.http.routers.x.", "traefik.http.middlewares.m."
 	for _, test := range []struct {
@@ -209,26 +210,26 @@ func TestTraefikMistakes(t *testing.T) {
 		{router + "rule=Host(`a`) " + router + "entrypoint=web", "did you mean " + router + "entrypoints?", true, 1},
 		{router + "rule=Host(`a`) " + router + "entrypoints=metrics", "no entry point metrics", false, 0},
 		{router + "rule=Host(`a`) " + router + "entrypoints=web,metrics", "no entry point metrics", true, 1},
-		{router + "rule=Host(`a`) " + router + "service=api@internal", "part of Traefik itself", true, 0},
+		{router + "rule=Host(`a`) " + router + "service=api@internal", "internal part of Traefik", true, 0},
 		{router + "rule=Host(`a`) " + router + "middlewares=m@file", "not defined by labels", false, 0},
-		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "forwardauth.address=auth:9091", "write one such as http://authelia", false, 0},
-		{router + "rule=Host(`a`) " + middleware + "forwardauth.address=auth:9091", "write one such as http://authelia", true, 1},
+		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "forwardauth.address=auth:9091", "use a URL such as http://authelia", false, 0},
+		{router + "rule=Host(`a`) " + middleware + "forwardauth.address=auth:9091", "use a URL such as http://authelia", true, 1},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "basicauth.usersfile=/x", "not read", false, 0},
-		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "basicauth.users=ann:" + hash + " " + middleware + "basicauth.later.thing=1", "left out", true, 1},
+		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "basicauth.users=ann:" + hash + " " + middleware + "basicauth.later.thing=1", "is ignored", true, 1},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "forwardauth.address=http://a.example " + middleware + "forwardauth.maxresponsebodysize=10", "not limited", true, 1},
-		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "forwardauth.address=https://a.example " + middleware + "forwardauth.tls.ca=/ca.pem", "write the certificate itself", true, 1},
+		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "forwardauth.address=https://a.example " + middleware + "forwardauth.tls.ca=/ca.pem", "put the PEM certificate itself", true, 1},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "forwardauth.address=http://a.example " + middleware + "forwardauth.authresponseheader=X-User", "did you mean " + middleware + "forwardauth.authresponseheaders?", false, 0},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "ipallowlist.sourcerange=10.0.0.0/8 " + middleware + "ipallowlist.rejectstatuscode=999", "refused clients get 403", true, 1},
-		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "passtlsclientcert.pem=true", "left out", true, 1},
+		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "passtlsclientcert.pem=true", "is ignored", true, 1},
 		{router + "rule=Host(`a`) traefik.http.newthings.x.y=1", "only routers, services and middlewares", true, 1},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "basicauth.users=ann:.x/y", "htpasswd -nB ann", false, 0},
-		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "retry.attempts=3", "left out", true, 1},
+		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "retry.attempts=3", "is ignored", true, 1},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "ipallowlist.sourcerange=all", "address or subnet", false, 0},
 		{router + "rule=Host(`a`) " + router + "middleware=m " + middleware + "basicauth.users=ann:" + hash, "did you mean " + router + "middlewares?", false, 0},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "chain.middleware=auth", "did you mean " + middleware + "chain.middlewares?", false, 0},
 		{router + "rule=Host(`a`) " + router + "tls.options=mtls@file", "certificates", false, 0},
 		{router + "rule=Host(`a`) " + router + "service=other traefik.http.services.z.loadbalancer.server.port=80", router + "service=z", true, 0},
-		{router + "rule=Host(`a`) traefik.http.services.x.loadbalancer.server.port=http", "is no port", false, 0},
+		{router + "rule=Host(`a`) traefik.http.services.x.loadbalancer.server.port=http", "is not a valid port", false, 0},
 		{router + "rule=Host(`a`) traefik.http.services.x.loadbalancer.server.url=http://10.0.0.1", "server.port", false, 0},
 		{router + "rule=Host(`a`) traefik.http.service.x.loadbalancer.server.port=80", "did you mean traefik.http.services?", false, 0},
 		{"traefik.tcp.routers.db.rule=HostSNI(`*`) traefik.tcp.services.db.loadbalancer.server.port=5432", "--publish 5432:5432/tcp", true, 0},
@@ -239,7 +240,7 @@ func TestTraefikMistakes(t *testing.T) {
 		{router + "rule=Host(`a`) " + router + "tls.certresolvr=le", "did you mean " + router + "tls.certresolver?", true, 1},
 		{router + "rule=Host(`a`) " + router + "middlewares=m " + middleware + "basicauth.user=ann:x", "did you mean " + middleware + "basicauth.users?", false, 0},
 		{"traefik.port=80 " + router + "rule=Host(`a`)", "Traefik 1", true, 1},
-		{"traefik.enable=true", "only requests for the host my-app are answered", true, 1},
+		{"traefik.enable=true", "matches only requests for the host my-app", true, 1},
 		{"traefik.enable=yes " + router + "rule=Host(`a`)", "neither true nor false", false, 0},
 	} {
 		table, problems := Compile([]Service{service("my_app", strings.Fields(test.labels)...)})
@@ -249,7 +250,8 @@ func TestTraefikMistakes(t *testing.T) {
 	}
 }
 
-// TestOtherProtocols: a service gets a router by its name only if its labels are not all about TCP or UDP.
+// TestOtherProtocols checks that a service only gets a default HTTP router, named after the service, if not
+// all of its Traefik labels are about TCP or UDP.
 func TestOtherProtocols(t *testing.T) {
 	for more, want := range map[string]int{"traefik.http.services.x.loadbalancer.server.port=80": 1, "traefik.http.middlewares.m.compress=true": 1, "traefik.docker.network=x": 0} {
 		table, _ := Compile([]Service{service("my_app", "traefik.enable=true", "traefik.tcp.routers.db.rule=HostSNI(`*`)", more)})

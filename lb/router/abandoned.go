@@ -7,16 +7,17 @@ import (
 )
 
 const (
-	// daemonCheck is how often the process looks for its daemon.
+	// daemonCheck is how often the router process checks which daemon is running.
 	daemonCheck = 10 * time.Second
-	// daemonChecks is how many times in a row it must find another one: a daemon of this release
-	// listens for the process's questions within a moment of its start.
+	// daemonChecks is how many checks in a row must find a daemon without HTTP routes. A daemon that supports
+	// routes opens its socket for the router shortly after it starts.
 	daemonChecks = 6
 )
 
-// abandoned returns true once a release that does not know HTTP routes has run on this node for a
-// while, after a downgrade: its API answers, but nobody listens for the process's questions. The
-// process would serve the routes of before forever. Without any daemon, it has to go on.
+// abandoned detects that this node was downgraded to a shoal release without the built-in reverse proxy. It
+// returns true when, for a while, the daemon's API has responded but the daemon's socket for the reverse
+// proxy process has not. That process would otherwise serve outdated routes forever. If no daemon is running
+// at all, the process must keep running.
 func abandoned(ctx context.Context, dir directory, api string, every time.Duration) bool {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -43,11 +44,11 @@ func accepts(ctx context.Context, socket string) bool {
 	return c.Close() == nil
 }
 
-// daemon reports whether a daemon that knows HTTP routes may be running.
+// daemon reports whether a daemon that supports HTTP routes may be running.
 func (d directory) daemon(ctx context.Context) bool {
 	c, err := d.dial(ctx, daemonSocket)
 	if err != nil {
-		return !nobody(err)
+		return !isNotListening(err)
 	}
 	_ = c.Close()
 	return true

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestAbandoned: the process ends for a daemon that does not know it, and for nothing else.
+// TestAbandoned checks that the reverse proxy process exits if a running daemon does not manage it, and in no
+// other case.
 func TestAbandoned(t *testing.T) {
 	const every = 5 * time.Millisecond
 	dir, err := openDirectory(t.TempDir())
@@ -37,7 +38,7 @@ func TestAbandoned(t *testing.T) {
 	if during(5 * daemonChecks) {
 		t.Error("it ends beside a daemon that knows it")
 	}
-	_ = own.Close() // as after a kill, the socket's file is still there
+	_ = own.Close() // The socket file remains, as it would after the daemon is killed.
 	if !abandoned(t.Context(), dir, api, every) {
 		t.Error("it goes on beside a daemon that does not know it")
 	}

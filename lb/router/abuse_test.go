@@ -14,7 +14,7 @@ import (
 	"shoal/lb/route"
 )
 
-// exchangeRaw sends bytes as they are, and returns the first status and all that came.
+// exchangeRaw sends raw bytes to a server, and returns the first response's status code and all received data.
 func exchangeRaw(t *testing.T, addr, request string) (status int, all string) {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -33,12 +33,12 @@ func exchangeRaw(t *testing.T, addr, request string) (status int, all string) {
 	return resp.StatusCode, string(b)
 }
 
-// TestSmuggling: requests that another server might read differently are refused, and never reach
-// a task.
+// TestSmuggling checks that ambiguous requests, which another server might parse differently, are rejected
+// and never reach a task.
 func TestSmuggling(t *testing.T) {
 	reached := make(chan string, 100)
 	e := newEdge(t, route.Route{}, task(t, func(_ http.ResponseWriter, r *http.Request) {
-		if _, err := io.Copy(io.Discard, r.Body); err == nil { // otherwise the router broke it off
+		if _, err := io.Copy(io.Discard, r.Body); err == nil { // A read error means that the reverse proxy aborted the request.
 			reached <- r.URL.Path
 		}
 	}))
@@ -63,8 +63,9 @@ func TestSmuggling(t *testing.T) {
 	if len(reached) > 0 {
 		t.Errorf("a task got %s", <-reached)
 	}
-	// With both lengths, the encoding counts (RFC 9112, 6.1). What follows may be the rest of the
-	// body for a server in front of this one, so it is no request.
+	// If a request has both Content-Length and Transfer-Encoding, Transfer-Encoding takes precedence (RFC
+	// 9112, 6.1). An upstream proxy may have treated the bytes after the request as part of its body, so they
+	// must not be parsed as another request.
 	status, _ := exchangeRaw(t, e.addr, head+"Content-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: web.test\r\n\r\n")
 	if status != 200 || <-reached != "/bad" {
 		t.Errorf("both lengths: %d", status)
@@ -75,7 +76,7 @@ func TestSmuggling(t *testing.T) {
 	}
 }
 
-// TestMalformedHTTP2: what HTTP/2 can say and HTTP/1.1 cannot never gets to a task.
+// TestMalformedHTTP2 checks that HTTP/2 requests that cannot be expressed in HTTP/1.1 never reach a task.
 func TestMalformedHTTP2(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(_ http.ResponseWriter, r *http.Request) { t.Errorf("a task got %s %s", r.Method, r.RequestURI) }))
 	for _, bad := range [][3]string{
@@ -100,7 +101,8 @@ func TestLargeHeaders(t *testing.T) {
 	}
 }
 
-// TestSlowClients: who does not finish the headers is cut off; a long body may take its time.
+// TestSlowClients checks that a client that does not finish its request headers in time is disconnected,
+// while a request body may take longer.
 func TestSlowClients(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -122,7 +124,7 @@ func TestSlowClients(t *testing.T) {
 	in, out := io.Pipe()
 	go func() {
 		for range 5 {
-			time.Sleep(100 * time.Millisecond) // together longer than the limit for headers
+			time.Sleep(100 * time.Millisecond) // In total, the pauses exceed the timeout for request headers.
 			_, _ = io.WriteString(out, "part")
 		}
 		_ = out.Close()
@@ -137,7 +139,8 @@ func TestSlowClients(t *testing.T) {
 	}
 }
 
-// TestTooManyConnections: clients that do nothing make room for others.
+// TestTooManyConnections checks that idle connections are closed to make room for new clients when the
+// connection limit is reached.
 func TestTooManyConnections(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, says("ok")))
 	conns := newConnections(8)
@@ -171,7 +174,7 @@ func TestTooManyConnections(t *testing.T) {
 	})
 }
 
-// TestGoroutinesEnd after their requests and tasks.
+// TestGoroutinesEnd checks that no goroutines leak after requests finish and tasks are removed.
 func TestGoroutinesEnd(t *testing.T) {
 	at := task(t, says("ok"))
 	e := newEdge(t, route.Route{Health: &route.Health{Path: "/", Interval: time.Hour}}, at)

@@ -11,17 +11,18 @@ import (
 
 const (
 	accessDir = "access"
-	// maxAccess is the size from which on a service's log begins anew. One old file stays.
+	// maxAccess is the size at which a service's access log is rotated. One old file is kept.
 	maxAccess = 16 << 20
-	// accessQueue bounds the entries that wait. If the disk is slower than clients, some are lost.
+	// accessQueue limits the number of queued log entries. Entries are dropped if the disk cannot keep up
+	// with the clients.
 	accessQueue = 16 << 10
-	// accessEvery is how often entries are written.
+	// accessEvery is how often queued log entries are written to disk.
 	accessEvery = 200 * time.Millisecond
-	// accessAge is how long the log of a service that nobody asks is kept.
+	// accessAge is how long the access log of a service is kept after its last request.
 	accessAge = 14 * 24 * time.Hour
 )
 
-// accessLog writes the access logs of all services. Requests never wait for it.
+// accessLog writes the access logs of all services in the background, so that requests never wait for the disk.
 type accessLog struct {
 	dir   string
 	queue chan logged
@@ -46,7 +47,7 @@ func (l *accessLog) add(x *exchange, took time.Duration) {
 	}
 }
 
-// run writes until done is closed, and then what is left.
+// run writes log entries until done is closed, and then writes the remaining entries.
 func (l *accessLog) run(done <-chan struct{}, complain func(string, ...any)) {
 	write, sweep := time.NewTicker(accessEvery), time.NewTicker(time.Hour)
 	defer write.Stop()
@@ -69,11 +70,12 @@ func (l *accessLog) run(done <-chan struct{}, complain func(string, ...any)) {
 		}
 		for service, b := range lines {
 			if len(b) == 0 {
-				delete(lines, service) // silent since the last time
+				delete(lines, service) // The service had no requests since the last write.
 				continue
 			}
 			err := l.write(service, b)
-			if err != nil && !failed && !errors.Is(err, fs.ErrNotExist) { // the node left the cluster
+			// The directory is missing after the node has left the cluster.
+			if err != nil && !failed && !errors.Is(err, fs.ErrNotExist) {
 				complain("write an access log: %v", err)
 			}
 			failed = err != nil
@@ -82,8 +84,9 @@ func (l *accessLog) run(done <-chan struct{}, complain func(string, ...any)) {
 	}
 }
 
-// write opens the file each time: thousands of services need no descriptor, and a process that
-// only finishes its requests notices that its successor began a new file.
+// write opens the log file for each write. That way, thousands of services do not need thousands of file
+// descriptors, and an old router process that is still finishing requests notices when its replacement
+// rotates the file.
 func (l *accessLog) write(service string, lines []byte) error {
 	path := accessPath(l.dir, service)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -100,7 +103,8 @@ func (l *accessLog) write(service string, lines []byte) error {
 
 const oldSuffix = ".old"
 
-// accessPath returns a service's log. IDs have no separators, but this must not depend on it.
+// accessPath returns the path of a service's access log. Service IDs never contain path separators, but they
+// are replaced anyway for safety.
 func accessPath(dir, service string) string {
 	return filepath.Join(dir, strings.ReplaceAll(service, string(filepath.Separator), "_")+".log")
 }
@@ -108,7 +112,7 @@ func accessPath(dir, service string) string {
 func (l *accessLog) sweep() {
 	_ = filepath.WalkDir(l.dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil // the next sweep finds it
+			return nil // The next cleanup tries this file again.
 		}
 		if info, err := d.Info(); err == nil && time.Since(info.ModTime()) > accessAge {
 			_ = os.Remove(path)

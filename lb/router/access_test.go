@@ -40,7 +40,7 @@ func TestAccessLog(t *testing.T) {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
 
-	// Followed, from the last one on, into a new file.
+	// Follow the access log from its last entry, across a rotation to a new file.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	seen := make(chan string, 100)
@@ -58,7 +58,8 @@ func TestAccessLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := full.WriteAt([]byte("\n"), maxAccess); err != nil { // as if the rest was other entries
+	// Grow the file to its size limit, as if it were full of other entries.
+	if _, err := full.WriteAt([]byte("\n"), maxAccess); err != nil {
 		t.Fatal(err)
 	}
 	_ = full.Close()
@@ -79,7 +80,7 @@ func TestAccessLog(t *testing.T) {
 	<-ended
 }
 
-// FuzzEntry: whatever clients send, a line stays one line, and says the same.
+// FuzzEntry checks that an access log entry stays on one line and decodes to the same values, whatever clients send.
 func FuzzEntry(f *testing.F) {
 	f.Add("a\n\"\\\x00\x1b[31m\xff\u2028")
 	f.Fuzz(func(t *testing.T, s string) {

@@ -13,7 +13,7 @@ import (
 	"shoal/lb/route"
 )
 
-// buffers for bodies.
+// buffers is a pool of buffers for copying HTTP bodies.
 type buffers struct{ pool sync.Pool }
 
 const bufferSize = 32 << 10
@@ -27,8 +27,9 @@ func (b *buffers) get() *[bufferSize]byte {
 
 func (b *buffers) put(p *[bufferSize]byte) { b.pool.Put(p) }
 
-// answer passes a response on to the client. buffered says how much of the rest has arrived; nil
-// if that is not known. If the response breaks off, so does the client's.
+// answer forwards a task's response to the client. buffered returns how many bytes of the body have already
+// arrived, and is nil if that is unknown. If the task's response is cut off, the response to the client is
+// aborted too.
 func (s *handler) answer(x *exchange, resp *http.Response, buffered func() int) {
 	defer resp.Body.Close()
 	h := x.Header()
@@ -47,7 +48,9 @@ func (s *handler) answer(x *exchange, resp *http.Response, buffered func() int) 
 		}
 	}
 	if _, typed := h["Content-Type"]; !typed && !x.detectType {
-		h["Content-Type"] = nil // or the server would guess one, and a browser run what it should only save
+		// Otherwise net/http would guess a content type, and a browser might execute a file that it should
+		// only download.
+		h["Content-Type"] = nil
 	}
 	announced := len(resp.Trailer)
 	for k := range resp.Trailer {
@@ -56,14 +59,14 @@ func (s *handler) answer(x *exchange, resp *http.Response, buffered func() int) 
 	x.WriteHeader(resp.StatusCode)
 	if resp.ContentLength != 0 && x.r.Method != http.MethodHead {
 		s.copyBody(x, resp, buffered)
-		x.gzip.close() // before trailers
+		x.gzip.close() // The compressed body must end before the trailers.
 	}
 	if len(resp.Trailer) == 0 {
 		return
 	}
-	x.Flush() // or the server would count a short body, and send no trailer
+	x.Flush() // Without a flush, net/http would set Content-Length for a short body and drop the trailers.
 	for k, v := range resp.Trailer {
-		if announced != len(resp.Trailer) { // some were not announced
+		if announced != len(resp.Trailer) { // Some trailers were not announced in the header.
 			k = http.TrailerPrefix + k
 		}
 		h[k] = v
@@ -73,16 +76,16 @@ func (s *handler) answer(x *exchange, resp *http.Response, buffered func() int) 
 func (s *handler) copyBody(x *exchange, resp *http.Response, buffered func() int) {
 	buf := s.buffers.get()
 	defer s.buffers.put(buf)
-	// Without a length, the task may pause at any moment: the client gets what there is.
+	// A response without a length may be a stream that pauses at any time, so send the client whatever has arrived.
 	stream := resp.ContentLength < 0
 	if stream && (buffered == nil || buffered() == 0) && !x.detectType {
-		x.Flush() // the client may have to answer first
+		x.Flush() // The task may wait for the client to react to the headers.
 	}
 	for {
 		n, err := resp.Body.Read(buf[:])
 		if n > 0 {
 			if _, err := x.Write(buf[:n]); err != nil {
-				panic(http.ErrAbortHandler) // the client left
+				panic(http.ErrAbortHandler) // The client disconnected.
 			}
 			if stream && err == nil && (buffered == nil || buffered() == 0) {
 				x.Flush()
@@ -92,20 +95,21 @@ func (s *handler) copyBody(x *exchange, resp *http.Response, buffered func() int
 			return
 		}
 		if err != nil {
-			panic(http.ErrAbortHandler) // the client must see that something is missing
+			panic(http.ErrAbortHandler) // Abort the response so that the client notices that it is incomplete.
 		}
 	}
 }
 
-// halfOpenTime is how long a WebSocket may take to end when one side has closed it.
+// halfOpenTime is how long a WebSocket may stay open after one side has closed it.
 const halfOpenTime = 10 * time.Second
 
-// switchProtocols connects the client with the task, for as long as both want.
+// switchProtocols copies data between the client and the task after a protocol upgrade, until they close the
+// connection.
 func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
 	task, ok := resp.Body.(io.ReadWriteCloser)
 	if !ok || !strings.EqualFold(resp.Header.Get("Upgrade"), x.upgrade) {
 		_ = resp.Body.Close()
-		return fmt.Errorf("the client asked for %q, and the task switched to %q", x.upgrade, resp.Header.Get("Upgrade"))
+		return fmt.Errorf("the client requested protocol %q, but the task switched to %q", x.upgrade, resp.Header.Get("Upgrade"))
 	}
 	defer task.Close()
 	conn, rw, err := http.NewResponseController(x.ResponseWriter).Hijack()
@@ -117,25 +121,25 @@ func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
 	for i := len(x.hooks) - 1; i >= 0; i-- {
 		x.hooks[i](resp.StatusCode, resp.Header)
 	}
-	resp.Body = nil  // Write would read it
-	resp.Status = "" // the task's text, which Write would not check
+	resp.Body = nil  // Response.Write would otherwise read the body.
+	resp.Status = "" // Drop the status text from the task, because Response.Write does not validate it.
 	if err := errors.Join(resp.Write(rw), rw.Flush()); err != nil {
-		return nil // the client left
+		return nil // The client disconnected.
 	}
 	var both sync.WaitGroup
 	both.Go(func() {
 		_, _ = io.Copy(task, rw.Reader)
-		s.half(x, task)
+		s.closeWrite(x, task)
 	})
 	n, _ := io.Copy(conn, task)
 	x.bytes = n
-	s.half(x, conn)
+	s.closeWrite(x, conn)
 	both.Wait()
 	return nil
 }
 
-// half ends one direction of a connection. In a WebSocket, nothing follows in the other.
-func (s *handler) half(x *exchange, to io.Closer) {
+// closeWrite closes one direction of a connection. For a WebSocket, it also limits how long the other direction stays open.
+func (s *handler) closeWrite(x *exchange, to io.Closer) {
 	if w, ok := to.(interface{ CloseWrite() error }); ok && w.CloseWrite() == nil {
 		if c, ok := to.(net.Conn); ok && strings.EqualFold(x.upgrade, "websocket") {
 			_ = c.SetReadDeadline(time.Now().Add(halfOpenTime))
@@ -145,8 +149,8 @@ func (s *handler) half(x *exchange, to io.Closer) {
 	_ = to.Close()
 }
 
-// stick gives the client the cookie of its task.
-func stick(h http.Header, c *route.Cookie, value string) {
+// setStickyCookie sets the sticky session cookie that ties a client to a task.
+func setStickyCookie(h http.Header, c *route.Cookie, value string) {
 	same := map[string]http.SameSite{"none": http.SameSiteNoneMode, "lax": http.SameSiteLaxMode, "strict": http.SameSiteStrictMode}
 	cookie := http.Cookie{
 		Name: c.Name, Value: value, Path: "/", Secure: c.Secure, HttpOnly: c.HTTPOnly,

@@ -18,7 +18,7 @@ import (
 	"shoal/lb/route"
 )
 
-// basicAuth asks clients for a user of the route.
+// basicAuth returns a middleware that requires HTTP basic authentication as one of the route's users.
 func basicAuth(a route.BasicAuth) step {
 	realm := a.Realm
 	if realm == "" {
@@ -26,7 +26,8 @@ func basicAuth(a route.BasicAuth) step {
 	}
 	ask := "Basic realm=" + strconv.Quote(realm) + `, charset="UTF-8"`
 	known := newPasswords()
-	// For an unknown user, the answer takes as long as for another.
+	// Unknown users are checked against another user's hash, so that the response time does not reveal which
+	// users exist.
 	var other string
 	for _, hash := range a.Users {
 		other = hash
@@ -39,7 +40,7 @@ func basicAuth(a route.BasicAuth) step {
 		}
 		if !ok || !known.match(hash, password) || !exists {
 			x.Header().Set("WWW-Authenticate", ask)
-			x.refuse(http.StatusUnauthorized, "401: this address needs a user and a password.")
+			x.refuse(http.StatusUnauthorized, "401: this URL requires a user name and a password.")
 			return true
 		}
 		x.user = user
@@ -58,15 +59,14 @@ func basicAuth(a route.BasicAuth) step {
 	}
 }
 
-// maxPasswords bounds the remembered passwords of a route.
+// maxPasswords limits the number of verified passwords that are cached for a route.
 const maxPasswords = 1024
 
-// passwords remembers which ones matched: bcrypt takes as long as hundreds of requests. It holds
-// only digests, with a key that nobody else has.
+// passwords caches which passwords were correct, because one bcrypt check takes as long as hundreds of
+// requests. It stores only HMAC digests, made with a random key that never leaves this process.
 type passwords struct {
 	key [32]byte
-	// busy lets only some be computed at a time, so that wrong passwords cannot take every
-	// processor.
+	// busy limits concurrent hash computations, so that wrong passwords cannot use up all CPUs.
 	busy chan struct{}
 
 	mu    sync.Mutex
@@ -75,7 +75,7 @@ type passwords struct {
 
 func newPasswords() *passwords {
 	p := &passwords{right: map[[32]byte]bool{}, busy: make(chan struct{}, 1)}
-	_, _ = rand.Read(p.key[:]) // it never fails
+	_, _ = rand.Read(p.key[:]) // rand.Read never fails.
 	return p
 }
 
@@ -103,7 +103,7 @@ func (p *passwords) match(hash, password string) bool {
 	return ok
 }
 
-// verify compares a password with a hash of htpasswd, in constant time.
+// verify compares a password with an htpasswd hash in constant time.
 func verify(hash, password string) bool {
 	switch {
 	case strings.HasPrefix(hash, "$2"):

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -17,38 +18,45 @@ import (
 )
 
 const (
-	// dialTime bounds an attempt to connect to a task, after which another is tried.
+	// dialTime is the timeout for connecting to a task. After the timeout, another task is tried.
 	dialTime = 3 * time.Second
-	// settleTime bounds how long an update waits for requests that are on their way to a task
-	// that leaves.
-	settleTime = 2 * time.Second
-	// idleTime is how long a connection to a task is kept without a request.
+	// sendDrainTimeout limits how long a table update waits for requests that are still being sent to a removed task.
+	sendDrainTimeout = 2 * time.Second
+	// idleTime is how long an idle connection to a task is kept open.
 	idleTime = time.Minute
-	// unusedTime is the same, at most, for services that sleep when they have no connections.
+	// unusedTime is the shorter idle timeout for services that scale to zero when they have no connections.
 	unusedTime = 2 * time.Second
 )
 
-// backend is a task that answers the requests of a route.
+// backend is a task that handles the requests of a route.
 type backend struct {
 	task   string
 	at     netip.AddrPort
-	host   string // at, as a Host header
+	host   string // The task's address, formatted as a Host header.
 	scheme route.Scheme
-	cookie string // names the task to clients, without revealing it
+	cookie string // The sticky cookie value, which identifies the task without revealing its ID.
 
-	open atomic.Int64 // requests that it has not answered entirely
-	sick atomic.Bool  // it fails its health check
+	open      atomic.Int64 // The number of requests whose responses are not complete.
+	unhealthy atomic.Bool  // The task is failing its health check.
+	// warming is set for the first task after an outage, until that task passes its first health check.
+	warming atomic.Bool
+	// refusing is the time of the first request that the task refused since its last response, or nil if it
+	// refused none.
+	refusing atomic.Pointer[time.Time]
 	circuit
+	// formerPort is tried if the task refuses connections while the port of its route changes. It is 0 otherwise.
+	formerPort atomic.Uint32
+	recent     responses
 
-	// sending counts requests that may still be sent, or have not left entirely.
+	// sending counts the requests that are about to be sent to the task or are not completely sent yet.
 	sending atomic.Int64
 	gone    atomic.Bool
-	life    context.Context // ends when the task leaves
+	life    context.Context // Canceled when the task is removed.
 	end     context.CancelFunc
 
 	wires wires
 	once  sync.Once
-	other atomic.Pointer[http.Transport] // for what wires cannot do
+	other atomic.Pointer[http.Transport] // Used for requests that the fast path does not support.
 }
 
 func newBackend(task string, at netip.AddrPort, scheme route.Scheme) *backend {
@@ -58,31 +66,39 @@ func newBackend(task string, at netip.AddrPort, scheme route.Scheme) *backend {
 	return b
 }
 
-// enter begins to send a request. It returns false if the task has left.
+// enter registers a request that is about to be sent. It returns false if the task was removed.
 func (b *backend) enter() bool {
 	b.sending.Add(1)
-	if b.gone.Load() { // after Add: either leave's caller waits for us, or we see that it left
+	// Check after Add, so that either the caller of leave waits for this request or this request sees the removal.
+	if b.gone.Load() {
 		b.sending.Add(-1)
 		return false
 	}
 	return true
 }
 
-// leave makes enter return false, and ends attempts to connect.
+// leave marks the task as removed, so that enter returns false, and cancels pending connection attempts.
 func (b *backend) leave() {
 	b.gone.Store(true)
 	b.end()
 	b.closeIdle()
 }
 
-// settle waits until no request is on its way.
-func (b *backend) settle() {
-	for end := time.Now().Add(settleTime); b.sending.Load() > 0 && time.Now().Before(end); {
+// waitUntilSent waits until no request is being sent to the task.
+func (b *backend) waitUntilSent() {
+	for end := time.Now().Add(sendDrainTimeout); b.sending.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(200 * time.Microsecond)
 	}
 }
 
-// done ends a request.
+// responded records that the task has started to send a response.
+func (b *backend) responded() {
+	if b.refusing.Load() != nil {
+		b.refusing.Store(nil)
+	}
+}
+
+// done records that a request to the task has finished.
 func (b *backend) done() {
 	if b.open.Add(-1) == 0 && b.gone.Load() {
 		b.closeIdle()
@@ -96,17 +112,27 @@ func (b *backend) closeIdle() {
 	}
 }
 
-// dialError says that a request did not reach a task, because there was no connection.
+// dialError means that a request did not reach a task because the connection failed.
 type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
 
-// dial connects to the task. control sets options of the socket; nil for none.
+// dial connects to the task. control sets socket options, and may be nil.
 func (b *backend) dial(control func(network, address string, c syscall.RawConn) error) (net.Conn, error) {
-	// Not the request's context: the next one can use the connection, too.
+	// Do not use the request's context, because later requests can reuse the connection.
 	ctx, cancel := context.WithTimeout(b.life, dialTime)
 	defer cancel()
-	c, err := (&net.Dialer{Control: control}).DialContext(ctx, "tcp", b.host)
+	prepare := func(network, address string, c syscall.RawConn) error {
+		if err := markAsRouter(c); err != nil || control == nil {
+			return err
+		}
+		return control(network, address, c)
+	}
+	dialer := &net.Dialer{Control: prepare}
+	c, err := dialer.DialContext(ctx, "tcp", b.host)
+	if former := uint16(b.formerPort.Load()); former != 0 && errors.Is(err, syscall.ECONNREFUSED) {
+		c, err = dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(b.at.Addr(), former).String())
+	}
 	switch {
 	case err == nil:
 		b.worked()
@@ -117,7 +143,7 @@ func (b *backend) dial(control func(network, address string, c syscall.RawConn) 
 	return nil, dialError{err}
 }
 
-// transport returns the standard library's client for this task.
+// transport returns the net/http transport for this task.
 func (b *backend) transport() *http.Transport {
 	b.once.Do(func() {
 		t := &http.Transport{
@@ -129,7 +155,8 @@ func (b *backend) transport() *http.Transport {
 			MaxResponseHeaderBytes: maxHead,
 			ReadBufferSize:         16 << 10,
 			TLSHandshakeTimeout:    10 * time.Second,
-			// The task decides whether it wants the body. If it says nothing, it gets it.
+			// The task decides whether it wants the request body. If it does not respond in time, the body is
+			// sent anyway.
 			ExpectContinueTimeout: 5 * time.Second,
 			Protocols:             new(http.Protocols),
 		}
@@ -139,11 +166,11 @@ func (b *backend) transport() *http.Transport {
 		case route.HTTPS:
 			t.Protocols.SetHTTP1(true)
 			t.Protocols.SetHTTP2(true)
-			t.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} // see route.Scheme
+			t.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} // The certificates of tasks are not verified: see route.Scheme.
 		default:
 			t.Protocols.SetHTTP1(true)
-			// A kept connection may end when a part of a large body is gone already, which then
-			// cannot be sent again. Compared with the body, a new one costs little.
+			// Do not reuse connections. A reused connection may close after part of a large body was sent,
+			// and the body cannot be sent again. A new connection is cheap compared with a large body.
 			t.MaxIdleConnsPerHost = -1
 		}
 		b.other.Store(t)

@@ -15,8 +15,8 @@ import (
 	"shoal/lb/route"
 )
 
-// BenchmarkUpdate measures what one change costs among 5,000 services: in the daemon, which finds
-// it, and in the process.
+// BenchmarkUpdate measures the cost of one change among 5,000 services, both in the daemon, which detects the
+// change, and in the reverse proxy process.
 func BenchmarkUpdate(b *testing.B) {
 	now := wanted{services: make([]lb.HTTPService, 5000)}
 	for i := range now.services {
@@ -46,8 +46,8 @@ func BenchmarkUpdate(b *testing.B) {
 	}
 }
 
-// BenchmarkRequest measures requests over kept connections, with responses of 1 KB: through the
-// router, and through the standard library's proxy for comparison.
+// BenchmarkRequest measures requests with 1 KB responses over keep-alive connections, through shoal's reverse
+// proxy and, for comparison, through the standard library's reverse proxy.
 func BenchmarkRequest(b *testing.B) {
 	page := make([]byte, 1024)
 	at := task(b, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(page) })

@@ -16,44 +16,44 @@ import (
 
 const (
 	acmeProtocol = "acme-tls/1"
-	// maxNames bounds the names that are remembered, with and without a certificate.
+	// maxNames limits the number of domains in the cache, with or without a certificate.
 	maxNames = 16 << 10
-	// maxAsking bounds the names without a route that the daemon is asked for at a time.
+	// maxAsking limits the concurrent certificate requests to the daemon for domains that have no route.
 	maxAsking = 8
-	// refusedTime is how long a name without a certificate is refused without asking.
+	// refusedTime is how long a failed certificate lookup is cached.
 	refusedTime = 10 * time.Second
-	// renewEvery is how often the daemon is asked for a newer certificate of a name in use.
+	// renewEvery is how often the daemon is asked for a newer certificate for a domain that is in use.
 	renewEvery = time.Hour
 	retryRenew = time.Minute
 )
 
-// askCertificate is Certificates.Certificate.
+// askCertificate is the signature of Certificates.Certificate.
 type askCertificate func(ctx context.Context, name, protocol string) (*tls.Certificate, time.Duration, error)
 
-// certificates caches the certificates of the cluster, so that handshakes need no daemon.
+// certificates caches the cluster's TLS certificates, so that handshakes work without the daemon.
 type certificates struct {
 	ask    askCertificate
 	asking chan struct{}
 
 	mu    sync.Mutex
-	names map[string]*named
+	names map[string]*cachedCertificate
 	hosts map[string]route.Certificate
 }
 
-// named is what is known of a name.
-type named struct {
-	ready   chan struct{} // closed when the first answer is there
+// cachedCertificate is the cache entry for one domain.
+type cachedCertificate struct {
+	ready   chan struct{} // Closed when the first lookup has finished.
 	cert    *tls.Certificate
 	err     error
-	again   time.Time // when to ask again
-	renewal bool      // someone does
+	again   time.Time // When to ask the daemon again.
+	renewal bool      // A renewal is in progress.
 }
 
 func newCertificates(ask askCertificate) *certificates {
-	return &certificates{ask: ask, asking: make(chan struct{}, maxAsking), names: map[string]*named{}}
+	return &certificates{ask: ask, asking: make(chan struct{}, maxAsking), names: map[string]*cachedCertificate{}}
 }
 
-// config returns the configuration of a server.
+// config returns the TLS configuration for the server.
 func (c *certificates) config() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -78,14 +78,14 @@ func (c *certificates) config() *tls.Config {
 	}
 }
 
-// nameOf checks the name that a client asks for. It is empty if the client used an address.
+// nameOf validates the server name (SNI) that a client sent. It returns "" if the client connected by IP address.
 func nameOf(s string) (string, error) {
 	s = strings.ToLower(strings.TrimSuffix(s, "."))
 	if net.ParseIP(s) != nil {
-		return "", nil // some clients send the address as a name
+		return "", nil // Some clients send an IP address as the server name.
 	}
 	if len(s) > 253 || strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" {
-		return "", errors.New("this is no name of a host")
+		return "", errors.New("the server name is not a valid host name")
 	}
 	return s, nil
 }
@@ -102,9 +102,10 @@ func (c *certificates) get(ctx context.Context, name string) (*tls.Certificate, 
 		if len(c.names) >= maxNames {
 			c.forget()
 		}
-		n = &named{ready: make(chan struct{})}
+		n = &cachedCertificate{ready: make(chan struct{})}
 		c.names[name] = n
-		go c.first(name, n, covers(c.hosts, name)) // others may wait for it, so it outlives this client
+		// Other clients may wait for this lookup, so it continues if this client disconnects.
+		go c.first(name, n, covers(c.hosts, name))
 	case n.cert != nil && now.After(n.again) && !n.renewal:
 		n.renewal = true
 		go c.renew(name, n)
@@ -123,9 +124,9 @@ func (c *certificates) get(ctx context.Context, name string) (*tls.Certificate, 
 	return n.cert, nil
 }
 
-// first asks for a name. Names without a route wait for each other, so that a flood of them
-// delays no others.
-func (c *certificates) first(name string, n *named, routed bool) {
+// first does the first certificate lookup for a domain. Lookups for domains without a route share a limit, so
+// that a flood of unknown domains does not delay real ones.
+func (c *certificates) first(name string, n *cachedCertificate, routed bool) {
 	var (
 		cert  *tls.Certificate
 		again time.Duration
@@ -139,7 +140,7 @@ func (c *certificates) first(name string, n *named, routed bool) {
 			cert, again, err = c.ask(context.Background(), name, "")
 			<-c.asking
 		default:
-			err = errors.New("too many clients ask for unknown names")
+			err = errors.New("too many clients are requesting certificates for unknown domains")
 		}
 	}
 	c.mu.Lock()
@@ -148,14 +149,14 @@ func (c *certificates) first(name string, n *named, routed bool) {
 	switch {
 	case err == nil:
 		n.again = renewAt(cert, again)
-	case nobody(err) || routed:
-		n.again = time.Now() // nobody has refused it: there may be no leader at this moment
+	case isNotListening(err) || routed:
+		n.again = time.Now() // Do not cache the failure: the cluster may only be without a leader for a moment.
 	}
 	close(n.ready)
 }
 
-// renew replaces a certificate. If the daemon has none, the old one goes on.
-func (c *certificates) renew(name string, n *named) {
+// renew replaces a cached certificate. If the daemon does not return one, the old certificate stays in use.
+func (c *certificates) renew(name string, n *cachedCertificate) {
 	cert, again, err := c.ask(context.Background(), name, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,15 +166,15 @@ func (c *certificates) renew(name string, n *named) {
 	}
 }
 
-// renewAt returns when to ask for a newer certificate: when the managers say so, but soon if it
-// ends soon.
+// renewAt returns when to ask for a newer certificate: at the time that the managers specified, or earlier if
+// the certificate expires soon.
 func renewAt(cert *tls.Certificate, again time.Duration) time.Time {
 	left := time.Until(cert.Leaf.NotAfter) / 3
 	return time.Now().Add(min(max(left, retryRenew), renewEvery, again))
 }
 
-// forget makes room. Names without a certificate go first, and those with a route stay: while no
-// manager answers, nobody has their certificates again.
+// forget frees space in the cache. It removes domains without a certificate first. Domains with a route are
+// never removed, because their certificates could not be fetched again while no manager is reachable.
 func (c *certificates) forget() {
 	for name, n := range c.names {
 		if n.err != nil {
@@ -190,8 +191,8 @@ func (c *certificates) forget() {
 	}
 }
 
-// set tells which names have routes, and where their certificates come from. Where that has
-// changed, the next handshake asks.
+// set updates which domains have routes, and the source of their certificates. If the source of a domain
+// changed, the next handshake fetches its certificate again.
 func (c *certificates) set(hosts map[string]route.Certificate) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,7 +207,7 @@ func (c *certificates) set(hosts map[string]route.Certificate) {
 		select {
 		case <-n.ready:
 			delete(c.names, name)
-		default: // its clients wait
+		default: // Clients are still waiting for this lookup.
 		}
 	}
 }
@@ -225,7 +226,7 @@ func find(hosts map[string]route.Certificate, name string) (route.Certificate, b
 	return c, ok
 }
 
-// pack returns the certificates of all names, for the next process.
+// pack serializes all cached certificates for the next router process.
 func (c *certificates) pack() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -246,7 +247,8 @@ func (c *certificates) pack() []byte {
 	return out
 }
 
-// unpack uses the certificates of the process of before. Those that it cannot read are asked for.
+// unpack loads the certificates of the previous router process. Certificates that cannot be read are fetched
+// from the daemon when they are needed.
 func (c *certificates) unpack(data []byte) {
 	var all map[string]certificateMessage
 	if json.Unmarshal(data, &all) != nil {
@@ -261,7 +263,7 @@ func (c *certificates) unpack(data []byte) {
 			continue
 		}
 		if cert, err := m.unpack(); err == nil {
-			c.names[name] = &named{ready: ready, cert: cert, again: time.Now().Add(m.Again)}
+			c.names[name] = &cachedCertificate{ready: ready, cert: cert, again: time.Now().Add(m.Again)}
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"shoal/lb/route"
 )
 
-// authority issues certificates for tests.
+// authority is a certificate authority (CA) for tests.
 type authority struct {
 	key   *ecdsa.PrivateKey
 	cert  *x509.Certificate
@@ -45,7 +45,8 @@ func newAuthority(t testing.TB) *authority {
 	return a
 }
 
-// copy makes a issue what clients of another trust.
+// copy makes this CA use the key and root certificate of another CA, so that the other CA's clients trust its
+// certificates.
 func (a *authority) copy(from *authority) { a.key, a.cert, a.roots = from.key, from.cert, from.roots }
 
 func (a *authority) Certificate(_ context.Context, name, protocol string) (*tls.Certificate, time.Duration, error) {
@@ -91,7 +92,7 @@ func TestCertificates(t *testing.T) {
 	if a.asked.Load() != 1 {
 		t.Errorf("20 clients asked %d times", a.asked.Load())
 	}
-	a.down.Store(true) // handshakes go on, also when it is time for a new certificate
+	a.down.Store(true) // TLS handshakes must keep working while the CA is down, even when the certificate is due for a refresh.
 	c.mu.Lock()
 	c.names["web.test"].again = time.Now().Add(-time.Minute)
 	c.mu.Unlock()
@@ -130,7 +131,8 @@ func TestAuthorityChallenge(t *testing.T) {
 	}
 }
 
-// TestManyNames: made-up names fill no memory, and delay no name that has a route.
+// TestManyNames checks that TLS handshakes for many unknown domains neither exhaust memory nor delay
+// handshakes for a domain that has a route.
 func TestManyNames(t *testing.T) {
 	a := newAuthority(t)
 	hold := make(chan struct{})
@@ -157,13 +159,13 @@ func TestManyNames(t *testing.T) {
 	}
 }
 
-// TestForget: made-up names take the place of none that has a route.
+// TestForget checks that unknown domains never evict a domain that has a route from the certificate cache.
 func TestForget(t *testing.T) {
 	c := newCertificates(nil)
 	c.set(map[string]route.Certificate{"web.test": {}})
-	c.names["web.test"] = &named{}
+	c.names["web.test"] = &cachedCertificate{}
 	for i := range maxNames {
-		c.names[fmt.Sprintf("n%d.test", i)] = &named{}
+		c.names[fmt.Sprintf("n%d.test", i)] = &cachedCertificate{}
 	}
 	c.forget()
 	if c.names["web.test"] == nil || len(c.names) > maxNames*3/4 {
@@ -171,7 +173,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestTickets: a client resumes its session at the next process of the node.
+// TestTickets checks that a client can resume its TLS session after the node's reverse proxy process has been
+// replaced.
 func TestTickets(t *testing.T) {
 	a := newAuthority(t)
 	dir, err := openDirectory(t.TempDir())
@@ -200,7 +203,7 @@ func TestTickets(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = conn.Read(make([]byte, 1)) // tickets come first
+		_, _ = conn.Read(make([]byte, 1)) // Reading makes the client process the TLS session tickets, which arrive first.
 		if got := conn.ConnectionState().DidResume; got != (i == 1) {
 			t.Errorf("connection %d: resumed: %v", i, got)
 		}
@@ -217,7 +220,8 @@ func TestTickets(t *testing.T) {
 
 var _ net.Listener = limited{}
 
-// TestHandedOverCertificates: the next process has the certificates while nobody can be asked.
+// TestHandedOverCertificates checks that a new reverse proxy process receives the certificates from the old
+// process, so that it has them even while the CA is unreachable.
 func TestHandedOverCertificates(t *testing.T) {
 	a := newAuthority(t)
 	old, next := newCertificates(a.Certificate), newCertificates(a.Certificate)

@@ -12,20 +12,19 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// client is who is at the other end of a connection, in the forms that requests need: they are
-// made once per connection.
+// client describes the remote end of a connection. The values that requests need are computed once per connection.
 type client struct {
-	from   string // address and port
+	from   string // The IP address and port.
 	addr   netip.Addr
 	text   string
-	site   string // for limits, see siteOf
+	site   string // The key for rate limits: see siteOf.
 	secure bool
-	// Values of headers. Nobody changes them.
+	// These header values are shared between requests and must not be modified.
 	ip, proto, port []string
 	hosts           atomic.Pointer[hostHeaders]
 }
 
-// hostHeaders are those for the host that the client asked last.
+// hostHeaders caches the forwarding headers for the host that the client requested last.
 type hostHeaders struct {
 	host                 string
 	forwarded, xforwards []string
@@ -51,10 +50,11 @@ func withClient(ctx context.Context, c *client) context.Context {
 	return context.WithValue(ctx, clientKey{}, c)
 }
 
-// withConn is withClient for a new connection. Only later is known who is behind a proxy.
+// withConn adds information about the client of a new connection to the context, as withClient does. For a
+// connection from a proxy, the real client is determined later.
 func withConn(ctx context.Context, c net.Conn) context.Context {
 	find := func() *client {
-		from := c.RemoteAddr().String() // first: it reads what a proxy says of the client
+		from := c.RemoteAddr().String() // Call this first, because it reads the PROXY protocol header.
 		if one := connBelow(c); !isTLS(c) && one != nil && one.preface != nil && one.preface.secure {
 			return newClient(from, true, "443")
 		}
@@ -81,7 +81,7 @@ func portOf(a net.Addr) string {
 	return port
 }
 
-// forHost returns the headers that name a host.
+// forHost returns the forwarding headers that contain the requested host.
 func (c *client) forHost(host string) *hostHeaders {
 	if h := c.hosts.Load(); h != nil && h.host == host {
 		return h
@@ -91,15 +91,16 @@ func (c *client) forHost(host string) *hostHeaders {
 		who = `"[` + who + `]"`
 	}
 	h := &hostHeaders{host: host, xforwards: []string{host}}
-	// Quotes and backslashes are no part of a host; without this, a client could add fields.
+	// Escape quotes and backslashes, which are not valid in a host. Otherwise a client could inject fields
+	// into the Forwarded header.
 	quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(host)
 	h.forwarded = []string{"for=" + who + `;host="` + quoted + `";proto=` + c.proto[0]}
 	c.hosts.Store(h)
 	return h
 }
 
-// forwarded replaces what says where a request came from, and removes headers that concern only
-// the connection of the client. upgrade is the protocol that the client wants to switch to.
+// forwarded replaces the headers that say where a request came from, and removes hop-by-hop headers. upgrade
+// is the protocol that the client wants to switch to.
 func (c *client) forwarded(r *http.Request) (upgrade string) {
 	h := r.Header
 	if conn, ok := h["Connection"]; ok {
@@ -122,10 +123,10 @@ func (c *client) forwarded(r *http.Request) (upgrade string) {
 				trailers = trailers || strings.Contains(strings.ToLower(v), "trailers")
 			}
 			delete(h, name)
-		case ours(name):
+		case isProxyHeader(name):
 			delete(h, name)
-		case strings.IndexByte(name, '_') >= 0 && ours(withDashes(name)):
-			delete(h, name) // many frameworks take X_Forwarded_For for X-Forwarded-For
+		case strings.IndexByte(name, '_') >= 0 && isProxyHeader(withDashes(name)):
+			delete(h, name) // Many frameworks treat X_Forwarded_For as X-Forwarded-For.
 		}
 	}
 	if trailers {
@@ -140,18 +141,18 @@ func (c *client) forwarded(r *http.Request) (upgrade string) {
 	return upgrade
 }
 
-// ours reports whether a client cannot set a header of the task's request: it concerns only the
-// client's connection, or says where the request came from.
-func ours(name string) bool {
+// isProxyHeader reports whether a header must not be passed from the client to the task, because it is a hop-by-hop
+// header or says where the request came from.
+func isProxyHeader(name string) bool {
 	switch name {
 	case "Forwarded", "X-Real-Ip", "X-Original-Forwarded-For", "X-Client-Ip", "True-Client-Ip", "X-Cluster-Client-Ip":
 		return true
 	}
-	return len(name) > 12 && name[:12] == "X-Forwarded-" || ofConnection(name)
+	return len(name) > 12 && name[:12] == "X-Forwarded-" || isHopByHop(name)
 }
 
-// ofConnection reports whether a header concerns only one connection, or where a message ends.
-func ofConnection(name string) bool {
+// isHopByHop reports whether a header applies only to a single connection or determines where a message ends.
+func isHopByHop(name string) bool {
 	switch name {
 	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authorization", "Transfer-Encoding", "Trailer", "Upgrade",
 		"Http2-Settings", "Content-Length", "Host":
@@ -164,8 +165,8 @@ func withDashes(name string) string {
 	return http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
 }
 
-// wellFormed reports whether a request can be written as HTTP/1.1. HTTP/2 allows spaces where they
-// would begin another field there.
+// wellFormed reports whether a request can be forwarded as HTTP/1.1. HTTP/2 allows spaces in places where
+// they would start a new field in HTTP/1.1.
 func wellFormed(r *http.Request) bool {
 	return r.ProtoMajor == 1 || httpguts.ValidHeaderFieldName(r.Method) && httpguts.ValidHostHeader(r.Host) && isWord(r.RequestURI)
 }

@@ -16,35 +16,35 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// Most requests are small, and complete when their first bytes are read. One goroutine can then
-// parse them and write the response. http.Server needs two, of which one notices that the client
-// leaves, and that takes a quarter more processor time; it serves everything else.
+// This file is the fast path for HTTP/1.1. Most requests are small and arrive in a single read, so one
+// goroutine can parse the request and write the response. http.Server needs a second goroutine to detect
+// disconnects, which takes a quarter more CPU time. http.Server handles all other requests.
 
 const (
-	// requestSize bounds a request of a clientConn, with its body.
+	// requestSize is the maximum size of a request on the fast path, including its body.
 	requestSize = 4 << 10
-	// watchAfter is the age of a request from which on a clientConn notices that its client leaves.
+	// watchAfter is how long a request runs before the fast path starts to watch for the client disconnecting.
 	watchAfter = 50 * time.Millisecond
 )
 
-// clientConn is an HTTP/1.1 connection of a client that http.Server does not have.
+// clientConn is a client's HTTP/1.1 connection that is served by the fast path instead of http.Server.
 type clientConn struct {
 	*frontend
 	conn   net.Conn
 	secure *tls.ConnectionState
 	from   string
-	ctx    context.Context // of its requests; canceled when the client leaves
+	ctx    context.Context // The context of requests, canceled when the client disconnects.
 	cancel context.CancelFunc
 
 	read   []byte
-	have   int  // bytes in read
+	have   int  // The number of valid bytes in read.
 	posted bool // the last request was a POST
 
 	watch   *time.Timer
-	watched chan int // gets the number of bytes that look has added to read
+	watched chan int // Receives the number of bytes that the disconnect watcher added to read.
 }
 
-// scratch is what a clientConn needs only during a request.
+// scratch holds the buffers that a clientConn needs only during a request.
 type scratch struct {
 	source bytes.Reader
 	in     *bufio.Reader
@@ -60,15 +60,15 @@ func newScratch() *scratch {
 
 func newClientConn(f *frontend, to net.Conn, secure *tls.ConnectionState) *clientConn {
 	c := &clientConn{frontend: f, conn: to, secure: secure, from: to.RemoteAddr().String(), read: make([]byte, requestSize), watched: make(chan int, 1)}
-	ctx := context.WithValue(context.Background(), http.ServerContextKey, f.server) // as httputil.ReverseProxy expects
+	ctx := context.WithValue(context.Background(), http.ServerContextKey, f.server) // httputil.ReverseProxy expects this value.
 	c.ctx, c.cancel = context.WithCancel(withClient(ctx, newClient(c.from, secure != nil, portOf(to.LocalAddr()))))
-	c.watch = time.AfterFunc(time.Hour, c.look)
+	c.watch = time.AfterFunc(time.Hour, c.watchDisconnect)
 	c.watch.Stop()
 	return c
 }
 
-// run answers requests until the connection ends. It returns true if http.Server has to continue
-// it, from the request that is in read.
+// run serves requests until the connection closes. It returns true if http.Server must take over the
+// connection, starting with the request in the read buffer.
 func (c *clientConn) run() (pass bool) {
 	defer c.cancel()
 	for wait := c.server.ReadHeaderTimeout; ; wait = c.server.IdleTimeout {
@@ -90,8 +90,8 @@ func (c *clientConn) run() (pass bool) {
 	}
 }
 
-// next answers the next request. It returns false if the connection has to end, and an error if
-// there was no request that it can answer.
+// next serves the next request. It returns false if the connection must be closed, and an error if there was
+// no request that the fast path can serve.
 func (c *clientConn) next() (more bool, err error) {
 	t := c.scratch.Get().(*scratch)
 	defer c.scratch.Put(t)
@@ -101,7 +101,7 @@ func (c *clientConn) next() (more bool, err error) {
 	}
 	select {
 	case <-c.passOn:
-		return false, errUnusual
+		return false, errNeedsHTTPServer
 	default:
 	}
 	more = c.answer(t, r)
@@ -110,8 +110,8 @@ func (c *clientConn) next() (more bool, err error) {
 	return more, nil
 }
 
-// drop removes a request from read. Old clients send a line break after the body of a POST, which
-// does not count (RFC 9112, 2.2).
+// drop removes a request from the read buffer. It also skips the line break that old clients send after the
+// body of a POST (RFC 9112, 2.2).
 func (c *clientConn) drop(size int) {
 	rest := c.read[size:c.have]
 	if c.posted {
@@ -120,8 +120,8 @@ func (c *clientConn) drop(size int) {
 	c.have = copy(c.read, rest)
 }
 
-// errUnusual says that http.Server has to answer a request.
-var errUnusual = errors.New("a clientConn does not answer this request")
+// errNeedsHTTPServer means that a request must be served by http.Server instead of the fast path.
+var errNeedsHTTPServer = errors.New("the fast path does not support this request")
 
 // request returns the next request and its size.
 func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) {
@@ -133,12 +133,12 @@ func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) 
 			// The parser decides where the headers end, and the body begins.
 			rest := t.source.Len() + t.in.Buffered()
 			if r.ContentLength > int64(rest) || !simple(r) {
-				return nil, 0, errUnusual
+				return nil, 0, errNeedsHTTPServer
 			}
 			return r, c.have - rest + int(r.ContentLength), nil
 		}
 		if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) || c.have == len(c.read) {
-			return nil, 0, errUnusual
+			return nil, 0, errNeedsHTTPServer
 		}
 		if first {
 			_ = c.conn.SetReadDeadline(time.Now().Add(c.server.ReadHeaderTimeout))
@@ -151,7 +151,7 @@ func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) 
 	}
 }
 
-// simple reports whether a clientConn can answer a request, and http.Server would accept it.
+// simple reports whether the fast path can serve a request and http.Server would also accept it.
 func simple(r *http.Request) bool {
 	if r.ProtoMajor != 1 || r.ProtoMinor != 1 || r.Method == http.MethodHead || !strings.HasPrefix(r.RequestURI, "/") ||
 		r.ContentLength < 0 || len(r.TransferEncoding) > 0 || r.Host == "" || !httpguts.ValidHostHeader(r.Host) {
@@ -178,20 +178,20 @@ func simple(r *http.Request) bool {
 	return true
 }
 
-// answer has the handler answer a request. It returns false if the connection has to end.
+// answer calls the handler for a request. It returns false if the connection must be closed.
 func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 	t.reply.begin(c.conn, r.Close)
 	r = r.WithContext(c.ctx)
 	r.RemoteAddr, r.TLS = c.from, c.secure
 	c.conns.state(c.conn, http.StateActive)
-	_ = c.conn.SetReadDeadline(time.Time{}) // for look
+	_ = c.conn.SetReadDeadline(time.Time{}) // The disconnect watcher must be able to block in Read.
 	c.watch.Reset(watchAfter)
 	defer func() {
-		if recover() != nil { // http.ErrAbortHandler: the client must see that something is missing
+		if recover() != nil { // After http.ErrAbortHandler, close the connection so that the client notices the incomplete response.
 			_ = t.out.Flush()
 			more = false
 		}
-		_ = r.Body.Close() // a late reader would get the next request that t is used for
+		_ = r.Body.Close() // Otherwise a late reader would get data of the next request that reuses these buffers.
 		if !c.watch.Stop() {
 			_ = c.conn.SetReadDeadline(time.Unix(1, 0))
 			c.have += <-c.watched
@@ -201,8 +201,8 @@ func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 	return t.reply.end(c.ending.Load()) && c.ctx.Err() == nil
 }
 
-// look reads during a request. If the client has left, the request is canceled.
-func (c *clientConn) look() {
+// watchDisconnect reads from the connection while a request is running, and cancels the request if the client has disconnected.
+func (c *clientConn) watchDisconnect() {
 	n, err := c.conn.Read(c.read[c.have:])
 	if n == 0 && err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.cancel()

@@ -87,7 +87,7 @@ func TestResponsesAsHTTPServer(t *testing.T) {
 	for name, h := range handlers {
 		conns := newConnections(100)
 		f := newFrontend(h, nil, conns)
-		_ = f.passed.Close() // no request needs the server
+		_ = f.passed.Close() // None of these requests needs the fallback http.Server.
 		addr := (&edge{}).serve(t, f)
 		server := newServer(h, conns.state)
 		l := listen(t)
@@ -98,7 +98,7 @@ func TestResponsesAsHTTPServer(t *testing.T) {
 			"GET / HTTP/1.1\r\nHost: web.test\r\nConnection: keep-alive\r\n\r\n",
 			"POST / HTTP/1.1\r\nHost: web.test\r\nContent-Length: 3\r\n\r\nabc",
 		} {
-			// The second request is ignored if the first one ends the connection.
+			// The second request is ignored if the connection is closed after the first request.
 			request += "GET /last HTTP/1.1\r\nHost: web.test\r\nConnection: close\r\n\r\n"
 			want := answers(t, l.Addr().String(), request)
 			if got := answers(t, addr, request); got != want || want == "" {
@@ -109,7 +109,7 @@ func TestResponsesAsHTTPServer(t *testing.T) {
 	}
 }
 
-// same writes what a response without a body cannot have.
+// same writes a body and its headers for a status code that does not allow a body.
 func same(w http.ResponseWriter, status int) {
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Content-Length", "3")
@@ -117,7 +117,7 @@ func same(w http.ResponseWriter, status int) {
 	_, _ = io.WriteString(w, "abc")
 }
 
-// answers returns all responses to some bytes, which are sent in pieces.
+// answers sends raw request bytes in several pieces and returns all responses.
 func answers(t *testing.T, addr string, pieces ...string) string {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -128,7 +128,7 @@ func answers(t *testing.T, addr string, pieces ...string) string {
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	go func() {
 		for _, piece := range pieces {
-			_, _ = io.WriteString(c, piece) // the server may have refused what came before
+			_, _ = io.WriteString(c, piece) // The write may fail if the server has rejected an earlier piece.
 			time.Sleep(time.Millisecond)
 		}
 	}()
@@ -139,7 +139,8 @@ func answers(t *testing.T, addr string, pieces ...string) string {
 			return all.String()
 		}
 		body, err := io.ReadAll(r.Body)
-		// http.Server ends a refusal by closing the connection. TCP makes that a reset if a later piece has just arrived.
+		// http.Server closes the connection after rejecting a request. TCP turns that into a connection reset
+		// if a later piece of the request has just arrived.
 		endsWithConnection := r.StatusCode >= 400 && r.ContentLength < 0 && len(r.TransferEncoding) == 0
 		if len(pieces) > 1 && endsWithConnection && errors.Is(err, syscall.ECONNRESET) {
 			err = nil
@@ -151,7 +152,8 @@ func answers(t *testing.T, addr string, pieces ...string) string {
 	}
 }
 
-// TestRequestsAsHTTPServer compares how requests are parsed, also if clients send them in pieces.
+// TestRequestsAsHTTPServer checks that requests are parsed the same way as by http.Server, even if clients
+// send them in pieces.
 func TestRequestsAsHTTPServer(t *testing.T) {
 	h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/unread" {
@@ -170,7 +172,8 @@ func TestRequestsAsHTTPServer(t *testing.T) {
 	for _, request := range []string{
 		"GET /" + host + "\r\n",
 		"GET /" + host + "Cookie: " + strings.Repeat("c", 5000) + "\r\n\r\n",
-		"GET / HTTP/1.1\nHost: web.test\n\n", // http.Server takes it, so the end must be the same
+		// http.Server accepts bare LF line endings, so the request must end at the same place here.
+		"GET / HTTP/1.1\nHost: web.test\n\n",
 		"GET / HTTP/1.1\nHost: web.test\n\nGET /two" + host + "\r\n",
 		"\r\nGET /" + host + "\r\n",
 		"HEAD /" + host + "\r\n",
@@ -196,7 +199,7 @@ func TestRequestsAsHTTPServer(t *testing.T) {
 		"POST /" + host + "Expect: 100-continue\r\nContent-Length: 3\r\n\r\nabc",
 		"POST /" + host + "Expect: more\r\nContent-Length: 3\r\n\r\nabc",
 	} {
-		// Requests before and after it show whether its end is found.
+		// The requests before and after the tested request show whether its end is detected correctly.
 		all := "GET /before" + host + "\r\n" + request + "GET /after" + host + "Connection: close\r\n\r\n"
 		want := answers(t, l.Addr().String(), all)
 		for _, parts := range [][]string{{all}, {all[:20], all[20:]}, {all[:len(all)-3], all[len(all)-3:]}, {all[:60], all[60:70], all[70:]}} {
@@ -207,7 +210,8 @@ func TestRequestsAsHTTPServer(t *testing.T) {
 	}
 }
 
-// TestShutdown closes connections without a request at once, and others after it.
+// TestShutdown checks that a shutdown closes idle connections immediately, and other connections after their
+// current request.
 func TestShutdown(t *testing.T) {
 	begun, finish := make(chan struct{}), make(chan struct{})
 	f := newFrontend(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -246,7 +250,8 @@ func TestShutdown(t *testing.T) {
 	<-ended
 }
 
-// TestHugeLength: a length that no integer can add to must not harm other clients.
+// TestHugeLength checks that a Content-Length large enough to cause an integer overflow does not affect other
+// clients.
 func TestHugeLength(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, says("ok")))
 	c, err := net.Dial("tcp", e.addr)

@@ -13,10 +13,10 @@ import (
 	"shoal/lb/route"
 )
 
-// defaultMinBytes is from when on it is worth while to compress.
+// defaultMinBytes is the smallest response size that is worth compressing.
 const defaultMinBytes = 1024
 
-// incompressible are types of content that are compressed already, or must not wait.
+// incompressible lists content types that are already compressed or must not be buffered.
 var incompressible = []string{
 	"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "audio/", "video/", "font/woff", "text/event-stream",
 	"application/zip", "application/gzip", "application/x-gzip", "application/zstd", "application/x-xz", "application/x-bzip2",
@@ -26,10 +26,10 @@ var incompressible = []string{
 // compression compresses a response, if that is possible.
 type compression struct {
 	writers *sync.Pool
-	to      *gzip.Writer // nil if it is not
+	to      *gzip.Writer // nil if the response is not compressed.
 }
 
-// raw writes what was compressed.
+// raw writes the compressed bytes to the client.
 type raw struct{ x *exchange }
 
 func (r raw) Write(p []byte) (int, error) {
@@ -43,7 +43,7 @@ func compress(c route.Compress) step {
 		c.MinBytes = defaultMinBytes
 	}
 	writers := &sync.Pool{New: func() any {
-		w, _ := gzip.NewWriterLevel(nil, gzip.DefaultCompression) // the level is valid
+		w, _ := gzip.NewWriterLevel(nil, gzip.DefaultCompression) // This cannot fail, because the compression level is valid.
 		return w
 	}}
 	return func(x *exchange) bool {
@@ -62,7 +62,7 @@ func compress(c route.Compress) step {
 			h.Del("Content-Length")
 			h.Del("Accept-Ranges")
 			if tag := h.Get("Etag"); tag != "" && !strings.HasPrefix(tag, "W/") {
-				h.Set("Etag", "W/"+tag) // the bytes differ
+				h.Set("Etag", "W/"+tag) // The compressed bytes differ from the original, so the ETag must be weak.
 			}
 			z.to = writers.Get().(*gzip.Writer)
 			z.to.Reset(raw{x})
@@ -74,7 +74,7 @@ func compress(c route.Compress) step {
 
 func (z *compression) close() {
 	if z != nil && z.to != nil {
-		_ = z.to.Close() // the client may be gone
+		_ = z.to.Close() // The client may have disconnected.
 		z.writers.Put(z.to)
 		z.to = nil
 	}
@@ -98,7 +98,7 @@ func compressible(c route.Compress, status int, h http.Header) bool {
 	return !slices.Contains(c.Except, kind) && !slices.ContainsFunc(incompressible, func(p string) bool { return strings.HasPrefix(kind, p) })
 }
 
-// acceptsGzip reads Accept-Encoding.
+// acceptsGzip reports whether the Accept-Encoding header allows gzip.
 func acceptsGzip(values []string) bool {
 	for _, v := range values {
 		for one := range strings.SplitSeq(v, ",") {

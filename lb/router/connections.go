@@ -8,27 +8,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// connections bounds the connections of clients, so that there are always descriptors for those
-// to tasks. If there is no place for a new client, the one that has been idle for the longest time
-// leaves. If none is idle, new clients wait in the kernel's queue.
+// connections limits the number of client connections, so that file descriptors are always left for
+// connections to tasks. At the limit, the connection that has been idle longest is closed. If no connection
+// is idle, new clients wait in the kernel's accept queue.
 type connections struct {
 	most int
 
 	mu    sync.Mutex
 	place sync.Cond
 	open  int
-	idle  conn // the head of a ring; idle.next was idle first
+	idle  conn // The head of a circular list. idle.next has been idle longest.
 }
 
-// conn is a connection of a client.
+// conn is a client connection.
 type conn struct {
 	quickConn
 	of         *connections
 	once       sync.Once
-	prev, next *conn    // while it is idle
-	passed     bool     // http.Server has it
-	read       []byte   // what was read of it before that
-	preface    *preface // nil unless a trusted proxy has connected
+	prev, next *conn    // Links in the list of idle connections.
+	passed     bool     // http.Server has taken over the connection.
+	read       []byte   // The bytes that were read before http.Server took over.
+	preface    *preface // nil unless the connection comes from a trusted proxy.
 }
 
 func newConnections(most int) *connections {
@@ -38,7 +38,7 @@ func newConnections(most int) *connections {
 	return c
 }
 
-// maxConnections returns how many clients there can be: each may need a connection to a task.
+// maxConnections returns the limit for client connections. Each client may also need a connection to a task.
 func maxConnections() int {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil {
@@ -47,7 +47,7 @@ func maxConnections() int {
 	return int(max(16, min(l.Cur, 1<<20)/5*2))
 }
 
-// limited is a listener whose connections count.
+// limited is a listener whose connections count toward the connection limit.
 type limited struct {
 	net.Listener
 	of    *connections
@@ -73,18 +73,18 @@ func (l limited) Accept() (net.Conn, error) {
 		one.preface = new(preface)
 	}
 	l.of.mu.Lock()
-	l.of.rest(one) // until it sends something
+	l.of.markIdle(one) // A new connection is idle until the client sends something.
 	l.of.mu.Unlock()
 	return one, nil
 }
 
-// enter waits for a place.
+// enter waits until the connection limit allows another client.
 func (c *connections) enter() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.open >= c.most {
 		if oldest := c.idle.next; oldest != &c.idle {
-			oldest.work()
+			oldest.markActive()
 			c.mu.Unlock()
 			_ = oldest.Close()
 			c.mu.Lock()
@@ -102,22 +102,22 @@ func (c *connections) leave() {
 	c.place.Signal()
 }
 
-// any reports whether there are connections, or a listener for them.
+// any reports whether any client connection is open or a listener is waiting for one.
 func (c *connections) any() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.open > 0
 }
 
-// rest puts a connection at the end of those without a request. The caller holds mu, as for work.
-func (c *connections) rest(one *conn) {
-	one.work()
+// markIdle moves a connection to the end of the list of idle connections. The caller must hold mu.
+func (c *connections) markIdle(one *conn) {
+	one.markActive()
 	one.prev, one.next = c.idle.prev, &c.idle
 	one.prev.next, one.next.prev = one, one
 }
 
-// work takes a connection from those without a request.
-func (c *conn) work() {
+// markActive removes a connection from the list of idle connections. The caller must hold the list's mutex.
+func (c *conn) markActive() {
 	if c.next != nil {
 		c.prev.next, c.next.prev = c.next, c.prev
 		c.prev, c.next = nil, nil
@@ -128,14 +128,14 @@ func (c *conn) work() {
 func (c *conn) Close() error {
 	c.once.Do(func() {
 		c.of.mu.Lock()
-		c.work()
+		c.markActive()
 		c.of.mu.Unlock()
 		c.of.leave()
 	})
 	return c.TCPConn.Close()
 }
 
-// endIdle closes the connections without a request that http.Server does not have.
+// endIdle closes the idle connections that are not served by http.Server.
 func (c *connections) endIdle() {
 	c.mu.Lock()
 	var idle []*conn
@@ -150,7 +150,7 @@ func (c *connections) endIdle() {
 	}
 }
 
-// pass notes that http.Server has a connection from now on.
+// pass records that http.Server has taken over a connection.
 func (c *connections) pass(of net.Conn) {
 	if one := connBelow(of); one != nil {
 		c.mu.Lock()
@@ -159,7 +159,7 @@ func (c *connections) pass(of net.Conn) {
 	}
 }
 
-// connBelow returns the connection below TLS; nil if it does not count.
+// connBelow returns the client connection underneath TLS, or nil if the connection does not count toward the limit.
 func connBelow(of net.Conn) *conn {
 	if t, ok := of.(interface{ NetConn() net.Conn }); ok {
 		of = t.NetConn()
@@ -168,7 +168,7 @@ func connBelow(of net.Conn) *conn {
 	return one
 }
 
-// state is http.Server.ConnState.
+// state is the callback for http.Server.ConnState.
 func (c *connections) state(of net.Conn, s http.ConnState) {
 	one := connBelow(of)
 	if one == nil || s == http.StateNew || s == http.StateClosed {
@@ -177,9 +177,9 @@ func (c *connections) state(of net.Conn, s http.ConnState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s != http.StateIdle {
-		one.work()
+		one.markActive()
 		return
 	}
-	c.rest(one)
+	c.markIdle(one)
 	c.place.Signal()
 }

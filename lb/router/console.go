@@ -7,14 +7,15 @@ import (
 	"net/http"
 	"net/http/httputil"
 
-	"shoal/internal/connlimit"
+	"shoal/cluster/lib/connlimit"
 	"shoal/lb/route"
 )
 
-// The console has a host for itself: the daemon answers all requests for it, whatever routes services
-// have. Its socket is not that of the process's questions, so no path leads a browser there.
+// The web console has its own domain. The daemon serves all requests for that domain, regardless of the
+// routes of services. These requests use a different socket than the router's control requests, so that no
+// URL can lead a browser to the control API.
 
-// console returns the daemon's server for browsers.
+// console returns the daemon's HTTP server for the web console.
 func (r *Router) console() *http.Server {
 	h := r.cfg.Console
 	if h == nil {
@@ -23,15 +24,17 @@ func (r *Router) console() *http.Server {
 	return &http.Server{Handler: limitRequests(h), ErrorLog: silent(), ReadHeaderTimeout: headerTime, MaxHeaderBytes: maxRequestHead}
 }
 
-// limitRequests bounds what the clients of the console's host can cost. Both the process and the daemon need it:
-// each holds memory for a request, and neither can authenticate clients on a worker.
+// limitRequests limits the resources that clients of the console's domain can use. Both the router process
+// and the daemon need the limit: each holds memory for a request, and neither can authenticate clients on a
+// worker.
 func limitRequests(h http.Handler) http.Handler {
 	return connlimit.Requests(h, connlimit.DefaultRequestLimits(), func(r *http.Request) net.Addr {
 		return &net.TCPAddr{IP: net.ParseIP(r.Header.Get("X-Real-Ip"))}
 	})
 }
 
-// serveConsole has the daemon answer a browser. Its address is in X-Real-Ip, which it cannot set itself.
+// serveConsole forwards a browser's request to the daemon. The browser's IP address is passed in X-Real-Ip,
+// which clients cannot set themselves.
 func (s *handler) serveConsole(w http.ResponseWriter, r *http.Request, c *client) {
 	if !c.secure {
 		s.toHTTPS(w, r)
@@ -41,31 +44,33 @@ func (s *handler) serveConsole(w http.ResponseWriter, r *http.Request, c *client
 	s.daemon.ServeHTTP(w, r)
 }
 
-// toDaemon passes requests on to the daemon.
+// toDaemon returns a handler that forwards requests to the daemon.
 func toDaemon(dir directory) http.Handler {
 	return limitRequests(&httputil.ReverseProxy{
 		Transport: &http.Transport{
 			DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return dir.dial(ctx, consoleSocket) },
 			DisableCompression: true, IdleConnTimeout: idleTime,
 		},
-		FlushInterval: -1, // pages follow the cluster
+		FlushInterval: -1, // Console pages stream live updates, so do not buffer.
 		ErrorLog:      silent(),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", "daemon"
 			p.Out.Host = p.In.Host
-			p.Out.Header.Del("Expect") // this server answers it; the daemon's would close too early after a refusal
+			// The router handles Expect itself. The daemon's server would close the connection too early
+			// after refusing a request.
+			p.Out.Header.Del("Expect")
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, _ error) {
 			w.Header().Set("Cache-Control", "no-store")
 			if r.Method == http.MethodGet {
 				w.Header().Set("Refresh", "3")
 			}
-			http.Error(w, "503: shoal is starting on this node. The page loads again by itself.", http.StatusServiceUnavailable)
+			http.Error(w, "503: shoal is starting on this node. The page reloads automatically.", http.StatusServiceUnavailable)
 		},
 	})
 }
 
-// withConsole adds the console's host to those that need certificates.
+// withConsole adds the console's domain to the domains that need certificates.
 func withConsole(hosts map[string]route.Certificate, console string) map[string]route.Certificate {
 	if console == "" {
 		return hosts

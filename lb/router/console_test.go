@@ -13,7 +13,8 @@ import (
 	"shoal/lb/route"
 )
 
-// TestConsole: the daemon answers for the console's host, whatever a service has there, and only by HTTPS.
+// TestConsole checks that requests for the web console's domain go to the daemon, even if a service has a
+// route for that domain, and that the console is served only over HTTPS.
 func TestConsole(t *testing.T) {
 	e := newEdge(t, route.Route{Secure: true, Plain: true})
 	dir, err := openDirectory(t.TempDir())
@@ -21,7 +22,7 @@ func TestConsole(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(dir.close)
-	host := "web.test" // the service has a route for it, too
+	host := "web.test" // The service also has a route for this domain.
 	e.console.Store(&host)
 	e.daemon = toDaemon(dir)
 	ask := func(secure bool) *httptest.ResponseRecorder {
@@ -52,7 +53,8 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// TestOwnResponsesDoNotAwaitBodies: a client that never sends its body gets a response, and loses its connection.
+// TestOwnResponsesDoNotAwaitBodies checks that a client that never sends its request body still gets the
+// reverse proxy's own response, and is then disconnected.
 func TestOwnResponsesDoNotAwaitBodies(t *testing.T) {
 	e := newEdge(t, route.Route{Secure: true, Plain: true})
 	dir, err := openDirectory(t.TempDir())

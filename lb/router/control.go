@@ -16,30 +16,31 @@ import (
 	"shoal/lb"
 )
 
-// update is what the daemon sends to its process: what changed since the last one.
+// update is the message in which the daemon sends the router process the changes since the previous update.
 type update struct {
-	All   bool // the process forgets what it had
+	All   bool // The update replaces the router's whole state.
 	Set   []lb.HTTPService
-	Gone  []string // IDs
-	Ports [2]port  // for HTTP and HTTPS
-	// API is the socket of the daemon's API: see abandoned.
+	Gone  []string // The IDs of removed services.
+	Ports [2]port  // The ports for HTTP and HTTPS.
+	// API is the socket of the daemon's API. The router process uses it to detect a downgrade to a daemon
+	// without the built-in reverse proxy; see abandoned.
 	API string
-	// Proxies are all those that tell who the client is.
+	// Proxies lists all trusted proxies, which may report the client's IP address.
 	Proxies []netip.Prefix
-	// Subnets are those of the cluster's networks on this node.
+	// Subnets lists the subnets of the cluster's networks on this node.
 	Subnets []netip.Prefix
-	// Console is the host whose requests the daemon answers; "" for none.
+	// Console is the domain whose requests the daemon serves, or "" if there is none.
 	Console string `json:",omitempty"`
 }
 
-// port is one that the process should listen on.
+// port is a port that the router process should listen on.
 type port struct {
-	Addr string // as net.Listen takes it
-	// Taken is why the process must not listen now, "" if it may.
+	Addr string // In the format of net.Listen.
+	// Taken is the reason why the router must not listen on the port now, or "" if it may.
 	Taken string
 }
 
-// peer is the other end of a socket that speaks HTTP.
+// peer is an HTTP client for a Unix socket of the daemon or the router process.
 type peer struct {
 	client http.Client
 	socket string
@@ -58,7 +59,7 @@ func newPeer(dir directory, socket string) *peer {
 
 func (p *peer) close() { p.client.CloseIdleConnections() }
 
-// call sends in as JSON, if it is not nil, and reads the answer into out, if that is not nil.
+// call sends in as JSON and decodes the response into out. Either may be nil.
 func (p *peer) call(ctx context.Context, path string, in, out any) error {
 	method, body := http.MethodGet, io.Reader(nil)
 	if in != nil {
@@ -72,8 +73,8 @@ func (p *peer) call(ctx context.Context, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
-	// A process that ended may have left a connection of before: without the body, which can be
-	// sent again, the client would not try a new one.
+	// An idle connection may belong to a process that has exited. This header marks the request as safe to
+	// repeat, so that the client retries on a new connection.
 	req.Header["Idempotency-Key"] = nil
 	resp, err := p.client.Do(req)
 	if err != nil {
@@ -89,17 +90,17 @@ func (p *peer) call(ctx context.Context, path string, in, out any) error {
 		return err
 	}
 	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
-		return fmt.Errorf("read the answer of %s: %w", p.socket, err)
+		return fmt.Errorf("read the response from %s: %w", p.socket, err)
 	}
 	return nil
 }
 
-// answer writes v as JSON, or the error.
+// answer writes v as a JSON response, or an error response if err is not nil.
 func answer(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the reader may be gone
+	_ = json.NewEncoder(w).Encode(v) // The client may have disconnected.
 }

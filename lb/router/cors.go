@@ -11,16 +11,16 @@ import (
 	"shoal/lb/route"
 )
 
-// cors tells browsers which scripts may use a service. It answers all preflight requests.
+// cors returns a middleware that sets the CORS headers of a route and responds to all preflight requests.
 func cors(c route.CORS) step {
 	var patterns []*regexp.Regexp
 	for _, s := range c.OriginRegexes {
-		if re, err := regexp.Compile(s); err == nil { // route.Compile reports errors
+		if re, err := regexp.Compile(s); err == nil { // route.Compile already reports invalid patterns.
 			patterns = append(patterns, re)
 		}
 	}
 	anyone := slices.Contains(c.Origins, "*")
-	// allowed returns the value that lets an origin in, or "".
+	// allowed returns the Access-Control-Allow-Origin value for an origin, or "" if the origin is not allowed.
 	allowed := func(origin string) string {
 		switch {
 		case anyone && !c.Credentials:
@@ -30,7 +30,8 @@ func cors(c route.CORS) step {
 		}
 		return ""
 	}
-	// list sets a header to some names. With credentials, browsers take * for a name, so all stands in for it.
+	// list sets a CORS header to a list of names. If credentials are allowed, browsers do not treat * as a
+	// wildcard, so a list that contains * is replaced by the value that the function all returns.
 	list := func(h http.Header, header string, names []string, all func() string) {
 		value := strings.Join(names, ", ")
 		if c.Credentials && slices.Contains(names, "*") {
@@ -76,15 +77,16 @@ func cors(c route.CORS) step {
 	}
 }
 
-// isPreflight reports whether a browser asks if a script of another site may send a request. Such a
-// question never has a password or a cookie.
+// isPreflight reports whether a request is a CORS preflight request. Browsers never send passwords or cookies
+// with those requests.
 func isPreflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.Header.Get("Origin") != "" && r.Header.Get("Access-Control-Request-Method") != ""
 }
 
-// preflights has browsers answered before a middleware that keeps clients out, which would refuse all their
-// questions. That is up to the next CORS settings of the route. Without any, it is otherwise: nil leaves
-// these questions to the middleware. No task gets them either way.
+// preflights lets CORS preflight requests bypass an authentication middleware, which would refuse all of
+// them. If the route has a later CORS middleware, that middleware responds to the preflight requests. If not,
+// the fallback handler in the parameter otherwise responds. If there is no fallback handler either, the
+// requests go to the authentication middleware. Preflight requests never reach a task.
 func preflights(keep step, later []route.Middleware, otherwise step) step {
 	if slices.ContainsFunc(later, func(m route.Middleware) bool { return m.Headers != nil && m.Headers.CORS != nil }) {
 		otherwise = func(*exchange) bool { return false }
@@ -100,8 +102,8 @@ func preflights(keep step, later []route.Middleware, otherwise step) step {
 	}
 }
 
-// anyScript lets the scripts of all sites send requests with a password that they know, but not with what
-// the browser has stored.
+// anyScript allows cross-origin requests from every site with an explicit Authorization header, but not with
+// credentials that the browser has stored.
 func anyScript() step {
 	return cors(route.CORS{Origins: []string{"*"}, Methods: []string{"*"}, Headers: []string{"*", "Authorization"}})
 }

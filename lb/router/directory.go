@@ -11,25 +11,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The sockets in Config.Dir. That of the process's control is named after the daemon's build:
-// see Router.control.
+// These are the sockets in Config.Dir. The router's control socket is named after the daemon's build: see
+// Router.control.
 const (
-	daemonSocket   = "daemon.sock"   // the daemon answers the process's questions
-	consoleSocket  = "console.sock"  // it answers browsers there: see console.go
-	handoverSocket = "handover.sock" // see handover.go
-	requestsSocket = "requests.sock" // see passon.go
+	daemonSocket  = "daemon.sock"  // The daemon serves the router's requests here.
+	consoleSocket = "console.sock" // The daemon serves the web console here: see console.go.
+	// A router process passes its listening sockets to its replacement over this socket; see handover.go.
+	handoverSocket = "handover.sock"
+	// A replaced router process forwards client requests to its replacement over this socket; see passon.go.
+	requestsSocket = "requests.sock"
 )
 
-// directory is the one of the sockets. The address of a Unix socket has at most 108 bytes, which
-// a path may exceed, so they are reached through the directory's descriptor.
+// directory is the directory that contains the router's sockets. A Unix socket address is limited to 108
+// bytes, so the sockets are opened through the directory's file descriptor instead of its path.
 type directory struct{ file *os.File }
 
 func openDirectory(path string) (directory, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return directory{}, fmt.Errorf("create the router's directory: %w", err)
 	}
-	if err := os.Chmod(path, 0o700); err != nil { // who reaches the sockets controls the router
-		return directory{}, fmt.Errorf("close the router's directory to others: %w", err)
+	if err := os.Chmod(path, 0o700); err != nil { // Anyone who can reach the sockets controls the router.
+		return directory{}, fmt.Errorf("restrict the permissions of the router's directory: %w", err)
 	}
 	f, err := os.OpenFile(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -44,7 +46,7 @@ func (d directory) path(name string) string {
 
 func (d directory) close() { _ = d.file.Close() }
 
-// listen replaces a socket at once: clients reach either its old owner or the new one.
+// listen replaces a socket atomically, so that clients always reach either the old or the new listener.
 func (d directory) listen(name string) (*net.UnixListener, error) {
 	fresh := d.path(fmt.Sprintf("%s.%d", name, os.Getpid()))
 	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +56,7 @@ func (d directory) listen(name string) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", name, err)
 	}
-	l.SetUnlinkOnClose(false) // by then, another process may have the name
+	l.SetUnlinkOnClose(false) // When the listener closes, the socket file may already belong to another process.
 	if err := errors.Join(os.Chmod(fresh, 0o600), os.Rename(fresh, d.path(name))); err != nil {
 		return nil, errors.Join(fmt.Errorf("listen on %s: %w", name, err), l.Close())
 	}
@@ -69,7 +71,7 @@ func (d directory) dial(ctx context.Context, name string) (*net.UnixConn, error)
 	return c.(*net.UnixConn), nil
 }
 
-// nobody reports whether an error of dial means that no process has the socket.
-func nobody(err error) bool {
+// isNotListening reports whether a dial error means that no process is listening on the socket.
+func isNotListening(err error) bool {
 	return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"shoal/internal/visible"
+	"shoal/cluster/lib/visible"
 )
 
 // Entry is a request in the access log.
@@ -17,19 +17,19 @@ type Entry struct {
 	User      string    `json:"user,omitempty"`
 	Method    string    `json:"method"`
 	Host      string    `json:"host"`
-	Path      string    `json:"path"` // with its query, as the client sent it
+	Path      string    `json:"path"` // Includes the query, exactly as the client sent it.
 	Protocol  string    `json:"protocol"`
-	Status    int       `json:"status"` // 0 if the client left before there was any
-	Bytes     int64     `json:"bytes"`  // of the response's body
+	Status    int       `json:"status"` // 0 if the client disconnected before the response.
+	Bytes     int64     `json:"bytes"`  // The size of the response body.
 	Seconds   float64   `json:"seconds"`
 	Task      string    `json:"task,omitempty"`
 	Route     string    `json:"route"`
 	Referer   string    `json:"referer,omitempty"`
 	UserAgent string    `json:"agent,omitempty"`
-	Problem   string    `json:"problem,omitempty"` // why no task answered
+	Problem   string    `json:"problem,omitempty"` // The reason why no task handled the request.
 }
 
-// appendJSON appends the entry as encoding/json would, at a fraction of its cost.
+// appendJSON appends the same JSON for the log entry as encoding/json would, but much faster.
 func (e *Entry) appendJSON(b []byte) []byte {
 	b = append(b, `{"time":"`...)
 	b = e.Time.AppendFormat(b, time.RFC3339Nano)
@@ -63,8 +63,8 @@ func (e *Entry) appendJSON(b []byte) []byte {
 	return append(b, '}')
 }
 
-// appendString appends text of a client so that it stays text: no control character, and nothing
-// that is not UTF-8, gets through.
+// appendString appends client-supplied text as a JSON string. It escapes control characters and replaces
+// invalid UTF-8.
 func appendString(b []byte, s string) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
@@ -92,7 +92,7 @@ func appendString(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// JSON returns everything that is known of the request.
+// JSON returns all fields of the log entry as JSON.
 func (e *Entry) JSON() string { return string(e.appendJSON(nil)) }
 
 // Common returns the entry in the common log format of web servers.
@@ -115,7 +115,7 @@ func orDash(s string) string {
 
 func quoted(s string) string { return string(appendString(nil, s)) }
 
-// field is a text without quotes, so spaces would begin the next field.
+// field formats an unquoted field of a log line. It escapes spaces, which would otherwise start the next field.
 func field(s string) string {
 	q := quoted(orDash(s))
 	return strings.ReplaceAll(q[1:len(q)-1], " ", `\u0020`)

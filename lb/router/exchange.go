@@ -6,38 +6,45 @@ import (
 	"time"
 )
 
-// exchange is a request on its way, and the writer of its response.
+// exchange holds the state of a request in progress, and is the writer for its response.
 type exchange struct {
 	http.ResponseWriter
 	r      *http.Request
 	client *client
 	of     *handler
-	table  *table // in which the route was found
+	table  *table // The routing table in which the route was found.
 	target *target
 	start  time.Time
 
-	// original is the request as it came, if the service sleeps; passed is set when another
-	// process answers it.
+	// original is a copy of the unmodified request, kept if the request is likely to wait for a task. passed
+	// is set when another router process handles the request.
 	original *http.Request
 	passed   bool
 
+	heldSince time.Time     // When the request first found no available task.
+	held      time.Duration // How long the request has waited for a task.
+	heldFor   string        // The service whose limit of waiting requests this request counts toward, or "".
+
 	xff     []string // X-Forwarded-For as the client sent it
 	upgrade string   // the protocol that the client wants to switch to
-	host    string   // that tasks see; "": see route.Route.PassHost
-	small   []byte   // the body, if it was read already
+	// host overrides the Host header that is sent to the task. If it is "", the route's PassHost setting
+	// decides whether the task gets the client's Host header or its own address.
+	host  string
+	small []byte // The request body, if it was already read into memory.
 	// rewritten is set if a middleware has replaced the path.
 	rewritten bool
-	// detectType is set if a response without a Content-Type gets one.
+	// detectType is set if a missing Content-Type of the response should be detected from the body.
 	detectType bool
 
-	// What the access log says.
+	// These fields are written to the access log.
 	uri, referer, agent, user, task, problem string
 
-	fresh bool // a task of a new version answers
+	toCanary bool     // A canary task handles the request.
+	backend  *backend // The task that got the request, or nil if none did.
 
 	status int
 	bytes  int64
-	// hooks change the headers of the response; the last one comes first.
+	// hooks modify the response headers. They run in reverse order.
 	hooks []func(status int, h http.Header)
 	gzip  *compression
 }
@@ -74,17 +81,17 @@ func (x *exchange) Write(p []byte) (int, error) {
 // Flush implements http.Flusher.
 func (x *exchange) Flush() {
 	if x.gzip != nil && x.gzip.to != nil {
-		_ = x.gzip.to.Flush() // the next Write fails as well
+		_ = x.gzip.to.Flush() // If the flush fails, the next Write fails too.
 	}
 	if f, ok := x.ResponseWriter.(http.Flusher); ok {
 		f.Flush()
 	}
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap lets http.ResponseController reach the underlying writer.
 func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
-// refuse answers with a short text.
+// refuse sends an error response with a short plain text body.
 func (x *exchange) refuse(status int, text string) {
 	x.problem = text
 	h := x.Header()
@@ -93,6 +100,6 @@ func (x *exchange) refuse(status int, text string) {
 	h.Set("Cache-Control", "no-store")
 	x.WriteHeader(status)
 	if x.r.Method != http.MethodHead {
-		_, _ = x.Write([]byte(strings.TrimSuffix(text, "\n") + "\n")) // the client may be gone
+		_, _ = x.Write([]byte(strings.TrimSuffix(text, "\n") + "\n")) // The client may have disconnected.
 	}
 }

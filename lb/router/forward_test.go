@@ -19,15 +19,17 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb"
 	"shoal/lb/route"
 )
 
-// TestForwardedHeaders: tasks see where a request came from, and nothing that a client made up.
+// TestForwardedHeaders checks that tasks receive the real origin of a request in the forwarding headers, and
+// no values that the client forged.
 func TestForwardedHeaders(t *testing.T) {
 	e := newEdge(t, route.Route{PassHost: true}, task(t, echoHeaders))
-	for _, body := range []string{"", "small", strings.Repeat("x", smallBody+1)} { // each way to send
+	// Each body size uses a different code path for sending the request.
+	for _, body := range []string{"", "small", strings.Repeat("x", smallBody+1)} {
 		_, got := e.do(t, "POST", "/a%2Fb?q=1;2", body,
 			"X-Forwarded-For: 6.6.6.6", "X-Forwarded-Proto: https", "X-Forwarded-Host: evil", "X-Forwarded-Server: evil", "X_Forwarded_For: evil", "X-Real-Ip: 6.6.6.6",
 			"Forwarded: for=6.6.6.6", "Connection: X-Secret", "X-Secret: evil", "Proxy-Authorization: evil", "Keep-Alive: evil", "Te: evil", "X-Mine: kept")
@@ -45,13 +47,13 @@ func TestForwardedHeaders(t *testing.T) {
 	}
 }
 
-// TestPaths: what the route matched is what the task gets.
+// TestPaths checks that the task receives the same normalized path that the route was matched against.
 func TestPaths(t *testing.T) {
 	e := newEdge(t, route.Route{PassHost: true}, task(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RequestURI) }))
 	for path, want := range map[string]string{
 		"/public/../admin": "/admin", "/a/%2e%2e/admin/": "/admin/", "//x//y": "/x//y", "/a/.": "/a/", "/": "/", "/.well-known/x": "/.well-known/x", "/a/b/..?q": "/a/?q",
 	} {
-		c, err := net.Dial("tcp", e.addr) // http.Client would clean some itself
+		c, err := net.Dial("tcp", e.addr) // Use a raw connection, because http.Client would normalize some of the paths itself.
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +69,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// TestLargeBodies: both directions at once, without keeping the body.
+// TestLargeBodies checks that large bodies are streamed in both directions at the same time, without being buffered.
 func TestLargeBodies(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).EnableFullDuplex()
@@ -87,7 +89,7 @@ func TestLargeBodies(t *testing.T) {
 	}
 }
 
-// TestEarlyAnswer: a task may answer, and even hang up, before it has read the body.
+// TestEarlyAnswer checks that a task may respond, and even close the connection, before it has read the request body.
 func TestEarlyAnswer(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/close" {
@@ -105,7 +107,7 @@ func TestEarlyAnswer(t *testing.T) {
 	}
 }
 
-// TestContinue: the task decides whether it wants the body.
+// TestContinue checks that with "Expect: 100-continue" the task decides whether the client sends the request body.
 func TestContinue(t *testing.T) {
 	var got atomic.Int64
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, r *http.Request) {
@@ -125,7 +127,8 @@ func TestContinue(t *testing.T) {
 	}
 }
 
-// TestEvents: the client sees each event while the task goes on.
+// TestEvents checks that the client receives each server-sent event immediately, while the task's response is
+// still in progress.
 func TestEvents(t *testing.T) {
 	next := make(chan string)
 	defer close(next)
@@ -158,7 +161,8 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// TestTrailers as gRPC needs them: HTTP/2 on both sides, both directions at once.
+// TestTrailers checks HTTP trailers as gRPC uses them, with HTTP/2 on both sides and streaming in both
+// directions at the same time.
 func TestTrailers(t *testing.T) {
 	e := newEdge(t, route.Route{Scheme: route.H2C}, task(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor != 2 || r.Header.Get("Te") != "trailers" {
@@ -205,7 +209,7 @@ func (f flushed) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// TestUpgrade: a WebSocket's bytes pass in both directions, until one side ends it.
+// TestUpgrade checks that WebSocket data flows in both directions until one side closes the connection.
 func TestUpgrade(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, r *http.Request) {
 		c, rw, err := http.NewResponseController(w).Hijack()
@@ -236,7 +240,8 @@ func TestUpgrade(t *testing.T) {
 	eventually(t, "the router forgets the connection", func() bool { return e.open.Load() == 0 })
 }
 
-// TestEarlyHints: informational responses get through, whichever way the request was sent.
+// TestEarlyHints checks that informational (1xx) responses are forwarded to the client, for both small and
+// large requests.
 func TestEarlyHints(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Link", "</x.css>")
@@ -259,8 +264,9 @@ func TestEarlyHints(t *testing.T) {
 	}
 }
 
-// TestKeptConnectionClosed: a task may close a connection at any moment. Requests of any method
-// that it did not get are sent again, others never.
+// TestKeptConnectionClosed covers a task that closes a keep-alive connection at any moment. A request that
+// the task did not receive is retried, whatever its method. A request that the task did receive is never
+// retried.
 func TestKeptConnectionClosed(t *testing.T) {
 	var served atomic.Int64
 	closed := make(chan bool, 1)
@@ -271,7 +277,7 @@ func TestKeptConnectionClosed(t *testing.T) {
 			if err != nil {
 				return
 			}
-			go func() { // one request, then the connection ends without a word
+			go func() { // Serve one request, then close the connection without announcing it.
 				defer func() { closed <- c.Close() == nil }()
 				if r, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
 					_, _ = io.Copy(io.Discard, r.Body)
@@ -287,7 +293,7 @@ func TestKeptConnectionClosed(t *testing.T) {
 	e := newEdge(t, route.Route{}, l.Addr().String())
 	for i := range 200 {
 		e.want(t, 200, "ok", []string{"GET", "POST", "POST"}[i%3], "/", strings.Repeat("x", []int{0, 100, smallBody * 2}[i%3]))
-		<-closed // later, the task may have got the next request
+		<-closed // Wait for the close, because otherwise the task might already have received the next request.
 	}
 	if served.Load() != 200 {
 		t.Errorf("200 requests were served %d times", served.Load())
@@ -298,7 +304,8 @@ func TestKeptConnectionClosed(t *testing.T) {
 	}
 }
 
-// TestRetryElsewhere: a task that refuses connections costs no request, whatever its body.
+// TestRetryElsewhere checks that no request fails when one task refuses connections, whatever the size of the
+// request body.
 func TestRetryElsewhere(t *testing.T) {
 	dead := listen(t)
 	_ = dead.Close()
@@ -320,7 +327,7 @@ func TestRetryElsewhere(t *testing.T) {
 	e.want(t, 503, "service web has no running task", "GET", "/", "")
 }
 
-// TestNoRoute says so without names.
+// TestNoRoute checks that the error response for a request without a matching route reveals no names.
 func TestNoRoute(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, says("x")))
 	req, _ := http.NewRequest("GET", "http://other.test/", nil)
@@ -336,7 +343,8 @@ func TestNoRoute(t *testing.T) {
 	e.want(t, 200, "x", "GET", "/.well-known/acme-challenge/unknown", "")
 }
 
-// TestAsleep: requests wait for the first task of a service, and cause it to start.
+// TestAsleep checks that requests to a service that is scaled to zero trigger the start of its first task and
+// wait for that task.
 func TestAsleep(t *testing.T) {
 	e := newEdge(t, route.Route{})
 	s := serviceOf(t)
@@ -351,7 +359,7 @@ func TestAsleep(t *testing.T) {
 	e.want(t, 200, "awake", "GET", "/", "")
 }
 
-// TestBrokenAnswer: a client never takes half of an answer for the whole.
+// TestBrokenAnswer checks that a client can always tell a truncated response from a complete response.
 func TestBrokenAnswer(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "half")
@@ -368,7 +376,7 @@ func TestBrokenAnswer(t *testing.T) {
 	}
 }
 
-// TestClientLeaves: the task's request ends with the client's.
+// TestClientLeaves checks that the request to the task is canceled when the client cancels its request.
 func TestClientLeaves(t *testing.T) {
 	here, gone := make(chan bool, 2), make(chan bool, 2)
 	e := newEdge(t, route.Route{}, task(t, func(_ http.ResponseWriter, r *http.Request) {

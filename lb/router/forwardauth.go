@@ -23,14 +23,14 @@ import (
 	"shoal/lb/route"
 )
 
-// authTime is how long an authentication server may take to begin its answer.
+// authTime is how long an authentication server may take to start its response.
 const authTime = 30 * time.Second
 
-// forwardAuth asks an authentication server whether the task may get a request. outside reaches those that are
-// no service of the cluster.
+// forwardAuth returns a middleware that asks an authentication server whether a request may reach the task.
+// outside is the transport for authentication servers that are not services of the cluster.
 func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 	to, err := url.Parse(a.Address)
-	if err != nil { // route.Compile reports it
+	if err != nil { // route.Compile already reports an invalid URL.
 		to = &url.URL{}
 	}
 	var more *regexp.Regexp
@@ -39,20 +39,20 @@ func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 	}
 	return func(x *exchange) bool {
 		if err != nil {
-			x.refuse(http.StatusServiceUnavailable, "503: nobody can say who may use this address: its labels are wrong.")
+			x.refuse(http.StatusServiceUnavailable, "503: authentication for this URL is not available, because its forward auth labels are invalid.")
 			return true
 		}
 		var body []byte
 		if a.Body > 0 {
-			var tooMuch error // all requests share err
+			var tooMuch error // A separate variable, because err is shared by all requests.
 			if body, tooMuch = x.readBody(a.Body); tooMuch != nil {
 				x.refuse(http.StatusRequestEntityTooLarge, "413: the request is too large.")
 				return true
 			}
 		}
-		v := &verdict{to: x, header: http.Header{}}
-		// The rest of the request goes on only if the authentication server lets it.
-		q := &exchange{ResponseWriter: v, r: question(x, a, to, body), client: x.client, host: to.Host}
+		v := &authResponse{to: x, header: http.Header{}}
+		// The client's request continues only if the authentication server allows it.
+		q := &exchange{ResponseWriter: v, r: newAuthRequest(x, a, to, body), client: x.client, host: to.Host}
 		switch server, inside := x.table.authServers[authKey{x.target.Route, a}]; {
 		case !inside:
 			if a.ResolveLocation {
@@ -60,7 +60,8 @@ func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 			}
 			askOutside(q, x.of, outside, to.Host)
 		case server == nil:
-			q.refuse(http.StatusServiceUnavailable, "503: "+to.Hostname()+", which decides who may use this address, is no service with HTTP routes.")
+			q.refuse(http.StatusServiceUnavailable, "503: the authentication server "+to.Hostname()+" for this URL is not a "+
+				"service with HTTP routes.")
 		default:
 			q.table, q.of, q.target = x.table, x.of, server
 			x.of.forward(q)
@@ -76,8 +77,8 @@ func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 	}
 }
 
-// readBody returns the body of a request, which can then be read again. An error means that it is larger
-// than most.
+// readBody reads a request body into memory, so that it can be read again. It returns an error if the body is
+// larger than the limit.
 func (x *exchange) readBody(most int64) ([]byte, error) {
 	if x.r.ContentLength == 0 || x.upgrade != "" {
 		return nil, nil
@@ -87,16 +88,16 @@ func (x *exchange) readBody(most int64) ([]byte, error) {
 		return nil, err
 	}
 	if err != nil {
-		panic(http.ErrAbortHandler) // the client left
+		panic(http.ErrAbortHandler) // The client disconnected.
 	}
 	x.r.Body, x.r.ContentLength, x.r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
-	delete(x.r.Header, "Expect") // it was answered
+	delete(x.r.Header, "Expect") // 100 Continue was already sent.
 	return body, nil
 }
 
-// question returns the request to the authentication server: that of the client, with a body only if the route
-// says so.
-func question(x *exchange, a *route.ForwardAuth, to *url.URL, body []byte) *http.Request {
+// newAuthRequest builds the request for the authentication server from the client's request. It includes the body
+// only if the route is configured to forward it.
+func newAuthRequest(x *exchange, a *route.ForwardAuth, to *url.URL, body []byte) *http.Request {
 	h := x.r.Header.Clone()
 	if len(a.RequestHeaders) > 0 {
 		h = http.Header{}
@@ -111,7 +112,7 @@ func question(x *exchange, a *route.ForwardAuth, to *url.URL, body []byte) *http
 			}
 		}
 	}
-	// These concern the connection, the body, or what the client has of the page already.
+	// Remove headers that concern the connection, the body or the client's cache.
 	for _, name := range []string{"Connection", "Upgrade", "Te", "Expect", "Range", "If-Range", "If-None-Match", "If-Modified-Since"} {
 		delete(h, name)
 	}
@@ -130,25 +131,27 @@ func question(x *exchange, a *route.ForwardAuth, to *url.URL, body []byte) *http
 	return q.WithContext(x.r.Context())
 }
 
-// verdict is where the authentication server's answer goes: to the client, unless it lets the request pass.
-type verdict struct {
+// authResponse receives the authentication server's response. It forwards the response to the client, unless the
+// server allowed the request.
+type authResponse struct {
 	to     *exchange
 	header http.Header
 	status int
-	base   *url.URL // of redirects without a host; nil for the client's
+	base   *url.URL // The base URL for relative redirects, or nil to leave them relative.
 }
 
-func (v *verdict) passes() bool { return v.status >= 200 && v.status < 300 }
+func (v *authResponse) passes() bool { return v.status >= 200 && v.status < 300 }
 
 // Header implements http.ResponseWriter.
-func (v *verdict) Header() http.Header { return v.header }
+func (v *authResponse) Header() http.Header { return v.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (v *verdict) WriteHeader(status int) {
+func (v *authResponse) WriteHeader(status int) {
 	if status < 200 || v.status != 0 {
 		return
 	}
-	if v.status = status; !v.passes() {
+	v.status = status
+	if !v.passes() {
 		maps.Copy(v.to.Header(), v.header)
 		if to, err := url.Parse(v.header.Get("Location")); err == nil && v.base != nil && to.String() != "" && !to.IsAbs() {
 			v.to.Header().Set("Location", v.base.ResolveReference(to).String())
@@ -158,24 +161,25 @@ func (v *verdict) WriteHeader(status int) {
 }
 
 // Write implements http.ResponseWriter.
-func (v *verdict) Write(p []byte) (int, error) {
-	if v.passes() || v.to.r.Method == http.MethodHead { // the client did not ask for a body
+func (v *authResponse) Write(p []byte) (int, error) {
+	if v.passes() || v.to.r.Method == http.MethodHead { // A response to HEAD has no body.
 		return len(p), nil
 	}
 	return v.to.Write(p)
 }
 
 // Flush implements http.Flusher.
-func (v *verdict) Flush() {
+func (v *authResponse) Flush() {
 	if v.status != 0 && !v.passes() {
 		v.to.Flush()
 	}
 }
 
-// name tells the task what the authentication server said of the user, in place of what the client did.
-func (v *verdict) name(x *exchange, names []string, more *regexp.Regexp) {
+// name copies the headers that identify the user from the authentication server's response to the request for
+// the task. It removes any values that the client sent for those headers.
+func (v *authResponse) name(x *exchange, names []string, more *regexp.Regexp) {
 	told := func(name string) bool {
-		return !ofConnection(name) && (slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) }) || more != nil && more.MatchString(name))
+		return !isHopByHop(name) && (slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) }) || more != nil && more.MatchString(name))
 	}
 	for name := range x.r.Header {
 		if told(name) || strings.IndexByte(name, '_') >= 0 && told(withDashes(name)) {
@@ -189,13 +193,14 @@ func (v *verdict) name(x *exchange, names []string, more *regexp.Regexp) {
 	}
 	for _, name := range []string{"Remote-User", "X-Forwarded-User", "X-Auth-Request-User", "X-Authentik-Username"} {
 		if user := v.header.Get(name); user != "" && x.user == "" {
-			x.user = user // for the access log
+			x.user = user // The user name is written to the access log.
 		}
 	}
 }
 
-// addCookies gives the client cookies of the authentication server, in place of the task's with the same names.
-func (v *verdict) addCookies(x *exchange, names []string) {
+// addCookies adds cookies from the authentication server to the response. They replace the task's cookies
+// with the same names.
+func (v *authResponse) addCookies(x *exchange, names []string) {
 	named := func(cookie string) bool {
 		name, _, _ := strings.Cut(cookie, "=")
 		return slices.Contains(names, strings.TrimSpace(name))
@@ -209,18 +214,18 @@ func (v *verdict) addCookies(x *exchange, names []string) {
 	})
 }
 
-// askOutside asks an authentication server that is no service of the cluster.
+// askOutside sends a request to an authentication server that is not a service of the cluster.
 func askOutside(q *exchange, s *handler, t http.RoundTripper, host string) {
 	if err := checkRequest(q.r, host); err != nil {
-		q.refuse(http.StatusBadRequest, "400: "+host+", which decides who may use this address, cannot be asked: "+err.Error()+".")
+		q.refuse(http.StatusBadRequest, "400: the request cannot be sent to the authentication server "+host+": "+err.Error()+".")
 		return
 	}
 	resp, err := t.RoundTrip(q.r)
 	if err != nil {
 		if q.r.Context().Err() != nil {
-			panic(http.ErrAbortHandler) // the client left
+			panic(http.ErrAbortHandler) // The client disconnected.
 		}
-		q.refuse(http.StatusBadGateway, "502: "+host+", which decides who may use this address, does not answer.")
+		q.refuse(http.StatusBadGateway, "502: the authentication server "+host+" for this URL does not respond.")
 		return
 	}
 	s.answer(q, resp, nil)
@@ -231,11 +236,12 @@ func newOutside(a *route.ForwardAuth, may func(netip.Addr) bool) *http.Transport
 	verify := &tls.Config{InsecureSkipVerify: a.Insecure}
 	if a.Roots != "" {
 		verify.RootCAs = x509.NewCertPool()
-		verify.RootCAs.AppendCertsFromPEM([]byte(a.Roots)) // without any, no certificate is accepted
+		// If no root certificate can be parsed, every server certificate is rejected.
+		verify.RootCAs.AppendCertsFromPEM([]byte(a.Roots))
 	}
 	d := &net.Dialer{Timeout: dialTime, Control: func(_, address string, _ syscall.RawConn) error {
 		if at, err := netip.ParseAddrPort(address); err != nil || !may(at.Addr()) {
-			return fmt.Errorf("%s belongs to this host alone, or to a task of others", address)
+			return fmt.Errorf("%s is not allowed: the address is local to this host, or belongs to a task of another service", address)
 		}
 		return nil
 	}}
@@ -248,16 +254,16 @@ func newOutside(a *route.ForwardAuth, may func(netip.Addr) bool) *http.Transport
 	}
 }
 
-// mayReach reports whether labels may name an address. This process is one of the host: what only
-// the host can reach is not for those who deploy services.
+// mayReach reports whether route labels may make the router connect to an IP address. The router runs in the
+// host's network, and users who deploy services must not reach loopback or link-local addresses through it.
 func mayReach(a netip.Addr) bool { return a.Unmap().IsGlobalUnicast() }
 
-// authRoute returns how the tasks of an authentication server are asked. It has no rule, so no client gets
-// there.
+// authRoute returns the internal route to the tasks of an authentication server. The route has no rule, so
+// clients cannot reach it.
 func authRoute(service, address string) *route.Route {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil // route.Compile reports it
+		return nil // route.Compile already reports an invalid URL.
 	}
 	r := &route.Route{Service: service, Scheme: route.Scheme(u.Scheme), Port: 80, Timeout: authTime}
 	if r.Scheme == route.HTTPS {

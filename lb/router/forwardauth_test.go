@@ -12,12 +12,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb"
 	"shoal/lb/route"
 )
 
-// gate is an authentication server that knows one user.
+// gate is an authentication server for tests that accepts a single user.
 func gate(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Cookie") != "user=ann" {
 		w.Header().Set("Location", "https://auth.test/?to="+r.Header.Get("X-Forwarded-Uri"))
@@ -43,7 +43,8 @@ func portIn(t *testing.T, addr string) string {
 	return port
 }
 
-// TestForwardAuth: nobody reaches a task without the authentication server's word, also while there is none.
+// TestForwardAuth checks that no request reaches a task without the approval of the authentication server,
+// even while that server has no running task.
 func TestForwardAuth(t *testing.T) {
 	auth := task(t, gate)
 	port := portIn(t, auth)
@@ -62,10 +63,10 @@ func TestForwardAuth(t *testing.T) {
 		s.ID, s.Name, s.Labels = "id-gate", "sso_gate", map[string]string{"shoal.http": "auth.test"}
 		retire(e.tables.update(update{Set: []lb.HTTPService{s}}))
 	}
-	e.want(t, 503, "gate, which decides who may use this address, is no service", "GET", "/", "")
+	e.want(t, 503, "the authentication server gate for this URL is not a service", "GET", "/", "")
 	servers()
 	e.want(t, 503, "service sso_gate has no running task", "GET", "/", "")
-	servers("127.0.0.1:1") // the port in its address counts
+	servers("127.0.0.1:1") // The port in the forward-auth URL is used, not the port given here.
 
 	resp := e.want(t, 302, "log in: gate:"+port, "POST", "/a?b=c", "text", "Remote-User: ann")
 	if to := resp.Header.Get("Location"); to != "https://auth.test/?to=/a?b=c" || resp.Header.Get("Set-Cookie") != "seen=1" {
@@ -84,18 +85,18 @@ func TestForwardAuth(t *testing.T) {
 	if strings.Contains(got, "eve") || strings.Contains(got, "X-Other") {
 		t.Errorf("the task sees what the client says of itself, or too much: %s", got)
 	}
-	servers() // it left
+	servers() // The authentication server's task is gone.
 	e.want(t, 503, "service sso_gate has no running task", "GET", "/", "", "Cookie: user=ann")
 }
 
-// TestForwardAuthOutside: an authentication server need not be a service of the cluster, but labels cannot make
-// the router ask what only its host reaches.
+// TestForwardAuthOutside checks that the authentication server may be outside the cluster, but that labels
+// cannot make the reverse proxy send requests to addresses that only its own host can reach.
 func TestForwardAuthOutside(t *testing.T) {
 	var asked atomic.Int32
 	auth := task(t, func(w http.ResponseWriter, r *http.Request) { asked.Add(1); gate(w, r) })
 	a := &route.ForwardAuth{Address: "http://" + auth, ResponseHeaders: []string{"remote-user"}, RequestHeaders: []string{"Cookie"}}
 	e := newEdge(t, route.Route{Middleware: []route.Middleware{{ForwardAuth: a}}}, task(t, echoHeaders))
-	e.want(t, 502, "does not answer", "GET", "/", "", "Cookie: user=ann")
+	e.want(t, 502, "does not respond", "GET", "/", "", "Cookie: user=ann")
 	if asked.Load() != 0 {
 		t.Error("the router asked an address of its host")
 	}
@@ -111,7 +112,8 @@ func TestForwardAuthOutside(t *testing.T) {
 	e.want(t, 200, "Remote-User: ann\r\n", "GET", "/", "", "Cookie: user=ann")
 }
 
-// TestForwardAuthOptions are those of Traefik that change what is asked, and what the client gets.
+// TestForwardAuthOptions tests Traefik's forward-auth options that change the request to the authentication
+// server or the response to the client.
 func TestForwardAuthOptions(t *testing.T) {
 	auth := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -136,9 +138,9 @@ func TestForwardAuthOptions(t *testing.T) {
 	}
 	roots := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: auth.Certificate().Raw}))
 	with(route.ForwardAuth{})
-	e.want(t, 502, "does not answer", "GET", "/", "")
+	e.want(t, 502, "does not respond", "GET", "/", "")
 	with(route.ForwardAuth{Roots: "nonsense"})
-	e.want(t, 502, "does not answer", "GET", "/", "")
+	e.want(t, 502, "does not respond", "GET", "/", "")
 	for want, a := range map[string]route.ForwardAuth{
 		"/login?GET":                 {Roots: roots},
 		"/login?POST":                {Insecure: true, KeepMethod: true},
@@ -152,7 +154,7 @@ func TestForwardAuthOptions(t *testing.T) {
 	}
 	with(route.ForwardAuth{Insecure: true, Body: 3})
 	e.want(t, 413, "too large", "POST", "/", "text", "Cookie: a=b")
-	e.want(t, 200, "abc", "POST", "/", "abc", "Cookie: a=b") // the next request is not affected
+	e.want(t, 200, "abc", "POST", "/", "abc", "Cookie: a=b") // The rejected request does not affect the next request.
 	with(route.ForwardAuth{Insecure: true, Body: 1 << 20, Cookies: []string{"session"}, UserHeader: "X-Name"})
 	for len(e.log.queue) > 0 {
 		<-e.log.queue
@@ -168,8 +170,8 @@ func TestForwardAuthOptions(t *testing.T) {
 	}
 }
 
-// TestForwardAuthByAddress: who may not name authentication servers of other stacks does not reach their
-// tasks by address either.
+// TestForwardAuthByAddress checks that a user who may not refer to another stack's authentication server by
+// name cannot reach its tasks by IP address either.
 func TestForwardAuthByAddress(t *testing.T) {
 	tables := newTables(compileRoutes())
 	labels := map[string]string{"shoal.http": "web.test", "shoal.http.forward-auth": "http://10.0.0.5:9091"}

@@ -10,30 +10,31 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
 const (
-	// acceptPause is how long to wait when no connection can be accepted.
+	// acceptPause is how long to wait after Accept fails.
 	acceptPause = 50 * time.Millisecond
-	// maxWaiting bounds the goroutines that wait for another client. A new goroutine has to grow its
-	// stack first, which takes a tenth of the time that a client with one request needs.
+	// maxWaiting limits the idle goroutines that are kept for new connections. Reusing them helps because a
+	// new goroutine must first grow its stack, which takes a tenth of the time for a connection with one
+	// request.
 	maxWaiting = 64
 )
 
-// frontend accepts clients. Each connection begins as a clientConn; http.Server continues it from
-// the first request on that a clientConn does not answer.
+// frontend accepts client connections. Each connection starts on the fast path (clientConn). http.Server
+// takes over at the first request that the fast path does not support.
 type frontend struct {
 	server  *http.Server
 	conns   *connections
 	front   *proxies
-	passOn  <-chan struct{} // closed when http.Server has to answer all further requests
+	passOn  <-chan struct{} // Closed when http.Server must serve all further requests.
 	passed  *passedConns
-	clients chan accepted // for goroutines that wait for one
-	waiting atomic.Int64  // their number
-	serving atomic.Int64  // open connections that http.Server does not have
+	clients chan accepted // Hands new connections to idle goroutines.
+	waiting atomic.Int64  // The number of idle goroutines.
+	serving atomic.Int64  // The number of open connections on the fast path.
 	ending  atomic.Bool
-	scratch sync.Pool // of *scratch
+	scratch sync.Pool // A pool of *scratch.
 }
 
 func newFrontend(h http.Handler, passOn <-chan struct{}, conns *connections) *frontend {
@@ -48,11 +49,11 @@ type accepted struct {
 	secure *tls.Config
 }
 
-// run serves the connections that are passed to http.Server, until that is closed.
+// run serves the connections that are handed to http.Server, until the server is closed.
 func (f *frontend) run() { _ = f.server.Serve(f.passed) }
 
-// accept serves the clients of a port until it is closed. secure is nil without TLS. It is not
-// copied, or new keys of session tickets would have no effect.
+// accept serves the clients of a listener until it is closed. secure is nil without TLS. The TLS
+// configuration must not be copied, or rotated session ticket keys would have no effect.
 func (f *frontend) accept(l net.Listener, secure *tls.Config) {
 	l = limited{l, f.conns, f.front}
 	for {
@@ -73,7 +74,7 @@ func (f *frontend) accept(l net.Listener, secure *tls.Config) {
 	}
 }
 
-// work serves one client after another.
+// work serves client connections one after another in the same goroutine.
 func (f *frontend) work(a accepted) {
 	for {
 		f.serve(a.conn, a.secure)
@@ -93,7 +94,7 @@ func (f *frontend) work(a accepted) {
 
 func (f *frontend) serve(c net.Conn, secure *tls.Config) {
 	defer func() {
-		if recover() != nil { // as http.Server does: only this client is affected
+		if recover() != nil { // Like http.Server, recover so that a panic affects only this client.
 			_ = c.Close()
 		}
 	}()
@@ -101,12 +102,13 @@ func (f *frontend) serve(c net.Conn, secure *tls.Config) {
 	if secure != nil {
 		t := tls.Server(c, secure)
 		c = t
-		_ = t.SetDeadline(time.Now().Add(f.server.ReadHeaderTimeout)) // fails only on a closed connection, as the handshake then does
+		// This fails only on a closed connection, and then the handshake fails too.
+		_ = t.SetDeadline(time.Now().Add(f.server.ReadHeaderTimeout))
 		err := t.HandshakeContext(context.Background())
 		_ = t.SetDeadline(time.Time{})
 		now := t.ConnectionState()
 		if err != nil || now.NegotiatedProtocol != "" && now.NegotiatedProtocol != "http/1.1" || behindProxy(c) {
-			f.pass(c, nil) // http.Server gets the same error, and explains it to clients without TLS
+			f.pass(c, nil) // After a failed handshake, http.Server gets the same error and explains it to clients that sent plain HTTP.
 			return
 		}
 		state = &now
@@ -122,7 +124,7 @@ func (f *frontend) serve(c net.Conn, secure *tls.Config) {
 	_ = c.Close()
 }
 
-// pass has http.Server continue a connection. read is what was read already.
+// pass hands a connection over to http.Server. read holds the bytes that were already read from the connection.
 func (f *frontend) pass(c net.Conn, read []byte) {
 	f.conns.pass(c)
 	switch t := c.(type) {
@@ -140,15 +142,15 @@ func (f *frontend) pass(c net.Conn, read []byte) {
 	}
 }
 
-// shutdown closes connections without a request, and waits until the other ones have ended.
+// shutdown closes idle connections, and waits until the active connections have finished.
 func (f *frontend) shutdown(ctx context.Context) {
-	f.ending.Store(true) // first: a clientConn checks it when it has become idle
+	f.ending.Store(true) // Set this first, because a clientConn checks it when it becomes idle.
 	f.conns.endIdle()
-	_ = f.server.Shutdown(ctx) // ctx ends the loop below, too
+	_ = f.server.Shutdown(ctx) // If ctx is canceled, the wait below stops too.
 	notify.Until(ctx, 5*time.Millisecond, func() bool { return f.serving.Load() == 0 })
 }
 
-// passedConns is the listener of http.Server.
+// passedConns is the listener through which http.Server receives connections from the fast path.
 type passedConns struct {
 	queue  chan net.Conn
 	closed chan struct{}
@@ -178,7 +180,7 @@ func (o *passedConns) Close() error {
 // Addr implements net.Listener.
 func (o *passedConns) Addr() net.Addr { return &net.TCPAddr{} }
 
-// readTLS is a connection that returns again what was read of it before.
+// readTLS is a TLS connection that first replays the bytes that were already read from it.
 type readTLS struct {
 	*tls.Conn
 	read []byte
@@ -189,11 +191,11 @@ func (c *readTLS) Read(p []byte) (int, error) {
 	if len(c.read) == 0 {
 		return c.Conn.Read(p)
 	}
-	return again(&c.read, p), nil
+	return replayBuffered(&c.read, p), nil
 }
 
-// again copies bytes that were read before to p.
-func again(read *[]byte, p []byte) int {
+// replayBuffered copies previously read bytes to p, and removes them from the buffer.
+func replayBuffered(read *[]byte, p []byte) int {
 	n := copy(p, *read)
 	if *read = (*read)[n:]; len(*read) == 0 {
 		*read = nil

@@ -8,25 +8,28 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/connlimit"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/connlimit"
 )
 
-// handler answers the requests of clients.
+// handler serves the HTTP requests of clients.
 type handler struct {
 	tables *tables
-	ask    func(service string) // requests a task; it does not block
-	// challenge returns what an authority wants to read; "" if the token is unknown.
+	ask    func(service string) // Wakes a service that is scaled to zero. It does not block.
+	// challenge returns the response to an ACME HTTP challenge, or "" if the token is unknown.
 	challenge func(r *http.Request, host, token string) string
 	proxies   proxies
-	secure    atomic.Pointer[string] // the port for HTTPS, as redirects name it
-	console   atomic.Pointer[string] // the host whose requests daemon answers
+	secure    atomic.Pointer[string] // The HTTPS port to use in redirects.
+	console   atomic.Pointer[string] // The domain whose requests are forwarded to the daemon.
 	daemon    http.Handler
 	log       *accessLog
+	held      *heldRequests
 	buffers   buffers
-	// passOn, if it is set, answers in place of the table: this process has a successor.
+	// passOn is set when a new router process has replaced this process. All requests are then forwarded to
+	// the new process instead of being looked up in the routing table.
 	passOn    atomic.Pointer[http.HandlerFunc]
-	succeeded chan struct{} // closed then
-	open      atomic.Int64  // requests
+	succeeded chan struct{} // Closed when this process has been replaced.
+	open      atomic.Int64  // The number of requests in progress.
 }
 
 const challengePath = "/.well-known/acme-challenge/"
@@ -40,26 +43,26 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if len(r.TransferEncoding) > 0 && r.ProtoMajor == 1 {
-		// There may have been a Content-Length as well, which net/http does not tell. A server in
-		// front of this one may have used it, and then what follows is no request.
+		// The request may also have had a Content-Length, which net/http hides. A proxy in front of this
+		// server may have used that length, so the following bytes could be a smuggled request.
 		w.Header().Set("Connection", "close")
 	}
 	near := clientOf(r)
 	c := s.proxies.client(r, near)
 	if c != near {
-		r.RemoteAddr = c.from // rules may ask for it
+		r.RemoteAddr = c.from // Routing rules can match on the client's IP address.
 	}
 	if !near.secure && strings.HasPrefix(r.URL.Path, challengePath) {
 		if text := s.challenge(r, hostOf(r.Host), r.URL.Path[len(challengePath):]); text != "" {
 			connlimit.IgnoreBody(w, r)
 			w.Header().Set("Content-Type", "text/plain")
-			_, _ = w.Write([]byte(text)) // the authority asks again
+			_, _ = w.Write([]byte(text)) // If the write fails, the CA repeats the challenge.
 			return
 		}
 	}
 	if r.Method == http.MethodConnect {
 		connlimit.IgnoreBody(w, r)
-		http.Error(w, "This is no proxy for other hosts.", http.StatusMethodNotAllowed)
+		http.Error(w, "This server is not a forward proxy, and does not support CONNECT.", http.StatusMethodNotAllowed)
 		return
 	}
 	if !wellFormed(r) {
@@ -79,7 +82,7 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	x := &exchange{ResponseWriter: w, r: r, client: c, of: s, table: t, target: t.targets[found], start: time.Now(), uri: uri}
-	if m := x.target.pool.now.Load(); len(m.all) == 0 && m.sleeper != nil {
+	if m := x.target.pool.now.Load(); len(m.all) == 0 && (m.sleeper != nil || m.recovery != api.RecoveryNone) {
 		x.original = r.Clone(withClient(r.Context(), c))
 	}
 	x.xff = r.Header["X-Forwarded-For"]
@@ -95,7 +98,7 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.forward(x)
 }
 
-// succeed makes a successor of this process answer all further requests.
+// succeed makes the replacement of this router process handle all further requests.
 func (s *handler) succeed(next http.HandlerFunc) {
 	s.passOn.Store(&next)
 	close(s.succeeded)
@@ -110,8 +113,9 @@ func (s *handler) finish(x *exchange) {
 		return
 	}
 	x.target.count.add(x.status, took)
-	if x.fresh {
-		x.target.fresh.add(x.status, took)
+	x.countResponse(x.start.Add(took))
+	if x.toCanary {
+		x.target.fresh.add(x.status, took-x.held) // The time spent waiting for a task does not count against the canary.
 	}
 	s.log.add(x, took)
 }
@@ -122,11 +126,11 @@ func (s *handler) unrouted(w http.ResponseWriter, r *http.Request, t *table, c *
 		return
 	}
 	connlimit.IgnoreBody(w, r)
-	w.Header().Set("Cache-Control", "no-store") // the service may come
-	http.Error(w, "404: no service of this cluster answers this address.", http.StatusNotFound)
+	w.Header().Set("Cache-Control", "no-store") // The service may be deployed later, so the 404 must not be cached.
+	http.Error(w, "404: no service of this cluster has a route for this URL.", http.StatusNotFound)
 }
 
-// toHTTPS sends a client without TLS to the same address with it.
+// toHTTPS redirects a plain HTTP request to the same URL with HTTPS.
 func (s *handler) toHTTPS(w http.ResponseWriter, r *http.Request) {
 	host := hostOf(r.Host)
 	if p := s.secure.Load(); p != nil && *p != "" && *p != "443" {

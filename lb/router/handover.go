@@ -15,40 +15,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A process hands its listening sockets over to its successor, which may be of another release.
-// So this protocol must not change. On each connection to handover.sock:
+// A router process hands its listening sockets over to its replacement, which may belong to another release.
+// This protocol must therefore never change. On each connection to handover.sock:
 //
-//  1. The process sends one message: the names of its listening sockets, separated by spaces,
-//     and a line feed. The sockets are attached (SCM_RIGHTS), in the same order. So is a file in
-//     memory with the certificates of clients' names, called "certificates": without these, the
-//     successor could not answer while no manager can be asked. Other names are ignored.
-//  2. The successor sends "take\n" as soon as it accepts clients.
-//  3. The process closes its copies, and answers "done\n". It passes requests that still arrive
-//     on open connections on to requests.sock (see passon.go), finishes the open ones, and ends.
+//	1. The old process sends one message: the names of its listening sockets, separated by spaces,
+//	and a line feed. The sockets are attached (SCM_RIGHTS) in the same order. An in-memory file
+//	named "certificates" is attached too. Without these cached certificates, the new process
+//	could not serve HTTPS while no manager is reachable. Other names are ignored.
+//	2. The new process sends "take\n" as soon as it accepts clients.
+//	3. The old process closes its copies and replies "done\n". It forwards requests that still arrive
+//	on open connections to requests.sock (see passon.go), finishes running requests, and exits.
 //
-// If the connection ends before 2, the process goes on as before. A daemon that needs no router
-// any more does the same as a successor, and closes the sockets.
+// If the connection closes before step 2, the old process continues as before. A daemon that no longer needs
+// a router acts as the new process, and then closes the sockets.
 
 const (
 	handoverTake = "take\n"
 	handoverDone = "done\n"
 	// handoverCerts is the name of the file with the certificates; see certificates.pack.
 	handoverCerts = "certificates"
-	// handoverTime bounds each step.
+	// handoverTime is the timeout for each step of the handover.
 	handoverTime = 10 * time.Second
 )
 
-// handed is what a process gets from the one of before.
-type handed struct {
+// handoverState is what a new router process receives from the previous process.
+type handoverState struct {
 	listeners map[string]net.Listener
 	certs     []byte
 }
 
-// giveTo is the old process's side of one connection. give returns the listening sockets, and
-// certs the certificates; taken is called when the successor has them.
+// giveTo is the old process's side of one handover. give returns the listening sockets, and certs returns the
+// certificates. taken is called when the new process has received them.
 func giveTo(c *net.UnixConn, give func() map[string]*net.TCPListener, certs func() []byte, taken func()) error {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(handoverTime)) // fails only on a closed connection
+	_ = c.SetDeadline(time.Now().Add(handoverTime)) // This fails only on a closed connection.
 	var (
 		names []string
 		fds   []int
@@ -56,7 +56,7 @@ func giveTo(c *net.UnixConn, give func() map[string]*net.TCPListener, certs func
 	for name, l := range give() {
 		fd, err := duplicate(l)
 		if err != nil {
-			continue // it was closed meanwhile
+			continue // The listener was closed in the meantime.
 		}
 		defer unix.Close(fd)
 		names, fds = append(names, name), append(fds, fd)
@@ -66,18 +66,18 @@ func giveTo(c *net.UnixConn, give func() map[string]*net.TCPListener, certs func
 		names, fds = append(names, handoverCerts), append(fds, int(f.Fd()))
 	}
 	if _, _, err := c.WriteMsgUnix([]byte(strings.Join(names, " ")+"\n"), unix.UnixRights(fds...), nil); err != nil {
-		return fmt.Errorf("hand the sockets over: %w", err)
+		return fmt.Errorf("send the sockets to the new router process: %w", err)
 	}
-	_ = c.SetDeadline(time.Time{}) // the successor decides when, and it may end
+	_ = c.SetDeadline(time.Time{}) // No deadline: the new process replies when it is ready, or closes the connection if it exits.
 	if line, err := bufio.NewReader(c).ReadString('\n'); line != handoverTake {
-		return fmt.Errorf("the successor did not take the sockets: %w", errors.Join(err, fmt.Errorf("it said %q", line)))
+		return fmt.Errorf("the new router process did not take the sockets: %w", errors.Join(err, fmt.Errorf("it replied %q", line)))
 	}
 	taken()
 	_, err := c.Write([]byte(handoverDone))
 	return err
 }
 
-// inMemory returns a file that is on no disk.
+// inMemory returns a file with the given data that exists only in memory.
 func inMemory(data []byte) (*os.File, error) {
 	fd, err := unix.MemfdCreate(handoverCerts, unix.MFD_CLOEXEC)
 	if err != nil {
@@ -93,8 +93,8 @@ func inMemory(data []byte) (*os.File, error) {
 	return f, nil
 }
 
-// duplicate copies a listener's descriptor. File.Fd would make the socket block, for all of its
-// owners.
+// duplicate copies a listener's file descriptor. File.Fd cannot be used, because it would put the socket into
+// blocking mode for every process that shares it.
 func duplicate(l *net.TCPListener) (fd int, err error) {
 	raw, err := l.SyscallConn()
 	if err != nil {
@@ -104,43 +104,43 @@ func duplicate(l *net.TCPListener) (fd int, err error) {
 	return fd, errors.Join(controlErr, err)
 }
 
-// takeFrom takes the listening sockets of the present process, if there is one. serve gets them,
-// by name, and returns when it accepts clients. Without a process, serve gets none.
-func takeFrom(ctx context.Context, dir directory, serve func(handed) error) error {
+// takeFrom takes over the listening sockets of the running router process. serve receives the sockets by
+// name, and returns once it accepts clients. If no router is running, serve is called without sockets.
+func takeFrom(ctx context.Context, dir directory, serve func(handoverState) error) error {
 	ctx, cancel := context.WithTimeout(ctx, handoverTime)
 	defer cancel()
-	c, got, err := meet(ctx, dir)
-	if nobody(err) {
-		return serve(handed{})
+	c, got, err := connectToPrevious(ctx, dir)
+	if isNotListening(err) {
+		return serve(handoverState{})
 	}
 	if err != nil {
-		return fmt.Errorf("take the sockets of the router's process of before: %w", err)
+		return fmt.Errorf("take over the sockets of the previous router process: %w", err)
 	}
 	defer c.Close()
 	if err := serve(got); err != nil {
 		return err
 	}
 	if _, err := c.Write([]byte(handoverTake)); err != nil {
-		return fmt.Errorf("tell the process of before that it has a successor: %w", err)
+		return fmt.Errorf("tell the previous router process that it was replaced: %w", err)
 	}
 	if line, err := bufio.NewReader(c).ReadString('\n'); line != handoverDone {
-		return fmt.Errorf("the process of before did not stop accepting clients: %w", errors.Join(err, fmt.Errorf("it said %q", line)))
+		return fmt.Errorf("the previous router process did not stop accepting clients: %w", errors.Join(err, fmt.Errorf("it replied %q", line)))
 	}
 	return nil
 }
 
-// meet connects to the present process and gets its sockets. If that process has just handed them
-// to another, which may be there in a moment, it tries again.
-func meet(ctx context.Context, dir directory) (*net.UnixConn, handed, error) {
+// connectToPrevious connects to the running router process and receives its sockets. It retries if that process has just
+// handed the sockets to a third process, which will start listening shortly.
+func connectToPrevious(ctx context.Context, dir directory) (*net.UnixConn, handoverState, error) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		c, err := dir.dial(ctx, handoverSocket)
 		if err != nil {
-			return nil, handed{}, err
+			return nil, handoverState{}, err
 		}
 		end, _ := ctx.Deadline()
-		_ = c.SetDeadline(end) // fails only on a closed connection, as the next step then does
+		_ = c.SetDeadline(end) // This fails only on a closed connection, and then the next step fails too.
 		got, err := receive(c)
 		if err == nil {
 			return c, got, nil
@@ -149,13 +149,13 @@ func meet(ctx context.Context, dir directory) (*net.UnixConn, handed, error) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return nil, handed{}, err
+			return nil, handoverState{}, err
 		}
 	}
 }
 
 // receive reads the first message of the old process.
-func receive(c *net.UnixConn) (out handed, err error) {
+func receive(c *net.UnixConn) (out handoverState, err error) {
 	text, rights := make([]byte, 1024), make([]byte, unix.CmsgSpace(4*16))
 	n, m, _, _, err := c.ReadMsgUnix(text, rights)
 	if err != nil {
@@ -177,7 +177,7 @@ func receive(c *net.UnixConn) (out handed, err error) {
 	}
 	defer func() {
 		for _, f := range files {
-			_ = f.Close() // listeners have copies
+			_ = f.Close() // The listeners have their own copies of the descriptors.
 		}
 	}()
 	out.listeners = map[string]net.Listener{}

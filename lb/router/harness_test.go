@@ -18,7 +18,7 @@ import (
 	"shoal/lb/route"
 )
 
-// fixed is a table of routes by host, for tests of what happens after a route was found.
+// fixed is a static routing table, keyed by host name, for tests of what happens after a route has been matched.
 type fixed map[string]*route.Route
 
 func (f fixed) Find(r *http.Request, secure bool) *route.Route {
@@ -43,7 +43,7 @@ func (f fixed) Routes() (out []*route.Route) {
 	return out
 }
 
-// edge is a router in this process, with one service: "web", on the host web.test.
+// edge is a reverse proxy that runs in the test process. It has one service, "web", at the domain web.test.
 type edge struct {
 	*handler
 	addr   string
@@ -68,8 +68,9 @@ func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
 			}
 			return fixed{"web.test": &r}
 		}),
-		log: newAccessLog(t.TempDir()),
-		ask: func(s string) { e.asked <- s },
+		log:  newAccessLog(t.TempDir()),
+		held: newHeldRequests(maxConnections()),
+		ask:  func(s string) { e.asked <- s },
 		challenge: func(_ *http.Request, host, token string) string {
 			return map[string]string{"web.test/known": "proof"}[host+"/"+token]
 		},
@@ -80,7 +81,7 @@ func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
 	return e
 }
 
-// serve accepts clients until the test ends. It returns the address.
+// serve accepts client connections until the test ends, and returns the listening address.
 func (e *edge) serve(t testing.TB, f *frontend) string {
 	l := listen(t)
 	go f.run()
@@ -116,7 +117,7 @@ func listen(t testing.TB) net.Listener {
 	return l
 }
 
-// clientTo returns a client that reaches one address, whatever host it asks for.
+// clientTo returns an HTTP client that always connects to addr, whatever host the request's URL names.
 func clientTo(t testing.TB, addr string, roots *x509.CertPool) *http.Client {
 	tr := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -128,7 +129,7 @@ func clientTo(t testing.TB, addr string, roots *x509.CertPool) *http.Client {
 	return &http.Client{Transport: tr, Timeout: 20 * time.Second, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-// task starts a server, and returns its address.
+// task starts an HTTP server that acts as a task, and returns its address.
 func task(t testing.TB, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewUnstartedServer(h)
@@ -144,7 +145,7 @@ func says(name string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, name) }
 }
 
-// do sends a request to the edge, with headers as "Name: value".
+// do sends a request to the reverse proxy under test. Each header has the form "Name: value".
 func (e *edge) do(t testing.TB, method, path, body string, headers ...string) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequest(method, "http://web.test"+path, strings.NewReader(body))

@@ -14,15 +14,23 @@ import (
 	"shoal/lb/route"
 )
 
-// maxRedirects bounds those that a health check follows.
+// maxRedirects limits the number of redirects that a health check follows.
 const maxRedirects = 10
 
-// watch asks the task for its health until it leaves.
+// warmUp keeps requests away from a task until it has passed its first health check. Otherwise, all waiting
+// requests would reach the task before that check.
+func (b *backend) warmUp() {
+	b.warming.Store(true)
+	b.unhealthy.Store(true)
+}
+
+// watch runs health checks against the task until the task is removed.
 func (b *backend) watch(r *route.Route) {
 	h := *r.Health
 	h.Interval, h.Timeout = cmp.Or(max(h.Interval, 0), 30*time.Second), cmp.Or(max(h.Timeout, 0), 5*time.Second)
 	next := time.NewTimer(0)
 	defer next.Stop()
+	began := time.Now()
 	for {
 		select {
 		case <-b.life.Done():
@@ -30,17 +38,23 @@ func (b *backend) watch(r *route.Route) {
 		case <-next.C:
 		}
 		sick := b.check(h) != nil
-		b.sick.Store(sick)
-		if sick && h.SickInterval > 0 {
+		b.unhealthy.Store(sick)
+		if !sick || time.Since(began) > holdTime {
+			b.warming.Store(false)
+		}
+		switch {
+		case b.warming.Load():
+			next.Reset(min(retryEvery, h.Interval))
+		case sick && h.SickInterval > 0:
 			next.Reset(h.SickInterval)
-		} else {
+		default:
 			next.Reset(h.Interval)
 		}
 	}
 }
 
-// is reports whether a redirect leads to the task, which may also be called by a name. Elsewhere, another
-// server would answer, and labels must not lead this process to any address.
+// is reports whether a redirect points to the task itself, by IP address or by the given host name. Other
+// redirects are not followed, because labels must not be able to send the router to arbitrary addresses.
 func (b *backend) is(u *url.URL, name string) bool {
 	if strings.EqualFold(u.Host, name) || u.Host == b.host {
 		return true
@@ -85,7 +99,7 @@ func (b *backend) check(h route.Health) error {
 	if err != nil {
 		return err
 	}
-	_ = resp.Body.Close() // its end does not matter
+	_ = resp.Body.Close() // Only the status matters, not the body.
 	if h.Status != 0 && resp.StatusCode != h.Status || h.Status == 0 && (resp.StatusCode < 200 || resp.StatusCode >= 400) {
 		return fmt.Errorf("status %d", resp.StatusCode)
 	}

@@ -13,10 +13,10 @@ import (
 	"shoal/lb/route"
 )
 
-// maxLimited bounds the clients that a limiter knows.
+// maxLimited is the maximum number of clients that one rate limiter tracks.
 const maxLimited = 1 << 16
 
-// limiter is a route.RateLimit at work.
+// limiter enforces a route.RateLimit, with one token bucket per client.
 type limiter struct {
 	route.RateLimit
 	each rate.Limit
@@ -47,13 +47,14 @@ func (l *limiter) step(x *exchange) bool {
 		select {
 		case <-time.After(delay):
 		case <-x.r.Context().Done():
-			panic(http.ErrAbortHandler) // the client left
+			panic(http.ErrAbortHandler) // The client disconnected.
 		}
 	}
 	return false
 }
 
-// limitKey is key for limits: the addresses that one IPv6 client may choose from count as one.
+// limitKey returns the key that identifies a client for rate limiting. Unlike key, it treats all IPv6
+// addresses in the same /64 as one client, because a client can choose freely among them.
 func (x *exchange) limitKey(by route.ClientKey) string {
 	if by == (route.ClientKey{}) {
 		return x.client.site
@@ -67,18 +68,18 @@ func (x *exchange) limitKey(by route.ClientKey) string {
 	return key
 }
 
-// siteOf returns the /64 of an IPv6 address, and text for others.
+// siteOf returns the /64 prefix of an IPv6 address. For any other address it returns the text argument unchanged.
 func siteOf(a netip.Addr, text string) string {
-	const bits = 64 // every site has at least as many
+	const bits = 64 // Every IPv6 site is assigned at least a /64.
 	if !a.Is6() {
 		return text
 	}
 	return netip.PrefixFrom(a, bits).Masked().String()
 }
 
-// take returns how long a client's request has to wait. One that would have to wait for more than half
-// the time between two requests, or half a second, is refused: the rest evens out how regularly
-// requests arrive.
+// take reserves a token for a client's request and returns how long the request must wait. It rejects the
+// request if the wait would exceed half the average interval between two requests, or half a second. Shorter
+// waits smooth out irregular arrival times.
 func (l *limiter) take(client string, now time.Time) (delay time.Duration, ok bool) {
 	most := min(time.Second/2, time.Duration(float64(time.Second)/float64(2*l.each)))
 	next := l.of(client, now).ReserveN(now, 1)
@@ -95,7 +96,7 @@ func (l *limiter) of(client string, now time.Time) *rate.Limiter {
 	one := l.clients[client]
 	if one == nil {
 		if len(l.clients) >= maxLimited {
-			l.forget(now)
+			l.evict(now)
 		}
 		one = rate.NewLimiter(l.each, int(max(l.Burst, 1)))
 		l.clients[client] = one
@@ -103,9 +104,9 @@ func (l *limiter) of(client string, now time.Time) *rate.Limiter {
 	return one
 }
 
-// forget makes room: for clients that have their whole burst again, it changes nothing. If that
-// is not enough, others are forgotten, too.
-func (l *limiter) forget(now time.Time) {
+// evict frees space in the client map. It first removes clients whose token bucket is full, which has no
+// effect on their limits. If that is not enough, it removes other clients too.
+func (l *limiter) evict(now time.Time) {
 	for k, one := range l.clients {
 		if one.TokensAt(now) >= float64(one.Burst()) {
 			delete(l.clients, k)

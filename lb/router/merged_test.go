@@ -9,8 +9,9 @@ import (
 	"shoal/lb/route"
 )
 
-// TestMergedServices: tasks of services that share a router and a service of Traefik answer together, each on its own port,
-// while either changes.
+// TestMergedServices covers shoal services whose Traefik labels name the same router and the same Traefik
+// service. Their tasks must share the requests, each on its own service's port, even while either service is
+// updated.
 func TestMergedServices(t *testing.T) {
 	tables := newTables(compileRoutes())
 	service := func(name, port string, tasks ...string) lb.HTTPService {

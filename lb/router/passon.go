@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// A process that has a successor may get further requests on connections that clients keep. It
-// does not know the tasks any more, so it passes them on to requests.sock, where its successor
-// answers. That connects two releases, and so must not change: HTTP/1.1, or HTTP/2 without TLS
-// if the client speaks that, with these headers in addition.
+// A proxy process that has been replaced can still receive requests on keep-alive client connections. Its
+// list of tasks is no longer updated, so it forwards these requests to requests.sock, where the replacement
+// process serves them. The two processes can be of different releases, so this protocol must not change:
+// HTTP/1.1, or HTTP/2 without TLS if the client uses HTTP/2, plus the following headers.
 const (
-	fromHeader   = "Shoal-Client" // address and port
-	secureHeader = "Shoal-Secure" // the port of HTTPS, if the client uses that
-	plainHeader  = "Shoal-Plain"  // or that of HTTP
+	fromHeader   = "Shoal-Client" // the client's IP address and port
+	secureHeader = "Shoal-Secure" // the HTTPS port, if the client connected with HTTPS
+	plainHeader  = "Shoal-Plain"  // the HTTP port, if the client connected with plain HTTP
 )
 
-// passOn returns what answers requests of a process with a successor.
-func passOn(dir directory) http.HandlerFunc {
+// forwardToReplacement returns the handler that a replaced proxy process uses to forward requests to its replacement.
+func forwardToReplacement(dir directory) http.HandlerFunc {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return dir.dial(ctx, requestsSocket) }
 	one := &http.Transport{DialContext: dial, DisableCompression: true, IdleConnTimeout: idleTime}
 	two := &http.Transport{DialContext: dial, DisableCompression: true, IdleConnTimeout: idleTime, Protocols: new(http.Protocols)}
@@ -33,7 +33,8 @@ func passOn(dir directory) http.HandlerFunc {
 			Rewrite: func(p *httputil.ProxyRequest) {
 				p.Out.URL.Scheme, p.Out.URL.Host = "http", "router"
 				p.Out.Host = p.In.Host
-				for name, values := range p.In.Header { // which Rewrite removes
+				// Restore the forwarding headers, which ReverseProxy removes before it calls Rewrite.
+				for name, values := range p.In.Header {
 					if name == "Forwarded" || strings.HasPrefix(name, "X-Forwarded-") {
 						p.Out.Header[name] = values
 					}
@@ -56,7 +57,7 @@ func passOn(dir directory) http.HandlerFunc {
 	first, second := proxy(one), proxy(two)
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") == "" {
-			w.Header().Set("Connection", "close") // the next request opens a connection to the successor
+			w.Header().Set("Connection", "close") // The client's next request then opens a new connection to the replacement process.
 		}
 		if r.ProtoMajor == 2 {
 			second.ServeHTTP(w, r)
@@ -66,12 +67,12 @@ func passOn(dir directory) http.HandlerFunc {
 	}
 }
 
-// passedOn answers the requests of a process whose successor this one is.
-func passedOn(next http.Handler) http.Handler {
+// serveForwarded wraps a handler to serve requests that the previous proxy process forwards to this process.
+func serveForwarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from, secure, port := r.Header.Get(fromHeader), r.Header.Get(secureHeader), r.Header.Get(plainHeader)
 		if _, err := netip.ParseAddrPort(from); err != nil {
-			http.Error(w, "this socket is for another process of the router", http.StatusBadRequest)
+			http.Error(w, "this socket only accepts requests forwarded by another reverse proxy process", http.StatusBadRequest)
 			return
 		}
 		if secure != "" {

@@ -10,11 +10,12 @@ import (
 	"shoal/lb/route"
 )
 
-// findRoute returns the route for a request; nil if there is none.
+// findRoute returns the route that matches a request, or nil if no route matches.
 //
-// Tasks get the path as the client sent it: an encoded slash belongs to a name, and an empty element may be part of an
-// address. But some tasks decode the one and ignore the other. So if that led to another route, which may have another
-// middleware, the task gets the path in this simple form, too. "." and ".." are always resolved.
+// Tasks normally receive the path as the client sent it, because an encoded slash can be part of a name and
+// an empty segment can be part of a URL. But some applications decode encoded slashes and ignore empty
+// segments. If the path normalized in that way matches a different route, which may have different
+// middlewares, the task receives the normalized path. "." and ".." segments are always resolved.
 func findRoute(t *table, r *http.Request, secure bool) *route.Route {
 	if p := r.URL.Path; p == "" || p == "*" || p[0] == '/' && !strings.Contains(p, "//") && !strings.Contains(p, "/.") {
 		return t.Find(r, secure)
@@ -30,7 +31,7 @@ func findRoute(t *table, r *http.Request, secure bool) *route.Route {
 	if simple == r.URL.Path {
 		return found
 	}
-	other := r.WithContext(r.Context()) // a copy
+	other := r.WithContext(r.Context()) // WithContext makes a shallow copy of the request.
 	setPath(other, (&url.URL{Path: simple}).EscapedPath())
 	if by := t.Find(other, secure); by != found || decidesByPath(found) && strings.Contains(r.URL.EscapedPath(), "//") {
 		r.URL, r.RequestURI = other.URL, ""
@@ -39,13 +40,14 @@ func findRoute(t *table, r *http.Request, secure bool) *route.Route {
 	return found
 }
 
-// decidesByPath reports whether an authentication server gets the path, and may have rules for it.
+// decidesByPath reports whether the route uses forward authentication. The authentication server receives the
+// request path and may apply path-based rules.
 func decidesByPath(r *route.Route) bool {
 	return r != nil && slices.ContainsFunc(r.Middleware, func(m route.Middleware) bool { return m.ForwardAuth != nil })
 }
 
-// withoutDots resolves "." and ".." in an escaped path (RFC 3986, 5.2.4). It also merges slashes at the beginning: in a
-// redirect, //x would be another host.
+// withoutDots resolves "." and ".." segments in an escaped path (RFC 3986, 5.2.4). It also collapses leading
+// slashes, because in a redirect //x would refer to another host.
 func withoutDots(escaped string) string {
 	var kept []string
 	parts := strings.Split(strings.TrimPrefix(escaped, "/"), "/")
@@ -71,12 +73,12 @@ func withoutDots(escaped string) string {
 // oneSlash makes a path begin with exactly one slash.
 func oneSlash(p string) string { return "/" + strings.TrimLeft(p, "/") }
 
-// setPath changes what the task is asked for, to an escaped path.
+// setPath replaces the request path that the task will receive. The new path must already be escaped.
 func setPath(r *http.Request, escaped string) {
 	u := *r.URL
 	u.Path, u.RawPath = escaped, ""
 	if plain, err := url.PathUnescape(escaped); err == nil {
-		u.Path, u.RawPath = plain, escaped // which EscapedPath uses as it is
+		u.Path, u.RawPath = plain, escaped // URL.EscapedPath returns RawPath unchanged.
 	}
 	r.URL, r.RequestURI = &u, ""
 }

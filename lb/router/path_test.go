@@ -8,7 +8,8 @@ import (
 	"shoal/lb/route"
 )
 
-// TestPathAsSent: encoded slashes and empty elements reach the task, unless they lead to another route.
+// TestPathAsSent checks that encoded slashes and empty path segments reach the task unchanged, unless the
+// normalized path would match a different route.
 func TestPathAsSent(t *testing.T) {
 	labels := map[string]string{
 		"traefik.http.routers.all.rule":                    "Host(`a.test`)",
@@ -37,7 +38,8 @@ func TestPathAsSent(t *testing.T) {
 		{"a.test", "/.//admin", "admin", "/admin"},
 		{"a.test", "/admin//x%2Fy", "admin", ""},
 		{"sso.test", "/a/%2F/b", "sso", ""},
-		{"sso.test", "/a//b", "sso", "/a/b"}, // the server may have a rule for it
+		// The path is normalized, because the authentication server may have a rule for the normalized path.
+		{"sso.test", "/a//b", "sso", "/a/b"},
 	} {
 		r := httptest.NewRequest("GET", "http://"+c.host+c.path+"?q=%2F", nil)
 		r.RequestURI = c.path + "?q=%2F"
@@ -54,7 +56,8 @@ func TestPathAsSent(t *testing.T) {
 	}
 }
 
-// TestPathSteps: what a middleware leaves of a path stays as the client encoded it, and tasks see what is gone.
+// TestPathSteps checks that the part of a path that a middleware does not change keeps the client's encoding,
+// and that a header tells the task what was removed.
 func TestPathSteps(t *testing.T) {
 	regex := route.Middleware{StripRegex: []string{"^(?:/none)", "^(?:/api|/bücher)", "^(?:/v[0-9]+)"}}
 	replace := route.Middleware{RewritePath: &route.RewritePath{Regex: "(?s)^.*$", Replacement: "/a%2Fb"}}

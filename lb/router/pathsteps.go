@@ -10,7 +10,8 @@ import (
 	"shoal/lb/route"
 )
 
-// Middlewares that change the path. They compare it without escapes, as rules do, but keep those of what remains.
+// The middlewares in this file change the request path. Like routing rules, they match against the unescaped
+// path, but they preserve the escaping in the rest of the path.
 
 const replacedPath = "X-Replaced-Path"
 
@@ -26,11 +27,12 @@ func stripPrefix(prefixes []string) step {
 	}
 }
 
-// stripRegex removes what the first expression matches that matches anything.
+// stripRegex returns a middleware that removes a path prefix. It uses the first regular expression that
+// matches a non-empty prefix of the path.
 func stripRegex(expressions []string) step {
 	var all []*regexp.Regexp
 	for _, e := range expressions {
-		if re, err := regexp.Compile(e); err == nil { // route.Compile reports errors
+		if re, err := regexp.Compile(e); err == nil { // route.Compile reports invalid regular expressions.
 			all = append(all, re)
 		}
 	}
@@ -45,7 +47,7 @@ func stripRegex(expressions []string) step {
 	}
 }
 
-// strip removes the beginning of a path, and tells the task.
+// strip removes a prefix from the request path and passes the prefix to the task in the X-Forwarded-Prefix header.
 func strip(r *http.Request, prefix string) {
 	rest := r.URL.EscapedPath()
 	for range len(prefix) {
@@ -68,7 +70,7 @@ func addPrefix(prefix string) step {
 
 func rewritePath(to route.RewritePath) step {
 	re, err := regexp.Compile(to.Regex)
-	if err != nil { // route.Compile reports it
+	if err != nil { // route.Compile reports the invalid regular expression.
 		return func(*exchange) bool { return false }
 	}
 	// rewrite returns the new path, escaped.
@@ -91,7 +93,7 @@ func rewritePath(to route.RewritePath) step {
 			return false
 		}
 		if !x.rewritten {
-			delete(x.r.Header, replacedPath) // the client's
+			delete(x.r.Header, replacedPath) // Discard any value of this header that the client sent.
 		}
 		x.rewritten = true
 		x.r.Header.Add(replacedPath, x.r.URL.EscapedPath())
@@ -105,7 +107,7 @@ func refuseEscapes(list []string) step {
 		path := strings.ToUpper(x.r.URL.EscapedPath())
 		for _, escape := range list {
 			if strings.Contains(path, escape) {
-				x.refuse(http.StatusBadRequest, "400: the path has "+escape+", which this address does not allow.")
+				x.refuse(http.StatusBadRequest, "400: the path contains "+escape+", which this route does not allow.")
 				return true
 			}
 		}

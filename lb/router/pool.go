@@ -10,34 +10,40 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/lb"
 	"shoal/lb/route"
 )
 
-// pool has the tasks that answer the requests of a route.
+// pool is the set of backend tasks that serve the requests of a route.
 type pool struct {
-	route *route.Route // of the first table that had it
+	route *route.Route // the route from the first routing table that used this pool
 	now   atomic.Pointer[members]
 }
 
-// members is a version of a pool. It does not change.
+// members is an immutable snapshot of the tasks in a pool.
 type members struct {
 	group
-	canary   *api.Canary // which requests go to fresh
-	stable   group       // tasks of the present version
-	fresh    group       // of a new one
+	canary   *api.Canary // selects the requests that go to the canary tasks in fresh
+	stable   group       // tasks of the service's current version
+	fresh    group       // tasks of the canary
 	sleeper  *lb.Sleeper
-	portless bool          // there are tasks, but nobody says on which port
-	ended    bool          // the route has another pool, or none
-	changed  chan struct{} // closed when there is another version
+	portless bool          // some tasks exist, but their port is unknown
+	ended    bool          // the route was removed or now uses another pool
+	changed  chan struct{} // closed when a newer snapshot replaces this snapshot
+
+	recovery api.Recovery
+	// expectedUntil is the deadline until which the proxy holds requests that no task can serve. See
+	// recoveryDeadline.
+	expectedUntil time.Time
 }
 
-// group has tasks among which requests may choose. Those that are near are in both lists.
+// group is a set of tasks that requests are load-balanced across. Nearby tasks appear in both lists.
 type group struct{ all, near []*backend }
 
 func (g *group) add(b *backend, far bool) {
-	if g.all = append(g.all, b); !far {
+	g.all = append(g.all, b)
+	if !far {
 		g.near = append(g.near, b)
 	}
 }
@@ -48,11 +54,12 @@ func newPool(r *route.Route) *pool {
 	return p
 }
 
-// set makes the pool have the tasks of a service, and returns those that have left. port is that of all
-// tasks; 0: each has its own.
+// set replaces the pool's tasks with the tasks of a service and returns the backends that were removed. port
+// is the port to use for all tasks. If port is 0, each task's own port is used.
 func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 	was := p.now.Load()
-	now := &members{sleeper: s.Sleeper, changed: make(chan struct{})}
+	now := &members{sleeper: s.Sleeper, recovery: s.Recovery, changed: make(chan struct{})}
+	now.expectedUntil = recoveryDeadline(was, s.Recovery, time.Now())
 	old := make(map[string]*backend, len(was.all))
 	for _, b := range was.all {
 		old[b.task] = b
@@ -61,7 +68,11 @@ func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 		now.canary = s.Canary
 	}
 	for i, t := range slices.Concat(s.Backends, s.New) {
-		at := netip.AddrPortFrom(t.Addr, cmp.Or(port, t.Port))
+		var former uint16
+		if s.FormerPort != nil {
+			former = cmp.Or(*s.FormerPort, t.Port)
+		}
+		at := netip.AddrPortFrom(t.Addr, cmp.Or(port, t.Port, former))
 		if at.Port() == 0 {
 			now.portless = true
 			continue
@@ -69,10 +80,15 @@ func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 		b := old[t.Task]
 		if b == nil || b.at != at {
 			b = newBackend(t.Task, at, p.route.Scheme)
+			b.formerPort.Store(uint32(former))
 			if p.route.Health != nil {
+				if was.recovery == api.RecoveryStarting {
+					b.warmUp()
+				}
 				go b.watch(p.route)
 			}
 		} else {
+			b.formerPort.Store(uint32(former))
 			delete(old, t.Task)
 		}
 		now.add(b, t.Far)
@@ -90,8 +106,8 @@ func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 	return left
 }
 
-// version returns the tasks of the version that a request goes to: all of them, if there is only
-// one version.
+// version returns the group of tasks, stable or canary, that a request goes to. If only one of the two
+// versions has tasks, it returns all tasks.
 func (m *members) version(r *http.Request) *group {
 	if m.canary == nil || len(m.fresh.all) == 0 || len(m.stable.all) == 0 {
 		return &m.group
@@ -114,7 +130,8 @@ func chosen(c *api.Canary, r *http.Request) bool {
 	return rand.IntN(100) < c.Share
 }
 
-// end makes requests that still have the pool look for another.
+// end marks the pool as closed, so that requests that still use this pool look up their route again. It
+// returns the pool's backends.
 func (p *pool) end() (left []*backend) {
 	was := p.now.Load()
 	p.now.Store(&members{ended: true, changed: make(chan struct{})})
@@ -122,23 +139,23 @@ func (p *pool) end() (left []*backend) {
 	return was.all
 }
 
-// preferred returns the task of a sticky cookie, if it can answer.
+// sticky returns the task that a sticky-session cookie refers to, or nil if that task cannot serve the request.
 func (g *group) sticky(cookie string, tried []*backend) *backend {
 	if cookie == "" {
 		return nil
 	}
 	i := slices.IndexFunc(g.all, func(b *backend) bool { return b.cookie == cookie })
-	if i < 0 || slices.Contains(tried, g.all[i]) || g.all[i].sick.Load() || !g.all[i].allowed() {
+	if i < 0 || slices.Contains(tried, g.all[i]) || g.all[i].unhealthy.Load() || !g.all[i].allowed() {
 		return nil
 	}
 	return g.all[i]
 }
 
-// choose returns a task for a request, without those that were tried: one that is near, if any of
-// these works; nil if there is none.
+// choose picks a task for a request, skipping tasks that were already tried. It prefers a nearby task if one
+// is working. It returns nil if no task is available.
 func (g *group) choose(tried []*backend) *backend {
-	if len(g.all) == 1 && len(tried) == 0 && !g.all[0].sick.Load() {
-		return g.all[0] // even if it is left out: there is nothing to lose
+	if len(g.all) == 1 && len(tried) == 0 && !g.all[0].unhealthy.Load() {
+		return g.all[0] // Use the only task even if its circuit breaker is open, because there is no alternative.
 	}
 	if len(g.near) < len(g.all) {
 		if b, _ := leastBusy(g.near, tried); b != nil {
@@ -147,13 +164,14 @@ func (g *group) choose(tried []*backend) *backend {
 	}
 	b, last := leastBusy(g.all, tried)
 	if b == nil {
-		b = last // it may serve again, and there is nothing to lose
+		b = last // Try a task whose circuit breaker is open: it may have recovered, and there is no alternative.
 	}
 	return b
 }
 
-// leastBusy returns the less busy of two random tasks, without those that were tried or are left
-// out at present. If there is none, it returns one that is left out.
+// leastBusy picks two random tasks and returns the one with fewer open requests as best. It skips tasks that
+// were already tried or whose circuit breaker is open. If no task qualifies, it returns a task with an open
+// circuit breaker as last.
 func leastBusy(of, tried []*backend) (best, last *backend) {
 	if n := len(of); n > 1 && len(tried) == 0 {
 		i, j := rand.IntN(n), rand.IntN(n-1)
@@ -164,14 +182,14 @@ func leastBusy(of, tried []*backend) (best, last *backend) {
 		if b.open.Load() < a.open.Load() {
 			a = b
 		}
-		if !a.sick.Load() && a.allowed() {
+		if !a.unhealthy.Load() && a.allowed() {
 			return a, nil
 		}
 	}
 	for _, i := range rand.Perm(len(of)) {
 		b := of[i]
 		switch {
-		case b.sick.Load() || slices.Contains(tried, b):
+		case b.unhealthy.Load() || slices.Contains(tried, b):
 		case !b.allowed():
 			last = b
 		case best == nil || b.open.Load() < best.open.Load():
@@ -181,10 +199,10 @@ func leastBusy(of, tried []*backend) (best, last *backend) {
 	return best, last
 }
 
-// circuit leaves a task out after repeated failures to connect.
+// circuit is a circuit breaker that takes a task out of load balancing after repeated connection failures.
 type circuit struct {
 	failures atomic.Int32
-	until    atomic.Int64 // in Unix nanoseconds; 0: it is in use
+	until    atomic.Int64 // when the breaker allows the next attempt, in Unix nanoseconds; 0 means that the task is in normal use
 }
 
 const (
@@ -192,7 +210,8 @@ const (
 	circuitTime     = 5 * time.Second
 )
 
-// allowed reports whether the task may get a request. After a pause, one request tries it.
+// allowed reports whether the circuit breaker lets a request through to the task. When the pause of an open
+// breaker has passed, one trial request is allowed.
 func (c *circuit) allowed() bool {
 	until := c.until.Load()
 	if until == 0 {
@@ -215,8 +234,8 @@ func (c *circuit) worked() {
 	}
 }
 
-// retire makes backends that left the table get no new requests. When it returns, none is on its
-// way to them, unless its connection is stuck.
+// retire stops new requests to backends that were removed from the routing table. When it returns, no request
+// is still being sent to these backends, unless its connection is stuck.
 func retire(left []*backend) {
 	var all sync.WaitGroup
 	for _, b := range left {
@@ -224,7 +243,7 @@ func retire(left []*backend) {
 	}
 	for _, b := range left {
 		if b.sending.Load() > 0 {
-			all.Go(b.settle)
+			all.Go(b.waitUntilSent)
 		}
 	}
 	all.Wait()

@@ -16,13 +16,14 @@ import (
 	"shoal/network/netkit"
 )
 
-// retryPorts is how often a port is tried again that another process holds.
+// retryPorts is the interval between attempts to listen on a port that another process is using.
 const retryPorts = time.Second
 
-// portNames are those of the handover, so they must not change.
+// portNames identify the listeners when an old proxy process hands them to a new process, so the names must
+// not change.
 var portNames = [2]string{"plain", "secure"}
 
-// ports are the two that the process listens on.
+// ports manages the proxy process's two listening ports, for HTTP and HTTPS.
 type ports struct {
 	serve func(l net.Listener, secure bool)
 
@@ -33,7 +34,7 @@ type ports struct {
 	closed   bool
 }
 
-// numbers returns the ports that are open.
+// numbers returns the port numbers that the proxy is listening on.
 func (p *ports) numbers() []int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,7 +47,7 @@ func (p *ports) numbers() []int {
 	return out
 }
 
-// set changes what to listen on.
+// set changes the addresses that the proxy listens on.
 func (p *ports) set(want [2]port) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,8 +55,8 @@ func (p *ports) set(want [2]port) {
 	p.match()
 }
 
-// adopt uses the listeners of the process of before. Those that are not wanted any more are
-// closed by set.
+// adopt takes over the listeners of the previous proxy process. A later call to set closes the listeners that
+// are no longer needed.
 func (p *ports) adopt(from map[string]net.Listener) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,7 +68,7 @@ func (p *ports) adopt(from map[string]net.Listener) {
 	}
 }
 
-// retry tries ports again until done is closed.
+// retry periodically tries to open the ports that could not be opened, until done is closed.
 func (p *ports) retry(done <-chan struct{}) {
 	tick := time.NewTicker(retryPorts)
 	defer tick.Stop()
@@ -83,7 +84,7 @@ func (p *ports) retry(done <-chan struct{}) {
 	}
 }
 
-// match opens and closes ports.
+// match opens and closes listeners so that they match the desired ports.
 func (p *ports) match() {
 	for i, want := range p.want {
 		if l := p.open[i]; l != nil && (want.Taken != "" || !serves(l.Addr(), want.Addr) || p.closed) {
@@ -107,8 +108,8 @@ func (p *ports) match() {
 	}
 }
 
-// listenOn opens a port. Connections inherit how dead clients are noticed, with the values that net
-// would set for each of them by four calls of the kernel.
+// listenOn opens a TCP listener. Accepted connections inherit the listener's TCP keep-alive settings. The
+// values are the same that package net would otherwise set with four system calls per connection.
 func listenOn(addr string) (*net.TCPListener, error) {
 	c := net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, raw syscall.RawConn) (err error) {
 		controlErr := raw.Control(func(fd uintptr) {
@@ -128,7 +129,7 @@ func listenOn(addr string) (*net.TCPListener, error) {
 	return l.(*net.TCPListener), nil
 }
 
-// serves reports whether a listener has an address as net.Listen takes it.
+// serves reports whether a listener's address matches want, which is an address in the format of net.Listen.
 func serves(have net.Addr, want string) bool {
 	host, port, err := net.SplitHostPort(want)
 	at, ok := have.(*net.TCPAddr)
@@ -138,19 +139,20 @@ func serves(have net.Addr, want string) bool {
 	return host == "" && at.IP.IsUnspecified() || at.IP.Equal(net.ParseIP(host))
 }
 
-// refused says why a port cannot be opened.
+// refused returns a message that explains why the proxy cannot listen on a port.
 func refused(addr string, err error) string {
 	_, port, _ := net.SplitHostPort(addr)
 	n, _ := strconv.ParseUint(port, 10, 16)
 	if errors.Is(err, unix.EADDRINUSE) {
 		if owner, ok, _ := netkit.PortOwner("tcp", uint16(n)); ok {
-			return fmt.Sprintf("tcp port %s, which HTTP routes need, is held by %s: stop it, or have it listen on another port", port, owner)
+			return fmt.Sprintf("tcp port %s, which the reverse proxy needs, is in use by %s: "+
+				"stop that process, or have it listen on another port", port, owner)
 		}
 	}
-	return fmt.Sprintf("tcp port %s, which HTTP routes need: %v", port, err)
+	return fmt.Sprintf("cannot listen on tcp port %s, which the reverse proxy needs: %v", port, err)
 }
 
-// listeners returns the open ones by name.
+// listeners returns the open listeners, keyed by their names in portNames.
 func (p *ports) listeners() map[string]*net.TCPListener {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,7 +165,7 @@ func (p *ports) listeners() map[string]*net.TCPListener {
 	return out
 }
 
-// refusals lists the ports that are not served, and why.
+// refusals returns one message for each port that the proxy cannot listen on, with the reason.
 func (p *ports) refusals() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -27,7 +27,7 @@ import (
 	"shoal/lb/route"
 )
 
-// processArg makes the test binary the router's process.
+// processArg is the argument that makes the test binary run as the reverse proxy process.
 const processArg = "router-process"
 
 func TestMain(m *testing.M) {
@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// node is a daemon's router with a process of its own.
+// node is a daemon's Router together with its separate reverse proxy process.
 type node struct {
 	*Router
 	plain, secure string
@@ -53,12 +53,12 @@ type node struct {
 	stop          func()
 }
 
-// daemon starts a Router. Its process serves until the test ends.
+// daemon starts a Router. Its reverse proxy process runs until the test ends.
 func daemon(t *testing.T, old *node) *node {
 	t.Helper()
 	n := &node{ca: newAuthority(t)}
 	c := Config{
-		Dir:     filepath.Join(t.TempDir(), strings.Repeat("long", 30)), // beyond what the address of a socket can have
+		Dir:     filepath.Join(t.TempDir(), strings.Repeat("long", 30)), // longer than the maximum length of a Unix socket path
 		Command: []string{"/proc/self/exe", processArg}, Certificates: n.ca, Ask: func(string) {}, Log: zaptest.NewLogger(t),
 		Plain: free(t), Secure: free(t),
 	}
@@ -74,11 +74,11 @@ func daemon(t *testing.T, old *node) *node {
 		}
 	})
 	n.stop = func() { cancel(); run.Wait() }
-	t.Cleanup(func() { // those with a successor write their logs to the directory until they end
+	t.Cleanup(func() { // Wait for all processes, because replaced processes write their logs to the directory until they exit.
 		eventually(t, "all processes end", func() bool {
 			left := processes(t, n)
 			for _, pid := range left {
-				_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have ended
+				_ = syscall.Kill(pid, syscall.SIGKILL) // The process may have just exited.
 			}
 			return len(left) == 0
 		})
@@ -98,7 +98,7 @@ func free(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// web is a service at web.test, on both ports.
+// web returns a service that is routed at web.test, on both the HTTP and the HTTPS port.
 func web(t *testing.T, tasks ...string) lb.HTTPService {
 	s := serviceOf(t, tasks...)
 	s.Labels = map[string]string{"shoal.http": "web.test", "shoal.http.tls": "off"}
@@ -128,8 +128,8 @@ func get(t *testing.T, c *http.Client) string {
 	return fmt.Sprintf("%d %s", resp.StatusCode, strings.TrimSpace(string(b)))
 }
 
-// TestProcess: it starts with the first service, survives the daemon and its own death, and ends
-// with the last service.
+// TestProcess checks that the reverse proxy process starts with the first routed service, keeps running when
+// the daemon stops, is restarted if it is killed, and exits when the last routed service is removed.
 func TestProcess(t *testing.T) {
 	n := daemon(t, nil)
 	a, b := task(t, says("a")), task(t, says("b"))
@@ -167,14 +167,14 @@ func TestProcess(t *testing.T) {
 	})
 	alone := web(t, a)
 	alone.Labels = map[string]string{"traefik.http.middlewares.gzip.compress": "true"}
-	next.set(t, alone) // it has no route
+	next.set(t, alone) // This service has no route.
 	eventually(t, "the process ends", func() bool { return len(processes(t, n)) == 0 })
 	if _, err := net.Dial("tcp", n.plain); err == nil {
 		t.Error("the port is open without services")
 	}
 }
 
-// processes returns the router's processes of a node.
+// processes returns the PIDs of a node's reverse proxy processes.
 func processes(t *testing.T, n *node) (pids []int) {
 	all, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -189,8 +189,8 @@ func processes(t *testing.T, n *node) (pids []int) {
 	return pids
 }
 
-// TestUpgrade: a daemon of another build replaces the process. Clients do not notice, whatever
-// they have open.
+// TestUpgradeOfTheProcess checks that a daemon of a different build replaces the reverse proxy process
+// without disturbing clients' open connections and requests.
 func TestUpgradeOfTheProcess(t *testing.T) {
 	n := daemon(t, nil)
 	release := make(chan struct{})
@@ -264,7 +264,8 @@ func TestUpgradeOfTheProcess(t *testing.T) {
 	eventually(t, "the old process ends", func() bool { return len(processes(t, n)) == 1 })
 }
 
-// TestTakenPorts: the router stays off ports that others need, says so, and gets them later.
+// TestTakenPorts checks that the reverse proxy does not take ports that other programs use, reports the
+// conflict, and binds the ports once they are free.
 func TestTakenPorts(t *testing.T) {
 	n := daemon(t, nil)
 	other, err := net.Listen("tcp", n.plain)
@@ -293,8 +294,8 @@ func TestTakenPorts(t *testing.T) {
 	}
 }
 
-// TestCertificatesOfTheDaemon: the process asks for them over its socket, and waits for a daemon
-// that is still starting.
+// TestCertificatesOfTheDaemon checks that the reverse proxy process requests certificates from the daemon
+// over its socket, and waits for a daemon that is still starting.
 func TestCertificatesOfTheDaemon(t *testing.T) {
 	first := daemon(t, nil)
 	first.stop()
@@ -322,7 +323,8 @@ func TestCertificatesOfTheDaemon(t *testing.T) {
 	}
 }
 
-// TestUpgradeWithHTTP2: clients whose one connection has many requests do not notice either.
+// TestUpgradeWithHTTP2 checks that replacing the reverse proxy process does not disturb HTTP/2 clients that
+// send many requests over one connection.
 func TestUpgradeWithHTTP2(t *testing.T) {
 	n := daemon(t, nil)
 	s := web(t, task(t, func(w http.ResponseWriter, r *http.Request) {
@@ -375,8 +377,8 @@ func TestUpgradeWithHTTP2(t *testing.T) {
 	clients.Wait()
 }
 
-// TestUpgradeWhileAsleep: a request that waits for the first task of a service gets its answer
-// from the next process, which knows the task.
+// TestUpgradeWhileAsleep replaces the reverse proxy process while a request waits for the first task of a
+// service that is scaled to zero. The request must be answered through the new process, which knows the task.
 func TestUpgradeWhileAsleep(t *testing.T) {
 	n := daemon(t, nil)
 	s := web(t)
@@ -412,7 +414,7 @@ func TestUpgradeWhileAsleep(t *testing.T) {
 	}
 }
 
-// TestDifference: of many services, only those that changed are sent.
+// TestDifference checks that only the services that have changed are sent to the reverse proxy process.
 func TestDifference(t *testing.T) {
 	many := func() []lb.HTTPService {
 		out := make([]lb.HTTPService, 5000)

@@ -15,8 +15,8 @@ import (
 	"github.com/pires/go-proxyproto/tlvparse"
 )
 
-// proxies are those in front of this router, such as a load balancer, that tell who the client is.
-// Nobody else can.
+// proxies is the list of trusted proxies in front of this reverse proxy, such as a load balancer. Only
+// trusted proxies may report the original client's IP address.
 type proxies struct {
 	list atomic.Pointer[[]netip.Prefix]
 }
@@ -28,18 +28,19 @@ func (p *proxies) trust(a netip.Addr) bool {
 	return list != nil && slices.ContainsFunc(*list, func(s netip.Prefix) bool { return s.Contains(a) })
 }
 
-// client returns who sent a request that came from c: the last one on its way that is no trusted
-// proxy. Headers can name those before, too, but anybody could have written that.
+// client returns the original client of a request that was received from the peer c. The client is the last
+// hop in the forwarding chain that is not a trusted proxy. The headers can list earlier hops too, but those
+// entries could be forged.
 func (p *proxies) client(r *http.Request, c *client) *client {
 	if !p.trust(c.addr) {
 		return c
 	}
-	way, protos := wayOf(r.Header)
+	way, protos := forwardingChain(r.Header)
 	from, proxies := c.addr, 1
 	for _, text := range slices.Backward(way) {
 		a, ok := parseNode(text)
 		if !ok {
-			break // whoever wrote that hides where it came from
+			break // The hop that wrote this entry hides the address that the request came from.
 		}
 		if from = a; !p.trust(a) {
 			break
@@ -47,7 +48,8 @@ func (p *proxies) client(r *http.Request, c *client) *client {
 		proxies++
 	}
 	secure, port := c.secure, c.port[0]
-	// Each proxy may have added how it was asked itself, and the first of them was asked by the client.
+	// Each proxy may have appended the protocol of the request that it received. The first proxy's entry is
+	// the protocol that the client used.
 	known := protos[max(0, len(protos)-proxies):]
 	if i := slices.IndexFunc(known, func(s string) bool { return s != "" }); i > 0 {
 		known = known[i:]
@@ -58,15 +60,16 @@ func (p *proxies) client(r *http.Request, c *client) *client {
 	case "http", "ws":
 		secure = false
 	}
-	if secure != c.secure { // the proxy's port is not known, and rarely another
+	// The front proxy's port is unknown, so assume the protocol's default port, which is almost always right.
+	if secure != c.secure {
 		port = map[bool]string{true: "443", false: "80"}[secure]
 	}
 	return newClient(netip.AddrPortFrom(from, 0).String(), secure, port)
 }
 
-// wayOf returns where a request came through, and the protocols with which proxies were asked; the
-// nearest is last.
-func wayOf(h http.Header) (way, protos []string) {
+// forwardingChain returns the hops that a request passed through and the protocol of the request that each proxy
+// received, taken from the forwarding headers. The nearest hop is last.
+func forwardingChain(h http.Header) (way, protos []string) {
 	list := func(values []string) []string {
 		all := strings.Split(strings.Join(values, ","), ",")
 		for i := range all {
@@ -100,7 +103,7 @@ func wayOf(h http.Header) (way, protos []string) {
 	return way, protos
 }
 
-// parseNode reads an address with or without a port.
+// parseNode parses an IP address from a forwarding header, with or without a port.
 func parseNode(s string) (netip.Addr, bool) {
 	s = strings.TrimSpace(s)
 	if at, err := netip.ParseAddrPort(s); err == nil {
@@ -110,13 +113,12 @@ func parseNode(s string) (netip.Addr, bool) {
 	return a.Unmap().WithZone(""), err == nil
 }
 
-// preface reads the header of the PROXY protocol, with which the connection of a trusted proxy may
-// begin.
+// preface reads the PROXY protocol header that a trusted proxy may send at the start of a connection.
 type preface struct {
 	once sync.Once
-	in   *bufio.Reader // has the rest of what was read with it
-	from net.Addr      // the client that it names; nil if there is none
-	// secure is set if the client uses TLS, which ends at the proxy.
+	in   *bufio.Reader // buffers the bytes that were read past the PROXY header
+	from net.Addr      // the client address from the PROXY header; nil if the header has no address
+	// secure is true if the client connected with TLS and the front proxy terminated TLS.
 	secure bool
 	err    error
 }
@@ -124,14 +126,14 @@ type preface struct {
 func (p *preface) read(c *net.TCPConn) {
 	p.once.Do(func() {
 		p.in = bufio.NewReader(c)
-		_ = c.SetReadDeadline(time.Now().Add(headerTime)) // then reading fails
+		_ = c.SetReadDeadline(time.Now().Add(headerTime)) // If setting the deadline fails, the read below fails too.
 		head, err := proxyproto.Read(p.in)
 		_ = c.SetReadDeadline(time.Time{})
 		switch {
 		case err == proxyproto.ErrNoProxyProtocol:
 		case err != nil:
 			p.err = err
-		case !head.Command.IsLocal(): // otherwise the proxy asks for itself
+		case !head.Command.IsLocal(): // A LOCAL command means that the front proxy connects on its own behalf, not for a client.
 			if from, _, ok := head.TCPAddrs(); ok {
 				p.from = from
 			}
@@ -143,7 +145,7 @@ func (p *preface) read(c *net.TCPConn) {
 	})
 }
 
-// behindProxy reports whether a connection may begin with such a header.
+// behindProxy reports whether a connection may start with a PROXY protocol header.
 func behindProxy(c net.Conn) bool {
 	one := connBelow(c)
 	return one != nil && one.preface != nil
@@ -153,7 +155,7 @@ func behindProxy(c net.Conn) bool {
 func (c *conn) Read(b []byte) (int, error) {
 	switch {
 	case len(c.read) > 0:
-		return again(&c.read, b), nil
+		return replayBuffered(&c.read, b), nil
 	case c.preface == nil:
 		return c.quickConn.Read(b)
 	}
@@ -167,7 +169,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return c.TCPConn.Read(b)
 }
 
-// RemoteAddr implements net.Conn: it returns the client's address, and may have to wait for it.
+// RemoteAddr implements net.Conn. It returns the original client's address and may block until the PROXY
+// protocol header has been read.
 func (c *conn) RemoteAddr() net.Addr {
 	if c.preface != nil {
 		if c.preface.read(c.TCPConn); c.preface.from != nil {

@@ -16,15 +16,15 @@ import (
 	"shoal/lb/route"
 )
 
-// TestTrustedProxies: only they tell who the client is, and only the last address on the way that is
-// none of theirs counts.
+// TestTrustedProxies checks that only trusted proxies can set the client's IP address through forwarding
+// headers. The client is the last IP address in the forwarding chain that does not belong to a trusted proxy.
 func TestTrustedProxies(t *testing.T) {
 	allow := route.Middleware{AllowFrom: &route.AllowFrom{Ranges: []netip.Prefix{netip.MustParsePrefix("9.9.9.9/32"), netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("2001:db8::/32")}}}
 	e := newEdge(t, route.Route{PassHost: true, Plain: true, Secure: true, Middleware: []route.Middleware{allow}}, task(t, echoHeaders))
 	for _, c := range []struct {
 		trusted       bool
 		headers       string // separated by |
-		client, proto string // "" if it is refused
+		client, proto string // "" if the request is rejected
 	}{
 		{false, "X-Forwarded-For: 9.9.9.9|X-Forwarded-Proto: https", "127.0.0.1", "http"},
 		{true, "", "127.0.0.1", "http"},
@@ -33,12 +33,14 @@ func TestTrustedProxies(t *testing.T) {
 		{true, "X-Forwarded-For: 9.9.9.9, 6.6.6.6", "", ""},
 		{true, "X-Forwarded-For: 9.9.9.9, unknown, 127.0.0.7", "127.0.0.7", "http"},
 		{true, "X-Forwarded-For: 9.9.9.9:1234", "9.9.9.9", "http"},
-		// Each of two proxies adds what it was asked with, or the second replaces only one of the headers.
+		// Either each of two proxies appends the protocol of the request that it received, or the second
+		// proxy replaces only one of the headers.
 		{true, "X-Forwarded-For: 9.9.9.9, 127.0.0.7|X-Forwarded-Proto: https, http", "9.9.9.9", "https"},
 		{true, "X-Forwarded-For: 9.9.9.9, 127.0.0.8, 127.0.0.7|X-Forwarded-Proto: https|X-Forwarded-Proto: http, http", "9.9.9.9", "https"},
 		{true, "X-Forwarded-For: 9.9.9.9, 127.0.0.7|X-Forwarded-Proto: https", "9.9.9.9", "https"},
 		{true, "X-Forwarded-For: 127.0.0.7|X-Forwarded-Proto: https, http", "127.0.0.7", "https"},
-		{true, "X-Forwarded-For: 9.9.9.9|X-Forwarded-Proto: https, http", "9.9.9.9", "http"}, // the client wrote https
+		// The value "https" came from the client, so it is ignored.
+		{true, "X-Forwarded-For: 9.9.9.9|X-Forwarded-Proto: https, http", "9.9.9.9", "http"},
 		{true, "X-Forwarded-For: 9.9.9.9, 127.0.0.7|X-Forwarded-Proto: https, http, http", "9.9.9.9", "http"},
 		{true, "Forwarded: for=9.9.9.9;proto=https, for=127.0.0.7;proto=http", "9.9.9.9", "https"},
 		{true, "Forwarded: for=9.9.9.9, for=127.0.0.7;proto=https", "9.9.9.9", "https"},
@@ -63,7 +65,8 @@ func TestTrustedProxies(t *testing.T) {
 	}
 }
 
-// TestProxyProtocol: a connection of a trusted proxy may begin with its header, in both versions.
+// TestProxyProtocol checks that a connection from a trusted proxy may begin with a PROXY protocol header of
+// version 1 or 2.
 func TestProxyProtocol(t *testing.T) {
 	e := withSteps(t, echoHeaders)
 	conns := newConnections(10)

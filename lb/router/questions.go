@@ -11,18 +11,18 @@ import (
 	"net/url"
 	"time"
 
-	"shoal/internal/connlimit"
-	"shoal/internal/secret"
+	"shoal/cluster/lib/connlimit"
+	"shoal/cluster/lib/secret"
 )
 
-// The process asks the daemon over daemon.sock, in HTTP with JSON.
+// The proxy process sends requests to the daemon over daemon.sock, using HTTP and JSON.
 
-// certificateMessage is a tls.Certificate.
+// certificateMessage is the JSON form of a tls.Certificate.
 type certificateMessage struct {
 	Chain [][]byte
 	Key   secret.Bytes  // PKCS #8
 	OCSP  []byte        `json:",omitempty"`
-	Again time.Duration // see Certificates
+	Again time.Duration // how long the proxy may cache the certificate; see Certificates
 }
 
 func pack(c *tls.Certificate) (m certificateMessage, err error) {
@@ -33,7 +33,7 @@ func pack(c *tls.Certificate) (m certificateMessage, err error) {
 	key, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
 	m.Key = secret.NewBytes(key)
 	if err != nil {
-		return m, fmt.Errorf("the certificate's key: %w", err)
+		return m, fmt.Errorf("encode the certificate's private key: %w", err)
 	}
 	return m, nil
 }
@@ -50,8 +50,8 @@ func (m certificateMessage) unpack() (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: m.Chain, PrivateKey: key, OCSPStaple: m.OCSP, Leaf: leaf}, nil
 }
 
-// questions answers the process.
-func (r *Router) questions() http.Handler {
+// proxyRequestHandler returns the daemon's HTTP handler for requests from the proxy process.
+func (r *Router) proxyRequestHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /certificate", func(w http.ResponseWriter, q *http.Request) {
 		var m certificateMessage
@@ -73,41 +73,42 @@ func (r *Router) questions() http.Handler {
 	return mux
 }
 
-// questionTime bounds a question. An authority may take long to issue a certificate, but clients
-// do not wait longer.
-const questionTime = 30 * time.Second
+// daemonRequestTimeout is the timeout for a request from the proxy process to the daemon. A certificate authority may
+// need longer to issue a certificate, but clients do not wait longer than this.
+const daemonRequestTimeout = 30 * time.Second
 
-// absentTime is how long a question waits for a daemon that is not there: it may be starting, and
-// have started this process first.
+// absentTime is how long the proxy process retries a request while the daemon is not listening. The daemon
+// may still be starting, and may have started the proxy process first.
 const absentTime = 10 * time.Second
 
-// maxQuestions bounds the questions at a time that any client can cause.
-const maxQuestions = 16
+// maxDaemonRequests limits the number of concurrent requests to the daemon that arbitrary clients can trigger.
+const maxDaemonRequests = 16
 
-// maxChallenges and maxChallengesPerAddr bound the requests for ACME challenges that wait for their question.
+// maxChallenges and maxChallengesPerAddr limit how many ACME challenge requests may wait for the daemon, in
+// total and per client IP address.
 const (
 	maxChallenges        = 256
 	maxChallengesPerAddr = 32
 )
 
-// asker is the process's end.
-type asker struct {
+// daemonClient is the client that the proxy process uses to send requests to the daemon.
+type daemonClient struct {
 	*peer
 	places     chan struct{}
 	challenges *connlimit.Limiter
 }
 
-func newAsker(dir directory) asker {
-	return asker{newPeer(dir, daemonSocket), make(chan struct{}, maxQuestions), connlimit.NewFair(maxChallenges, maxChallengesPerAddr)}
+func newDaemonClient(dir directory) daemonClient {
+	return daemonClient{newPeer(dir, daemonSocket), make(chan struct{}, maxDaemonRequests), connlimit.NewFair(maxChallenges, maxChallengesPerAddr)}
 }
 
-// patient repeats a question until the daemon is there.
-func (a asker) patient(ctx context.Context, path string, out any) error {
+// patient sends a request to the daemon and retries for up to absentTime while the daemon is not listening.
+func (a daemonClient) patient(ctx context.Context, path string, out any) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(absentTime); ; {
 		err := a.call(ctx, path, nil, out)
-		if !nobody(err) || time.Now().After(end) {
+		if !isNotListening(err) || time.Now().After(end) {
 			return err
 		}
 		select {
@@ -118,8 +119,9 @@ func (a asker) patient(ctx context.Context, path string, out any) error {
 	}
 }
 
-// enter waits for a place.
-func (a asker) enter(ctx context.Context) error {
+// enter waits until fewer than maxDaemonRequests requests to the daemon are in progress, and then counts this
+// request toward that limit.
+func (a daemonClient) enter(ctx context.Context) error {
 	select {
 	case a.places <- struct{}{}:
 		return nil
@@ -128,8 +130,8 @@ func (a asker) enter(ctx context.Context) error {
 	}
 }
 
-func (a asker) certificate(ctx context.Context, name, protocol string) (*tls.Certificate, time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, questionTime)
+func (a daemonClient) certificate(ctx context.Context, name, protocol string) (*tls.Certificate, time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, daemonRequestTimeout)
 	defer cancel()
 	if protocol != "" {
 		if err := a.enter(ctx); err != nil {
@@ -148,8 +150,8 @@ func (a asker) certificate(ctx context.Context, name, protocol string) (*tls.Cer
 	return cert, m.Again, err
 }
 
-func (a asker) challenge(ctx context.Context, from net.Addr, host, token string) (text string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, questionTime)
+func (a daemonClient) challenge(ctx context.Context, from net.Addr, host, token string) (text string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, daemonRequestTimeout)
 	defer cancel()
 	defer a.challenges.Add(from, cancel).Leave()
 	if err := a.enter(ctx); err != nil {
@@ -160,8 +162,8 @@ func (a asker) challenge(ctx context.Context, from net.Addr, host, token string)
 	return text, err
 }
 
-func (a asker) task(ctx context.Context, service string) error {
-	ctx, cancel := context.WithTimeout(ctx, questionTime)
+func (a daemonClient) task(ctx context.Context, service string) error {
+	ctx, cancel := context.WithTimeout(ctx, daemonRequestTimeout)
 	defer cancel()
 	return a.call(ctx, "ask?"+url.Values{"service": {service}}.Encode(), nil, nil)
 }

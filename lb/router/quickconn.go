@@ -7,9 +7,10 @@ import (
 	"unsafe"
 )
 
-// quickConn calls the kernel without telling Go's scheduler. That is for calls that may block, which
-// those of a socket do not. For each, the scheduler wakes a thread that watches how long it takes,
-// and may have another thread continue: more than a tenth of the processor time of a small request.
+// quickConn is a TCP connection that makes raw system calls without notifying the Go scheduler. The
+// notification is meant for system calls that may block, which calls on a non-blocking socket never do. For
+// each notified call, the scheduler wakes a monitor thread and may move other work to another thread. That
+// costs more than a tenth of the CPU time of a small request.
 type quickConn struct {
 	*net.TCPConn
 	raw syscall.RawConn
@@ -61,7 +62,7 @@ func (c quickConn) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// call reads or writes. p is not empty.
+// call makes a raw read or write system call and retries on EINTR. p must not be empty.
 func call(number, fd uintptr, p []byte) (int, error) {
 	for {
 		n, _, errno := syscall.RawSyscall(number, fd, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)))

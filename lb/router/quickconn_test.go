@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestQuickConn: it waits, ends and fails as net.TCPConn does.
+// TestQuickConn checks that quickConn blocks, closes and fails in the same way as net.TCPConn.
 func TestQuickConn(t *testing.T) {
 	l := listen(t)
 	far, err := net.Dial("tcp", l.Addr().String())
@@ -37,7 +37,7 @@ func TestQuickConn(t *testing.T) {
 	}
 	_ = c.SetReadDeadline(time.Time{})
 
-	sent := bytes.Repeat([]byte("0123456789abcdef"), 1<<20) // more than the kernel buffers
+	sent := bytes.Repeat([]byte("0123456789abcdef"), 1<<20) // more data than the kernel's socket buffers can hold
 	written := make(chan error, 1)
 	go func() {
 		n, err := c.Write(sent)

@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// followEvery is how often a followed log is read.
+// followEvery is the polling interval for new entries when an access log is followed.
 const followEvery = 250 * time.Millisecond
 
-// ReadAccess reads a service's access log: entries since a time, unless that is zero, and of
-// these only the last ones if tail is not negative. If follow is set, it goes on with new ones
-// until ctx ends. dir is Config.Dir.
+// ReadAccess reads a service's access log. If since is not zero, it skips older entries. If tail is not
+// negative, it returns only the last tail entries. If follow is true, it continues with new entries until ctx
+// is canceled. dir is Config.Dir.
 func ReadAccess(ctx context.Context, dir, service string, since time.Time, tail int, follow bool) iter.Seq2[Entry, error] {
 	path := accessPath(filepath.Join(dir, accessDir), service)
 	return func(yield func(Entry, error) bool) {
-		var last []Entry // the end of what there is
+		var last []Entry // the most recent existing entries, kept for tail
 		each := func(e Entry) bool {
 			switch {
 			case e.Time.Before(since) || tail == 0:
@@ -48,7 +48,7 @@ func ReadAccess(ctx context.Context, dir, service string, since time.Time, tail 
 			yield(Entry{}, err)
 			return
 		}
-		defer func() { _ = f.Close() }() // of the last one; nil is an error that does not matter
+		defer func() { _ = f.Close() }() // Close the file that was opened last. If f is nil, Close returns a harmless error.
 		at := int64(0)
 		if f != nil {
 			more := false
@@ -80,7 +80,7 @@ func ReadAccess(ctx context.Context, dir, service string, since time.Time, tail 
 					_ = next.Close()
 					continue
 				}
-				if f != nil { // what was written between reading and the new file
+				if f != nil { // The log was rotated. Read the entries that were written to the old file after the last read.
 					_, more = readEntries(f, at, func(e Entry) bool { return yield(e, nil) })
 					_ = f.Close()
 				}
@@ -98,8 +98,8 @@ func sameFile(a, b *os.File) bool {
 	return err == nil && err2 == nil && os.SameFile(x, y)
 }
 
-// readEntries reads whole lines from an offset, and returns that of the next one. Lines that are no
-// entries, such as one that a crash cut off, are skipped.
+// readEntries reads complete lines starting at an offset and returns the offset of the next line. It skips
+// lines that are not valid entries, such as a line truncated by a crash.
 func readEntries(f *os.File, from int64, each func(Entry) bool) (next int64, more bool) {
 	if _, err := f.Seek(from, io.SeekStart); err != nil {
 		return from, true
@@ -108,7 +108,7 @@ func readEntries(f *os.File, from int64, each func(Entry) bool) (next int64, mor
 	for {
 		line, err := r.ReadBytes('\n')
 		if err != nil {
-			return from, true // the rest of the line is still to come
+			return from, true // The rest of the line has not been written yet.
 		}
 		from += int64(len(line))
 		var e Entry

@@ -10,33 +10,35 @@ import (
 	"time"
 )
 
-// smallReply is the size up to which a response without a length gets one, if it ends before.
+// smallReply is how many body bytes are buffered for a response without a Content-Length header. If the whole
+// body fits, the header is added.
 const smallReply = 2 << 10
 
-// reply writes a response of HTTP/1.1 as http.Server does, to any request but HEAD.
+// reply writes an HTTP/1.1 response in the same way as http.Server. It does not support HEAD requests.
 type reply struct {
-	to     io.Writer // what out writes to
+	to     io.Writer // the underlying writer of out
 	out    *bufio.Writer
 	header http.Header
 	status int
-	close  bool // the connection ends after it
+	close  bool // close the connection after this response
 
-	known  bool     // the length was announced, and
-	left   int64    // this is what the body lacks
-	small  []byte   // or else, this is the body until the headers are written
-	begun  bool     // they are
-	chunks bool     // the body has no length
+	known  bool     // the response has a Content-Length header
+	left   int64    // body bytes still to be written, if the content length is known
+	small  []byte   // the body buffered before the headers are written, if the content length is unknown
+	begun  bool     // the response headers have been written
+	chunks bool     // the body uses chunked encoding because its length is unknown
 	trails []string // names of trailers
 }
 
-// begin makes it ready for a request.
+// begin resets the response writer for the next request.
 func (w *reply) begin(to io.Writer, last bool) {
 	w.out.Reset(to)
 	clear(w.header)
 	*w = reply{to: to, out: w.out, header: w.header, small: w.small[:0], close: last}
 }
 
-// SetWriteDeadline is for http.ResponseController. The deadline also applies to later requests, until it is removed.
+// SetWriteDeadline supports http.ResponseController. The deadline also applies to later requests on the
+// connection until it is cleared.
 func (w *reply) SetWriteDeadline(t time.Time) error {
 	if c, ok := w.to.(net.Conn); ok {
 		return c.SetWriteDeadline(t)
@@ -53,7 +55,7 @@ func (w *reply) WriteHeader(status int) {
 	case w.status != 0:
 	case status < 200:
 		w.line(status)
-		_ = w.header.WriteSubset(w.out, noBody) // an error of out stays, and end returns it
+		_ = w.header.WriteSubset(w.out, noBody) // Write errors are sticky in the buffered writer, and the end method reports them.
 		_, _ = w.out.WriteString("\r\n")
 		_ = w.out.Flush()
 	default:
@@ -75,7 +77,8 @@ func (w *reply) line(status int) {
 	_, _ = w.out.Write(append(b, "\r\n"...))
 }
 
-// noBody and notModified are headers that some responses cannot have.
+// noBody and notModified list the headers that are omitted from responses without a body and from 304 Not
+// Modified responses.
 var (
 	noBody      = map[string]bool{"Content-Length": true, "Transfer-Encoding": true}
 	notModified = map[string]bool{"Content-Length": true, "Transfer-Encoding": true, "Content-Type": true}
@@ -85,7 +88,8 @@ func (w *reply) bodiless() bool {
 	return w.status == http.StatusNoContent || w.status == http.StatusNotModified
 }
 
-// head writes the headers. first is the beginning of the body, or all of it.
+// head writes the status line and the response headers. first is the start of the body, or the whole body if
+// all is true.
 func (w *reply) head(first []byte, all bool) {
 	w.begun = true
 	w.line(w.status)
@@ -104,7 +108,7 @@ func (w *reply) head(first []byte, all bool) {
 	}
 	var (
 		without map[string]bool
-		size    = int64(-1) // that is not announced yet
+		size    = int64(-1) // the Content-Length to add; -1 adds no header
 	)
 	switch {
 	case w.status == http.StatusNotModified:
@@ -143,7 +147,7 @@ func (w *reply) head(first []byte, all bool) {
 	_, _ = w.out.Write(append(b, "\r\n"...))
 }
 
-// length returns the announced one.
+// length returns the value of the response's Content-Length header. It removes the header if the value is invalid.
 func (w *reply) length() (n int64, ok bool) {
 	v, ok := w.header["Content-Length"]
 	if !ok {
@@ -168,7 +172,9 @@ func (w *reply) Write(p []byte) (int, error) {
 	case len(p) == 0:
 		return 0, nil
 	case w.known && int64(len(p)) > w.left:
-		w.left = -1 // the client must not take the next response for the rest of this one
+		// Force the connection to close, so that the client does not mistake the next response for the rest
+		// of this response.
+		w.left = -1
 		return 0, http.ErrContentLength
 	case w.known:
 		w.left -= int64(len(p))
@@ -182,7 +188,8 @@ func (w *reply) Write(p []byte) (int, error) {
 	return w.body(p)
 }
 
-// start writes the headers, and what waited for them. next is what follows.
+// start writes the response headers and the buffered part of the body. next is the body data that will be
+// written next.
 func (w *reply) start(next []byte) {
 	if len(w.small) == 0 {
 		w.head(next, false)
@@ -216,8 +223,8 @@ func (w *reply) Flush() {
 	_ = w.out.Flush()
 }
 
-// end completes the response. It returns false if the connection has to end. last says that it
-// should.
+// end completes the response and returns false if the connection must be closed. If last is true, the caller
+// wants the connection to be closed after this response.
 func (w *reply) end(last bool) (more bool) {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
@@ -237,7 +244,7 @@ func (w *reply) end(last bool) (more bool) {
 	return w.out.Flush() == nil && !w.close && (w.left == 0 || w.bodiless())
 }
 
-// trailers writes those that were announced, and those with http.TrailerPrefix.
+// trailers writes the HTTP trailers that were declared in the Trailer header or set with http.TrailerPrefix.
 func (w *reply) trailers() {
 	t := http.Header{}
 	for _, name := range w.trails {

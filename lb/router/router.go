@@ -1,6 +1,7 @@
-// Package router answers on the ports for HTTP and HTTPS of a node, and leads each request to a
-// task of the service that a route names. A process of its own does that, which outlives the
-// daemon that started it: Router is the daemon's part, Serve is the process.
+// Package router is the built-in reverse proxy. It listens on a node's HTTP and HTTPS ports and forwards each
+// request to a task of the service whose route matches. The proxy runs in a separate process that keeps
+// running when the daemon that started it exits. Router is the daemon's side, and Serve runs the proxy
+// process.
 package router
 
 import (
@@ -21,71 +22,76 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
 	"shoal/lb"
 	"shoal/lb/route"
 )
 
-// Config is what a Router needs.
+// Config holds the settings and dependencies of a Router.
 type Config struct {
-	Dir     string   // for the sockets between daemon and process, and for access logs
-	API     string   // the socket of the daemon's API, by which the process finds a daemon that does not know it
-	Command []string // starts the process, which calls Serve; Dir is appended as the last argument
-	// Certificates has the certificates of the cluster's routes.
+	Dir string // directory for access logs and for the sockets between the daemon and the proxy process
+	// the daemon's API socket, which the proxy process uses to detect a running daemon that does not manage the proxy
+	API     string
+	Command []string // the command that starts the proxy process, which calls Serve; Dir is appended as the last argument
+	// Certificates provides the TLS certificates for the cluster's routes.
 	Certificates Certificates
-	Ask          func(service string) // requests a task of a service without any
-	// Console answers what browsers send to the console's host. X-Real-Ip has their address.
+	Ask          func(service string) // requests a task for a service that is scaled to zero
+	// Console handles browser requests for the web console's domain. The X-Real-Ip header contains the
+	// browser's IP address.
 	Console http.Handler
 	Log     *zap.Logger
 
-	// Plain and Secure are the addresses to listen on; ":80" and ":443" by default.
+	// Plain and Secure are the listen addresses for HTTP and HTTPS. The defaults are ":80" and ":443".
 	Plain, Secure string
 }
 
-// Certificates has the certificates of the cluster's routes.
+// Certificates provides the TLS certificates for the cluster's routes.
 type Certificates interface {
-	// Certificate returns the certificate for a name that a client asks for. protocol is
-	// "acme-tls/1" if an authority asks to see its challenge, otherwise "". A router may use it
-	// for as long as again says before it asks for another.
+	// Certificate returns the certificate for the server name that a TLS client requests. protocol is
+	// "acme-tls/1" if a certificate authority is validating a TLS-ALPN challenge, and "" otherwise. The proxy
+	// may cache the certificate for the duration again before it must request the certificate again.
 	Certificate(ctx context.Context, name, protocol string) (cert *tls.Certificate, again time.Duration, err error)
-	// Challenge returns what an authority wants to read at /.well-known/acme-challenge/TOKEN of
-	// a host; "" if the token is unknown.
+	// Challenge returns the ACME HTTP-01 response that the certificate authority expects at
+	// /.well-known/acme-challenge/TOKEN on a host. It returns "" if the token is unknown.
 	Challenge(ctx context.Context, host, token string) (string, error)
 }
 
-// updateTime bounds how long the process may take to apply a change.
+// updateTime is the timeout for the proxy process to apply a configuration change.
 const updateTime = 20 * time.Second
 
-// Router implements lb.Plane for the HTTP services of a table. Its process runs only while
-// there are any.
+// Router implements lb.Plane for the HTTP services in a routing mesh table. The proxy process runs only while
+// such services exist.
 type Router struct {
 	cfg    Config
-	awaken notify.Chan // tells Run that there is a process to watch
+	awaken notify.Chan // notifies Run that there is a proxy process to monitor
 
-	mu   sync.Mutex // orders changes
-	dir  directory  // of an open file once it was needed
+	mu   sync.Mutex // serializes configuration changes
+	dir  directory  // the open socket directory; opened on first use
 	want wanted
-	told *wanted // what the process has; nil if that is not known
-	// control is the process; nil if none is known.
+	told *wanted // the configuration that the proxy process has received; nil if unknown
+	// control is the client for the proxy process's control socket. It is nil if no process is known.
 	control *peer
-	build   string // see buildOf
-	trouble error  // why there is no process
+	// build identifies the daemon's executable, so that the daemon only talks to proxy processes of its own
+	// build; see buildOf.
+	build   string
+	trouble error // the reason why no proxy process is running
 }
 
-// wanted is what the process should serve.
+// wanted is the desired configuration of the proxy process.
 type wanted struct {
 	services []lb.HTTPService
 	ports    [2]port
 	proxies  []netip.Prefix
 	subnets  []netip.Prefix
-	console  string // its host
+	console  string // the domain of the web console
 }
 
-// nothing reports whether no process is needed.
+// nothing reports whether there is nothing to serve, so that no proxy process is needed.
 func (w *wanted) nothing() bool { return len(w.services) == 0 && w.console == "" }
 
-// New returns a Router. It starts nothing.
+// New returns a Router. It does not start the proxy process.
 func New(c Config) *Router {
 	c.Plain, c.Secure = cmp.Or(c.Plain, ":80"), cmp.Or(c.Secure, ":443")
 	return &Router{cfg: c, awaken: notify.NewChan()}
@@ -97,26 +103,34 @@ func (r *Router) Apply(ctx context.Context, c lb.Change) error {
 	defer r.mu.Unlock()
 	services := c.Table.HTTP
 	if !slices.ContainsFunc(services, func(s lb.HTTPService) bool { return route.Routed(s.Labels) }) {
-		services = nil // they only define middlewares, so nobody needs the ports
+		services = nil // The services only define middlewares and no routes, so the proxy does not need to listen.
 	}
-	r.want = wanted{services, [2]port{portFor(r.cfg.Plain, c.Table), portFor(r.cfg.Secure, c.Table)}, c.Table.Proxies, slices.Concat(c.Table.Subnets, c.Table.IPv6Subnets), c.Table.Console}
+	r.want = wanted{
+		services,
+		[2]port{portFor(r.cfg.Plain, c.Table), portFor(r.cfg.Secure, c.Table)},
+		c.Table.Proxies,
+		slices.Concat(c.Table.Subnets, c.Table.IPv6Subnets),
+		c.Table.Console,
+	}
 	return r.sync(ctx)
 }
 
-// portFor leaves the ports alone if a service publishes one of them, on whatever node: its own
-// router, such as a Traefik, then answers.
+// portFor returns the listen setting for one proxy port. If a service on any node publishes port 80 or 443,
+// the port is marked as taken and the built-in proxy does not listen. The user's own reverse proxy, such as
+// Traefik, then serves the requests.
 func portFor(addr string, t lb.Table) port {
 	p := port{Addr: addr}
 	if len(t.WebPorts) > 0 {
 		p.Taken = api.OwnRouter(t.WebPorts[0].Service, t.WebPorts[0].Port)
 		if t.WebPorts[0].Service == "" {
-			p.Taken = fmt.Sprintf("a container of this node publishes port %d itself, so that HTTP routes are not served here: remove it to switch over", t.WebPorts[0].Port)
+			p.Taken = fmt.Sprintf("a container on this node publishes port %d itself, so the built-in reverse proxy does not "+
+				"serve routes here: remove the container to switch to the built-in proxy", t.WebPorts[0].Port)
 		}
 	}
 	return p
 }
 
-// Clear implements lb.Plane: it ends the process.
+// Clear implements lb.Plane. It stops the proxy process.
 func (r *Router) Clear(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,7 +138,7 @@ func (r *Router) Clear(ctx context.Context) error {
 	return r.sync(ctx)
 }
 
-// Differs implements lb.Plane: it names ports that cannot be opened, and why.
+// Differs implements lb.Plane. It lists the ports that the proxy cannot listen on, with the reasons.
 func (r *Router) Differs() (string, error) {
 	r.mu.Lock()
 	control, trouble, idle := r.control, r.trouble, r.want.nothing()
@@ -139,13 +153,13 @@ func (r *Router) Differs() (string, error) {
 	defer cancel()
 	var problems []string
 	if err := control.call(ctx, "problems", nil, &problems); err != nil {
-		return "the process that serves HTTP routes does not answer; it is started again", nil
+		return "the reverse proxy process does not respond and is being restarted", nil
 	}
 	return strings.Join(problems, "; "), nil
 }
 
-// LeftTo says which service serves HTTP requests in place of this router, while no service asks for
-// routes; "" if there is none.
+// LeftTo returns a message that names the service that handles HTTP requests instead of the built-in proxy.
+// It returns "" if there is no such service, or if any service has routes for the built-in proxy.
 func (r *Router) LeftTo() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -155,10 +169,10 @@ func (r *Router) LeftTo() string {
 	return r.want.ports[0].Taken
 }
 
-// holdsTime bounds the question for open ports.
+// holdsTime is the timeout for asking the proxy process which ports it listens on.
 const holdsTime = 2 * time.Second
 
-// Holds reports whether the process listens on a port.
+// Holds reports whether the proxy process listens on a port.
 func (r *Router) Holds(protocol string, number uint16) bool {
 	r.mu.Lock()
 	control := r.control
@@ -172,7 +186,7 @@ func (r *Router) Holds(protocol string, number uint16) bool {
 	return control.call(ctx, "open", nil, &open) == nil && slices.Contains(open, int(number))
 }
 
-// Stats returns the counters of all routes of this node.
+// Stats returns the request counters of all reverse proxy routes on this node.
 func (r *Router) Stats(ctx context.Context) ([]RouteStats, error) {
 	r.mu.Lock()
 	control := r.control
@@ -182,15 +196,17 @@ func (r *Router) Stats(ctx context.Context) ([]RouteStats, error) {
 	}
 	var out []RouteStats
 	if err := control.call(ctx, "stats", nil, &out); err != nil {
-		return nil, fmt.Errorf("read the counters of HTTP routes: %w", err)
+		return nil, fmt.Errorf("read the request counters of the reverse proxy: %w", err)
 	}
 	return out, nil
 }
 
-// Run keeps the process running, and answers its questions for certificates, until ctx ends.
-// The process goes on. Before the node's first service, it does nothing: a node without HTTP routes
-// must not depend on a data directory that can have sockets. Later it listens from the start, or the
-// process of before would take the daemon for one that does not know it.
+// Run keeps the proxy process running and serves its certificate requests until ctx is canceled. The proxy
+// process keeps running after Run returns.
+//
+// Run does nothing until the node gets its first service with routes, because a node without routes must not
+// require a data directory that supports Unix sockets. On later daemon starts, Run listens immediately.
+// Otherwise the existing proxy process would conclude that this daemon does not manage it.
 func (r *Router) Run(ctx context.Context) error {
 	if _, err := os.Stat(r.cfg.Dir); errors.Is(err, fs.ErrNotExist) {
 		select {
@@ -213,7 +229,7 @@ func (r *Router) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	questions, console := &http.Server{Handler: r.questions(), ErrorLog: silent()}, r.console()
+	questions, console := &http.Server{Handler: r.proxyRequestHandler(), ErrorLog: silent()}, r.console()
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer questions.Close()
@@ -224,16 +240,22 @@ func (r *Router) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// maxPause bounds the time between starts of a process that ends again and again. The first start is
-// immediate.
+// maxPause is the maximum backoff between restarts of a proxy process that keeps exiting. The first restart
+// is immediate.
 const maxPause = 30 * time.Second
 
-// watch logs what the process cannot do, and starts it again when it has ended.
+// restartDelay returns the delay after a number of restarts in a row: 0, 0.3 s, 0.9 s, 2.1 s, and so on up to maxPause.
+func restartDelay(restarts int) time.Duration {
+	const step = maxPause / 100
+	return reconcile.Delay(step, maxPause+step, restarts) - step
+}
+
+// watch logs the problems that the proxy process reports and restarts the process when it exits.
 func (r *Router) watch(ctx context.Context) {
 	var (
-		known   string
-		pause   time.Duration
-		started time.Time
+		known    string
+		restarts int // restarts counts the consecutive restarts of the proxy process.
+		started  time.Time
 	)
 	for ctx.Err() == nil {
 		r.mu.Lock()
@@ -249,38 +271,39 @@ func (r *Router) watch(ctx context.Context) {
 		}
 		var (
 			problems []string
-			err      = errors.New("it has not started")
+			err      = errors.New("the reverse proxy process has not started")
 		)
 		if control != nil {
 			err = control.call(ctx, "wait?"+url.Values{"known": {known}}.Encode(), nil, &problems)
 		}
 		if err == nil {
 			if known = strings.Join(problems, "; "); known != "" {
-				r.cfg.Log.Error("cannot serve all HTTP routes; retrying", zap.String("reason", known))
+				r.cfg.Log.Error("the reverse proxy cannot serve all routes; retrying", zap.String("reason", known))
 			}
 			continue
 		}
 		if time.Since(started) > 2*maxPause {
-			pause = 0
+			restarts = 0
 		}
-		if !notify.Sleep(ctx, pause) {
+		if !notify.Sleep(ctx, restartDelay(restarts)) {
 			return
 		}
-		pause, started = min(2*pause+maxPause/100, maxPause), time.Now()
+		restarts++
+		started = time.Now()
 		r.restart(ctx, control, err)
 	}
 }
 
-// restart starts the process again, unless there is another one than that which ended.
+// restart starts a new proxy process, unless the process that exited has already been replaced.
 func (r *Router) restart(ctx context.Context, ended *peer, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.control != ended || r.want.nothing() {
 		return
 	}
-	r.cfg.Log.Warn("the process that serves HTTP routes is not there; starting it", zap.Error(reason))
+	r.cfg.Log.Warn("the reverse proxy process is not running; starting it", zap.Error(reason))
 	r.forget()
 	if err := r.sync(ctx); err != nil {
-		r.cfg.Log.Error("cannot serve HTTP routes; retrying", zap.Error(err))
+		r.cfg.Log.Error("the reverse proxy cannot serve routes; retrying", zap.Error(err))
 	}
 }

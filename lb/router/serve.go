@@ -20,35 +20,38 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/lb/route"
 )
 
 const (
-	// controlFD is the control socket, which the process inherits from the daemon.
+	// controlFD is the file descriptor of the control socket, which the proxy process inherits from the daemon.
 	controlFD = 3
-	// drainTime is how long a process with a successor finishes requests. WebSockets may take long.
+	// drainTime is how long a replaced proxy process keeps serving its open requests. WebSocket connections
+	// can stay open for a long time.
 	drainTime = 4 * time.Hour
-	// lingerTime is how long it waits for the next request of clients that keep a connection.
+	// lingerTime is how long a replaced proxy process waits for another request on idle keep-alive connections.
 	lingerTime = time.Minute
-	// beginTime is how long it waits for its first services.
+	// beginTime is how long a new proxy process waits for its first list of services from the daemon.
 	beginTime  = time.Minute
 	headerTime = 15 * time.Second
-	// clientIdleTime is longer than that of common load balancers, which must close first.
+	// clientIdleTime is the idle timeout for client connections. It is longer than the idle timeout of common
+	// load balancers, because the load balancer must close the connection first.
 	clientIdleTime = 3 * time.Minute
-	maxRequestHead = 60 << 10 // to which net/http adds 4 KB
-	// endTime bounds the open requests when the process is told to end.
+	maxRequestHead = 60 << 10 // net/http adds 4 KB to this limit.
+	// endTime is how long open requests may continue after the proxy process is told to stop.
 	endTime = 10 * time.Second
 )
 
-// Serve is the process: it answers requests until it is told to end, or a newer process has
-// taken over its sockets and its last request has ended. The daemon starts it, with dir as the
+// Serve runs the proxy process. It serves requests until it is told to stop, or until a newer process has
+// taken over its sockets and its last request has finished. The daemon starts the process with dir as the
 // last argument of Config.Command.
 func Serve(ctx context.Context, dir string, complain func(format string, args ...any)) error {
 	return serve(ctx, dir, complain, compileRoutes())
 }
 
-// process has the parts of a running Serve.
+// process holds the state of a running proxy process.
 type process struct {
 	dir      directory
 	complain func(format string, args ...any)
@@ -56,31 +59,32 @@ type process struct {
 	ports    *ports
 	certs    *certificates
 	frontend *frontend
-	requests *net.UnixListener // of processes whose successor this is
-	retired  chan struct{}     // closed when this one has a successor
-	api      chan string       // gets update.API once this one accepts clients
+	requests *net.UnixListener // accepts requests forwarded by the proxy processes that this process replaced
+	retired  chan struct{}     // closed when a newer process has replaced this process
+	api      chan string       // api receives the path of the daemon's API socket when this process starts to accept clients.
 
-	mu    sync.Mutex // orders updates
-	began bool       // it accepts clients
+	mu    sync.Mutex // serializes configuration updates
+	began bool       // the process has started to accept clients
 }
 
 func silent() *log.Logger { return log.New(io.Discard, "", 0) }
 
 func serve(ctx context.Context, path string, complain func(string, ...any), compile func([]route.Service) routes) error {
-	signal.Ignore(unix.SIGPIPE) // this process outlives the reader of its log
-	// Little is kept between requests, so the heap is small, and would be collected all the time.
+	signal.Ignore(unix.SIGPIPE) // The proxy process can outlive the process that reads its log output.
+	// The proxy keeps little data between requests. With such a small heap, the default setting would run the
+	// garbage collector constantly.
 	debug.SetGCPercent(400)
-	// Tasks need the other processors. Also, a request costs a third less if fewer threads wake
-	// each other for it.
+	// Use only half of the CPUs and leave the others to tasks. A request also costs a third less CPU time
+	// when fewer threads wake each other to handle it.
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS((runtime.NumCPU() + 1) / 2)
 	}
 	file := os.NewFile(controlFD, "control")
 	control, err := net.FileListener(file)
 	if err != nil {
-		return fmt.Errorf("the router's process is started by the daemon, which passes its control socket: %w", err)
+		return fmt.Errorf("the reverse proxy process must be started by the daemon, which passes the control socket to it: %w", err)
 	}
-	_ = file.Close() // the listener has a copy
+	_ = file.Close() // The listener has its own duplicate of the file descriptor.
 	dir, err := openDirectory(path)
 	if err != nil {
 		return err
@@ -89,15 +93,18 @@ func serve(ctx context.Context, path string, complain func(string, ...any), comp
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	daemon := newAsker(dir)
+	daemon := newDaemonClient(dir)
 	defer daemon.close()
 	conns := newConnections(maxConnections())
 	p := &process{dir: dir, complain: complain, certs: newCertificates(daemon.certificate), retired: make(chan struct{}), api: make(chan string, 1)}
 	p.handler = &handler{
-		tables: newTables(compile), succeeded: make(chan struct{}), log: newAccessLog(path), ask: newAlarm(ctx, daemon.task).ring,
+		tables: newTables(compile), succeeded: make(chan struct{}), log: newAccessLog(path), ask: newServiceWaker(ctx, daemon.task).requestWake,
+		held: newHeldRequests(maxConnections()),
 		challenge: func(r *http.Request, host, token string) string {
-			from, _ := netip.ParseAddrPort(r.RemoteAddr)                                         // clients with an unknown address count as one
-			text, _ := daemon.challenge(r.Context(), net.TCPAddrFromAddrPort(from), host, token) // a service may have an answer of its own
+			// All clients with an unknown address count as one client.
+			from, _ := netip.ParseAddrPort(r.RemoteAddr)
+			// Ignore errors: the service may answer the ACME challenge itself.
+			text, _ := daemon.challenge(r.Context(), net.TCPAddrFromAddrPort(from), host, token)
 			return text
 		},
 	}
@@ -120,15 +127,15 @@ func serve(ctx context.Context, path string, complain func(string, ...any), comp
 	defer close(logged)
 	defer cancel()
 	background.Go(p.frontend.run)
-	background.Go(func() { keepTickets(ctx, dir, tickets, complain) })
+	background.Go(func() { rotateTicketKeys(ctx, dir, tickets, complain) })
 	background.Go(func() { p.ports.retry(ctx.Done()) })
-	background.Go(func() { p.tidy(ctx) })
+	background.Go(func() { p.closeIdleConnections(ctx) })
 	background.Go(func() {
 		select {
 		case <-ctx.Done():
 		case api := <-p.api:
 			if api != "" && abandoned(ctx, dir, api, daemonCheck) {
-				complain("HTTP routes are no longer served: the daemon that runs now does not know them")
+				complain("the reverse proxy is stopping: the daemon that is now running does not manage its routes")
 				cancel()
 			}
 		}
@@ -141,7 +148,7 @@ func serve(ctx context.Context, path string, complain func(string, ...any), comp
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if !p.began {
-			complain("the daemon sent no services: it may have ended")
+			complain("the daemon did not send the list of services: the daemon may have exited")
 			cancel()
 		}
 	})
@@ -154,7 +161,7 @@ func serve(ctx context.Context, path string, complain func(string, ...any), comp
 		end, cancel := context.WithTimeout(context.Background(), endTime)
 		defer cancel()
 		p.ports.close()
-		p.frontend.shutdown(end) // what is left then is cut off
+		p.frontend.shutdown(end) // Requests that are still open after the timeout are aborted.
 	}
 	return p.frontend.server.Close()
 }
@@ -172,7 +179,7 @@ func newServer(h http.Handler, state func(net.Conn, http.ConnState)) *http.Serve
 	return s
 }
 
-// control answers the daemon.
+// control returns the handler for the control requests that the daemon sends to the proxy process.
 func (p *process) control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /update", func(w http.ResponseWriter, r *http.Request) {
@@ -186,7 +193,13 @@ func (p *process) control() http.Handler {
 	mux.HandleFunc("GET /problems", func(w http.ResponseWriter, _ *http.Request) { answer(w, p.ports.refusals(), nil) })
 	mux.HandleFunc("GET /open", func(w http.ResponseWriter, _ *http.Request) { answer(w, p.ports.numbers(), nil) })
 	mux.HandleFunc("GET /stats", func(w http.ResponseWriter, _ *http.Request) { answer(w, p.handler.tables.now.Load().stats(), nil) })
-	// wait is answered when the process changes ports, and breaks off when it ends.
+	mux.HandleFunc("POST /traffic", func(w http.ResponseWriter, r *http.Request) {
+		var q api.RouteQuestion
+		err := json.NewDecoder(r.Body).Decode(&q)
+		answer(w, p.handler.tables.now.Load().traffic(q, time.Now()), err)
+	})
+	// A wait request returns when the list of port problems changes. The connection breaks when the proxy
+	// process exits.
 	mux.HandleFunc("GET /wait", func(w http.ResponseWriter, r *http.Request) {
 		known, tick := r.FormValue("known"), time.NewTicker(retryPorts)
 		defer tick.Stop()
@@ -202,12 +215,12 @@ func (p *process) control() http.Handler {
 	return mux
 }
 
-// update applies a change. When it returns, no new request goes to a task that has left.
+// update applies a configuration change. After it returns, no new request goes to a task that was removed.
 func (p *process) update(ctx context.Context, u update) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.began && !u.All {
-		return errors.New("the process has just begun, and needs all services")
+		return errors.New("the reverse proxy process has just started and needs the full list of services")
 	}
 	left := p.handler.tables.update(u)
 	p.certs.set(withConsole(p.handler.tables.now.Load().Hosts(), u.Console))
@@ -227,13 +240,13 @@ func (p *process) update(ctx context.Context, u update) error {
 	return nil
 }
 
-// begin accepts clients, in place of the process of before if there is one.
+// begin starts to accept clients. If a previous proxy process is running, begin takes over its listeners.
 func (p *process) begin(ctx context.Context, want [2]port) error {
-	err := takeFrom(ctx, p.dir, func(from handed) (err error) {
+	err := takeFrom(ctx, p.dir, func(from handoverState) (err error) {
 		if p.requests, err = p.dir.listen(requestsSocket); err != nil {
 			return err
 		}
-		go func() { _ = newServer(passedOn(p.handler), nil).Serve(p.requests) }()
+		go func() { _ = newServer(serveForwarded(p.handler), nil).Serve(p.requests) }()
 		p.certs.unpack(from.certs)
 		p.ports.adopt(from.listeners)
 		p.ports.set(want)
@@ -251,20 +264,20 @@ func (p *process) begin(ctx context.Context, want [2]port) error {
 	return nil
 }
 
-// handOver waits for a successor.
+// handOver waits for a replacement proxy process and passes the listeners and certificates to it.
 func (p *process) handOver(l *net.UnixListener) {
 	defer l.Close()
 	for {
 		c, err := l.AcceptUnix()
 		if err != nil {
-			p.complain("wait for a successor: %v", err)
+			p.complain("wait for a replacement proxy process: %v", err)
 			return
 		}
 		taken := false
 		err = giveTo(c, p.ports.listeners, p.certs.pack, func() {
 			taken = true
-			_ = p.requests.Close() // first: its requests must not come back
-			p.handler.succeed(passOn(p.dir))
+			_ = p.requests.Close() // Close this socket first, so that the requests that this process forwards do not loop back to it.
+			p.handler.succeed(forwardToReplacement(p.dir))
 			p.ports.close()
 		})
 		if taken {
@@ -275,20 +288,22 @@ func (p *process) handOver(l *net.UnixListener) {
 	}
 }
 
-// drain finishes what clients have begun. Those that keep a connection learn with their next
-// response that it ends.
+// drain waits for open client requests to finish. On keep-alive connections, the next response tells the
+// client that the connection is closing.
 func (p *process) drain(ctx context.Context, conns *connections) {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	linger := time.AfterFunc(lingerTime, func() { p.frontend.shutdown(ctx) })
 	defer linger.Stop()
 	notify.Until(ctx, 50*time.Millisecond, func() bool {
-		return !conns.any() && p.handler.open.Load() == 0 // the latter may be of the process before, and have no connection here
+		// Open requests may have been forwarded by the previous proxy process, so they have no client
+		// connection in this process.
+		return !conns.any() && p.handler.open.Load() == 0
 	})
 }
 
-// tidy closes connections to tasks that nobody has used for a while.
-func (p *process) tidy(ctx context.Context) {
+// closeIdleConnections periodically closes idle connections to tasks.
+func (p *process) closeIdleConnections(ctx context.Context) {
 	for now := range notify.Every(ctx, unusedTime) {
 		for _, t := range p.handler.tables.now.Load().byKey {
 			m := t.pool.now.Load()

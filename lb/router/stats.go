@@ -5,35 +5,35 @@ import (
 	"time"
 )
 
-// RouteStats are the counters of a route since its process started.
+// RouteStats holds the request counters of a route since the proxy process started.
 type RouteStats struct {
-	Service, Route string // ID and route.Route.Name
-	// Requests counts answers by the first digit of their status; those to clients that left
-	// before there was any are at 0.
+	Service, Route string // the ID of the service, and the name of its route in the reverse proxy
+	// Requests counts responses by the first digit of their status code. Index 0 counts requests whose client
+	// disconnected before a response was sent.
 	Requests [6]uint64
-	// Durations counts requests that took at most as long as the bound of the same index; the
-	// last ones took longer. They do not add up.
+	// Durations is a histogram of request durations. Each bucket's upper limit is the entry of DurationBounds
+	// with the same index, and the last bucket counts all longer requests. The buckets are not cumulative.
 	Durations [len(DurationBounds) + 1]uint64
-	Seconds   float64 // of all requests together
-	Open      int64   // requests at this moment
-	Retries   uint64  // requests sent again, because a task had not got them
-	// New counts the requests that a new version answered, which are among the others.
+	Seconds   float64 // total duration of all requests
+	Open      int64   // requests currently in progress
+	Retries   uint64  // requests that were retried because a task did not receive them
+	// New counts the requests that the canary served. These requests are also included in the other counters.
 	New *VersionStats `json:",omitempty"`
 }
 
-// VersionStats are counters as those of RouteStats.
+// VersionStats holds the request counters of a canary. The fields have the same meaning as in RouteStats.
 type VersionStats struct {
 	Requests  [6]uint64
 	Durations [len(DurationBounds) + 1]uint64
 }
 
-// DurationBounds are those of RouteStats.Durations.
+// DurationBounds are the upper limits of the histogram buckets in RouteStats.Durations.
 var DurationBounds = [...]time.Duration{
 	5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond,
 	250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second,
 }
 
-// counters count while requests are answered.
+// counters holds the live request counters of a route, which are updated atomically.
 type counters struct {
 	requests  [6]atomic.Uint64
 	durations [len(DurationBounds) + 1]atomic.Uint64

@@ -11,11 +11,11 @@ import (
 	"shoal/lb/route"
 )
 
-// step is a middleware. It changes a request, or answers it and returns true.
+// step is a middleware. It either modifies the request, or sends a response itself and returns true.
 type step func(x *exchange) (answered bool)
 
-// steps returns the middlewares of a route. mayAsk reports whether it may have an authentication server
-// at an address, and limit returns the limiter of a middleware by its name.
+// steps builds the middleware chain of a route. mayAsk reports whether the route may use an authentication
+// server at an IP address. limit returns the rate limiter for the middleware with the given name.
 func steps(r *route.Route, mayAsk func(*route.ForwardAuth, netip.Addr) bool, limit func(name string, l route.RateLimit) *limiter) []step {
 	var out []step
 	for i, m := range r.Middleware {
@@ -60,7 +60,7 @@ func steps(r *route.Route, mayAsk func(*route.ForwardAuth, netip.Addr) bool, lim
 	return out
 }
 
-// address returns what the client asked for.
+// address returns the URL that the client requested, with the given scheme and host.
 func (x *exchange) address(scheme, host string) string {
 	return scheme + "://" + host + x.r.URL.RequestURI()
 }
@@ -71,7 +71,7 @@ func (x *exchange) redirect(to string, permanent bool) bool {
 	case permanent && get:
 		status = http.StatusMovedPermanently
 	case permanent:
-		status = http.StatusPermanentRedirect // as this, it keeps its method and body
+		status = http.StatusPermanentRedirect // With this status, the client keeps the request's method and body.
 	case !get:
 		status = http.StatusTemporaryRedirect
 	}
@@ -99,7 +99,7 @@ func redirectScheme(to route.RedirectScheme) step {
 
 func redirectRegex(to route.RedirectRegex) step {
 	re, err := regexp.Compile(to.Regex)
-	if err != nil { // route.Compile reports it
+	if err != nil { // route.Compile reports the invalid regular expression.
 		return func(*exchange) bool { return false }
 	}
 	return func(x *exchange) bool {
@@ -112,7 +112,8 @@ func redirectRegex(to route.RedirectRegex) step {
 	}
 }
 
-// withoutControls replaces what a header cannot contain, such as the line breaks of a long label.
+// withoutControls replaces a control character with a space. HTTP headers cannot contain control characters,
+// such as the line breaks in a long label value.
 func withoutControls(c rune) rune {
 	if c < ' ' || c == 0x7f {
 		return ' '
@@ -134,7 +135,7 @@ func headers(h route.Headers) step {
 	}
 	return func(x *exchange) bool {
 		set(x.r.Header, h.Request)
-		if host := x.r.Header["Host"]; len(host) > 0 { // it is no header for net/http
+		if host := x.r.Header["Host"]; len(host) > 0 { // net/http does not treat Host as an ordinary header.
 			x.host = host[0]
 			delete(x.r.Header, "Host")
 		}
@@ -142,7 +143,7 @@ func headers(h route.Headers) step {
 			x.hooks = append(x.hooks, func(_ int, to http.Header) {
 				set(to, h.Response)
 				if !x.client.secure && !h.ForceSTS && h.Response[sts] != "" {
-					delete(to, sts) // RFC 6797, 7.2
+					delete(to, sts) // RFC 6797, section 7.2, forbids the HSTS header over plain HTTP.
 				}
 			})
 		}
@@ -157,7 +158,7 @@ func allowFrom(a route.AllowFrom) step {
 			return false
 		}
 		if a.Status == 0 {
-			x.refuse(http.StatusForbidden, "403: this address may not use service "+x.target.service+".")
+			x.refuse(http.StatusForbidden, "403: your IP address is not allowed to access service "+x.target.service+".")
 		} else {
 			x.refuse(a.Status, fmt.Sprintf("%d: %s.", a.Status, http.StatusText(a.Status)))
 		}
@@ -165,7 +166,8 @@ func allowFrom(a route.AllowFrom) step {
 	}
 }
 
-// key returns what distinguishes a client from others; "" if the request does not say it.
+// key returns the value that identifies the client of a request, such as its IP address or a header value. It
+// returns "" if the request does not contain that value.
 func (x *exchange) key(by route.ClientKey) string {
 	switch {
 	case strings.EqualFold(by.Header, "Host"):

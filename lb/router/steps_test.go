@@ -88,7 +88,8 @@ func TestCORS(t *testing.T) {
 	}
 }
 
-// TestCORSWithCredentials: browsers take * for a name then, so what they ask for is named.
+// TestCORSWithCredentials checks that CORS responses list the requested values instead of "*" when
+// credentials are allowed, because browsers treat "*" as a literal name in that case.
 func TestCORSWithCredentials(t *testing.T) {
 	everything := route.CORS{Origins: []string{"*"}, Methods: []string{"*"}, Headers: []string{"*"}, Expose: []string{"*"}, MaxAge: -time.Second}
 	for credentials, want := range map[bool][]string{false: {"*", "*", "*", "*"}, true: {"https://a.test", "PATCH", "x-a, authorization", "X-App"}} {
@@ -112,7 +113,8 @@ func TestCORSWithCredentials(t *testing.T) {
 	}
 }
 
-// TestPreflightBeforePassword: browsers ask without a password. They get an answer, but no task is reached.
+// TestPreflightBeforePassword checks that CORS preflight requests, which browsers send without credentials,
+// get a response but do not reach a task.
 func TestPreflightBeforePassword(t *testing.T) {
 	auth := route.Middleware{BasicAuth: &route.BasicAuth{Users: map[string]string{"sha": "{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="}}}
 	sso := route.Middleware{ForwardAuth: &route.ForwardAuth{Address: "http://none"}}
@@ -137,13 +139,14 @@ func TestPreflightBeforePassword(t *testing.T) {
 		}
 	}
 	e := withSteps(t, says("the task"), auth)
-	e.want(t, 401, "", "OPTIONS", "/", "", ask[0]) // is no such question
+	e.want(t, 401, "", "OPTIONS", "/", "", ask[0]) // With only an Origin header, this is not a CORS preflight request.
 	e.want(t, 401, "", "OPTIONS", "/", "", append(ask, "Authorization: "+basic("sha", "wrong"))...)
 	e.want(t, 200, "the task", "OPTIONS", "/", "", append(ask, "Authorization: "+basic("sha", "secret"))...)
 	e.want(t, 401, "", "PUT", "/", "", ask[0])
 }
 
-// TestUntyped: a response without a Content-Type stays so, or browsers might run what is only stored.
+// TestUntyped checks that no Content-Type is added to a response that has none, because browsers might
+// otherwise execute stored content as HTML or script.
 func TestUntyped(t *testing.T) {
 	untyped := func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Content-Type"] = nil
@@ -151,7 +154,7 @@ func TestUntyped(t *testing.T) {
 	}
 	for _, m := range [][]route.Middleware{nil, {{DetectType: true}}} {
 		e := withSteps(t, untyped, m...)
-		for _, size := range []int{0, smallBody * 2} { // each way to answer
+		for _, size := range []int{0, smallBody * 2} { // Each request size uses a different code path for the response.
 			for _, path := range []string{"/", "/large"} {
 				resp, _ := e.do(t, "POST", path, strings.Repeat("x", size))
 				if got, typed := resp.Header["Content-Type"]; typed != (m != nil) {
@@ -162,7 +165,7 @@ func TestUntyped(t *testing.T) {
 	}
 }
 
-// TestSTS: clients without TLS do not get the header (RFC 6797, 7.2).
+// TestSTS checks that the Strict-Transport-Security header is not sent over plain HTTP (RFC 6797, 7.2).
 func TestSTS(t *testing.T) {
 	for force, want := range map[bool]string{false: "", true: "max-age=1"} {
 		e := withSteps(t, says("ok"), route.Middleware{Headers: &route.Headers{ForceSTS: force, Response: map[string]string{sts: "max-age=1"}}})
@@ -214,12 +217,12 @@ func TestCompress(t *testing.T) {
 
 func TestBasicAuth(t *testing.T) {
 	e := withSteps(t, echoHeaders, route.Middleware{BasicAuth: &route.BasicAuth{Remove: true, HeaderField: "X-User", Users: map[string]string{
-		"bcrypt": "$2y$04$NqJfe7QBHDdQU0G5b.KzjOrVOlICYcQk3LiE76aCaIZFApR2UQ5sC", // these are of htpasswd
+		"bcrypt": "$2y$04$NqJfe7QBHDdQU0G5b.KzjOrVOlICYcQk3LiE76aCaIZFApR2UQ5sC", // These hashes were generated with htpasswd.
 		"md5":    "$apr1$Z3pcgMRg$akK0jnhASanPOb8JhlRID.",
 		"sha":    "{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=",
 	}}})
 	for _, user := range []string{"bcrypt", "md5", "sha"} {
-		for range 2 { // the second time, it is remembered
+		for range 2 { // The second attempt uses the cached password check.
 			e.want(t, 200, "X-User: "+user+"\r\n", "GET", "/", "", "Authorization: "+basic(user, "secret"))
 			resp := e.want(t, 401, "", "GET", "/", "", "Authorization: "+basic(user, "wrong"))
 			if resp.Header.Get("Www-Authenticate") == "" {
@@ -254,7 +257,8 @@ func TestRateLimit(t *testing.T) {
 			}
 		}
 	}
-	// Regular requests pass at the full rate, whatever their jitter; a little more do not.
+	// Evenly spaced requests at exactly the rate limit are all accepted despite jitter. At a slightly higher
+	// rate, some are rejected.
 	for every, want := range map[time.Duration]int{50 * time.Millisecond: 0, 45 * time.Millisecond: 90, 25 * time.Millisecond: 490} {
 		l, start, refused := newLimiter(route.RateLimit{Average: 20, Burst: 1}), time.Now(), 0
 		for i := range 1000 {
@@ -269,7 +273,7 @@ func TestRateLimit(t *testing.T) {
 			t.Errorf("%d of 1000 requests, one each %v, are refused, want at least %d", refused, every, want)
 		}
 	}
-	// A client of IPv6 can choose any address of its network.
+	// IPv6 clients are rate-limited per subnet, because a client can use any IP address in its subnet.
 	for _, by := range []route.ClientKey{{}, {Depth: 1}} {
 		key := func(client string) string {
 			x := &exchange{client: newClient("["+client+"]:99", false, "80"), xff: []string{client}}
@@ -305,7 +309,8 @@ func TestMaxBody(t *testing.T) {
 	e := withSteps(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }, route.Middleware{MaxBody: 100})
 	e.want(t, 200, "", "POST", "/", strings.Repeat("x", 100))
 	e.want(t, 413, "", "POST", "/", strings.Repeat("x", 101))
-	resp, err := e.client.Post("http://web.test/", "", io.MultiReader(strings.NewReader(strings.Repeat("x", 101)))) // without a length
+	// The request has no Content-Length.
+	resp, err := e.client.Post("http://web.test/", "", io.MultiReader(strings.NewReader(strings.Repeat("x", 101))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -325,13 +330,14 @@ func TestSticky(t *testing.T) {
 		}
 	}
 	stays := map[string]string{"a": b, "b": a}[first]
-	e.set(t, stays) // its task left
+	e.set(t, stays) // Remove the task that the client's sticky cookie refers to.
 	if resp := e.want(t, 200, "", "GET", "/", "", "Cookie: "+cookie); resp.Header.Get("Set-Cookie") == "" {
 		t.Error("the client keeps the cookie of a task that left")
 	}
 }
 
-// TestFar: tasks that are far get what the others cannot answer, and clients that they had.
+// TestFar checks that tasks marked as far get only the requests that nearby tasks cannot answer, and requests
+// from clients that are already bound to them by a sticky cookie.
 func TestFar(t *testing.T) {
 	near := httptest.NewServer(says("near"))
 	defer near.Close()
@@ -368,7 +374,7 @@ func TestHealth(t *testing.T) {
 	e := newEdge(t, route.Route{Health: &route.Health{Path: "/health", Interval: 10 * time.Millisecond, Timeout: time.Second}}, sick, task(t, says("well")))
 	eventually(t, "the sick task is found", func() bool {
 		for _, b := range e.tables.now.Load().byKey[targetKey{"id-web", "web", 0}].pool.now.Load().all {
-			if b.sick.Load() {
+			if b.unhealthy.Load() {
 				return true
 			}
 		}
@@ -381,7 +387,7 @@ func TestHealth(t *testing.T) {
 	e.want(t, 503, "passes its health check", "GET", "/", "")
 }
 
-// TestHealthRedirects: a check follows redirects only to the task itself.
+// TestHealthRedirects checks that a health check follows a redirect only if it points to the same task.
 func TestHealthRedirects(t *testing.T) {
 	away := task(t, says("another server"))
 	at := task(t, func(w http.ResponseWriter, r *http.Request) {
@@ -405,10 +411,10 @@ func TestHealthRedirects(t *testing.T) {
 		{"/health", 200, true, true},
 		{"/health", 200, false, false},
 		{"/name", 200, true, true},
-		{"/address", 200, true, true}, // servers leave out the port that they take for the usual one
+		{"/address", 200, true, true}, // Servers omit the port from a redirect if they assume that it is the default port.
 		{"/login", 0, true, false},
 		{"/login", 0, false, true},
-		{"/away", 0, true, true}, // the task answered
+		{"/away", 0, true, true}, // The task responded with a redirect, which counts as healthy.
 		{"/away", 200, true, false},
 		{"/loop", 0, true, false},
 	} {

@@ -8,18 +8,16 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"reflect"
 	"slices"
-	"syscall"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/lib/helper"
 	"shoal/lb"
 )
 
-// sync makes the process serve what is wanted. The caller holds mu.
+// sync brings the proxy process in line with the desired configuration. The caller must hold mu.
 func (r *Router) sync(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, updateTime)
 	defer cancel()
@@ -27,7 +25,7 @@ func (r *Router) sync(ctx context.Context) error {
 		return nil
 	}
 	if _, err := os.Stat(r.cfg.Dir); r.want.nothing() && errors.Is(err, fs.ErrNotExist) {
-		return nil // there never was a process, and the directory may have been removed for good
+		return nil // No proxy process was ever started, or its directory was removed permanently.
 	}
 	if err := r.open(); err != nil {
 		return err
@@ -38,7 +36,7 @@ func (r *Router) sync(ctx context.Context) error {
 	r.awaken.Notify()
 	err := r.send(ctx)
 	if err != nil && r.told != nil {
-		// The process may have ended since the last time.
+		// The proxy process may have exited since the last update.
 		r.forget()
 		err = r.send(ctx)
 	}
@@ -47,13 +45,13 @@ func (r *Router) sync(ctx context.Context) error {
 		return nil
 	}
 	r.forget()
-	r.trouble = fmt.Errorf("HTTP routes are not served: %w", err)
+	r.trouble = fmt.Errorf("the reverse proxy is not serving routes: %w", err)
 	if c, dialErr := r.dir.dial(ctx, handoverSocket); dialErr == nil {
 		_ = c.Close()
-		return r.trouble // a process may still use the tasks of before
+		return r.trouble // A proxy process is still running and may send requests to the old tasks.
 	}
-	r.cfg.Log.Error("cannot serve HTTP routes; retrying", zap.Error(err))
-	return nil // nobody does, so updates need not wait
+	r.cfg.Log.Error("the reverse proxy cannot serve routes; retrying", zap.Error(err))
+	return nil // No proxy process is sending requests to the old tasks, so service updates do not need to wait.
 }
 
 func (r *Router) open() (err error) {
@@ -64,12 +62,13 @@ func (r *Router) open() (err error) {
 	return err
 }
 
-// buildOf identifies a program. A daemon only talks to processes of its own build, so that their
-// messages may change freely: the names of their sockets differ.
+// buildOf returns an ID for an executable, made from its checksum and size. The ID is part of the control
+// socket's name, so a daemon only talks to proxy processes of its own build. The messages between them can
+// therefore change freely between builds.
 func buildOf(exe string) (string, error) {
 	f, err := os.Open(exe)
 	if err != nil {
-		return "", fmt.Errorf("identify this program: %w", err)
+		return "", fmt.Errorf("identify the build of this executable: %w", err)
 	}
 	defer f.Close()
 	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
@@ -84,7 +83,7 @@ func (r *Router) forget() {
 	r.control, r.told = nil, nil
 }
 
-// send tells the process what has changed. It starts one if there is none of this build.
+// send sends configuration changes to the proxy process. It starts a proxy process if none of this build is running.
 func (r *Router) send(ctx context.Context) error {
 	if r.control == nil {
 		if err := r.find(ctx); err != nil {
@@ -97,14 +96,14 @@ func (r *Router) send(ctx context.Context) error {
 	}
 	u.API = r.cfg.API
 	if err := r.control.call(ctx, "update", u, nil); err != nil {
-		return fmt.Errorf("tell the router's process what has changed: %w", err)
+		return fmt.Errorf("send the configuration changes to the reverse proxy process: %w", err)
 	}
 	told := r.want
 	r.told = &told
 	return nil
 }
 
-// find reaches the process of this build, or starts one.
+// find connects to the proxy process of this build, and starts the process if it is not running.
 func (r *Router) find(ctx context.Context) (err error) {
 	if r.build == "" {
 		if r.build, err = buildOf("/proc/self/exe"); err != nil {
@@ -116,52 +115,38 @@ func (r *Router) find(ctx context.Context) (err error) {
 	switch {
 	case err == nil:
 		_ = c.Close()
-	case nobody(err):
+	case isNotListening(err):
 		if err := r.start(name); err != nil {
 			return err
 		}
 	default:
-		return fmt.Errorf("reach the router's process: %w", err)
+		return fmt.Errorf("connect to the reverse proxy process: %w", err)
 	}
 	r.control = newPeer(r.dir, name)
 	return nil
 }
 
-// start starts a process. It inherits its control socket, so it can be told what to do at once.
+// start starts a proxy process. The process inherits its control socket, so the daemon can send it the
+// configuration immediately.
 func (r *Router) start(name string) error {
 	if len(r.cfg.Command) == 0 {
-		return errors.New("no command starts the router's process")
+		return errors.New("no command is configured to start the reverse proxy process")
 	}
 	l, err := r.dir.listen(name)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	control, err := l.File()
-	if err != nil {
-		return fmt.Errorf("pass the router's process its socket: %w", err)
+	if err := helper.StartWithSocket(r.cfg.Command, r.cfg.Dir, l); err != nil {
+		return fmt.Errorf("start the reverse proxy process: %w", err)
 	}
-	defer control.Close()
-	dir, err := filepath.Abs(r.cfg.Dir)
-	if err != nil {
-		return err
-	}
-	cmd := exec.Command(r.cfg.Command[0], append(slices.Clone(r.cfg.Command[1:]), dir)...)
-	cmd.Stderr = os.Stderr
-	cmd.Dir = "/"
-	cmd.ExtraFiles = []*os.File{control}                 // as controlFD
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it must outlive the daemon
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start the router's process: %w", err)
-	}
-	go func() { _ = cmd.Wait() }() // it may outlive us; Run notices its end
 	return nil
 }
 
-// end takes the sockets of the process, of whatever build, and closes them. It ends after its
-// last request.
+// end stops the proxy process, regardless of its build, by taking over its listeners and closing them. The
+// process exits after its last request has finished.
 func (r *Router) end(ctx context.Context) error {
-	err := takeFrom(ctx, r.dir, func(from handed) error {
+	err := takeFrom(ctx, r.dir, func(from handoverState) error {
 		for _, l := range from.listeners {
 			_ = l.Close()
 		}
@@ -169,13 +154,15 @@ func (r *Router) end(ctx context.Context) error {
 	})
 	r.forget()
 	if err != nil {
-		return fmt.Errorf("end the router's process: %w", err)
+		return fmt.Errorf("stop the reverse proxy process: %w", err)
 	}
 	r.told, r.trouble = &wanted{}, nil
 	return nil
 }
 
-// difference returns what to tell a process that was told something before, or nothing yet.
+// difference returns the update that changes the reverse proxy process from the configuration that it was
+// last sent (the parameter "told") to the desired configuration ("want"). If no configuration has been sent
+// yet, the update contains the full configuration.
 func difference(told *wanted, want wanted) (u update, any bool) {
 	u.Ports, u.Proxies, u.Subnets, u.Console = want.ports, want.proxies, want.subnets, want.console
 	if told == nil {
@@ -183,7 +170,7 @@ func difference(told *wanted, want wanted) (u update, any bool) {
 		return u, true
 	}
 	elsewhere := told.ports != want.ports || told.console != want.console || !slices.Equal(told.proxies, want.proxies) || !slices.Equal(told.subnets, want.subnets)
-	old, now := told.services, want.services // both are sorted by ID
+	old, now := told.services, want.services // Both lists are sorted by service ID.
 	if len(old) == len(now) && len(old) > 0 && &old[0] == &now[0] {
 		return u, elsewhere
 	}
@@ -203,14 +190,14 @@ func difference(told *wanted, want wanted) (u update, any bool) {
 	return u, len(u.Gone)+len(u.Set) > 0 || elsewhere
 }
 
-// sameService compares two versions of a service. States share what did not change, so most have
-// the same map and the same array.
+// sameService reports whether two versions of a service are equal. Successive node states share unchanged
+// data, so both versions usually point to the same map and the same array.
 func sameService(a, b lb.HTTPService) bool {
 	if !sameBackends(a.Backends, b.Backends) || !sameLabels(a.Labels, b.Labels) {
 		return false
 	}
 	a.Backends, a.Labels, b.Backends, b.Labels = nil, nil, nil, nil
-	return reflect.DeepEqual(a, b) // also fields that are added later
+	return reflect.DeepEqual(a, b) // DeepEqual also covers fields that are added in the future.
 }
 
 func sameBackends(a, b []lb.HTTPBackend) bool {

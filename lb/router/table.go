@@ -2,6 +2,7 @@ package router
 
 import (
 	"cmp"
+	"hash/maphash"
 	"net/http"
 	"net/netip"
 	"reflect"
@@ -12,7 +13,7 @@ import (
 	"shoal/lb/route"
 )
 
-// routes is what the router needs of a route.Table.
+// routes is the part of route.Table that the reverse proxy uses.
 type routes interface {
 	Find(r *http.Request, secure bool) *route.Route
 	Redirects(r *http.Request) bool
@@ -23,50 +24,55 @@ type routes interface {
 func compileRoutes() func([]route.Service) routes {
 	c := route.NewCompiler()
 	return func(services []route.Service) routes {
-		t, _ := c.Compile(services) // the managers report the problems
+		t, _ := c.Compile(services) // The managers report problems with routes, so they are ignored here.
 		return t
 	}
 }
 
-// table is everything that requests are answered from. It does not change, but its pools do.
+// table is the routing table that the proxy uses to serve requests. The table is immutable, but the tasks in
+// its pools change.
 type table struct {
 	routes
 	targets map[*route.Route]*target
 	byKey   map[targetKey]*target
-	of      map[string][]*target // by service
-	// authServers are services that decide who may use others. One that is missing has no target.
+	of      map[string][]*target // keyed by service ID
+	// authServers holds the cluster services that act as forward authentication servers for other services.
+	// The target is nil if the service does not exist.
 	authServers map[authKey]*target
 }
 
-// authKey is a middleware of a route: in another stack, the same name means another service.
+// authKey identifies a forward authentication middleware on one route. The route is part of the key because
+// the same server name refers to a different service in another stack.
 type authKey struct {
 	of   *route.Route
 	auth *route.ForwardAuth
 }
 
-// targetKey recognizes a route in the next table.
+// targetKey identifies a route across rebuilds of the routing table.
 type targetKey struct {
 	service, name string
-	n             int // among those of this name: the addresses of a label shoal.http share it
+	n             int // index among the routes with this name; all URLs in one shoal.http label share a route name
 }
 
-// target is a route with what it needs to answer requests.
+// target is a route together with the runtime state that is needed to serve its requests.
 type target struct {
 	*route.Route
 	key     targetKey
-	service string // its name
+	service string // the service name
 	steps   []step
 	pool    *pool
 	count   *counters
-	fresh   *counters           // of requests that a new version answered
-	limits  map[string]*limiter // by middleware; they go on in the next table
+	fresh   *counters // counts the requests that the canary served
+	recent  *responses
+	served  *servedURLs
+	limits  map[string]*limiter // rate limiters by middleware name; they are reused when the routing table is rebuilt
 }
 
-// tables makes the table from what the daemon sends.
+// tables builds the routing table from the updates that the daemon sends.
 type tables struct {
 	compile  func([]route.Service) routes
 	services map[string]lb.HTTPService
-	subnets  atomic.Pointer[[]netip.Prefix] // of the cluster's networks
+	subnets  atomic.Pointer[[]netip.Prefix] // the subnets of the cluster's networks
 	now      atomic.Pointer[table]
 }
 
@@ -76,8 +82,8 @@ func newTables(compile func([]route.Service) routes) *tables {
 	return t
 }
 
-// update publishes the table after an update. It returns the backends that have left it. Calls
-// must not be concurrent.
+// update applies an update from the daemon to the routing table and returns the backends that were removed.
+// It must not be called concurrently.
 func (t *tables) update(u update) (left []*backend) {
 	t.subnets.Store(&u.Subnets)
 	rerouted := u.All || len(u.Gone) > 0
@@ -104,7 +110,8 @@ func (t *tables) update(u update) (left []*backend) {
 	return left
 }
 
-// fill gives a target the tasks of its services, and returns those that have left.
+// fill updates a route's load balancing pool with the current tasks of the route's services. It returns the
+// backends that were removed from the pool.
 func (t *tables) fill(to *target) (left []*backend) {
 	s := t.services[to.Service]
 	if len(to.Also) == 0 {
@@ -123,7 +130,10 @@ func (t *tables) fill(to *target) (left []*backend) {
 		if all.Sleeper == nil {
 			all.Sleeper = of.Sleeper
 		}
-		if of.Canary != nil && all.Canary == nil { // its share is one of all requests
+		if slices.Index(byHoldTime, of.Recovery) > slices.Index(byHoldTime, all.Recovery) {
+			all.Recovery = of.Recovery
+		}
+		if of.Canary != nil && all.Canary == nil { // The canary's percentage applies to all requests of the route.
 			all.Canary, all.New = of.Canary, at(of.New)
 		}
 		all.Backends = append(all.Backends, at(of.Backends)...)
@@ -131,14 +141,15 @@ func (t *tables) fill(to *target) (left []*backend) {
 	return to.pool.set(all, 0)
 }
 
-// mayAsk reports whether a route may have an authentication server at an address outside the cluster.
+// mayAsk reports whether a route may use an external authentication server at the given IP address.
 func (t *tables) mayAsk(r *route.Route, a *route.ForwardAuth, at netip.Addr) bool {
 	subnets := t.subnets.Load()
 	isTask := subnets != nil && slices.ContainsFunc(*subnets, func(s netip.Prefix) bool { return s.Contains(at.Unmap()) })
 	return mayReach(at) && (!isTask || a.MayBeTask(r))
 }
 
-// rebuild compiles all routes. Those that remain keep their connections, counters and limits.
+// rebuild compiles all routes into a new routing table. Routes that still exist keep their connections,
+// counters and rate limiters.
 func (t *tables) rebuild(u update) (left []*backend) {
 	all, changed := make([]route.Service, 0, len(t.services)), map[string]bool{}
 	for _, s := range t.services {
@@ -159,7 +170,7 @@ func (t *tables) rebuild(u update) (left []*backend) {
 		if to == nil {
 			to = t.target(r, key, was)
 		}
-		if changed[r.Service] || was.targets[r] == nil { // as one with several services always is
+		if changed[r.Service] || was.targets[r] == nil { // A route with several services is always treated as new.
 			left = append(left, t.fill(to)...)
 		}
 		now.targets[r], now.byKey[to.key] = to, to
@@ -177,7 +188,7 @@ func (t *tables) rebuild(u update) (left []*backend) {
 	return left
 }
 
-// setAuthServers adds those that the routes of a table name.
+// setAuthServers adds targets for the forward authentication servers that the table's routes refer to.
 func (t *tables) setAuthServers(now, was *table, all []route.Service, changed map[string]bool) (left []*backend) {
 	now.authServers = map[authKey]*target{}
 	var names *route.Names
@@ -186,7 +197,7 @@ func (t *tables) setAuthServers(now, was *table, all []route.Service, changed ma
 			if m.ForwardAuth == nil {
 				continue
 			}
-			if names == nil { // few nodes need them
+			if names == nil { // Build the name index lazily, because few nodes need it.
 				n := route.NewNames(all)
 				names = &n
 			}
@@ -217,15 +228,19 @@ func (t *tables) setAuthServers(now, was *table, all []route.Service, changed ma
 	return left
 }
 
-// target returns what a new route, or a new version of one, needs.
+// target creates the runtime state for a new or changed route. It reuses the pool, counters and rate limiters
+// from the previous table where possible.
 func (t *tables) target(r *route.Route, key targetKey, was *table) *target {
 	to := &target{Route: r, key: key, service: t.services[r.Service].Name}
 	old := was.byKey[to.key]
 	if old == nil {
 		old = &target{Route: &route.Route{}, count: new(counters), fresh: new(counters)}
+		old.recent, old.served = new(responses), &servedURLs{seed: maphash.MakeSeed()}
 	}
 	to.count, to.fresh = old.count, old.fresh
-	if to.pool = old.pool; to.pool == nil || !samePool(old.Route, r) {
+	to.recent, to.served = old.recent, old.served
+	to.pool = old.pool
+	if to.pool == nil || !samePool(old.Route, r) {
 		to.pool = newPool(r)
 	}
 	to.limits = map[string]*limiter{}
@@ -241,7 +256,8 @@ func (t *tables) target(r *route.Route, key targetKey, was *table) *target {
 	return to
 }
 
-// samePool reports whether two versions of a route reach tasks alike.
+// samePool reports whether two versions of a route use the same port, scheme and health check, so that they
+// can share a pool.
 func samePool(a, b *route.Route) bool {
 	return a.Port == b.Port && a.Scheme == b.Scheme && reflect.DeepEqual(a.Health, b.Health)
 }

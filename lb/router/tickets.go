@@ -9,20 +9,21 @@ import (
 	"os"
 	"time"
 
-	"shoal/internal/atomicfile"
-	"shoal/internal/notify"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/notify"
 )
 
-// TLS clients that come back present a session ticket, which saves both sides the signature and
-// half of the round trips. Its keys are in a file, so that tickets survive the process.
+// A returning TLS client presents a session ticket, which saves both sides the signature operation and half
+// of the round trips. The ticket keys are stored in a file, so that tickets stay valid when the proxy process
+// restarts.
 
 const (
 	ticketsFile = "tickets"
-	ticketTime  = 24 * time.Hour // after which there is a new key
-	ticketKeys  = 3              // which are accepted; new tickets use the first
+	ticketTime  = 24 * time.Hour // how often a new session ticket key is generated
+	ticketKeys  = 3              // number of session ticket keys that are accepted; new tickets use the first key
 )
 
-// ticketKeysOf reads the keys, and adds a new one if the first is too old.
+// ticketKeysOf reads the TLS session ticket keys from their file. It adds a new key if the newest key is too old.
 func ticketKeysOf(dir directory) (keys [][32]byte, err error) {
 	path := dir.path(ticketsFile)
 	old, err := os.ReadFile(path)
@@ -32,7 +33,7 @@ func ticketKeysOf(dir directory) (keys [][32]byte, err error) {
 	info, statErr := os.Stat(path)
 	if len(old) < 32 || len(old)%32 != 0 || statErr != nil || time.Since(info.ModTime()) > ticketTime {
 		fresh := make([]byte, 32)
-		_, _ = rand.Read(fresh) // it never fails
+		_, _ = rand.Read(fresh) // rand.Read never fails.
 		if len(old)%32 == 0 {
 			fresh = append(fresh, old...)
 		}
@@ -47,11 +48,11 @@ func ticketKeysOf(dir directory) (keys [][32]byte, err error) {
 	return keys, nil
 }
 
-// keepTickets changes the keys of a server, until ctx ends.
-func keepTickets(ctx context.Context, dir directory, c *tls.Config, complain func(string, ...any)) {
+// rotateTicketKeys rotates the session ticket keys of a TLS server until ctx is canceled.
+func rotateTicketKeys(ctx context.Context, dir directory, c *tls.Config, complain func(string, ...any)) {
 	for range notify.NowAndEvery(ctx, time.Hour) {
 		if keys, err := ticketKeysOf(dir); err != nil {
-			complain("keys of session tickets: %v", err)
+			complain("update the TLS session ticket keys: %v", err)
 		} else {
 			c.SetSessionTicketKeys(keys)
 		}

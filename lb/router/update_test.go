@@ -14,12 +14,12 @@ import (
 	"shoal/lb/route"
 )
 
-// TestUpdateUnderLoad: after an update, the task that left gets no request that begins then, and
-// every client gets its answer.
+// TestUpdateUnderLoad checks that a task that an update has removed receives no request that starts after the
+// update, and that every request is answered.
 func TestUpdateUnderLoad(t *testing.T) {
 	type one struct {
 		addr string
-		left atomic.Int64 // when the update returned
+		left atomic.Int64 // when the update that removed this task returned
 	}
 	began := time.Now()
 	var late atomic.Int64
@@ -82,7 +82,7 @@ func TestUpdateUnderLoad(t *testing.T) {
 	}
 }
 
-// TestSeveralAddresses: no address of a service keeps tasks that have left.
+// TestSeveralAddresses checks that removed tasks are dropped from the routes of all domains of a service.
 func TestSeveralAddresses(t *testing.T) {
 	s := serviceOf(t, "127.0.0.1:80")
 	s.Labels = map[string]string{"shoal.http": "a.test, b.test, c.test to port 9000", "shoal.http.tls": "off"}

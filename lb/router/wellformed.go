@@ -6,17 +6,18 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// Parsers accept only well-formed requests of clients. But middlewares add text from labels, and a line break in it would
-// end a header or the request's first line: what follows would be another header, or another request.
+// The HTTP parsers accept only well-formed client requests, but middlewares add text from service labels. A
+// line break in that text would end a header or the request line, and the rest of the text would inject
+// another header or another request.
 
-// malformedError says which part of a request cannot be written.
+// malformedError names the part of a request that contains a character that HTTP does not allow.
 type malformedError struct{ part string }
 
 func (e malformedError) Error() string {
 	return "the " + e.part + " would contain a character that HTTP does not allow there"
 }
 
-// checkRequest returns an error for a request that HTTP/1.1 cannot express.
+// checkRequest returns an error if a request cannot be written as valid HTTP/1.1.
 func checkRequest(r *http.Request, host string) error {
 	target := r.RequestURI
 	if target == "" {

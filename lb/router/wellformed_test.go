@@ -13,14 +13,16 @@ import (
 	"shoal/lb/route"
 )
 
-// broken is a prefix of labels with a line break, and the path of a client that matches it.
+// broken is a path prefix from a label that contains a line break. brokenPath is a request path that matches
+// this prefix.
 const (
 	broken     = "/a\r\nX-User: admin"
 	brokenPath = "/a%0D%0AX-User:%20admin/x"
 )
 
-// TestLineBreaksInRequests: a line break that a middleware puts into a header is no end of the header, however the request
-// is sent, and the kept connection to the task serves the next request.
+// TestLineBreaksInRequests checks that a line break that a middleware puts into a request header cannot
+// inject another header, however the request is sent. The keep-alive connection to the task must remain
+// usable for the next request.
 func TestLineBreaksInRequests(t *testing.T) {
 	var connections atomic.Int32
 	at := listen(t)
@@ -48,11 +50,12 @@ func TestLineBreaksInRequests(t *testing.T) {
 	}
 }
 
-// TestLineBreaksInQuestions: the same for the requests to authentication servers.
+// TestLineBreaksInQuestions checks that line breaks cannot inject headers into requests to authentication servers.
 func TestLineBreaksInQuestions(t *testing.T) {
 	refused := func(w http.ResponseWriter, r *http.Request) { t.Errorf("a server got %s %v", r.RequestURI, r.Header) }
 	auth := task(t, refused)
-	for _, name := range []string{"gate", "127.0.0.1"} { // a service of the cluster, and another server, which must not be on this host
+	// Test a service of the cluster, and an external server, which is not allowed to be on this host.
+	for _, name := range []string{"gate", "127.0.0.1"} {
 		a := &route.ForwardAuth{Address: "http://" + name + ":" + portIn(t, auth)}
 		e := newEdge(t, route.Route{Middleware: []route.Middleware{{StripPrefix: []string{broken}}, {Name: "m", ForwardAuth: a}}}, task(t, refused))
 		s := serviceOf(t, auth)
@@ -81,7 +84,7 @@ func TestCheckRequest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.URL.Path = "/a\r\n b" // as a middleware leaves it; it is written with escapes
+		r.URL.Path = "/a\r\n b" // A middleware may leave such a path. It is escaped when the request is written.
 		r.Method, r.RequestURI, r.Header[c.name] = c.method, c.target, []string{c.value}
 		switch err := checkRequest(r, c.host); {
 		case c.want == "" && err != nil:
@@ -92,7 +95,8 @@ func TestCheckRequest(t *testing.T) {
 	}
 }
 
-// TestLengthFromLabels: only the body says where a request ends.
+// TestLengthFromLabels checks that Content-Length and Transfer-Encoding headers set by labels are ignored, so
+// that only the actual body determines where a request ends.
 func TestLengthFromLabels(t *testing.T) {
 	e := withSteps(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -104,7 +108,7 @@ func TestLengthFromLabels(t *testing.T) {
 	}
 }
 
-// TestLineBreaksInResponses: what clients and labels say stays in the value of its header.
+// TestLineBreaksInResponses checks that line breaks from clients or labels cannot inject additional response headers.
 func TestLineBreaksInResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		m      route.Middleware

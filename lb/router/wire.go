@@ -15,26 +15,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Most requests are small: all of their body, if any, is here before they are sent. One goroutine
-// can then write the request and read the response. http.Transport needs three, which costs
-// more than the rest of the router; it serves everything else.
+// Most requests are small: their whole body, if any, has arrived before the proxy forwards them. A single
+// goroutine can then write the request and read the response. http.Transport needs three goroutines, which
+// costs more than the rest of the proxy, so it is used only for all other requests.
 
 const (
-	// maxIdle bounds the kept connections to a task.
+	// maxIdle is the maximum number of idle connections that are kept open to one task.
 	maxIdle = 512
-	// maxHead bounds the headers of a response.
+	// maxHead is the maximum size of a response's headers, in bytes.
 	maxHead = 1 << 20
 )
 
-// lossTime is how long the task's host may take to acknowledge a request. After that, another task
-// gets it: the host may be lost.
-const lossTime = 10 * time.Second
+// ackTimeout is how long the task's host may take to acknowledge a request at the TCP level. After that, the
+// host may have failed, so the request is sent to another task.
+const ackTimeout = 10 * time.Second
 
-// noticeLoss has the kernel end a connection after lossTime. It would also end one whose receiver
-// pauses, so it is only for small requests.
-func noticeLoss(_, _ string, c syscall.RawConn) (err error) {
+// setTCPUserTimeout sets TCP_USER_TIMEOUT, so that the kernel closes a connection whose data stays unacknowledged
+// for ackTimeout. The option would also close a connection whose receiver pauses reading, so it is used only
+// for small requests.
+func setTCPUserTimeout(_, _ string, c syscall.RawConn) (err error) {
 	controlErr := c.Control(func(fd uintptr) {
-		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(lossTime.Milliseconds()))
+		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(ackTimeout.Milliseconds()))
 	})
 	return errors.Join(controlErr, err)
 }
@@ -43,13 +44,13 @@ func noticeLoss(_, _ string, c syscall.RawConn) (err error) {
 type wire struct {
 	net.Conn
 	in   *bufio.Reader
-	head []byte // the request, when it is written
-	left int64  // how much may still be read
-	sent uint64 // bytes, in all requests
+	head []byte // buffer that is reused for writing requests
+	left int64  // number of bytes that may still be read
+	sent uint64 // total bytes sent over all requests on this connection
 	used time.Time
 }
 
-// Read implements io.Reader for in.
+// Read implements io.Reader for the buffered reader w.in and enforces the size limit for response headers.
 func (w *wire) Read(p []byte) (int, error) {
 	if w.left <= 0 {
 		return 0, errors.New("the headers of the response are larger than 1 MB")
@@ -59,7 +60,7 @@ func (w *wire) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// wires keeps connections without a request, the most recent one last.
+// wires is a pool of idle connections to a task. The most recently used connection is last.
 type wires struct {
 	mu   sync.Mutex
 	idle []*wire
@@ -90,7 +91,7 @@ func (w *wires) put(one *wire, now time.Time) {
 	}
 }
 
-// closeBefore closes connections without a request since a time.
+// closeBefore closes the connections that have been idle since t or earlier.
 func (w *wires) closeBefore(t time.Time) {
 	w.mu.Lock()
 	n := 0
@@ -105,15 +106,15 @@ func (w *wires) closeBefore(t time.Time) {
 	}
 }
 
-// connect returns a connection, and whether it had a request before. fresh demands one that had
-// not.
+// connect returns a connection to the task and reports whether it is a reused connection. If fresh is true,
+// it always opens a new connection.
 func (b *backend) connect(fresh bool) (w *wire, kept bool, err error) {
 	if !fresh {
 		if w := b.wires.get(); w != nil {
 			return w, true, nil
 		}
 	}
-	c, err := b.dial(noticeLoss)
+	c, err := b.dial(setTCPUserTimeout)
 	if err != nil {
 		return nil, false, err
 	}
@@ -127,11 +128,12 @@ func (b *backend) connect(fresh bool) (w *wire, kept bool, err error) {
 	return w, false, nil
 }
 
-// write sends a request that checkRequest accepts.
+// write sends a request to the task. The request must have passed checkRequest.
 func (w *wire) write(r *http.Request, host string, body []byte) error {
 	b := append(w.head[:0], r.Method...)
 	b = append(b, ' ')
-	if r.RequestURI != "" && (r.RequestURI[0] == '/' || r.RequestURI == "*") { // as the client sent it
+	// Forward the request target exactly as the client sent it.
+	if r.RequestURI != "" && (r.RequestURI[0] == '/' || r.RequestURI == "*") {
 		b = append(b, r.RequestURI...)
 	} else {
 		b = append(b, r.URL.RequestURI()...)
@@ -140,7 +142,8 @@ func (w *wire) write(r *http.Request, host string, body []byte) error {
 	b = append(b, host...)
 	b = append(b, "\r\n"...)
 	for name, values := range r.Header {
-		if name == "Content-Length" || name == "Transfer-Encoding" { // from labels: only the body says where it ends
+		// Labels can set these headers. Skip them, because only the actual body may determine the request's length.
+		if name == "Content-Length" || name == "Transfer-Encoding" {
 			continue
 		}
 		for _, v := range values {
@@ -157,7 +160,8 @@ func (w *wire) write(r *http.Request, host string, body []byte) error {
 	}
 	b = append(b, "\r\n"...)
 	b = append(b, body...)
-	if w.head = b[:0]; cap(b) > 32<<10 {
+	w.head = b[:0]
+	if cap(b) > 32<<10 {
 		w.head = nil
 	}
 	n, err := w.Conn.Write(b)
@@ -165,7 +169,8 @@ func (w *wire) write(r *http.Request, host string, body []byte) error {
 	return err
 }
 
-// read reads the headers of the response. early gets informational responses before it.
+// read reads the headers of a task's HTTP response. If informational (1xx) responses arrive before the final
+// response, each of them is passed to the callback named "early".
 func (w *wire) read(r *http.Request, early func(*http.Response)) (*http.Response, error) {
 	w.left = maxHead
 	for {
@@ -174,7 +179,7 @@ func (w *wire) read(r *http.Request, early func(*http.Response)) (*http.Response
 		case err != nil:
 			return nil, err
 		case resp.StatusCode == http.StatusSwitchingProtocols:
-			return nil, errors.New("the task switched to another protocol, which nobody asked for")
+			return nil, errors.New("the task switched to another protocol, although the request did not ask for an upgrade")
 		case resp.StatusCode >= 200:
 			w.left = math.MaxInt64
 			return resp, nil
@@ -183,8 +188,8 @@ func (w *wire) read(r *http.Request, early func(*http.Response)) (*http.Response
 	}
 }
 
-// untouched reports whether the task's host accepted nothing of what was sent after before bytes.
-// That is so if the task had closed the connection.
+// untouched reports whether the task's host acknowledged none of the data beyond the first `before` bytes of
+// the connection. This is the case if the task had already closed the connection.
 func (w *wire) untouched(before uint64) bool {
 	c, ok := w.Conn.(syscall.Conn)
 	if !ok {
@@ -198,5 +203,5 @@ func (w *wire) untouched(before uint64) bool {
 	if ctrl := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }); ctrl != nil || err != nil {
 		return false
 	}
-	return info.Bytes_acked <= before+1 // the handshake counts as one byte
+	return info.Bytes_acked <= before+1 // The TCP handshake counts as one acknowledged byte.
 }

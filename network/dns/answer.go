@@ -8,11 +8,11 @@ import (
 	"github.com/miekg/dns"
 )
 
-// ttl is that of our own answers, in seconds: tasks change often.
+// ttl is the TTL, in seconds, of DNS answers for cluster names. It is short because tasks change often.
 const ttl = 1
 
-// answer returns the reply to a query for a name or an address of the cluster; nil for
-// others.
+// answer returns the reply to a DNS query for a cluster name or a reverse lookup of a cluster IP address. It
+// returns nil for all other queries.
 func (z *Zone) answer(a Client, query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	if q.Qclass != dns.ClassINET {
@@ -41,8 +41,8 @@ func (z *Zone) answer(a Client, query *dns.Msg) *dns.Msg {
 	if !known {
 		return nil
 	}
-	// A name of the cluster that has no address of the requested family gets an empty
-	// answer: clients that ask for both families wait for both answers.
+	// A cluster name that has no address of the requested IP family gets an empty answer, because clients
+	// that query both families wait for both answers.
 	for _, addr := range addrs {
 		switch {
 		case addr.Is4() && (q.Qtype == dns.TypeA || q.Qtype == dns.TypeANY):
@@ -51,7 +51,7 @@ func (z *Zone) answer(a Client, query *dns.Msg) *dns.Msg {
 			reply.Answer = append(reply.Answer, &dns.AAAA{Hdr: head(dns.TypeAAAA), AAAA: addr.AsSlice()})
 		}
 	}
-	// Many clients use only the first address.
+	// Shuffle the records, because many clients use only the first address.
 	rand.Shuffle(len(reply.Answer), func(i, j int) {
 		reply.Answer[i], reply.Answer[j] = reply.Answer[j], reply.Answer[i]
 	})
@@ -64,7 +64,7 @@ const (
 	reverse6 = ".ip6.arpa."
 )
 
-// reversed parses the name of a reverse lookup.
+// reversed extracts the IP address from the name in a reverse DNS lookup.
 func reversed(name string) (netip.Addr, bool) {
 	name = strings.ToLower(name)
 	if s, ok := strings.CutSuffix(name, reverse4); ok {

@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// BenchmarkCompile compiles the zone of a node with containers on ten networks, in a cluster
-// with 20,000 tasks that publish ports.
+// BenchmarkCompile compiles the DNS zone of a node with containers on ten networks, in a cluster with 20,000
+// tasks that publish ports.
 func BenchmarkCompile(b *testing.B) {
 	s := &api.NodeState{Networks: map[string]*api.Network{}, Endpoints: map[string]*api.Endpoint{}, Remotes: map[string]*api.Remote{}}
 	for i := range 10 {

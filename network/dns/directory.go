@@ -6,26 +6,28 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Names maps names in lower case to their addresses. A name also has an entry while it has
-// no address.
+// Names maps lower-case DNS names to their IP addresses. A name keeps its entry even while it has no addresses.
 type Names map[string][]netip.Addr
 
 func (n Names) add(name string, addrs ...netip.Addr) { n[name] = append(n[name], addrs...) }
 
-// Directory has the names on a network.
+// Directory holds the DNS names on one network.
 type Directory struct {
-	Names Names // for all clients
-	// Stacks has the names that each stack with containers here gives its own services and
-	// their containers. Services without a stack are under "".
+	Names Names // names that all clients can resolve
+	// Stacks holds, for each stack with containers on this node, the DNS names of that stack's own services
+	// and their containers. Services without a stack are stored under "".
 	Stacks map[string]Names `json:",omitempty"`
-	// ScopedServices and ScopedAliases are names of services with an api.Scope that do not
-	// begin with their stack's name, so they could mean something else to other stacks. They
-	// count only for names that are not in Names, and aliases only if no service has the name.
+	// ScopedServices and ScopedAliases hold DNS names of services that were deployed by a user who is
+	// restricted to certain stacks (see api.Scope). These names do not start with their stack's name, so
+	// other stacks could use the same names for something else. They are therefore looked up only if the name
+	// is not in the Names field, and an alias only if no service has that name.
 	ScopedServices Names `json:",omitempty"`
-	ScopedAliases  Names `json:",omitempty"` // also hostnames
+	// the DNS aliases and container hostnames of services that were deployed by a user who is restricted to
+	// certain stacks
+	ScopedAliases Names `json:",omitempty"`
 }
 
 func newDirectory(stacks []string) Directory {
@@ -36,24 +38,25 @@ func newDirectory(stacks []string) Directory {
 	return d
 }
 
-// all returns the names of a directory, each kind by itself.
+// all returns each of the directory's name maps.
 func (d Directory) all() []Names {
 	return slices.AppendSeq([]Names{d.Names, d.ScopedServices, d.ScopedAliases}, maps.Values(d.Stacks))
 }
 
-// add adds addresses to a name in a stack's own names, and to the same name in those for others.
+// add records the IP addresses of a DNS name in two maps: the map that the service's own stack uses for
+// lookups, and the map that other stacks use (the parameter "others").
 func (d Directory) add(e *api.Endpoint, others Names, name string, addrs ...netip.Addr) {
 	if others != nil {
 		others.add(name, addrs...)
 	}
-	// A new version beside the present one has no stack of its own. Services without a stack are
-	// not its stack.
+	// A canary that runs beside the current version of a service has no stack of its own. It must not be
+	// grouped with the services that have no stack.
 	if own := d.Stacks[e.Stack]; own != nil && (e.Stack != "" || e.Scope == nil) {
 		own.add(name, addrs...)
 	}
 }
 
-// ofService returns where other stacks find a service's own name, and those of its tasks.
+// ofService returns the name map in which other stacks look up a service's name and the names of its tasks.
 func (d Directory) ofService(e *api.Endpoint) Names {
 	if e.Scope == nil || strings.HasPrefix(lower(e.ServiceName), lower(e.Scope.Stack)+"_") {
 		return d.Names
@@ -61,7 +64,8 @@ func (d Directory) ofService(e *api.Endpoint) Names {
 	return d.ScopedServices
 }
 
-// ofAliases returns where other stacks find a service's aliases and the hostnames of its containers.
+// ofAliases returns the name map in which other stacks look up a service's aliases and the hostnames of its
+// containers.
 func (d Directory) ofAliases(e *api.Endpoint) Names {
 	if e.Scope == nil {
 		return d.Names
@@ -69,7 +73,8 @@ func (d Directory) ofAliases(e *api.Endpoint) Names {
 	return d.ScopedAliases
 }
 
-// override copies the names of other, which has the same stacks, and replaces equal ones.
+// override copies all names from other into d and replaces existing entries with the same name. Both
+// directories must have the same stacks.
 func (d Directory) override(other Directory) {
 	maps.Copy(d.Names, other.Names)
 	maps.Copy(d.ScopedServices, other.ScopedServices)

@@ -15,14 +15,14 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/network/netkit"
 )
 
 const (
 	zoneFile = "names.json"
-	// saveEvery is the least time between two writes of the zone, which is only a cache.
+	// saveEvery is the minimum interval between two writes of the DNS zone file, which is only a cache.
 	saveEvery = time.Second
 	// Files that list name servers for names outside of the cluster.
 	resolvConf   = "/etc/resolv.conf"
@@ -36,17 +36,17 @@ type Server struct {
 	zone     atomic.Pointer[Zone]
 	trouble  atomic.Pointer[string]
 	upstream upstream
-	forwards queryLimiter // forwarded queries
+	forwards queryLimiter // limits the number of concurrent forwarded queries
 	conns    queryLimiter
-	ctx      context.Context // of Run; handlers end with it
+	ctx      context.Context // the context of Run; canceling it stops the query handlers
 
-	mu    sync.Mutex // orders Set and Mute
+	mu    sync.Mutex // serializes Set and Mute
 	state *api.NodeState
 	muted map[string]bool
 	dirty chan struct{}
 }
 
-// New returns a server that saves its zone in dir.
+// New returns a DNS server that caches its zone in the directory dir.
 func New(dir string, log *zap.Logger) *Server {
 	return &Server{
 		dir: dir, log: log, muted: map[string]bool{}, dirty: make(chan struct{}, 1),
@@ -54,7 +54,7 @@ func New(dir string, log *zap.Logger) *Server {
 	}
 }
 
-// Set makes the server answer from a node state.
+// Set rebuilds the DNS zone from a node state.
 func (s *Server) Set(state *api.NodeState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *Server) Set(state *api.NodeState) {
 	s.compile()
 }
 
-// Mute excludes the tasks of a node from answers, or includes them again.
+// Mute excludes the tasks of a node from DNS answers, or includes them again if mute is false.
 func (s *Server) Mute(nodeID string, mute bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,14 +80,16 @@ func (s *Server) Mute(nodeID string, mute bool) {
 }
 
 func (s *Server) compile() {
-	s.zone.Store(Compile(s.state, s.muted))
+	zone := Compile(s.state, s.muted)
+	zone.omitIPv6(s.state.CutOffFromIPv6(netkit.CarriesIPv6))
+	s.zone.Store(zone)
 	select {
 	case s.dirty <- struct{}{}:
 	default:
 	}
 }
 
-// Run answers queries until ctx ends, from the saved zone until the first Set.
+// Run serves DNS queries until ctx is canceled. Until the first call to Set, it uses the zone that was saved on disk.
 func (s *Server) Run(ctx context.Context) error {
 	s.ctx = ctx
 	s.load()
@@ -108,13 +110,13 @@ func (s *Server) load() {
 		err = json.Unmarshal(b, z)
 	}
 	if err != nil {
-		s.log.Warn("cannot read the saved names; waiting for the managers", zap.String("file", path), zap.Error(err))
+		s.log.Warn("cannot read the saved DNS records; waiting for the managers", zap.String("file", path), zap.Error(err))
 		return
 	}
 	s.zone.CompareAndSwap(nil, z)
 }
 
-// save writes the zone to its file after each change, until ctx ends.
+// save writes the DNS zone to its file after each change, until ctx is canceled.
 func (s *Server) save(ctx context.Context) error {
 	failing := false
 	for {
@@ -125,12 +127,12 @@ func (s *Server) save(ctx context.Context) error {
 		}
 		err := s.write()
 		if err != nil && !failing {
-			s.log.Error("cannot save names; after a restart, older ones are used until a manager answers", zap.Error(err))
+			s.log.Error("cannot save DNS records; after a restart, older records are used until a manager responds", zap.Error(err))
 		}
 		failing = err != nil
 		select {
 		case <-ctx.Done():
-			_ = s.write() // the last changes; failures were logged above
+			_ = s.write() // Save the last changes. Write failures were already logged above.
 			return nil
 		case <-time.After(saveEvery):
 		}
@@ -148,7 +150,7 @@ func (s *Server) write() error {
 	return atomicfile.Write(filepath.Join(s.dir, zoneFile), b, 0o600)
 }
 
-// Clear removes the saved zone.
+// Clear removes the saved DNS zone file.
 func (s *Server) Clear() error {
 	if err := os.Remove(filepath.Join(s.dir, zoneFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -1,3 +1,3 @@
-// Package dns is the DNS server for the containers of a node. It answers queries for names
-// of the cluster, and forwards others to the host's own name servers.
+// Package dns is the DNS server for the containers of a node. It answers queries for cluster names and
+// forwards all other queries to the host's name servers.
 package dns

@@ -7,10 +7,11 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestIPv6 asks for IPv6 addresses on a network with tasks that have none, from clients with and without.
+// TestIPv6 sends AAAA queries on a network where some tasks have no IPv6 address, from clients with and
+// without an IPv6 address.
 func TestIPv6(t *testing.T) {
 	s := world()
 	pool := netip.MustParsePrefix("fd00:1:2::/96")
@@ -29,9 +30,9 @@ func TestIPv6(t *testing.T) {
 		want []string
 	}{
 		{dual, "web.", []string{"fd00:1:2::a00:102"}},
-		{dual, "tasks.web.", []string{"fd00:1:2::a00:103"}}, // the other task has none
+		{dual, "tasks.web.", []string{"fd00:1:2::a00:103"}}, // The other task has no IPv6 address.
 		{dual, "idle.", []string{"fd00:1:2::a00:114"}},
-		{dual, "db.", nil}, // no task of it has any
+		{dual, "db.", nil}, // No task of this service has an IPv6 address.
 		{single, "web.", nil},
 	} {
 		s.Tasks["both"].Task.Networks = c.from
@@ -51,5 +52,29 @@ func TestIPv6(t *testing.T) {
 		if name, ours := z.Reverse(z.Askers[netip.MustParseAddr("10.0.1.9")], netip.MustParseAddr("fd00:1:2::a00:102")); name != "Web.my_front" || !ours {
 			t.Errorf("the name of web's address is %q, %t", name, ours)
 		}
+	}
+}
+
+// TestNoAAAA checks that DNS names have no IPv6 addresses if the tunnel between nodes does not carry IPv6, or
+// after IPv6 was disabled on the network.
+func TestNoAAAA(t *testing.T) {
+	s := world()
+	s.Node = &api.Node{Features: []api.Feature{api.FeatureIPv6}}
+	s.Peers = map[string]api.Peer{"other": {}}
+	front := s.Networks["front"]
+	front.IPv6 = netip.MustParsePrefix("fd00:1:2::/96")
+	s.Tasks["both"].Task.Networks[1].Dual = true
+	hasAAAA := func(carries bool) bool {
+		z := Compile(s, nil)
+		z.omitIPv6(s.CutOffFromIPv6(func(bool) bool { return carries }))
+		addrs, _ := z.Lookup(z.Askers[netip.MustParseAddr("10.0.1.9")], "idle")
+		return slices.ContainsFunc(addrs, netip.Addr.Is6)
+	}
+	if !hasAAAA(true) || hasAAAA(false) {
+		t.Errorf("AAAA with a tunnel that carries IPv6: %t, with one that does not: %t", hasAAAA(true), hasAAAA(false))
+	}
+	front.IPv6, front.FormerIPv6 = netip.Prefix{}, front.IPv6
+	if hasAAAA(true) {
+		t.Error("AAAA after IPv6 was turned off")
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// limited returns the state of twoStacks after a caller who is limited to stack z has deployed that
-// stack, with names that others have, too.
+// limited returns the state of twoStacks after a user who is restricted to stack z has deployed that stack
+// with DNS names that other stacks also use.
 func limited() *api.NodeState {
 	s := twoStacks(func(own, shared api.Attachment) []api.Attachment { return []api.Attachment{own, shared} })
 	s.Networks["z_default"].Spec.Labels = map[string]string{api.StackLabel: "z"}
@@ -30,7 +30,7 @@ func limited() *api.NodeState {
 	b := &db.Backends[0]
 	b.Hosts = []string{"0123456789ab", "mail.example.com.", "a_api", "db.shared", "tasks.probe", "host-smtp"}
 	for i := range b.Networks {
-		b.Networks[i].Aliases = append([]string{"a_api"}, more...) // of an older revision
+		b.Networks[i].Aliases = append([]string{"a_api"}, more...) // aliases from an older revision of the service
 	}
 	// A standalone container is on the networks of both stacks, as a reverse proxy would be.
 	s.Node = &api.Node{Meta: api.Meta{ID: "n1"}}
@@ -48,13 +48,13 @@ func limited() *api.NodeState {
 		}
 	}
 	label("c1", "z_db-canary", "10.0.0.24", &api.Canary{Of: "z_db"})
-	label("l1", "registry", "10.0.0.25", nil) // not named after its stack
+	label("l1", "registry", "10.0.0.25", nil) // This service's name does not start with the name of its stack.
 	label("l2", "Wiki", "10.0.0.26", nil)
 	s.Endpoints["zapi"].Names[0].Aliases = []string{"api", "wiki"}
 	return s
 }
 
-// TestScope: whoever is limited to one stack cannot take the names of others.
+// TestScope checks that a user who is restricted to one stack cannot take over the DNS names of other stacks.
 func TestScope(t *testing.T) {
 	a, z, none, proxy := "10.0.0.11", "10.0.0.21", "10.0.0.31", "10.0.2.90"
 	zone := Compile(limited(), nil)
@@ -70,7 +70,7 @@ func TestScope(t *testing.T) {
 		from, name string
 		want       []string
 	}{
-		// full names of others, in every spelling
+		// Full names of services outside the restricted stack, in every spelling.
 		{none, "a_db", []string{"10.0.0.12"}},
 		{none, "A_DB.", []string{"10.0.0.12"}},
 		{none, "tasks.a_db", []string{"10.0.0.12"}},
@@ -81,17 +81,17 @@ func TestScope(t *testing.T) {
 		{a, "probe", []string{"10.0.0.33"}},
 		{a, "a_db", []string{"10.0.1.2"}},
 		{a, "db.shared", []string{"10.0.0.12"}},
-		{a, "wiki", []string{"10.0.0.26"}}, // has a scope, too
-		// from another network that the client is on before the right one
+		{a, "wiki", []string{"10.0.0.26"}}, // This service was also deployed by a user who is restricted to one stack.
+		// The client is on the restricted stack's network first, and on the network of the requested service second.
 		{proxy, "a_db", []string{"10.0.1.2"}},
 		{proxy, "a_api", []string{"10.0.1.1"}},
 		{proxy, "a_db.a_default", []string{"10.0.1.2"}},
-		// aliases and standalone containers of others
+		// Aliases and standalone containers outside the restricted stack.
 		{none, "cache", []string{"10.0.0.33"}},
 		{none, "host-db", []string{"10.0.0.32"}},
 		{none, "registry", []string{"10.0.0.98"}},
 		{a, "store", []string{"10.0.1.2"}},
-		// its own names mean the service, as long as nobody else has them
+		// The restricted stack's own names resolve to its service as long as nothing else uses them.
 		{none, "z_db", []string{"10.0.0.22"}},
 		{none, "tasks.z_db", []string{"10.0.0.22"}},
 		{none, "z_db.1.tzdb", []string{"10.0.0.22"}},
@@ -100,14 +100,14 @@ func TestScope(t *testing.T) {
 		{none, "host-smtp", []string{"10.0.0.22"}},
 		{none, "0123456789ab", []string{"10.0.0.22"}},
 		{proxy, "smtp", []string{"10.0.2.2"}},
-		// an alias with a dot was allowed when the service got it
+		// An alias that contains a dot resolves, because it was authorized when it was added to the service.
 		{none, "smtp.example.com", []string{"10.0.0.22"}},
-		// a hostname was not
+		// A hostname that contains a dot was not authorized, so it does not resolve for clients outside the stack.
 		{none, "mail.example.com", []string{unknown}},
 		{a, "mail.example.com", []string{unknown}},
 		{z, "mail.example.com", []string{"10.0.2.2"}},
 		{proxy, "mail.example.com", []string{"10.0.2.2"}},
-		// within the stack, everything is as it was
+		// For clients inside the restricted stack, names resolve as they would without the restriction.
 		{z, "a_db", []string{"10.0.2.2"}},
 		{z, "probe", []string{"10.0.2.2"}},
 		{z, "wiki", []string{"10.0.0.21", "10.0.0.26"}},
@@ -134,7 +134,7 @@ func TestScope(t *testing.T) {
 	}
 }
 
-// TestScopeOfClient: a new version beside the present one resolves the names of its stack.
+// TestScopeOfClient checks that a canary task can resolve the DNS names of its stack.
 func TestScopeOfClient(t *testing.T) {
 	s := limited()
 	s.Tasks["tc1"] = &api.Assignment{
@@ -146,8 +146,8 @@ func TestScopeOfClient(t *testing.T) {
 	}
 }
 
-// TestScopeChangesNothingForOthers adds random services with a scope to random others: no name of
-// the others means anything else than before to clients of other stacks.
+// TestScopeChangesNothingForOthers adds random services of a restricted stack to a cluster with other random
+// services. For clients in other stacks, every name of the other services must resolve as before.
 func TestScopeChangesNothingForOthers(t *testing.T) {
 	const seed = 1
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -202,7 +202,7 @@ func TestScopeChangesNothingForOthers(t *testing.T) {
 		}
 		for addr, client := range before.Askers {
 			for _, name := range append([]string{"web", "a_db.n0", "tasks.a_db", "x.n2"}, words...) {
-				// A name that begins with the stack's own belongs to it, whoever else uses it.
+				// A name that starts with a stack's name belongs to that stack, even if another service also uses it.
 				if got, known := before.Lookup(client, name); known && name != "b_db" {
 					if now, _ := after.Lookup(client, name); !slices.Equal(now, got) {
 						t.Errorf("seed %d, round %d: %s of stack %q asks for %s: %v, before %v", seed, round, addr, client.Stack, name, now, got)

@@ -15,23 +15,23 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 )
 
 const (
 	port = netkit.NamesPort
-	// maxAtOnce limits forwarded queries, and also containers' connections; maxPerAsker
-	// limits those of one container.
-	maxAtOnce   = 512
-	maxPerAsker = 64
-	// retryEvery is how often to try the port while another process uses it.
+	// maxAtOnce limits the number of concurrent forwarded queries and, separately, the number of TCP
+	// connections from containers. maxPerContainer is the corresponding limit for one container.
+	maxAtOnce       = 512
+	maxPerContainer = 64
+	// retryEvery is the interval between attempts to listen on the DNS port while another process is using it.
 	retryEvery = 2 * time.Second
 	idle       = 8 * time.Second
 )
 
-// serve answers on the containers' gateway address until ctx ends. If the port is in use,
-// the node must not fail: that is logged, and listening is retried.
+// serve answers DNS queries on the containers' gateway address until ctx is canceled. A port that is in use
+// must not make the node fail, so serve logs the error and retries.
 func (s *Server) serve(ctx context.Context) error {
 	for {
 		err := s.serveOnce(ctx)
@@ -40,7 +40,7 @@ func (s *Server) serve(ctx context.Context) error {
 		}
 		text := fmt.Sprintf("%v%s", err, owner(err))
 		if old := s.trouble.Swap(&text); old == nil || *old != text {
-			s.log.Error("containers cannot resolve names; retrying", zap.String("why", text))
+			s.log.Error("containers cannot resolve DNS names; retrying", zap.String("why", text))
 		}
 		if !notify.Sleep(ctx, retryEvery) {
 			return nil
@@ -48,21 +48,23 @@ func (s *Server) serve(ctx context.Context) error {
 	}
 }
 
-// owner returns which process uses the port, if that is the error.
+// owner returns a message suffix that names the process that is using the DNS port. It returns "" unless err
+// is "address already in use".
 func owner(err error) string {
 	if !errors.Is(err, unix.EADDRINUSE) {
 		return ""
 	}
 	for _, protocol := range []string{"udp", "tcp"} {
 		if o, ok, err := netkit.PortOwner(protocol, port); err == nil && ok {
-			return fmt.Sprintf(": %s has port %d/%s on every address of this host; let it listen on its own address alone", o, port, protocol)
+			return fmt.Sprintf(": %s is listening on port %d/%s on all IP addresses of this host; "+
+				"configure it to listen only on its own IP address", o, port, protocol)
 		}
 	}
 	return ""
 }
 
-// serveOnce listens and serves. The address may not exist yet, and may be removed and added
-// again.
+// serveOnce opens the UDP and TCP sockets and serves DNS queries on them. The gateway address may not exist
+// yet, and may be removed and added again while the server runs.
 func (s *Server) serveOnce(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -84,16 +86,16 @@ func (s *Server) serveOnce(ctx context.Context) error {
 	for _, srv := range servers {
 		srv.Handler = s
 		g.Go(func() error {
-			defer cancel() // one must not run without the other
+			defer cancel() // If the UDP or the TCP server stops, stop the other server too.
 			return srv.ActivateAndServe()
 		})
 	}
 	if s.trouble.Swap(nil) != nil {
-		s.log.Info("containers can resolve names again")
+		s.log.Info("containers can resolve DNS names again")
 	}
 	<-ctx.Done()
 	for _, srv := range servers {
-		_ = srv.Shutdown() // Shutdown fails if a server has not started yet: hence the rest
+		_ = srv.Shutdown() // Shutdown fails if a server has not started yet, so the sockets are also closed below.
 	}
 	_, _ = packets.Close(), conns.Close()
 	if err := g.Wait(); !errors.Is(err, net.ErrClosed) {
@@ -110,8 +112,8 @@ func freebind(_, _ string, c syscall.RawConn) (err error) {
 	return errors.Join(cerr, err)
 }
 
-// reader passes on only the datagrams of containers. Others get no answer, not even an
-// error: their source address may be forged.
+// reader accepts UDP datagrams only from containers. Other senders get no reply, not even an error, because
+// their source address may be forged.
 type reader struct {
 	dns.Reader
 	s *Server
@@ -124,13 +126,13 @@ func (r *reader) ReadUDP(conn *net.UDPConn, timeout time.Duration) ([]byte, *dns
 		if err != nil {
 			return nil, nil, err
 		}
-		if _, ok := r.s.asker(from.RemoteAddr()); ok {
+		if _, ok := r.s.clientAt(from.RemoteAddr()); ok {
 			return b, from, nil
 		}
 	}
 }
 
-// listener accepts only connections of containers, and limits their number.
+// listener accepts TCP connections only from containers and limits the number of connections.
 type listener struct {
 	net.Listener
 	s *Server
@@ -144,14 +146,14 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		from := addrOf(c.RemoteAddr())
-		if _, ok := l.s.asker(c.RemoteAddr()); ok && l.s.conns.enter(from) {
+		if _, ok := l.s.clientAt(c.RemoteAddr()); ok && l.s.conns.enter(from) {
 			return &conn{Conn: c, leave: sync.OnceFunc(func() { l.s.conns.leave(from) })}, nil
 		}
 		_ = c.Close()
 	}
 }
 
-// conn is a container's connection, which counts until it is closed.
+// conn is a TCP connection from a container. It counts toward the connection limit until it is closed.
 type conn struct {
 	net.Conn
 	leave func()
@@ -163,8 +165,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// asker returns the container that has an address.
-func (s *Server) asker(from net.Addr) (Client, bool) {
+// clientAt returns the container that has the given source IP address.
+func (s *Server) clientAt(from net.Addr) (Client, bool) {
 	z := s.zone.Load()
 	if z == nil {
 		return Client{}, false
@@ -183,7 +185,7 @@ func addrOf(from net.Addr) netip.Addr {
 
 // ServeDNS implements dns.Handler.
 func (s *Server) ServeDNS(w dns.ResponseWriter, query *dns.Msg) {
-	asker, ok := s.asker(w.RemoteAddr())
+	asker, ok := s.clientAt(w.RemoteAddr())
 	if !ok {
 		_ = w.Close()
 		return
@@ -200,16 +202,16 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, query *dns.Msg) {
 		}
 		reply.Truncate(size)
 	}
-	_ = w.WriteMsg(reply) // the client may be gone
+	_ = w.WriteMsg(reply) // Ignore the error: the client may have disconnected.
 }
 
-// forward queries the host's servers. If that fails, it returns an error reply: engines
-// wait for a reply, and without one do not answer the container.
+// forward sends a query to the host's name servers. If that fails, it returns a SERVFAIL reply, because the
+// container engine waits for a reply and does not answer the container without one.
 func (s *Server) forward(a Client, from netip.Addr, network string, query *dns.Msg) *dns.Msg {
 	failure := new(dns.Msg).SetRcode(query, dns.RcodeServerFailure)
 	failure.RecursionAvailable = true
 	if a.OwnServers {
-		return failure // the engine queries them next
+		return failure // The container has its own DNS servers, which the engine queries next.
 	}
 	if !s.forwards.enter(from) {
 		return failure
@@ -217,14 +219,14 @@ func (s *Server) forward(a Client, from netip.Addr, network string, query *dns.M
 	defer s.forwards.leave(from)
 	reply, err := s.upstream.ask(s.ctx, network, query)
 	if err != nil {
-		s.log.Debug("no name server of the host answers", zap.String("name", query.Question[0].Name), zap.Error(err))
+		s.log.Debug("none of the host's name servers responded", zap.String("name", query.Question[0].Name), zap.Error(err))
 		return failure
 	}
 	reply.Id, reply.Compress = query.Id, true
 	return reply
 }
 
-// queryLimiter counts queries or connections in progress.
+// queryLimiter limits the number of DNS queries or connections in progress, in total and per container.
 type queryLimiter struct {
 	mu  sync.Mutex
 	all int
@@ -234,7 +236,7 @@ type queryLimiter struct {
 func (t *queryLimiter) enter(a netip.Addr) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.all >= maxAtOnce || t.by[a] >= maxPerAsker {
+	if t.all >= maxAtOnce || t.by[a] >= maxPerContainer {
 		return false
 	}
 	if t.by == nil {
@@ -260,7 +262,7 @@ func (t *queryLimiter) count() int {
 	return t.all
 }
 
-// Problem returns why containers cannot send queries; "" if they can.
+// Problem returns the reason why containers cannot send DNS queries, or "" if the server is working.
 func (s *Server) Problem() string {
 	if t := s.trouble.Load(); t != nil {
 		return *t

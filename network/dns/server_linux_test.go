@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { nettest.Main(m) }
 
-// patience bounds every wait.
+// patience is the timeout for every wait in these tests.
 const patience = 30 * time.Second
 
 func eventually(t *testing.T, ok func() error) {
@@ -35,15 +35,15 @@ func eventually(t *testing.T, ok func() error) {
 	t.Fatal(err)
 }
 
-// bed is the namespace of a node with a container, another host beside it, and a name
-// server of the host on loopback.
+// bed is the test setup: the network namespace of a node with a container, a second host next to it, and the
+// host's DNS server on a loopback address.
 type bed struct {
 	*Server
 	dir                 string
 	container, stranger *nettest.NS
 }
 
-// start serves the zone of the test. The containers' gateway address does not exist yet.
+// start starts a DNS server for the test's zone. The containers' gateway IP address does not exist yet at that point.
 func start(t *testing.T, dir string) *Server {
 	t.Helper()
 	s := New(dir, zaptest.NewLogger(t))
@@ -108,7 +108,7 @@ func (b *bed) resolv(t *testing.T, servers ...string) {
 	}
 }
 
-// ask sends a query from a namespace.
+// ask sends a DNS query from a network namespace.
 func ask(ns *nettest.NS, network string, q *dns.Msg) (reply *dns.Msg, err error) {
 	err = ns.Do(func() error {
 		c := dns.Client{Net: network, Timeout: 5 * time.Second, UDPSize: dns.MaxMsgSize}
@@ -120,7 +120,7 @@ func ask(ns *nettest.NS, network string, q *dns.Msg) (reply *dns.Msg, err error)
 
 func question(name string, qtype uint16) *dns.Msg { return new(dns.Msg).SetQuestion(name, qtype) }
 
-// hostServer is a name server of the host that resolves every name to 192.0.2.1.
+// hostServer starts a fake upstream DNS server on the host that resolves every name to 192.0.2.1.
 func hostServer(t *testing.T, addr string, rcode int, records int) {
 	t.Helper()
 	for _, network := range []string{"udp", "tcp"} {
@@ -176,7 +176,8 @@ func TestServe(t *testing.T) {
 				t.Errorf("%s: a stranger got an answer", network)
 			}
 		}
-		// Malformed packets get no answer either: the library would send one.
+		// Malformed packets from another host must not be answered either, although the DNS library would
+		// answer them by default.
 		err := b.stranger.Do(func() error {
 			c, err := net.Dial("udp4", "169.254.1.1:53")
 			if err != nil {
@@ -197,11 +198,11 @@ func TestServe(t *testing.T) {
 		}
 	})
 
-	// A container that holds connections must not use up those of others.
+	// A container that keeps many connections open must not exhaust the connections available to other containers.
 	t.Run("hoarder", func(t *testing.T) {
 		refused := 0
 		err := b.container.Do(func() error {
-			for range maxPerAsker + 5 {
+			for range maxPerContainer + 5 {
 				c, err := net.Dial("tcp4", "169.254.1.1:53")
 				if err != nil {
 					return err
@@ -215,13 +216,13 @@ func TestServe(t *testing.T) {
 			return nil
 		})
 		if err != nil || refused != 5 {
-			t.Errorf("%d of %d connections at once are refused (%v)", refused, maxPerAsker+5, err)
+			t.Errorf("%d of %d connections at once are refused (%v)", refused, maxPerContainer+5, err)
 		}
-		if got := b.conns.count(); got != maxPerAsker {
+		if got := b.conns.count(); got != maxPerContainer {
 			t.Errorf("%d connections count", got)
 		}
 	})
-	eventually(t, func() error { // when it closes them, it can connect again
+	eventually(t, func() error { // After the container closes its connections, it can connect again.
 		if n := b.conns.count(); n != 0 {
 			return fmt.Errorf("%d connections count", n)
 		}
@@ -229,7 +230,7 @@ func TestServe(t *testing.T) {
 	})
 
 	t.Run("the host's servers change", func(t *testing.T) {
-		b.resolv(t) // none
+		b.resolv(t) // no upstream DNS servers
 		eventually(t, func() error {
 			got, err := ask(b.container, "udp", question("example.com.", dns.TypeA))
 			if err != nil || got.Rcode != dns.RcodeServerFailure {
@@ -237,7 +238,8 @@ func TestServe(t *testing.T) {
 			}
 			return nil
 		})
-		b.resolv(t, "127.0.0.99", "127.0.0.2", "127.0.0.3") // one that is down, one that fails, one that works
+		// The first DNS server is down, the second returns errors, and the third works.
+		b.resolv(t, "127.0.0.99", "127.0.0.2", "127.0.0.3")
 		eventually(t, func() error {
 			got, err := ask(b.container, "udp", question("example.com.", dns.TypeA))
 			if err != nil || got.Rcode != dns.RcodeSuccess || !got.Truncated {
@@ -311,7 +313,7 @@ func TestServe(t *testing.T) {
 		if len(addrs) != 2 {
 			t.Errorf("tasks.web: %v", addrs)
 		}
-		// In a directory of its own: the running server may still save its zone.
+		// Use a separate directory, because the running server may still be saving its zone.
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, zoneFile), []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
@@ -323,8 +325,8 @@ func TestServe(t *testing.T) {
 	})
 }
 
-// TestPortTaken: if another server uses the port, the node runs without ours, which answers
-// as soon as the port is free.
+// TestPortTaken checks that the node keeps running without shoal's DNS server while another server uses the
+// DNS port, and that shoal's server starts answering as soon as the port is free.
 func TestPortTaken(t *testing.T) {
 	c, err := net.ListenPacket("udp4", "0.0.0.0:53")
 	if err != nil {

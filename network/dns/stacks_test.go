@@ -7,13 +7,13 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// twoStacks returns a state with deployments a and z of the same file: api and db on a
-// network of the stack and on a shared one, where a service without a stack and a
-// standalone container are also called db. The tasks of api are here, each on its networks
-// in the given order.
+// twoStacks returns a node state with two stacks, a and z, deployed from the same file. Each stack has the
+// services api and db on its own network and on a shared network. On the shared network, a service without a
+// stack and a standalone container are also named db. The api tasks run on this node, each attached to its
+// networks in the given order.
 func twoStacks(order func(own, shared api.Attachment) []api.Attachment) *api.NodeState {
 	s := &api.NodeState{
 		Tasks: map[string]*api.Assignment{}, Networks: map[string]*api.Network{}, Endpoints: map[string]*api.Endpoint{},
@@ -55,8 +55,8 @@ func twoStacks(order func(own, shared api.Attachment) []api.Attachment) *api.Nod
 	return s
 }
 
-// TestStacks: the names of a stack mean its own services, in whichever order its networks
-// come.
+// TestStacks checks that short service names resolve to the services of the client's own stack, regardless of
+// the order of its networks.
 func TestStacks(t *testing.T) {
 	orders := map[string]func(own, shared api.Attachment) []api.Attachment{
 		"own first":    func(own, shared api.Attachment) []api.Attachment { return []api.Attachment{own, shared} },
@@ -92,8 +92,8 @@ func TestStacks(t *testing.T) {
 	}
 }
 
-// TestStackWithoutAddress: while a stack's service has no tasks, its name does not mean
-// that of another stack.
+// TestStackWithoutAddress checks that the name of a stack's service that has no tasks does not resolve to a
+// service of the same name in another stack.
 func TestStackWithoutAddress(t *testing.T) {
 	s := twoStacks(func(own, shared api.Attachment) []api.Attachment { return []api.Attachment{shared, own} })
 	s.Endpoints["zdb"].Backends = nil
@@ -103,7 +103,7 @@ func TestStackWithoutAddress(t *testing.T) {
 	}
 }
 
-// TestOldManagers: names still work if the managers do not send the stack of a service.
+// TestOldManagers checks that DNS names still resolve if older managers do not send the stack of a service.
 func TestOldManagers(t *testing.T) {
 	s := twoStacks(func(own, shared api.Attachment) []api.Attachment { return []api.Attachment{own, shared} })
 	for id, e := range maps.Clone(s.Endpoints) {

@@ -16,25 +16,25 @@ import (
 )
 
 const (
-	// upstreamTime bounds a forwarded query. Engines give up on us after four seconds, and
-	// then do not answer.
+	// upstreamTime is the overall timeout for a forwarded DNS query. Container engines stop waiting for this
+	// server after four seconds and then do not answer the container.
 	upstreamTime = 3500 * time.Millisecond
-	// tryTime bounds a query to one server.
+	// tryTime is the timeout for a query to one upstream name server.
 	tryTime = 1500 * time.Millisecond
-	// rereadEvery is the least time between two checks of a file.
+	// rereadEvery is the minimum interval between two checks for changes in a file that lists name servers.
 	rereadEvery = time.Second
 )
 
-// upstream has the name servers for names outside of the cluster: those that the engine's
-// configuration sets for all containers, or else the host's own.
+// upstream holds the name servers for names outside the cluster. These are the servers that the container
+// engine's configuration sets for all containers or, if it sets none, the host's name servers.
 type upstream struct {
 	engine, host serverFile
-	self         netip.Addr // our address, which is left out: if the host uses it, queries would loop
+	self         netip.Addr // this DNS server's own address, which is skipped because queries would loop if the host lists it
 }
 
 var errNoServers = errors.New("the host has no name servers in resolv.conf")
 
-// current returns the servers to query, as host:port.
+// current returns the upstream name servers to query, as host:port.
 func (u *upstream) current() (servers []string) {
 	named := u.engine.current(engineServers)
 	if len(named) == 0 {
@@ -48,19 +48,19 @@ func (u *upstream) current() (servers []string) {
 	return servers
 }
 
-// serverFile is a file that lists name servers, and may change.
+// serverFile caches the name servers that are listed in a file, which may change at any time.
 type serverFile struct {
 	path string
 
 	mu      sync.Mutex
 	looked  time.Time
-	stamp   time.Time // of the file that was read
+	stamp   time.Time // modification time of the file when it was last read
 	size    int64
 	missing bool
 	servers []netip.AddrPort
 }
 
-// current returns the servers that the file lists, and reads it again if it changed.
+// current returns the name servers that the file lists. It reads the file again if the file has changed.
 func (f *serverFile) current(read func(path string) ([]netip.AddrPort, error)) []netip.AddrPort {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +74,7 @@ func (f *serverFile) current(read func(path string) ([]netip.AddrPort, error)) [
 		if f.missing {
 			f.stamp, f.size, f.servers = time.Time{}, 0, nil
 		}
-		f.missing = true // it may be being replaced: keep the old servers for a moment
+		f.missing = true // The file may be in the middle of being replaced, so keep the old servers until the next check.
 		return f.servers
 	}
 	f.missing = false
@@ -87,7 +87,7 @@ func (f *serverFile) current(read func(path string) ([]netip.AddrPort, error)) [
 	return f.servers
 }
 
-// hostServers reads resolv.conf.
+// hostServers returns the name servers that are listed in resolv.conf.
 func hostServers(path string) (servers []netip.AddrPort, err error) {
 	conf, err := dns.ClientConfigFromFile(path)
 	if err != nil {
@@ -96,7 +96,7 @@ func hostServers(path string) (servers []netip.AddrPort, err error) {
 	return serversAt(conf.Servers), nil
 }
 
-// engineServers reads daemon.json.
+// engineServers returns the name servers that are configured in Docker's daemon.json.
 func engineServers(path string) ([]netip.AddrPort, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -111,7 +111,7 @@ func engineServers(path string) ([]netip.AddrPort, error) {
 	return serversAt(conf.DNS), nil
 }
 
-// serversAt skips what is not an address.
+// serversAt parses name server IP addresses and adds the DNS port. It skips entries that are not IP addresses.
 func serversAt(addrs []string) (servers []netip.AddrPort) {
 	for _, s := range addrs {
 		if a, err := netip.ParseAddr(s); err == nil {
@@ -121,8 +121,8 @@ func serversAt(addrs []string) (servers []netip.AddrPort) {
 	return servers
 }
 
-// ask queries the servers in turn, twice, until one answers. It returns a refusal or a
-// failure only if there is no better answer.
+// ask queries the upstream name servers in order, up to twice each, until a server answers. It returns a
+// REFUSED or SERVFAIL reply only if no server gives a better answer.
 func (u *upstream) ask(ctx context.Context, network string, query *dns.Msg) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, upstreamTime)
 	defer cancel()
@@ -130,7 +130,7 @@ func (u *upstream) ask(ctx context.Context, network string, query *dns.Msg) (*dn
 	if len(servers) == 0 {
 		return nil, errNoServers
 	}
-	// Use an ID and a port of our own: the client's would help others to forge an answer.
+	// Use a new query ID and source port. Reusing the client's ID and port would make it easier to forge an answer.
 	q := query.Copy()
 	var worst *dns.Msg
 	var err error
@@ -167,7 +167,7 @@ func exchange(ctx context.Context, network, server string, q *dns.Msg) (*dns.Msg
 		return nil, err
 	}
 	if len(reply.Question) != 1 || !strings.EqualFold(reply.Question[0].Name, q.Question[0].Name) || reply.Question[0].Qtype != q.Question[0].Qtype {
-		return nil, errors.New("name server " + server + " answers another question")
+		return nil, errors.New("name server " + server + " sent a reply that does not match the query")
 	}
 	return reply, nil
 }

@@ -7,49 +7,64 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Zone is all that a node answers, and to which clients.
+// Zone holds all DNS records that a node serves, and the containers that may query them.
 type Zone struct {
-	Askers   map[netip.Addr]Client // by each of their addresses
-	Networks map[string]*Network   // by ID
+	Askers   map[netip.Addr]Client // local containers, keyed by each of their IP addresses
+	Networks map[string]*Network   // keyed by network ID
 }
 
-// Client is a container of this node.
+// Client is a container on this node that may send DNS queries.
 type Client struct {
-	Networks []string // on which it may look up names, in the order of its interfaces
-	// Dual are those of them on which it has an IPv6 address. On others it could not reach any.
+	Networks []string // the networks on which the container may look up names, in the order of its interfaces
+	// Dual lists the networks on which the container has an IPv6 address. On its other networks, it could not
+	// reach IPv6 addresses.
 	Dual []string `json:",omitempty"`
-	// Stack is the stack whose names have priority for it; "" if it belongs to none.
+	// Stack is the container's stack, whose names take priority in its lookups. It is "" if the container
+	// belongs to no stack.
 	Stack string `json:",omitempty"`
-	// OwnServers reports whether it has its own name servers for names outside of the
-	// cluster: the engine queries them if we return a failure.
+	// OwnServers is true if the container has its own name servers for names outside the cluster. The engine
+	// queries those servers if this server returns a failure.
 	OwnServers bool `json:",omitempty"`
 }
 
-// Network has the names on one network, in lower case.
+// Network holds the DNS names on one network, in lower case.
 type Network struct {
 	Name    string
 	Subnets []netip.Prefix
 	Directory
 	Hosts map[netip.Addr]string // for reverse lookups
-	// IPv6 is what its IPv6 addresses begin with; each ends in an IPv4 address of the directory. IPv4Only
-	// are those that have none.
+	// IPv6 is the prefix of the network's IPv6 addresses. Each IPv6 address is this prefix followed by an
+	// IPv4 address from the directory. IPv4Only holds the IPv4 addresses that have no corresponding IPv6
+	// address.
 	IPv6     netip.Prefix        `json:",omitzero"`
 	IPv4Only map[netip.Addr]bool `json:",omitempty"`
 }
 
-// tasksOf is a prefix: with it, the name of a service means the addresses of its tasks.
+// omitIPv6 disables AAAA records for the networks whose IDs are in cut, because their overlay tunnel does not
+// support IPv6.
+func (z *Zone) omitIPv6(cut map[string]bool) {
+	if len(cut) == 0 {
+		return
+	}
+	for addr, client := range z.Askers {
+		client.Dual = slices.DeleteFunc(slices.Clone(client.Dual), func(id string) bool { return cut[id] })
+		z.Askers[addr] = client
+	}
+}
+
+// tasksOf is the prefix that makes a service's DNS name resolve to the IP addresses of its tasks.
 const tasksOf = "tasks."
 
-// Compile returns the zone of a node. Tasks on muted nodes, given by node ID, are left out.
-// Equal states compile to equal zones.
+// Compile returns the DNS zone for a node. muted is a set of node IDs, and tasks on these nodes are left out.
+// Equal node states compile to equal zones.
 func Compile(state *api.NodeState, muted map[string]bool) *Zone {
 	z := &Zone{Askers: map[netip.Addr]Client{}, Networks: map[string]*Network{}}
 	for id, n := range state.Networks {
 		if n.Spec.Ingress {
-			continue // it carries published ports, and connects unrelated services
+			continue // The ingress network gets no DNS names: it carries published ports and connects unrelated services.
 		}
 		net := &Network{Name: lower(n.Spec.Name), Hosts: map[netip.Addr]string{}, IPv6: n.IPv6, IPv4Only: map[netip.Addr]bool{}}
 		for _, s := range n.Subnets {
@@ -58,12 +73,12 @@ func Compile(state *api.NodeState, muted map[string]bool) *Zone {
 		z.Networks[id] = net
 	}
 	for _, a := range state.Tasks {
-		z.asker(a.Task.Networks, clientOf(a))
+		z.addClient(a.Task.Networks, clientOf(a))
 	}
-	for _, at := range guests(state) {
-		z.asker(at, Client{})
+	for _, at := range standaloneAttachments(state) {
+		z.addClient(at, Client{})
 	}
-	stacks := map[string][]string{} // with containers here, by network
+	stacks := map[string][]string{} // the stacks that have containers on this node, by network ID
 	for _, a := range z.Askers {
 		for _, id := range a.Networks {
 			stacks[id] = append(stacks[id], a.Stack)
@@ -86,33 +101,33 @@ func Compile(state *api.NodeState, muted map[string]bool) *Zone {
 			n.service(e, id, muted, services)
 		}
 		for _, r := range standalone {
-			n.guest(r, id)
+			n.addStandaloneContainer(r, id)
 		}
-		n.override(services) // services' names have priority over those of containers
+		n.override(services) // Service names take priority over container names.
 		n.sort()
 	}
 	return z
 }
 
-// guests returns the attachments of this node's standalone containers. Each of a
-// container's networks has a record of its own; what connects them is the container's own
-// name, the first, which is unique on an engine.
-func guests(state *api.NodeState) (all [][]api.Attachment) {
+// standaloneAttachments returns the network attachments of this node's standalone containers, grouped by container. Each
+// network of a container has a separate record. The records are matched by the container name, which is the
+// first entry in Names and is unique on an engine.
+func standaloneAttachments(state *api.NodeState) (all [][]api.Attachment) {
 	named := map[string][]api.Attachment{}
 	for _, r := range state.Remotes {
 		switch {
 		case state.Node == nil || r.NodeID != state.Node.ID:
 		case len(r.Names) > 0:
 			named[r.Names[0]] = append(named[r.Names[0]], r.Networks...)
-		default: // its name is not known yet
+		default: // The container's name is not known yet.
 			all = append(all, r.Networks)
 		}
 	}
 	return slices.AppendSeq(all, maps.Values(named))
 }
 
-// asker registers a container as a client, by each of its addresses.
-func (z *Zone) asker(at []api.Attachment, a Client) {
+// addClient registers a container as a DNS client under each of its IP addresses.
+func (z *Zone) addClient(at []api.Attachment, a Client) {
 	for _, n := range at {
 		if z.Networks[n.NetworkID] != nil {
 			a.Networks = append(a.Networks, n.NetworkID)
@@ -126,8 +141,8 @@ func (z *Zone) asker(at []api.Attachment, a Client) {
 	}
 }
 
-// service adds a service's names on a network: for its virtual address, or else for its
-// tasks.
+// service adds a service's DNS names on a network. The names resolve to the service's virtual IP or, if it
+// has none, to the addresses of its tasks.
 func (n *Network) service(e *api.Endpoint, id string, muted map[string]bool, services Directory) {
 	names, here := []string{e.ServiceName}, false
 	for _, s := range e.Names {
@@ -148,7 +163,7 @@ func (n *Network) service(e *api.Endpoint, id string, muted map[string]bool, ser
 			if at.NetworkID != id {
 				continue
 			}
-			here, names = true, append(names, at.Aliases...) // perhaps of an older revision
+			here, names = true, append(names, at.Aliases...) // The task may still have aliases from an older revision of the service.
 			dual = dual || at.Dual
 			if !at.Dual {
 				n.ipv4Only(at.Addr.Addr())
@@ -161,7 +176,7 @@ func (n *Network) service(e *api.Endpoint, id string, muted map[string]bool, ser
 	if !here {
 		return
 	}
-	if !dual { // nothing would answer at them
+	if !dual { // No task has an IPv6 address, so nothing would respond at the IPv6 virtual IPs.
 		n.ipv4Only(vips...)
 	}
 	for i, name := range names {
@@ -183,9 +198,10 @@ func (n *Network) service(e *api.Endpoint, id string, muted map[string]bool, ser
 	}
 }
 
-// containers adds the names of a service's containers. A hostname such as mail.example.com is
-// usual, and means the container only to itself and its stack: if the service has a scope, others
-// reach the real one, except on the stack's own networks. stack is the network's.
+// containers adds the DNS names of a service's containers. Containers often have a hostname such as
+// mail.example.com. If the service was deployed by a user who is restricted to certain stacks, such a name
+// resolves to the container only for the container itself and its stack. Other clients get the real host,
+// except on the stack's own networks. The parameter stack is the stack that the network belongs to.
 func (n *Network) containers(e *api.Endpoint, id, stack string, muted map[string]bool) {
 	hidden := e.Scope != nil && (stack == "" || !e.Scope.Owns(stack))
 	for _, b := range e.Backends {
@@ -207,9 +223,9 @@ func (n *Network) containers(e *api.Endpoint, id, stack string, muted map[string
 	}
 }
 
-// guest adds the names of a standalone container for all clients, but to no stack. That
-// includes the empty one: clients without a stack prefer services to it.
-func (n *Network) guest(r *api.Remote, id string) {
+// addStandaloneContainer adds the DNS names of a standalone container for all clients. It does not add them to any stack's
+// names, not even to the empty stack, so clients without a stack also prefer a service of the same name.
+func (n *Network) addStandaloneContainer(r *api.Remote, id string) {
 	for _, at := range r.Networks {
 		if at.NetworkID != id {
 			continue
@@ -224,7 +240,7 @@ func (n *Network) guest(r *api.Remote, id string) {
 	}
 }
 
-// ipv4Only records addresses to which no IPv6 address belongs.
+// ipv4Only records IPv4 addresses that have no corresponding IPv6 address.
 func (n *Network) ipv4Only(addrs ...netip.Addr) {
 	for _, a := range addrs {
 		if n.IPv6.IsValid() {
@@ -233,7 +249,7 @@ func (n *Network) ipv4Only(addrs ...netip.Addr) {
 	}
 }
 
-// withIPv6 returns the addresses of a name together with the IPv6 ones that belong to them.
+// withIPv6 returns the given IPv4 addresses together with their corresponding IPv6 addresses.
 func (n *Network) withIPv6(addrs []netip.Addr) []netip.Addr {
 	out := slices.Clone(addrs)
 	for _, a := range addrs {
@@ -246,11 +262,10 @@ func (n *Network) withIPv6(addrs []netip.Addr) []netip.Addr {
 
 func lower(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
-// Lookup returns the addresses of a name for one client: those on the first of its networks
-// that has any. A name in the client's own stack has priority over all others, even while
-// it has no address: in another stack, it means something else. known reports whether it is
-// a name of the cluster, with or without addresses. A name may be followed by that of a
-// network.
+// Lookup resolves a name for one client. It returns the addresses from the first of the client's networks
+// that has any. A name in the client's own stack takes priority over all other names, even while it has no
+// address, because the same name in another stack refers to a different service. known reports whether the
+// name is a cluster name, with or without addresses. The name may have a network name as its suffix.
 func (z *Zone) Lookup(a Client, name string) (addrs []netip.Addr, known bool) {
 	for _, names := range []func(*Network) Names{
 		func(n *Network) Names { return n.Stacks[a.Stack] },
@@ -287,9 +302,8 @@ func (z *Zone) lookup(a Client, name string, names func(*Network) Names) (addrs 
 	return nil, known
 }
 
-// Reverse returns the name of an address for one client, followed by its network's. ours
-// reports whether the address is in a network of the cluster, so that no other server can
-// know its name.
+// Reverse returns the name of an IP address for one client, with the network name as its suffix. ours reports
+// whether the address is in a cluster network, in which case no other DNS server can know its name.
 func (z *Zone) Reverse(a Client, addr netip.Addr) (name string, ours bool) {
 	for _, id := range a.Networks {
 		n := z.Networks[id]
@@ -316,7 +330,9 @@ func clientOf(a *api.Assignment) (c Client) {
 	}
 	c.Stack = a.Revision.Spec.Labels[api.StackLabel]
 	if c.Stack == "" && a.Scope != nil {
-		c.Stack = a.Scope.Stack // a new version beside the present one has no label of its own
+		// A canary has no stack label of its own, so use the stack that is recorded in its access
+		// restrictions (api.Scope).
+		c.Stack = a.Scope.Stack
 	}
 	if spec := a.Revision.Spec.TaskTemplate.ContainerSpec; spec != nil && spec.DNSConfig != nil {
 		c.OwnServers = len(spec.DNSConfig.Nameservers) > 0

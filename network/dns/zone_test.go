@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/miekg/dns"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func at(network, addr string, aliases ...string) api.Attachment {
@@ -19,8 +19,8 @@ func backend(task, node string, slot int, hosts []string, on ...api.Attachment) 
 	return api.Backend{TaskID: task, NodeID: node, Slot: slot, Networks: on, Hosts: hosts}
 }
 
-// world has a service with a virtual address, one without, one without tasks of each kind,
-// and one on a network that no container here is on.
+// world returns a test state with these services: one with a virtual IP, one without a virtual IP, one of
+// each of these two kinds without tasks, and one on a network to which no container on this node is attached.
 func world() *api.NodeState {
 	s := &api.NodeState{
 		Tasks: map[string]*api.Assignment{}, Networks: map[string]*api.Network{}, Endpoints: map[string]*api.Endpoint{},
@@ -75,10 +75,10 @@ func TestNames(t *testing.T) {
 	for _, c := range []struct {
 		from, name string
 		muted      map[string]bool
-		want       []string // unknown, or addresses
+		want       []string // the expected IP addresses, or the constant unknown
 	}{
 		{both, "web", nil, []string{"10.0.1.2"}},
-		{"10.0.0.9", "web", nil, []string{"10.0.1.2"}}, // from any of its addresses
+		{"10.0.0.9", "web", nil, []string{"10.0.1.2"}}, // The client may query from any of its IP addresses.
 		{both, "WEB.", nil, []string{"10.0.1.2"}},
 		{both, "web.my_front", nil, []string{"10.0.1.2"}},
 		{both, "web.MY_front", nil, []string{"10.0.1.2"}},
@@ -96,13 +96,14 @@ func TestNames(t *testing.T) {
 		{both, "0123456789ab", nil, []string{"10.0.1.3"}},
 		{both, "second", nil, []string{"10.0.1.4"}},
 		{both, "second", muted, []string{unknown}},
-		{both, "db", nil, []string{"10.0.1.5", "10.0.1.6"}}, // its first network has it
+		{both, "db", nil, []string{"10.0.1.5", "10.0.1.6"}}, // The name is resolved on the client's first network.
 		{both, "db.my_back", nil, []string{"10.0.2.5", "10.0.2.6"}},
 		{back, "db", nil, []string{"10.0.2.5", "10.0.2.6"}},
 		{back, "tasks.db", nil, []string{"10.0.2.5", "10.0.2.6"}},
 		{back, "shared", nil, []string{"10.0.2.5", "10.0.2.6"}},
 		{both, "shared", nil, []string{"10.0.1.2"}},
-		{both, "idle", nil, []string{"10.0.1.20"}}, // its virtual address, which refuses connections until it has tasks
+		// The name resolves to the virtual IP, which refuses connections until the service has tasks.
+		{both, "idle", nil, []string{"10.0.1.20"}},
 		{both, "lazy", nil, []string{"10.0.1.20"}},
 		{both, "tasks.idle", nil, nil},
 		{back, "none", nil, nil},
@@ -136,7 +137,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestGuests: standalone containers have names, but services' names have priority.
+// TestGuests checks that standalone containers have DNS names, and that service names take precedence over them.
 func TestGuests(t *testing.T) {
 	s := world()
 	s.Remotes = map[string]*api.Remote{
@@ -173,8 +174,8 @@ func TestGuests(t *testing.T) {
 	}
 }
 
-// TestGuestOnTwoNetworks: a standalone container on two networks finds the names of both,
-// from either address; one with another name or on another node does not.
+// TestGuestOnTwoNetworks checks that a standalone container on two networks can resolve the names of both
+// networks, from either of its IP addresses. A container with a different name or on a different node cannot.
 func TestGuestOnTwoNetworks(t *testing.T) {
 	s := world()
 	s.Node = &api.Node{Meta: api.Meta{ID: "n1"}}
@@ -203,7 +204,7 @@ func TestAnswers(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		qtype uint16
-		rcode int // -1: forwarded
+		rcode int // -1 means that the query is forwarded upstream
 		want  []string
 	}{
 		{"web.", dns.TypeA, dns.RcodeSuccess, []string{"web.\t1\tIN\tA\t10.0.1.2"}},
@@ -242,7 +243,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestShuffle: each address comes first now and then.
+// TestShuffle checks that DNS answers are shuffled, so that each IP address sometimes comes first.
 func TestShuffle(t *testing.T) {
 	z := Compile(world(), nil)
 	first := map[string]bool{}

@@ -12,48 +12,52 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
 )
 
-// checkEvery is how often the host's addresses are read without a message of the kernel.
+// checkEvery is the interval at which the host's IP addresses are polled when the kernel reports no changes.
 const checkEvery = 10 * time.Second
 
-// Config configures a Holder.
+// Config holds the settings for managing this host's floating IPs.
 type Config struct {
 	NodeID, Hostname string
-	// Command is a program that runs when this node takes an address; "" for none.
+	// Command is a program that runs when this node acquires a floating IP. It is "" if no command is configured.
 	Command string
 	Log     *zap.Logger
 }
 
-// Holder keeps the addresses on this host that the managers assign to it. An address outlives the daemon for the
-// time of a restart; the next one takes it over.
+// Holder maintains on this host the floating IPs that the managers assign to it. A floating IP stays on the
+// host long enough for a daemon restart, and the new daemon takes it over.
 type Holder struct {
-	// Changed is notified when HostAddrs or HeldAddrs differ, and after the first check.
+	// Changed is notified when the result of HostAddrs or HeldAddrs changes, and after the first check.
 	Changed notify.Chan
 
 	cfg  Config
 	log  *zap.Logger
 	wake notify.Chan
 
+	gateways gateways // cached default gateways of the host's interfaces; only the Run method accesses this field
+
 	mu        sync.Mutex
-	wanted    []netip.Prefix // by the managers; nil before their first state
-	known     bool           // the managers have sent a state
-	current   bool           // and it is of the present session
+	wanted    []netip.Prefix // the floating IPs that the managers assign to this node; nil until the first node state arrives
+	known     bool           // the managers have sent a node state
+	current   bool           // the node state is from the current session with the managers
 	hostAddrs []api.HostAddr
-	problems  map[netip.Addr]problems // of the addresses that are wanted here
+	problems  map[netip.Addr]problems // the problems of each floating IP that is assigned to this node
 }
 
-// problems are why an address does not work here; empty if it does.
+// problems holds the reasons why a floating IP does not work on this host. The fields are empty if the IP works.
 type problems struct{ address, command string }
 
-// New returns a Holder; it changes nothing before Run.
+// New returns a Holder, which manages this host's floating IPs. The Holder does not change the host until Run
+// is called.
 func New(cfg Config) *Holder {
 	return &Holder{Changed: notify.NewChan(), cfg: cfg, log: cfg.Log, wake: notify.NewChan(), problems: map[netip.Addr]problems{}}
 }
 
-// Set takes over the managers' state.
+// Set updates the assigned floating IPs from the node state that the managers sent.
 func (h *Holder) Set(s *api.NodeState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,7 +68,8 @@ func (h *Holder) Set(s *api.NodeState) {
 	h.wake.Notify()
 }
 
-// Online is told when a session with the managers begins and ends. The state is old until the next Set.
+// Online is called when a session with the managers starts or ends. After a session ends, the node state
+// counts as stale until the next call to Set.
 func (h *Holder) Online(yes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,14 +84,14 @@ func (h *Holder) isCurrent() bool {
 	return h.current
 }
 
-// HostAddrs returns the addresses that the host's own configuration gives it.
+// HostAddrs returns the IP addresses from the host's own network configuration, without floating IPs.
 func (h *Holder) HostAddrs() []api.HostAddr {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.hostAddrs
 }
 
-// HeldAddrs returns the floating addresses that the managers want here, with their problems.
+// HeldAddrs returns the floating IPs that the managers have assigned to this node, each with its problem, if any.
 func (h *Holder) HeldAddrs() (all []api.HeldAddr) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,7 +105,7 @@ func (h *Holder) HeldAddrs() (all []api.HeldAddr) {
 	return all
 }
 
-// report changes what is known of an address.
+// report updates the recorded problems of a floating IP.
 func (h *Holder) report(a netip.Addr, change func(*problems)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -113,7 +118,7 @@ func (h *Holder) report(a netip.Addr, change func(*problems)) {
 	h.problems[a] = is
 	h.Changed.Notify()
 	if is.address != was.address && is.address != "" {
-		h.log.Warn("cannot hold an address", zap.Stringer("address", a), zap.String("reason", is.address))
+		h.log.Warn("cannot hold a floating IP", zap.Stringer("address", a), zap.String("reason", is.address))
 	}
 }
 
@@ -124,10 +129,11 @@ func (h *Holder) forget(a netip.Addr) {
 	h.Changed.Notify()
 }
 
-// Run holds the addresses until ctx ends, and then leaves them to the next Run.
+// Run holds the floating IPs until ctx is canceled. It leaves the IPs on the host, so that the next Run can
+// take them over.
 func (h *Holder) Run(ctx context.Context) error {
-	if err := mayAsk(); err != nil {
-		h.log.Info("this node can hold no floating addresses", zap.NamedError("why", err))
+	if err := checkPacketSocket(); err != nil {
+		h.log.Info("this node cannot hold floating IPs", zap.NamedError("why", err))
 		h.Changed.Notify()
 		<-ctx.Done()
 		return ctx.Err()
@@ -139,9 +145,11 @@ func (h *Holder) Run(ctx context.Context) error {
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 	held := map[netip.Prefix]*address{}
+	var workers reconcile.Workers[netip.Prefix]
+	defer workers.Wait()
 	for first := true; ; first = false {
-		if err := h.reconcile(ctx, held, &all); err != nil {
-			h.log.Warn("cannot read this host's addresses; retrying", zap.Error(err))
+		if err := h.reconcile(ctx, held, &workers); err != nil {
+			h.log.Warn("cannot read this host's IP addresses; retrying", zap.Error(err))
 		}
 		if first {
 			h.Changed.Notify()
@@ -156,23 +164,22 @@ func (h *Holder) Run(ctx context.Context) error {
 	}
 }
 
-// reconcile starts to hold the addresses that should be here, and removes the others.
-func (h *Holder) reconcile(ctx context.Context, held map[netip.Prefix]*address, all *sync.WaitGroup) error {
+// reconcile starts to hold the floating IPs that are assigned to this host, and removes all other floating IPs.
+func (h *Holder) reconcile(ctx context.Context, held map[netip.Prefix]*address, workers *reconcile.Workers[netip.Prefix]) error {
 	here, err := hostAddrs()
 	if err != nil {
 		return err
 	}
-	wanted, stopped := h.take(here), false
-	for p, a := range held {
+	wanted, stopped := h.take(here, h.gateways.describe(here, time.Now())), false
+	for p := range held {
 		if !slices.Contains(wanted, p) {
-			a.stop()
-			<-a.done
+			<-workers.Stop(p)
 			delete(held, p)
 			h.forget(p.Addr())
 			stopped = true
 		}
 	}
-	if stopped { // it may have been taken until now
+	if stopped { // Read the addresses again, because a worker may have added its floating IP just before it stopped.
 		if here, err = hostAddrs(); err != nil {
 			return err
 		}
@@ -182,7 +189,7 @@ func (h *Holder) reconcile(ctx context.Context, held map[netip.Prefix]*address, 
 			if err := unset(a.on, a.addr.Addr()); err != nil {
 				return err
 			}
-			h.log.Info("address released", zap.Stringer("address", a.addr.Addr()), zap.String("interface", a.on.name))
+			h.log.Info("floating IP released", zap.Stringer("address", a.addr.Addr()), zap.String("interface", a.on.name))
 		}
 	}
 	for _, p := range wanted {
@@ -190,19 +197,19 @@ func (h *Holder) reconcile(ctx context.Context, held map[netip.Prefix]*address, 
 			a.wake.Notify()
 			continue
 		}
-		a := newAddress(ctx, h, p)
+		a := newAddress(h, p)
 		held[p] = a
-		all.Go(a.run)
+		workers.Start(ctx, p, a.run)
 	}
 	return nil
 }
 
-// take stores the host's addresses, and returns those that it should hold. Before the managers' first state, these
-// are what an earlier daemon has left.
-func (h *Holder) take(here []hostAddr) (wanted []netip.Prefix) {
+// take records the host's own IP addresses and returns the floating IPs that the host should hold. Until the
+// managers send their first node state, these are the floating IPs that a previous daemon left on the host.
+func (h *Holder) take(here []hostAddr, own []api.HostAddr) (wanted []netip.Prefix) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if own := reported(here); !slices.Equal(own, h.hostAddrs) {
+	if !slices.Equal(own, h.hostAddrs) {
 		h.hostAddrs = own
 		h.Changed.Notify()
 	}
@@ -210,14 +217,19 @@ func (h *Holder) take(here []hostAddr) (wanted []netip.Prefix) {
 		return h.wanted
 	}
 	for _, a := range here {
-		if p, ok := subnetOf(here, a); a.floating && ok {
+		if !a.floating {
+			continue
+		}
+		if p, ok := subnetOf(here, a); ok {
 			wanted = append(wanted, p)
+		} else if h.cfg.Command != "" {
+			wanted = append(wanted, a.addr)
 		}
 	}
 	return wanted
 }
 
-// subnetOf returns a floating address with the length of the subnet that its interface is in.
+// subnetOf returns a floating IP with the prefix length of the subnet that its interface is in.
 func subnetOf(here []hostAddr, a hostAddr) (netip.Prefix, bool) {
 	for _, o := range here {
 		if !o.floating && o.on.index == a.on.index && o.addr.Contains(a.addr.Addr()) {
@@ -227,11 +239,11 @@ func subnetOf(here []hostAddr, a hostAddr) (netip.Prefix, bool) {
 	return netip.Prefix{}, false
 }
 
-// Clear removes all floating addresses from this host, after Run has ended.
+// Clear removes all floating IPs from this host. Call it only after Run has returned.
 func (h *Holder) Clear() error {
 	here, err := hostAddrs()
 	if err != nil {
-		return fmt.Errorf("remove floating addresses: %w", err)
+		return fmt.Errorf("remove floating IPs: %w", err)
 	}
 	var errs []error
 	for _, a := range here {

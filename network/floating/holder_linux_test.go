@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 var families = map[string]netip.Prefix{"IPv4": netip.MustParsePrefix("192.0.2.10/24"), "IPv6": netip.MustParsePrefix("2001:db8::10/64")}
 
-// each runs a test for both families, on n hosts whose daemons run. The last host is without one.
+// each runs a test for both IPv4 and IPv6, with n hosts that run a daemon and one additional host that does not.
 func each(t *testing.T, n int, test func(t *testing.T, a netip.Prefix, hosts []*host)) {
 	for name, a := range families {
 		t.Run(name, func(t *testing.T) {
@@ -29,10 +29,11 @@ func each(t *testing.T, n int, test func(t *testing.T, a netip.Prefix, hosts []*
 	}
 }
 
-// both reports whether two hosts have an address. The first is asked again, as it may have moved in between.
+// both reports whether two hosts have the same floating IP at the same time. The first host is checked again,
+// because the IP may have moved between the checks.
 func both(one, two *host, a netip.Prefix) bool { return one.has(a) && two.has(a) && one.has(a) }
 
-// neighbor returns the hardware address that a host knows for an address.
+// neighbor returns the MAC address that the host's neighbor table has for an IP address.
 func (h *host) neighbor(a netip.Prefix) string {
 	fields := strings.Fields(h.run("ip neigh show " + a.Addr().String()))
 	for i, f := range fields {
@@ -45,7 +46,8 @@ func (h *host) neighbor(a netip.Prefix) string {
 
 func (h *host) mac() string { return strings.Fields(h.run("ip -br link show eth0"))[2] }
 
-// TestMoves: an address goes from one host to the next, and a client on the link follows.
+// TestMoves checks that a floating IP moves from one host to another, and that a client on the local network
+// learns the new MAC address.
 func TestMoves(t *testing.T) {
 	each(t, 2, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		one, two, client := hosts[0], hosts[1], hosts[2]
@@ -54,7 +56,7 @@ func TestMoves(t *testing.T) {
 		client.send(a)
 		eventually(t, "the client knows the first host", func() bool { return client.neighbor(a) == one.mac() })
 
-		two.want(a) // before the other one knows
+		two.want(a) // Assign the floating IP to the second host before the first host is told to release it.
 		one.want()
 		for !two.has(a) {
 			if both(one, two, a) {
@@ -66,14 +68,15 @@ func TestMoves(t *testing.T) {
 		if one.has(a) {
 			t.Error("the first host still has it")
 		}
-		// The host's own connections do not begin at an address that may leave.
+		// The host's outgoing connections must not use a floating IP as their source address, because the IP
+		// may move.
 		if out := two.run("ip route get " + client.own(a)); strings.Contains(out, "src "+a.Addr().String()+" ") {
 			t.Errorf("it is the source of the host's own connections: %s", out)
 		}
 	})
 }
 
-// send sends a datagram to an address, for which the host has to find its hardware address.
+// send sends a datagram to an IP address, which makes the host resolve the MAC address for it.
 func (h *host) send(a netip.Prefix) {
 	h.t.Helper()
 	h.ns.Must(func() error {
@@ -87,7 +90,7 @@ func (h *host) send(a netip.Prefix) {
 	})
 }
 
-// renewed waits until the kernel would have removed an address sooner, and does not.
+// renewed waits until the daemon has extended the lifetime of a floating IP in the kernel.
 func (h *host) renewed(a netip.Prefix) {
 	h.t.Helper()
 	left := func() time.Duration {
@@ -103,7 +106,7 @@ func (h *host) renewed(a netip.Prefix) {
 	eventually(h.t, "the lifetime is extended", func() bool { return left() >= lifetime-time.Second })
 }
 
-// own returns a host's own address in the family of another.
+// own returns the host's own IP address in the same subnet as the given floating IP.
 func (h *host) own(a netip.Prefix) string {
 	for _, field := range strings.Fields(h.run("ip -o addr show dev eth0 scope global")) {
 		if p, err := netip.ParsePrefix(field); err == nil && p.Addr().Is4() == a.Addr().Is4() && p.Masked() == a.Masked() {
@@ -113,7 +116,7 @@ func (h *host) own(a netip.Prefix) string {
 	return ""
 }
 
-// TestCutOff: a holder without managers keeps its address until another host asks for it.
+// TestCutOff checks that a host that cannot reach the managers keeps its floating IP until another host claims it.
 func TestCutOff(t *testing.T) {
 	each(t, 2, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		one, two := hosts[0], hosts[1]
@@ -131,7 +134,8 @@ func TestCutOff(t *testing.T) {
 	})
 }
 
-// TestKilled: an address outlives its daemon for the time of a restart, and no longer.
+// TestKilled checks that a floating IP stays assigned after its daemon is killed for as long as a daemon
+// restart takes, and no longer.
 func TestKilled(t *testing.T) {
 	hosts, four, six := link(t, 2), families["IPv4"], families["IPv6"]
 	one, two := hosts[0], hosts[1]
@@ -140,11 +144,11 @@ func TestKilled(t *testing.T) {
 	one.want(four, six)
 	eventually(t, "the first host has them", func() bool { return one.says(four, "") && one.says(six, "") })
 	one.kill()
-	one.start() // and no manager can be reached
+	one.start() // The restarted daemon cannot reach any manager.
 	one.renewed(four)
 	one.renewed(six)
 
-	// A daemon that is suspended cannot release anything, and knows nothing of it when it goes on.
+	// A suspended daemon cannot release its floating IPs, and when it resumes it does not know that they have moved.
 	one.want(four, six)
 	eventually(t, "the next daemon reports them", func() bool { return one.says(four, "") && one.says(six, "") })
 	one.signal(syscall.SIGSTOP)
@@ -161,7 +165,8 @@ func TestKilled(t *testing.T) {
 	}
 }
 
-// TestRepairs: what was removed by hand returns, and the host's own addresses are left alone.
+// TestRepairs checks that a floating IP that was removed manually is added again, and that the host's own IP
+// addresses are not touched.
 func TestRepairs(t *testing.T) {
 	each(t, 1, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		h := hosts[0]
@@ -172,16 +177,17 @@ func TestRepairs(t *testing.T) {
 		eventually(t, "it is there again", func() bool { return h.has(a) })
 
 		h.run("ip addr replace " + single + " dev eth0 valid_lft forever preferred_lft forever")
-		eventually(t, "it is the host's own", func() bool { return h.says(a, "own configuration") })
+		eventually(t, "it is the host's own", func() bool { return h.says(a, "own network configuration") })
 		h.want()
-		eventually(t, "the managers do not want it any more", func() bool { return !h.says(a, "own configuration") })
+		eventually(t, "the managers do not want it any more", func() bool { return !h.says(a, "own network configuration") })
 		if !h.has(a) {
 			t.Error("an address of the host's own configuration was removed")
 		}
 	})
 }
 
-// TestTaken: an address that another machine has is refused, with that machine, until it is free.
+// TestTaken checks that a host does not take a floating IP while another machine uses it, and that the
+// reported problem names that machine.
 func TestTaken(t *testing.T) {
 	each(t, 1, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		h, other := hosts[0], hosts[1]
@@ -199,7 +205,8 @@ func TestTaken(t *testing.T) {
 	})
 }
 
-// TestLostLink: a host without a link gives up its addresses, as it cannot hear who takes them.
+// TestLostLink checks that a host whose network link is down releases its floating IPs, because it cannot
+// detect whether another host takes them.
 func TestLostLink(t *testing.T) {
 	each(t, 1, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		h := hosts[0]
@@ -212,7 +219,8 @@ func TestLostLink(t *testing.T) {
 	})
 }
 
-// TestCommand: the user's command learns of the address and the node, and is repeated until it succeeds.
+// TestCommand checks that the user's floating IP command receives the IP address and the node in its
+// environment, and is retried until it succeeds.
 func TestCommand(t *testing.T) {
 	a, h := families["IPv4"], link(t, 1)[0]
 	dir := t.TempDir()
@@ -237,7 +245,8 @@ echo "$SHOAL_ADDRESS $SHOAL_NODE $SHOAL_NODE_ID $SHOAL_INTERFACE" >>` + dir + `/
 	}
 }
 
-// TestProbe: hosts that ask at the same time find the machine that has an address, and do not take each other for one.
+// TestProbe checks that hosts that probe an IP address at the same time find the machine that uses it, and do
+// not mistake each other for that machine.
 func TestProbe(t *testing.T) {
 	hosts, four, six := link(t, 3), families["IPv4"], families["IPv6"]
 	other := hosts[2]
@@ -247,7 +256,8 @@ func TestProbe(t *testing.T) {
 	for _, h := range hosts[:2] {
 		h.start()
 	}
-	eventually(t, "the other machine is found", func() bool { return slices.Equal(hosts[0].probe(all)(), want) }) // once its link is up
+	// Retry until the other machine's network link is up.
+	eventually(t, "the other machine is found", func() bool { return slices.Equal(hosts[0].probe(all)(), want) })
 	for _, answer := range []func() []api.TakenAddr{hosts[0].probe(all), hosts[1].probe(all)} {
 		if got := answer(); slices.ContainsFunc(got, func(a api.TakenAddr) bool { return !slices.Contains(want, a) }) {
 			t.Errorf("taken: %v, want only %v", got, want)

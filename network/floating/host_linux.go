@@ -14,45 +14,40 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// lifetime is how long the kernel keeps a floating address without the daemon. It must outlast a restart
-// and an upgrade of the daemon, and end before the managers declare a silent node DOWN.
-const lifetime = 12 * time.Second
+// lifetime is how long the kernel keeps a floating IP if the daemon does not renew it. The lifetime must be
+// long enough for a restart or upgrade of the daemon, and must expire before the managers mark an
+// unresponsive node as DOWN.
+const lifetime = netkit.FloatingLifetime
 
-// iface is an interface that is up and has a link to others.
+// iface is a network interface that is up and connects to other machines.
 type iface struct {
 	index int
 	name  string
 	mac   net.HardwareAddr
 }
 
-// hostAddr is an address of this host.
+// hostAddr is an IP address of this host, with its interface.
 type hostAddr struct {
 	on   iface
 	addr netip.Prefix
-	// floating is set if the daemon added it, this one or an earlier one. They are recognized by what nobody else
-	// sets: a single address that expires within seconds, and that the host does not use for its own connections.
+	// floating is true if the address is a floating IP that this daemon or a previous daemon added.
 	floating bool
 }
 
-func isFloating(a netlink.Addr) bool {
-	ones, bits := a.Mask.Size()
-	return ones == bits && a.PreferedLft == 0 && a.ValidLft <= int(lifetime/time.Second)
-}
-
-// ownNetworks are interfaces that Docker creates, each host its own.
+// ownNetworks matches the names of the host-local bridge interfaces that Docker creates.
 var ownNetworks = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
-// hostAddrs returns the addresses of this host on interfaces where it can hold others.
+// hostAddrs returns this host's IP addresses on the interfaces that can hold floating IPs.
 func hostAddrs() (all []hostAddr, err error) {
 	addrs, err := netkit.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_UNSPEC) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	links := map[int]*iface{} // nil for those that do not count
+	links := map[int]*iface{} // nil for interfaces that cannot hold floating IPs
 	for _, a := range addrs {
 		p, ok := prefixOf(a)
 		if !ok {
@@ -66,7 +61,7 @@ func hostAddrs() (all []hostAddr, err error) {
 			links[a.LinkIndex] = on
 		}
 		if on != nil {
-			all = append(all, hostAddr{*on, p, isFloating(a)})
+			all = append(all, hostAddr{*on, p, netkit.Floating(a)})
 		}
 	}
 	slices.SortFunc(all, func(a, b hostAddr) int {
@@ -75,8 +70,9 @@ func hostAddrs() (all []hostAddr, err error) {
 	return all, nil
 }
 
-// prefixOf returns an address with its subnet; ok is false if other hosts cannot reach it, or it changes by itself. The
-// containers' gateway is on the interface of each container with IPv6: there may be many, and none needs to be looked at.
+// prefixOf returns an IP address with its prefix length. ok is false if other hosts cannot reach the address,
+// or if the address is temporary. It also skips the containers' gateway address, which is on the interface of
+// every container with IPv6: there may be many such interfaces, and none of them is relevant.
 func prefixOf(a netlink.Addr) (p netip.Prefix, ok bool) {
 	addr, ok := netip.AddrFromSlice(a.IP)
 	if addr = addr.Unmap(); !ok || !addr.IsGlobalUnicast() || addr == netkit.Gateway6 || netkit.Temporary(a) {
@@ -86,25 +82,26 @@ func prefixOf(a netlink.Addr) (p netip.Prefix, ok bool) {
 	return netip.PrefixFrom(addr, bits), true
 }
 
-// ifaceOf returns an interface; nil if it is down, has no hardware addresses, or is a network of containers.
+// ifaceOf returns the interface with the given index. It returns nil if the interface is down, does not use
+// MAC addresses, or belongs to a container network.
 func ifaceOf(index int) (*iface, error) {
 	link, err := netlink.LinkByIndex(index)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
-		return nil, nil // removed meanwhile
+		return nil, nil // The interface was removed in the meantime.
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find interface %d: %w", index, err)
 	}
 	at := link.Attrs()
 	const up = unix.IFF_UP | unix.IFF_RUNNING
-	if at.RawFlags&up != up || at.RawFlags&(unix.IFF_LOOPBACK|unix.IFF_NOARP) != 0 || len(at.HardwareAddr) != len(everybody) ||
+	if at.RawFlags&up != up || at.RawFlags&(unix.IFF_LOOPBACK|unix.IFF_NOARP) != 0 || len(at.HardwareAddr) != len(broadcastMAC) ||
 		strings.HasPrefix(at.Name, netkit.IfacePrefix) || strings.HasPrefix(at.Name, netkit.Tunnel) || ownNetworks.MatchString(at.Name) {
 		return nil, nil
 	}
 	return &iface{index, at.Name, at.HardwareAddr}, nil
 }
 
-// interfaceIn returns the interface on which this host is in the subnet of a floating address.
+// interfaceIn returns the interface on which this host has an address of its own in the subnet of a floating IP.
 func interfaceIn(here []hostAddr, p netip.Prefix) (on iface, ok bool) {
 	for _, h := range here {
 		if !h.floating && h.addr.Masked() == p.Masked() {
@@ -114,10 +111,10 @@ func interfaceIn(here []hostAddr, p netip.Prefix) (on iface, ok bool) {
 	return on, false
 }
 
-// maxReported limits what a node tells the managers of its own addresses.
+// maxReported is the maximum number of its own IP addresses that a node reports to the managers.
 const maxReported = 256
 
-// reported returns what the managers are told of this host's own addresses.
+// reported returns this host's own IP addresses, without floating IPs, in the form that is sent to the managers.
 func reported(all []hostAddr) (out []api.HostAddr) {
 	for _, h := range all {
 		if !h.floating && len(out) < maxReported {
@@ -127,48 +124,53 @@ func reported(all []hostAddr) (out []api.HostAddr) {
 	return out
 }
 
-// HostAddrs returns what a Holder would report now: nothing, if this process can hold no addresses.
+// HostAddrs returns the host's own IP addresses in the form that is reported to the managers. It returns
+// nothing if this process cannot hold floating IPs.
 func HostAddrs() ([]api.HostAddr, error) {
-	if mayAsk() != nil {
+	if checkPacketSocket() != nil {
 		return nil, nil
 	}
 	here, err := hostAddrs()
 	return reported(here), err
 }
 
-// set gives an interface a floating address, or extends its lifetime.
+// set adds a floating IP to an interface, or extends the IP's lifetime if the interface already has it.
 func set(on iface, a netip.Addr) error {
 	addr := kernelAddr(a)
-	addr.ValidLft = int(lifetime / time.Second) // and no preferred lifetime: the host's own connections use its own addresses
+	// The preferred lifetime stays 0, so that the host does not use the floating IP as the source of its own
+	// connections.
+	addr.ValidLft = int(lifetime / time.Second)
 	if a.Is6() {
-		addr.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE // we have asked before, and faster
+		// Skip the kernel's duplicate address detection: the daemon has already run its own, faster check.
+		addr.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 	}
 	if err := netlink.AddrReplace(linkOf(on), addr); err != nil {
-		return fmt.Errorf("set %s on %s: %w", a, on.name, err)
+		return fmt.Errorf("add IP address %s to interface %s: %w", a, on.name, err)
 	}
 	return nil
 }
 
-// unset removes a floating address; it may be gone already, or have become the host's own.
+// unset removes a floating IP from an interface. It does nothing if the IP is already gone or has become one
+// of the host's own addresses.
 func unset(on iface, a netip.Addr) error {
 	all, err := netkit.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(linkOf(on), unix.AF_UNSPEC) })
 	if err != nil {
 		return fmt.Errorf("list addresses of %s: %w", on.name, err)
 	}
 	for _, has := range all {
-		if !has.IP.Equal(a.AsSlice()) || !isFloating(has) {
+		if !has.IP.Equal(a.AsSlice()) || !netkit.Floating(has) {
 			continue
 		}
 		err := netlink.AddrDel(linkOf(on), kernelAddr(a))
 		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) && !errors.Is(err, unix.ENODEV) {
-			return fmt.Errorf("remove %s from %s: %w", a, on.name, err)
+			return fmt.Errorf("remove IP address %s from interface %s: %w", a, on.name, err)
 		}
 	}
 	return nil
 }
 
-// kernelAddr returns an address as a subnet of its own: so no other address of the interface depends on it, and the
-// other way around.
+// kernelAddr returns an IP address as a single-address subnet (/32 or /128). The kernel then treats it as
+// independent of the interface's other addresses, so removing one address does not affect the others.
 func kernelAddr(a netip.Addr) *netlink.Addr { return &netlink.Addr{IPNet: netkit.Host(a)} }
 
 func linkOf(on iface) netlink.Link {

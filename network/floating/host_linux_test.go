@@ -8,7 +8,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// TestPrefixOf: the interfaces of containers are not asked for, of which each has the gateway's address.
+// TestPrefixOf checks that the host-side interfaces of containers, which all have the gateway's IP address,
+// are ignored.
 func TestPrefixOf(t *testing.T) {
 	for text, want := range map[string]bool{
 		"192.0.2.1/24": true, "2001:db8::1/64": true, netkit.Gateway6.String() + "/128": false, "fe80::1/64": false, "127.0.0.1/8": false,

@@ -16,12 +16,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit/nettest"
 )
 
-// daemonEnv makes the test binary a daemon that only has a Holder: it has to be a process of its own to be in another
-// network namespace, and to be killed.
+// daemonEnv is the environment variable that makes the test binary run as a minimal daemon with only a
+// Holder. The daemon must be a separate process, so that it can run in another network namespace and be
+// killed.
 const daemonEnv = "SHOAL_FLOATING_DAEMON"
 
 func TestMain(m *testing.M) {
@@ -32,22 +33,23 @@ func TestMain(m *testing.M) {
 	nettest.Main(m)
 }
 
-// order is what the managers tell a daemon: their state, or nothing any more.
+// order is a message from the test to a test daemon. It simulates either a new state from the managers or the
+// loss of the connection to them.
 type order struct {
 	Offline   bool
 	Addresses []netip.Prefix
-	Probe     []netip.Prefix // a question instead
+	Probe     []netip.Prefix // if set, the daemon probes these IP addresses instead of applying a state
 }
 
-// said is what a daemon reports.
+// said is a status report from a test daemon.
 type said struct {
 	Host   []api.HostAddr
 	Held   []api.HeldAddr
-	Probed bool // it is the answer to a question instead
+	Probed bool // the report is the result of a probe instead of a status
 	Taken  []api.TakenAddr
 }
 
-// serve follows the orders on standard input until it is killed.
+// serve runs the test daemon, which executes the orders on its standard input until it is killed.
 func serve(command string) {
 	log, err := zap.NewDevelopment(zap.AddStacktrace(zap.FatalLevel))
 	if err != nil {
@@ -65,7 +67,7 @@ func serve(command string) {
 	for {
 		var o order
 		if err := in.Decode(&o); err != nil {
-			return // the test has ended
+			return // The test has finished.
 		}
 		if o.Probe != nil {
 			_ = json.NewEncoder(os.Stdout).Encode(said{Probed: true, Taken: Probe(context.Background(), h.cfg, o.Probe)})
@@ -79,11 +81,11 @@ func serve(command string) {
 
 const patience = 30 * time.Second
 
-// host is a machine on the link.
+// host is a test machine on the local network.
 type host struct {
 	t       *testing.T
 	ns      *nettest.NS
-	command string // for changes of addresses
+	command string // the command that runs when floating IPs change
 	kill    func()
 	process *os.Process
 	orders  *json.Encoder
@@ -93,7 +95,8 @@ type host struct {
 	last said
 }
 
-// link returns hosts on one link, with the addresses 192.0.2.1 and 2001:db8::1, and so on.
+// link returns n hosts on one local network. The first host has the IP addresses 192.0.2.1 and 2001:db8::1,
+// and the others are numbered consecutively.
 func link(t *testing.T, n int) (hosts []*host) {
 	t.Helper()
 	nettest.Switch(t, "lan")
@@ -119,7 +122,7 @@ func (h *host) run(command string) string {
 	return string(out)
 }
 
-// start starts the daemon, which has heard nothing of the managers.
+// start starts the host's test daemon, which has not received any state from the managers yet.
 func (h *host) start() {
 	h.t.Helper()
 	cmd := exec.Command("/proc/self/exe")
@@ -167,10 +170,11 @@ func (h *host) listen(out io.Reader) {
 	}
 }
 
-// want sends a state of the managers.
+// want sends the daemon a state from the managers that assigns the given floating IPs to this host.
 func (h *host) want(all ...netip.Prefix) { h.order(order{Addresses: all}) }
 
-// probe has the daemon ask the link; the function waits for its answer.
+// probe makes the daemon probe the local network for the given IP addresses. The returned function waits for
+// the result.
 func (h *host) probe(all []netip.Prefix) func() []api.TakenAddr {
 	h.order(order{Probe: all})
 	return func() []api.TakenAddr { return <-h.taken }
@@ -183,7 +187,8 @@ func (h *host) order(o order) {
 	}
 }
 
-// says reports whether the daemon reports an address with a problem that contains a text, or without one if it is "".
+// says reports whether the daemon reports the floating IP with a problem that contains the given text. If the
+// text is "", the IP must be reported without a problem.
 func (h *host) says(a netip.Prefix, problem string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -195,7 +200,7 @@ func (h *host) says(a netip.Prefix, problem string) bool {
 	return false
 }
 
-// has reports whether the host has an address.
+// has reports whether the IP address is assigned to one of the host's interfaces.
 func (h *host) has(a netip.Prefix) bool {
 	return strings.Contains(h.run("ip -o addr show"), " "+a.Addr().String()+"/")
 }

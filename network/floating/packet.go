@@ -9,16 +9,16 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// Hosts find each other on a link by ARP in IPv4, and by neighbor discovery in IPv6. This file makes
-// and reads their Ethernet frames, as far as they are about one address.
+// Hosts on a link find each other with ARP in IPv4 and with neighbor discovery in IPv6. This file builds and
+// parses the Ethernet frames of these protocols that concern one floating IP.
 
-// message is what another machine says of an address.
+// message is the kind of ARP or neighbor discovery message that another machine sent about an IP address.
 type message int
 
 const (
 	unrelated message = iota
-	asks              // it wants to use the address, and asks whether another machine has it
-	claims            // it has the address
+	asks              // the sender wants to use the IP address and probes whether another machine has it
+	claims            // the sender has the IP address
 )
 
 const (
@@ -35,11 +35,12 @@ const (
 )
 
 var (
-	everybody = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-	allNodes  = netip.MustParseAddr("ff02::1")
+	broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	allNodes     = netip.MustParseAddr("ff02::1")
 )
 
-// etherType returns the protocol in which hosts look for an address.
+// etherType returns the EtherType of the address resolution protocol for an IP address: ARP for IPv4, IPv6
+// for neighbor discovery.
 func etherType(a netip.Addr) uint16 {
 	if a.Is4() {
 		return etherARP
@@ -47,52 +48,56 @@ func etherType(a netip.Addr) uint16 {
 	return etherIPv6
 }
 
-// question asks whether another machine has an address, as RFC 5227 and RFC 4862 say.
-func question(a netip.Addr, from net.HardwareAddr) []byte {
+// probeFrame returns a probe frame that asks whether another machine has an IP address, as specified in RFC
+// 5227 and RFC 4862.
+func probeFrame(a netip.Addr, from net.HardwareAddr) []byte {
 	if a.Is4() {
 		return arp(from, netip.IPv4Unspecified(), a)
 	}
-	// The group of all hosts whose address ends like this one.
+	// This is the solicited-node multicast group, which contains all hosts whose address ends in the same
+	// three bytes.
 	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	target := a.As16()
 	copy(group[13:], target[13:])
 	return discovery(from, netip.IPv6Unspecified(), netip.AddrFrom16(group), neighborSolicitation, 0, target[:])
 }
 
-// announcement tells all machines on the link that an address is here from now on.
+// announcement returns a frame that tells all machines on the link that this host now has the IP address.
 func announcement(a netip.Addr, from net.HardwareAddr) []byte {
 	if a.Is4() {
 		return arp(from, a, a)
 	}
 	const (
-		override   = 1 << 5 // replaces what neighbors know
-		linkOption = 2      // the target's hardware address follows, in units of 8 bytes
+		override   = 1 << 5 // flag that overrides the neighbors' cache entries
+		linkOption = 2      // option type for the target's MAC address; the option's length is in units of 8 bytes
 	)
 	return discovery(from, a, allNodes, neighborAdvertisement, override, slices.Concat(a.AsSlice(), []byte{linkOption, 1}, from))
 }
 
 func arp(from net.HardwareAddr, sender, target netip.Addr) []byte {
-	f := slices.Concat(everybody, from)
+	f := slices.Concat(broadcastMAC, from)
 	f = binary.BigEndian.AppendUint16(f, etherARP)
-	f = append(f, 0, 1, 8, 0, 6, 4, 0, 1) // Ethernet, IPv4, their lengths, a request
+	// hardware type Ethernet, protocol type IPv4, their address lengths, and the request opcode
+	f = append(f, 0, 1, 8, 0, 6, 4, 0, 1)
 	return slices.Concat(f, from, sender.AsSlice(), make([]byte, 6), target.AsSlice())
 }
 
-// discovery returns a message of neighbor discovery. body begins with the address that it is about.
+// discovery builds an IPv6 neighbor discovery frame. body starts with the target address.
 func discovery(from net.HardwareAddr, source, dest netip.Addr, kind, flags byte, body []byte) []byte {
 	to := dest.As16()
 	f := slices.Concat([]byte{0x33, 0x33}, to[12:], from)
 	f = binary.BigEndian.AppendUint16(f, etherIPv6)
 	f = append(f, 0x60, 0, 0, 0)
 	f = binary.BigEndian.AppendUint16(f, uint16(8+len(body)))
-	f = append(f, protoICMPv6, 255) // a lower hop limit could come from another network
+	// The hop limit must be 255, because a packet with a lower limit could have come from another network.
+	f = append(f, protoICMPv6, 255)
 	f = slices.Concat(f, source.AsSlice(), to[:])
 	icmp := slices.Concat([]byte{kind, 0, 0, 0, flags, 0, 0, 0}, body)
 	binary.BigEndian.PutUint16(icmp[2:], checksum(source, dest, icmp))
 	return append(f, icmp...)
 }
 
-// checksum returns that of an ICMPv6 message, whose own field is zero.
+// checksum computes the checksum of an ICMPv6 message whose checksum field is zero.
 func checksum(source, dest netip.Addr, icmp []byte) uint16 {
 	all := slices.Concat(source.AsSlice(), dest.AsSlice())
 	all = binary.BigEndian.AppendUint32(all, uint32(len(icmp)))
@@ -110,7 +115,7 @@ func checksum(source, dest netip.Addr, icmp []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// read returns what a frame says of an address, and who sent it.
+// read parses an Ethernet frame. It returns what the frame says about the IP address a, and the sender's MAC address.
 func read(frame []byte, a netip.Addr) (message, net.HardwareAddr) {
 	if len(frame) < etherHeader || binary.BigEndian.Uint16(frame[12:]) != etherType(a) {
 		return unrelated, nil
@@ -151,13 +156,14 @@ func readDiscovery(b []byte, a netip.Addr) message {
 	return unrelated
 }
 
-// filter makes the kernel drop frames that are not about an address: there may be many.
+// filter returns a BPF program that makes the kernel drop frames that are not about the given IP address,
+// because there may be many such frames.
 func filter(a netip.Addr) ([]bpf.RawInstruction, error) {
 	const (
 		arpSender = etherHeader + 14
 		arpTarget = etherHeader + 24
 		protocol  = etherHeader + 6
-		target    = etherHeader + ipv6Header + 8 + 12 // its last four bytes
+		target    = etherHeader + ipv6Header + 8 + 12 // the last four bytes of the target address
 	)
 	last := a.AsSlice()
 	is := bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(last[len(last)-4:])}

@@ -15,7 +15,8 @@ var (
 	six     = netip.MustParseAddr("2001:db8::10")
 )
 
-// TestFrames compares frames with those of RFC 826 and RFC 4861, byte by byte.
+// TestFrames compares the generated ARP and neighbor discovery frames byte by byte with the formats in RFC
+// 826 and RFC 4861.
 func TestFrames(t *testing.T) {
 	const (
 		questionARP  = "ffffffffffff020000000001080600010800060400010200000000010000000000000000" + "0000c000020a"
@@ -23,7 +24,7 @@ func TestFrames(t *testing.T) {
 		solicitation = "3333ff00001002000000000186dd6000000000183aff" + "00000000000000000000000000000000" + "ff0200000000000000000001ff000010"
 	)
 	for want, got := range map[string][]byte{
-		questionARP: question(four, here), announceARP: announcement(four, here), solicitation: question(six, here)[:etherHeader+ipv6Header],
+		questionARP: probeFrame(four, here), announceARP: announcement(four, here), solicitation: probeFrame(six, here)[:etherHeader+ipv6Header],
 	} {
 		if have := hex.EncodeToString(got); have != want {
 			t.Errorf("%s, want %s", have, want)
@@ -39,12 +40,12 @@ func TestRead(t *testing.T) {
 		about netip.Addr
 		want  message
 	}{
-		{"a question", question(four, here), four, asks},
-		{"a question in IPv6", question(six, here), six, asks},
+		{"a question", probeFrame(four, here), four, asks},
+		{"a question in IPv6", probeFrame(six, here), six, asks},
 		{"an announcement", announcement(four, here), four, claims},
 		{"an announcement in IPv6", announcement(six, here), six, claims},
-		{"another address", question(four, here), other4, unrelated},
-		{"another address in IPv6, in the same group", question(six, here), other6, unrelated},
+		{"another address", probeFrame(four, here), other4, unrelated},
+		{"another address in IPv6, in the same group", probeFrame(six, here), other6, unrelated},
 		{"a search for the address", arp(here, other4, four), four, unrelated},
 		{"a search by the address", arp(here, four, other4), four, claims},
 	} {
@@ -59,10 +60,10 @@ func TestRead(t *testing.T) {
 			t.Errorf("%s: the filter drops it", c.name)
 		}
 		for n := range c.frame {
-			read(c.frame[:n], c.about) // must not panic
+			read(c.frame[:n], c.about) // Parsing a truncated frame must not panic.
 		}
 	}
-	if passes(t, other4, question(four, here)) || passes(t, netip.MustParseAddr("2001:db8::11"), question(six, here)) {
+	if passes(t, other4, probeFrame(four, here)) || passes(t, netip.MustParseAddr("2001:db8::11"), probeFrame(six, here)) {
 		t.Error("the filter lets frames about other addresses pass")
 	}
 }

@@ -9,24 +9,26 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A probe asks more often and waits longer than a node that takes an address: no client waits for it.
+// Probe sends more requests and waits longer than a node that is acquiring a floating IP, because no client
+// traffic is waiting for the result.
 const (
 	probes    = 3
 	probeTime = 50 * time.Millisecond
 )
 
-// Probe asks the link for addresses that the swarm is about to get, and returns those that another machine has. An
-// address that this host cannot ask for counts as free: its holder asks again.
+// Probe checks the local network for IP addresses that are about to become floating IPs of the swarm, and
+// returns the addresses that another machine is using. An address that this host cannot probe for counts as
+// free, because the node that acquires it probes again.
 func Probe(ctx context.Context, cfg Config, all []netip.Prefix) []api.TakenAddr {
 	if cfg.Command != "" {
-		return nil // routers of clouds answer for every address
+		return nil // Cloud routers reply for every address, so a probe would be meaningless.
 	}
 	here, err := hostAddrs()
 	if err != nil {
-		cfg.Log.Warn("cannot ask the link for new addresses", zap.Error(err))
+		cfg.Log.Warn("cannot check whether the new floating IPs are already in use", zap.Error(err))
 		return nil
 	}
 	taken := make([]api.TakenAddr, len(all))
@@ -39,7 +41,7 @@ func Probe(ctx context.Context, cfg Config, all []netip.Prefix) []api.TakenAddr 
 		asking.Go(func() {
 			mac, err := claimant(ctx, on, p.Addr())
 			if err != nil {
-				cfg.Log.Warn("cannot ask the link for a new address", zap.Stringer("address", p), zap.Error(err))
+				cfg.Log.Warn("cannot check whether a new floating IP is already in use", zap.Stringer("address", p), zap.Error(err))
 			}
 			taken[i] = api.TakenAddr{Addr: p, Interface: on.name, MAC: mac}
 		})
@@ -48,7 +50,7 @@ func Probe(ctx context.Context, cfg Config, all []netip.Prefix) []api.TakenAddr 
 	return slices.DeleteFunc(taken, func(t api.TakenAddr) bool { return t.MAC == "" })
 }
 
-// claimant returns the hardware address of the machine that has an address; "" if none answers.
+// claimant returns the MAC address of the machine that is using an IP address, or "" if no machine replies.
 func claimant(ctx context.Context, on iface, a netip.Addr) (string, error) {
 	w, err := openWire(on, a)
 	if err != nil {
@@ -63,9 +65,9 @@ func claimant(ctx context.Context, on iface, a netip.Addr) (string, error) {
 			return "", ctx.Err()
 		case m, ok := <-w.heard:
 			if !ok {
-				return "", nil // the interface went down
+				return "", nil // The interface went down.
 			}
-			if m.message == claims { // other nodes ask at the same time
+			if m.message == claims { // Ignore probes, because other nodes are probing for the same address at the same time.
 				return m.from.String(), nil
 			}
 		case <-next.C:

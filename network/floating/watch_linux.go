@@ -10,21 +10,21 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
 const (
-	debounce   = 100 * time.Millisecond // collects messages: a host may start many containers at once
-	watchAgain = time.Second            // after an error
+	debounce   = 100 * time.Millisecond // delay that batches netlink events, because a host may start many containers at once
+	watchAgain = time.Second            // delay before subscribing to netlink events again after an error
 )
 
-// watch notifies of changes of interfaces and addresses until ctx ends.
+// watch notifies changed whenever the host's interfaces or IP addresses change, until ctx is canceled.
 func watch(ctx context.Context, changed notify.Chan, log *zap.Logger) {
 	said := ""
 	for ctx.Err() == nil {
 		if err := watchOnce(ctx, changed); ctx.Err() == nil && err.Error() != said {
 			said = err.Error()
-			log.Warn("cannot watch this host's addresses; polling them", zap.Error(err))
+			log.Warn("cannot watch this host's IP addresses for changes; falling back to polling", zap.Error(err))
 		}
 		notify.Sleep(ctx, watchAgain)
 	}
@@ -37,7 +37,7 @@ func watchOnce(ctx context.Context, changed notify.Chan) error {
 	}
 	defer conn.Close()
 	if err := errors.Join(conn.JoinGroup(unix.RTNLGRP_LINK), conn.JoinGroup(unix.RTNLGRP_IPV4_IFADDR), conn.JoinGroup(unix.RTNLGRP_IPV6_IFADDR)); err != nil {
-		return fmt.Errorf("subscribe to addresses: %w", err)
+		return fmt.Errorf("subscribe to IP address changes: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	for {

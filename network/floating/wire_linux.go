@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// wire exchanges messages about one address with the other machines on a link.
+// wire is a packet socket that exchanges ARP or neighbor discovery messages about one IP address with the
+// other machines on a link.
 type wire struct {
 	file   *os.File
 	on     iface
@@ -25,8 +26,8 @@ type heard struct {
 	from    net.HardwareAddr
 }
 
-// mayAsk returns an error if this process may not open a wire.
-func mayAsk() error {
+// checkPacketSocket returns an error if this process is not permitted to open a packet socket.
+func checkPacketSocket() error {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open a packet socket: %w", err)
@@ -34,13 +35,14 @@ func mayAsk() error {
 	return unix.Close(fd)
 }
 
-// openWire needs CAP_NET_RAW.
+// openWire opens a packet socket for one IP address on an interface. It requires CAP_NET_RAW.
 func openWire(on iface, a netip.Addr) (*wire, error) {
 	rules, err := filter(a)
 	if err != nil {
 		return nil, err
 	}
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0) // receives nothing before it is bound
+	// With protocol 0, the socket receives nothing until it is bound.
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open a packet socket: %w", err)
 	}
@@ -59,7 +61,8 @@ func openWire(on iface, a netip.Addr) (*wire, error) {
 	return w, nil
 }
 
-// read passes on messages until the wire is closed. If nobody takes them, the newest are dropped: machines repeat theirs.
+// read delivers received messages to w.heard until the socket is closed. If the channel is full, it drops new
+// messages, which is safe because senders repeat them.
 func (w *wire) read() {
 	buf := make([]byte, 2048)
 	for {
@@ -79,7 +82,7 @@ func (w *wire) read() {
 	}
 }
 
-func (w *wire) ask() error { return w.send(question(w.addr, w.on.mac)) }
+func (w *wire) ask() error { return w.send(probeFrame(w.addr, w.on.mac)) }
 
 func (w *wire) announce() error { return w.send(announcement(w.addr, w.on.mac)) }
 

@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// conflicts returns where a node's networks overlap ranges that its host uses itself, as
-// long as that matters: a subnet that its network has abandoned does not.
+// conflicts returns the overlaps between a node's cluster networks and IP ranges that its host uses for other
+// purposes. It omits harmless overlaps, such as with a subnet that its network no longer uses.
 func conflicts(s *api.NodeState, ranges []api.Range) (out []api.RangeConflict) {
 	for _, n := range s.Networks {
 		for _, sub := range n.Subnets {
@@ -18,10 +18,10 @@ func conflicts(s *api.NodeState, ranges []api.Range) (out []api.RangeConflict) {
 					continue
 				}
 				c := api.RangeConflict{
-					Network: n.Spec.Name, Subnet: sub.Prefix.Masked(), Range: r, Evades: n.Evades(r, s.AddrPools),
+					Network: n.Spec.Name, Subnet: sub.Prefix.Masked(), Range: r, Evades: n.CanAvoidRange(r, s.AddrPools),
 					Tasks: tasksIn(s, n.ID, sub.Prefix, r.Prefix),
 				}
-				if c.Evades && c.Tasks > 0 || !c.Evades && inTheWay(n, sub.Prefix, r) {
+				if c.Evades && c.Tasks > 0 || !c.Evades && isConflict(n, sub.Prefix, r) {
 					out = append(out, c)
 				}
 			}
@@ -33,16 +33,17 @@ func conflicts(s *api.NodeState, ranges []api.Range) (out []api.RangeConflict) {
 	return out
 }
 
-// inTheWay reports whether a range matters to a network that cannot avoid it. If the
-// managers chose the subnet, the range contains all of the cluster's pools: it is like a
-// default route, and matters only if the engine has containers there.
-func inTheWay(n *api.Network, subnet netip.Prefix, r api.Range) bool {
+// isConflict reports whether an IP range that the host uses really conflicts with a cluster network whose
+// subnet overlaps the range and cannot be changed. If the managers chose that subnet, the range must cover
+// all of the cluster's address pools. Such a large range is like a default route, and counts as a conflict
+// only if the container engine has containers in it.
+func isConflict(n *api.Network, subnet netip.Prefix, r api.Range) bool {
 	return r.Use == api.RangeContainers || n.HasUserSubnets() && r.Forbids(subnet)
 }
 
-// tasksIn counts the tasks and standalone containers whose address on a network is in all
-// of these prefixes. Clients on the ingress network that this node is not told of do not
-// matter: they are answered without a route.
+// tasksIn counts the tasks and standalone containers whose IP address on a network is within all of the given
+// prefixes. Clients on the ingress network that this node does not know about are irrelevant, because replies
+// to them need no route.
 func tasksIn(s *api.NodeState, network string, both ...netip.Prefix) (count int) {
 	for _, of := range attachments(s) {
 		if slices.ContainsFunc(of, func(at api.Attachment) bool {

@@ -1,4 +1,4 @@
-// Package inuse finds the addresses that a host uses outside of the cluster's networks:
-// those of its interfaces, those that its routes lead to, and those of its engine's own
-// networks. The managers keep the cluster's networks away from them.
+// Package inuse finds the IP ranges that a host uses outside the cluster's networks: the subnets of its
+// interfaces, the destinations of its routes, and the subnets of the container engine's local networks. The
+// managers avoid these ranges when they allocate addresses for cluster networks.
 package inuse

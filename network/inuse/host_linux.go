@@ -9,14 +9,14 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// Engine returns the ranges of an engine's own networks.
+// Engine returns the IP ranges of the container engine's local networks.
 type Engine func(context.Context) ([]api.Range, error)
 
-// Find returns the ranges that this host uses.
+// Find returns the IP ranges that this host uses outside the cluster's networks.
 func Find(ctx context.Context, engine Engine) ([]api.Range, error) {
 	host, err := hostRanges()
 	if err != nil {
@@ -29,7 +29,8 @@ func Find(ctx context.Context, engine Engine) ([]api.Range, error) {
 	return merge(append(host, networks...), maxRanges), nil
 }
 
-// hostRanges returns the ranges of interfaces, up or down, and of routes in any table.
+// hostRanges returns the IP ranges of the host's interfaces, whether up or down, and of the routes in all
+// routing tables.
 func hostRanges() (all []api.Range, err error) {
 	links, err := netkit.Dump(netlink.LinkList)
 	if err != nil {
@@ -48,7 +49,7 @@ func hostRanges() (all []api.Range, err error) {
 	for _, a := range addrs {
 		name, others := names[a.LinkIndex]
 		net := a.IPNet
-		if a.Peer != nil { // point to point: a.IPNet is the host's own address only
+		if a.Peer != nil { // On a point-to-point link, a.IPNet contains only the host's own address.
 			net = a.Peer
 		}
 		if p, ok := netkit.AnyPrefix(net); ok && others {
@@ -63,13 +64,13 @@ func ownInterface(name string) bool {
 	return strings.HasPrefix(name, netkit.IfacePrefix) || strings.HasPrefix(name, netkit.Tunnel) || name == netkit.WireGuard || name == netkit.Underlay
 }
 
-// maxRoutes limits how many routes are read. A host with more is an internet router, and
-// the rest lead to public addresses.
+// maxRoutes is the maximum number of routes that are read. A host with more routes is an internet router, and
+// its remaining routes are for public addresses.
 const maxRoutes = 100_000
 
 func routeRanges(names map[int]string) ([]api.Range, error) {
 	return netkit.Dump(func() (all []api.Range, err error) {
-		// Without a table, the filter matches all tables.
+		// The filter names no routing table, so it matches all tables.
 		err = netlink.RouteListFilteredIter(netlink.FAMILY_ALL, &netlink.Route{}, netlink.RT_FILTER_TABLE, func(r netlink.Route) bool {
 			p, ok := netkit.AnyPrefix(r.Dst)
 			if !ok || p.Bits() == 0 || r.Type != unix.RTN_UNICAST || r.Protocol == netkit.RouteProtocol {

@@ -10,14 +10,14 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit/nettest"
 )
 
 func TestMain(m *testing.M) { nettest.Main(m) }
 
-// TestHostRanges: interfaces that are down, routes of other tables and the engine's
-// networks count, but not what belongs to the cluster.
+// TestHostRanges checks which IP ranges count as used by the host. Interfaces that are down, routes in other
+// routing tables and the engine's networks count. The cluster's own interfaces and routes do not.
 func TestHostRanges(t *testing.T) {
 	ns := nettest.NewNS(t)
 	ns.Must(func() error {
@@ -51,7 +51,8 @@ func TestHostRanges(t *testing.T) {
 	})
 }
 
-// TestWatcherKeepsWhatAnEngineSaid: an engine's networks still count while it is down.
+// TestWatcherKeepsWhatAnEngineSaid checks that the subnets of the engine's networks still count as used while
+// the engine is down.
 func TestWatcherKeepsWhatAnEngineSaid(t *testing.T) {
 	var away error
 	w := New(func(context.Context) ([]api.Range, error) {
@@ -60,14 +61,14 @@ func TestWatcherKeepsWhatAnEngineSaid(t *testing.T) {
 	has := func() bool {
 		return slices.ContainsFunc(w.Ranges(), func(r api.Range) bool { return r.Prefix.String() == "172.31.0.0/16" })
 	}
-	w.look(t.Context(), true)
+	w.check(t.Context(), true)
 	select {
 	case <-w.Changed:
 	case <-time.After(time.Minute):
 		t.Fatal("nothing is told")
 	}
 	away = errors.New("away")
-	w.look(t.Context(), false)
+	w.check(t.Context(), false)
 	if !has() {
 		t.Errorf("forgotten: %v", w.Ranges())
 	}

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func inUse(use api.RangeUse, prefix string) api.Range {
@@ -27,8 +27,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// TestMergeCoversAll: every range is covered, however many there are, unless a host has
-// more networks of containers than can be reported.
+// TestMergeCoversAll checks that the merged IP ranges cover every input range, however many there are, unless
+// a host has more container networks than can be reported.
 func TestMergeCoversAll(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var found []api.Range

@@ -8,21 +8,21 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
 const (
-	// lookEvery is how often a host is checked.
-	lookEvery = 5 * time.Second
-	// lookTime bounds one check: the engine may hang.
-	lookTime = 2 * time.Second
-	// restFactor times the duration of a check is the least pause after it.
+	// checkInterval is the interval between checks of the host's IP ranges.
+	checkInterval = 5 * time.Second
+	// checkTimeout is the timeout for querying the container engine in one check, because the engine may hang.
+	checkTimeout = 2 * time.Second
+	// restFactor limits the cost of checks: the pause after a check is at least restFactor times the duration
+	// of the check.
 	restFactor = 50
 )
 
-// Watcher tracks which addresses a host uses, and warns if they conflict with a network of
-// the cluster.
+// Watcher tracks the IP ranges that a host uses, and logs a warning if they conflict with a cluster network.
 type Watcher struct {
 	Changed notify.Chan // notified when Ranges changes, and after the first check
 
@@ -31,52 +31,55 @@ type Watcher struct {
 
 	mu       sync.Mutex
 	ranges   []api.Range
-	networks []api.Range // that the engine listed last
+	networks []api.Range // the IP ranges from the engine's last successful network listing
 	state    *api.NodeState
 	told     map[string]bool
 }
 
-// New returns a watcher; it checks nothing before Run.
+// New returns a Watcher, which tracks the IP ranges that the host uses. The Watcher does not check the host
+// until Run is called.
 func New(engine Engine, log *zap.Logger) *Watcher {
 	return &Watcher{Changed: notify.NewChan(), engine: engine, log: log, told: map[string]bool{}}
 }
 
-// Ranges returns the ranges that were in use at the last check.
+// Ranges returns the IP ranges that the host was using at the last check.
 func (w *Watcher) Ranges() []api.Range {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.ranges
 }
 
-// Run checks the host periodically until ctx ends.
+// Run checks the host's IP ranges periodically until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) error {
 	for first := true; ; first = false {
 		start := time.Now()
-		w.look(ctx, first)
-		if !notify.Sleep(ctx, max(lookEvery, restFactor*time.Since(start))) {
+		w.check(ctx, first)
+		if !notify.Sleep(ctx, max(checkInterval, restFactor*time.Since(start))) {
 			return ctx.Err()
 		}
 	}
 }
 
-func (w *Watcher) look(ctx context.Context, first bool) {
+func (w *Watcher) check(ctx context.Context, first bool) {
 	host, err := hostRanges()
 	if err != nil {
-		w.log.Warn("cannot read which addresses this host uses", zap.Error(err))
+		w.log.Warn("cannot read which IP ranges this host uses", zap.Error(err))
 	}
-	bounded, cancel := context.WithTimeout(ctx, lookTime)
+	bounded, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	networks, engineErr := w.engine(bounded)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if engineErr == nil {
-		w.networks = networks // they remain while the engine is down
+		// Store the container engine's networks only after a successful query, so that the previous list is
+		// kept while the engine is down.
+		w.networks = networks
 	}
 	news := merge(append(host, w.networks...), maxRanges)
 	if err == nil && !slices.Equal(news, w.ranges) {
 		w.ranges = news
-		w.tell()
+		w.logConflicts()
 		first = true
 	}
 	if first {
@@ -84,15 +87,15 @@ func (w *Watcher) look(ctx context.Context, first bool) {
 	}
 }
 
-// Set updates the managers' state of this node, whose networks are checked for conflicts.
+// Set stores the node state from the managers and checks its networks for conflicts with the host's IP ranges.
 func (w *Watcher) Set(s *api.NodeState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.state = s
-	w.tell()
+	w.logConflicts()
 }
 
-// Conflicts returns the cluster's networks with addresses that this host uses itself.
+// Conflicts returns the cluster networks that overlap IP ranges that this host uses for other purposes.
 func (w *Watcher) Conflicts() []api.RangeConflict {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -106,13 +109,13 @@ func (w *Watcher) conflicts() []api.RangeConflict {
 	return conflicts(w.state, w.ranges)
 }
 
-// tell logs each conflict once, until it is resolved.
-func (w *Watcher) tell() {
+// logConflicts logs each IP range conflict once. It logs a conflict again only if the conflict was resolved and then returns.
+func (w *Watcher) logConflicts() {
 	now := map[string]bool{}
 	for _, c := range w.conflicts() {
 		key := c.Network + " " + c.Subnet.String() + " " + c.Range.String()
 		if now[key] = true; !w.told[key] {
-			w.log.Warn(`this host uses addresses of a network of the cluster for something else; "shoal doctor" says what to do`,
+			w.log.Warn(`this host uses IP addresses of a cluster network for something else; run "shoal doctor" to see how to fix the conflict`,
 				zap.String("network", c.Network), zap.Stringer("subnet", c.Subnet), zap.Stringer("used", c.Range))
 		}
 	}

@@ -10,22 +10,23 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // maxHostBits limits the bitmap of one subnet to 2 MiB. Of a larger subnet, such as an IPv6
 // /64, only the first 16 million addresses are used.
 const maxHostBits = 24
 
-// block is the part of one subnet that addresses are allocated from, as a bitmap.
+// block is a bitmap of the allocatable IP addresses in one subnet.
 type block struct {
 	subnet api.Subnet
-	rng    netip.Prefix // what addresses are allocated from
-	size   uint32       // addresses in rng, up to the limit
-	usable int          // how many of these can be allocated
+	rng    netip.Prefix // the range that addresses are allocated from
+	size   uint32       // number of addresses in rng, capped by maxHostBits
+	usable int          // number of addresses in rng that are not reserved
 	free   int
 	used   []uint64
-	// avoided are addresses that are used last; nil if there are none.
+	// avoided is a bitmap of the addresses that are allocated only as a last resort. It is nil if there are
+	// no such addresses.
 	avoided []uint64
 }
 
@@ -55,7 +56,7 @@ func newBlock(s api.Subnet) (*block, error) {
 	return b, nil
 }
 
-// reserved reports whether an address is never allocated.
+// reserved reports whether an IP address is reserved and must never be allocated.
 func (b *block) reserved(a netip.Addr) bool {
 	if a == b.subnet.Gateway {
 		return true
@@ -67,7 +68,7 @@ func (b *block) reserved(a netip.Addr) bool {
 	}
 	p := b.subnet.Prefix
 	if p.Addr().BitLen()-p.Bits() < 2 {
-		return false // point to point (RFC 3021): both addresses are hosts
+		return false // In a point-to-point subnet (RFC 3021), both addresses are usable by hosts.
 	}
 	return a == p.Addr() || p.Addr().Is4() && a == last(p)
 }
@@ -76,9 +77,9 @@ func (b *block) contains(a netip.Addr) bool {
 	return b.rng.Contains(a) && b.offset(a) < b.size
 }
 
-// offset returns the position of an address in the range. The range begins at a multiple of
-// its size, so only the low 32 bits can differ. In a larger range, the offset of addresses
-// beyond the limit is too large.
+// offset returns the index of an IP address in the block's range. The range is aligned to its size, so only
+// the low 32 bits can differ. If the range is larger than the bitmap, addresses beyond the bitmap get an
+// offset of at least b.size.
 func (b *block) offset(a netip.Addr) uint32 {
 	lo, start := a.As16(), b.rng.Addr().As16()
 	for i := range 12 {
@@ -99,7 +100,7 @@ func (b *block) at(off uint32) netip.Addr {
 	return a
 }
 
-// avoid replaces the avoided addresses.
+// avoid replaces the set of addresses that are allocated only as a last resort.
 func (b *block) avoid(ranges []netip.Prefix) {
 	b.avoided = nil
 	for _, r := range ranges {
@@ -124,8 +125,9 @@ func (b *block) avoid(ranges []netip.Prefix) {
 	}
 }
 
-// search finds the first free address from an offset on that is avoided, or that is not. It
-// checks a word at a time: a /16 takes a thousand steps at most.
+// search returns the first free address at or after an offset. If avoided is true, it searches only the
+// avoided addresses, and otherwise only the other addresses. It checks 64 addresses at a time, so a /16 takes
+// at most about a thousand steps.
 func (b *block) search(from uint32, avoided bool) (uint32, bool) {
 	if b.free == 0 || avoided && b.avoided == nil {
 		return 0, false

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func subnet(prefix, rng, gateway string) api.Subnet {
@@ -32,7 +32,7 @@ func mustPool(t *testing.T, subnets ...api.Subnet) *Pool {
 	return p
 }
 
-// drain allocates all addresses of a pool.
+// drain allocates all IP addresses of a pool.
 func drain(p *Pool) (all []netip.Prefix, err error) {
 	for {
 		a, err := p.Next()
@@ -118,8 +118,8 @@ func TestFreedAddressRests(t *testing.T) {
 	}
 }
 
-// TestFreedAddressRestsWhileOtherSubnetsHaveSome: a pool with a new subnet reuses freed
-// addresses only after those of all its subnets.
+// TestFreedAddressRestsWhileOtherSubnetsHaveSome checks that after a subnet is added to a pool, a released IP
+// address is reused only when the unused addresses of all subnets are exhausted.
 func TestFreedAddressRestsWhileOtherSubnetsHaveSome(t *testing.T) {
 	p := mustPool(t, subnet("10.0.0.0/29", "", "10.0.0.1"))
 	all, _ := drain(p)
@@ -131,18 +131,19 @@ func TestFreedAddressRestsWhileOtherSubnetsHaveSome(t *testing.T) {
 	if len(more) != 6 || more[0].String() != "10.0.9.2/29" || more[5] != all[1] {
 		t.Errorf("got %v", more)
 	}
-	if err == nil || !strings.Contains(err.Error(), "all 10 of 10.0.0.0/29, 10.0.9.0/29 are in use") {
+	if err == nil || !strings.Contains(err.Error(), "all 10 addresses of 10.0.0.0/29, 10.0.9.0/29 are in use") {
 		t.Errorf("%v", err)
 	}
 	p.Release(all[0].Addr())
 	p.Release(more[0].Addr())
-	p.Resume(more[1].Addr()) // half of all addresses further is in the other subnet
+	p.Resume(more[1].Addr()) // Resume skips ahead by half of all IP addresses, which lands in the other subnet.
 	if a, err := p.Next(); err != nil || a != more[0] {
 		t.Errorf("%v, %v", a, err)
 	}
 }
 
-// TestAvoid: addresses in avoided ranges are given only on request, and all others without.
+// TestAvoid checks that IP addresses in avoided ranges are allocated only when explicitly requested, and that
+// all other addresses are allocated normally.
 func TestAvoid(t *testing.T) {
 	p := mustPool(t, subnet("10.0.0.0/24", "", "10.0.0.1"), subnet("10.0.1.0/29", "", "10.0.1.1"))
 	avoid := []netip.Prefix{netip.MustParsePrefix("10.0.0.50/32"), netip.MustParsePrefix("10.0.0.64/26"), netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("10.7.0.0/16")}
@@ -167,7 +168,8 @@ func TestAvoid(t *testing.T) {
 	}
 }
 
-// TestRemoveSubnet removes subnets before and at the one that the next address comes from.
+// TestRemoveSubnet removes a subnet that precedes the subnet that the pool currently allocates from, and then
+// the current subnet itself.
 func TestRemoveSubnet(t *testing.T) {
 	p := mustPool(t, subnet("10.0.2.0/30", "", "10.0.2.1"), subnet("10.0.0.0/29", "", "10.0.0.1"), subnet("10.0.1.0/29", "", "10.0.1.1"))
 	for i, want := range []string{"10.0.2.2/30", "10.0.0.2/29", "10.0.0.3/29", "10.0.1.2/29", "10.0.1.3/29"} {
@@ -201,8 +203,8 @@ func TestHugeIPv6(t *testing.T) {
 	}
 }
 
-// TestNeverTwice allocates, releases and rebuilds in any order: no address is allocated
-// twice, and the number of free ones is right.
+// TestNeverTwice allocates and releases IP addresses and rebuilds the pool in random order. No address may be
+// allocated twice, and the count of free addresses must be correct.
 func TestNeverTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nets := []api.Subnet{subnet("10.0.0.0/28", "", "10.0.0.1"), subnet("10.1.0.0/30", "", "10.1.0.1")}
@@ -237,7 +239,7 @@ func TestNeverTwice(t *testing.T) {
 				p.Release(out[i].Addr())
 				p.Release(out[i].Addr())
 				out = append(out[:i], out[i+1:]...)
-			default: // a new leader
+			default: // Simulate a new leader, which rebuilds the pool.
 				p = build()
 				for _, a := range out {
 					if !p.MarkUsed(a.Addr()) {

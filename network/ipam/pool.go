@@ -1,6 +1,6 @@
-// Package ipam allocates the addresses of a network. A pool exists only in memory: its
-// caller stores an allocated address before it is used, and rebuilds pools from the store.
-// The same calls in the same order return the same addresses.
+// Package ipam allocates the IP addresses of a network. A pool exists only in memory: the caller must store
+// each allocated address before using it, and rebuilds pools from the store. Allocation is deterministic, so
+// the same calls in the same order return the same addresses.
 package ipam
 
 import (
@@ -11,26 +11,26 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Pool holds the addresses of one network, which may have several subnets.
+// Pool manages the IP addresses of one network, which may have several subnets.
 type Pool struct {
-	network string // for messages
+	network string // the network name, for error messages
 	blocks  []*block
-	sorted  []*block // by address
+	sorted  []*block // the same blocks, sorted by address
 	cursor  cursor
 }
 
-// cursor is where the next search begins. Searches go through one subnet after the other.
+// cursor is the position at which the next search for a free address starts. Searches go through the subnets
+// in order.
 type cursor struct {
 	block  int
 	offset uint32
 }
 
-// New returns the pool of a network, with nothing allocated. It never allocates the gateway
-// of a subnet, addresses that its user reserved, and those with a meaning of their own in
-// IPv4 (the first and the last).
+// New returns an empty address pool for a network. The pool never allocates a subnet's gateway, the addresses
+// that the user reserved, or the IPv4 network and broadcast addresses.
 func New(network string, subnets []api.Subnet) (*Pool, error) {
 	p := &Pool{network: network}
 	for _, s := range subnets {
@@ -41,7 +41,7 @@ func New(network string, subnets []api.Subnet) (*Pool, error) {
 	return p, nil
 }
 
-// Add adds a subnet.
+// Add adds a subnet to the pool.
 func (p *Pool) Add(s api.Subnet) error {
 	b, err := newBlock(s)
 	if err != nil {
@@ -53,7 +53,7 @@ func (p *Pool) Add(s api.Subnet) error {
 	return nil
 }
 
-// Remove removes a subnet with all its addresses.
+// Remove removes a subnet and all its addresses from the pool.
 func (p *Pool) Remove(subnet netip.Prefix) {
 	i := slices.Index(p.Subnets(), subnet)
 	if i < 0 {
@@ -74,7 +74,7 @@ func (p *Pool) position(a netip.Addr) (int, bool) {
 	return slices.BinarySearchFunc(p.sorted, a, func(b *block, a netip.Addr) int { return b.rng.Addr().Compare(a) })
 }
 
-// find returns the block that an address is allocated from, nil if there is none.
+// find returns the block that contains an IP address, or nil if no block does.
 func (p *Pool) find(a netip.Addr) *block {
 	i, first := p.position(a)
 	if !first {
@@ -86,10 +86,10 @@ func (p *Pool) find(a netip.Addr) *block {
 	return p.sorted[i]
 }
 
-// Contains reports whether an address is one of the pool's, in use or not.
+// Contains reports whether an IP address belongs to the pool, regardless of whether it is allocated.
 func (p *Pool) Contains(a netip.Addr) bool { return p.find(a) != nil }
 
-// Avoid makes Next skip these ranges. Each call replaces the ranges of the last.
+// Avoid makes Next skip the given IP ranges. Each call replaces the ranges of the previous call.
 func (p *Pool) Avoid(ranges []netip.Prefix) {
 	for _, b := range p.blocks {
 		b.avoid(ranges)
@@ -105,17 +105,17 @@ func (p *Pool) Subnets() []netip.Prefix {
 	return out
 }
 
-// Next allocates an address, and returns it with the length of its subnet. It continues
-// where the last call stopped, so that a freed address is reused as late as possible:
-// neighbors and connection trackers that remember its old owner get time to forget.
+// Next allocates an IP address and returns it with the prefix length of its subnet. It continues where the
+// previous call stopped, so that a freed address is reused as late as possible. This gives neighbor caches
+// and conntrack entries for the previous owner time to expire.
 func (p *Pool) Next() (netip.Prefix, error) { return p.next(false) }
 
-// NextAvoided is Next for the ranges that are to be avoided, for when no other address is
-// free.
+// NextAvoided is like Next, but allocates from the ranges passed to Avoid. It is the fallback when no other
+// address is free.
 func (p *Pool) NextAvoided() (netip.Prefix, error) { return p.next(true) }
 
 func (p *Pool) next(avoided bool) (netip.Prefix, error) {
-	// The first subnet is searched twice: its beginning comes last.
+	// The starting subnet is searched twice: first from the cursor, and finally from its beginning.
 	at := p.cursor
 	for i := 0; len(p.blocks) > 0 && i <= len(p.blocks); i++ {
 		b := p.blocks[at.block]
@@ -128,40 +128,47 @@ func (p *Pool) next(avoided bool) (netip.Prefix, error) {
 	return netip.Prefix{}, fmt.Errorf("network %q has no free address: %s: %w", p.network, p.usage(), errdefs.ErrResourceExhausted)
 }
 
-// Claim allocates a requested address.
+// Claim allocates a specific IP address.
 func (p *Pool) Claim(a netip.Addr) (netip.Prefix, error) {
 	for _, b := range p.blocks {
 		switch {
 		case !b.subnet.Prefix.Contains(a):
 			continue
 		case !b.contains(a):
-			return netip.Prefix{}, fmt.Errorf("network %q: address %s is not in %s, which addresses are taken from: %w", p.network, a, b.rng, errdefs.ErrInvalidArgument)
+			return netip.Prefix{}, fmt.Errorf(
+				"network %q: address %s is not in %s, the range that addresses are allocated from: %w",
+				p.network,
+				a,
+				b.rng,
+				errdefs.ErrInvalidArgument,
+			)
 		case b.reserved(a) || !b.take(b.offset(a)):
 			return netip.Prefix{}, fmt.Errorf("network %q: address %s: Address already in use: %w", p.network, a, errdefs.ErrConflict)
 		}
 		return netip.PrefixFrom(a, b.subnet.Prefix.Bits()), nil
 	}
-	return netip.Prefix{}, fmt.Errorf("network %q has no subnet that address %s is in: %w", p.network, a, errdefs.ErrInvalidArgument)
+	return netip.Prefix{}, fmt.Errorf("network %q has no subnet that contains address %s: %w", p.network, a, errdefs.ErrInvalidArgument)
 }
 
-// MarkUsed marks an address that was allocated before this pool was built, and reports
-// whether it was free. An address outside of the pool, as after a change of its range,
-// needs no mark: it is never allocated.
+// MarkUsed marks an IP address as allocated when the pool is rebuilt, and reports whether the address was
+// free. An address outside the pool, for example after its range was changed, needs no mark because the pool
+// never allocates it.
 func (p *Pool) MarkUsed(a netip.Addr) bool {
 	b := p.find(a)
 	return b == nil || b.take(b.offset(a))
 }
 
-// Release frees an address. Releasing a free one changes nothing.
+// Release frees an IP address. Releasing an address that is already free has no effect.
 func (p *Pool) Release(a netip.Addr) {
 	if b := p.find(a); b != nil && !b.reserved(a) {
 		b.release(b.offset(a))
 	}
 }
 
-// Resume sets where a rebuilt pool searches next: half of the network away from a, the
-// address in use that was allocated last. Addresses that were allocated after it and freed
-// since are unknown, but close to it.
+// Resume sets where a rebuilt IP address pool starts to search for free addresses. The argument is the most
+// recently allocated address that is still in use, and the search starts half of the network's size away from
+// that address. Addresses that were freed recently are unknown but are close to that address, so this delays
+// their reuse.
 func (p *Pool) Resume(a netip.Addr) {
 	var all, place uint64
 	ours := false
@@ -200,16 +207,16 @@ func (p *Pool) usage() string {
 	var names []string
 	usable := 0
 	for i, b := range p.blocks {
-		if usable += b.usable; i < named {
+		if usable += b.usable; i < maxListedSubnets {
 			names = append(names, b.rng.String())
 		}
 	}
 	more := ""
-	if n := len(p.blocks) - named; n > 0 {
+	if n := len(p.blocks) - maxListedSubnets; n > 0 {
 		more = fmt.Sprintf(" and %d more subnets", n)
 	}
-	return fmt.Sprintf("all %d of %s%s are in use", usable, strings.Join(names, ", "), more)
+	return fmt.Sprintf("all %d addresses of %s%s are in use", usable, strings.Join(names, ", "), more)
 }
 
-// named bounds how many subnets a message lists: there may be hundreds.
-const named = 3
+// maxListedSubnets is the maximum number of subnets that an error message lists. A network may have hundreds of subnets.
+const maxListedSubnets = 3

@@ -11,22 +11,22 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// AllocateSubnet finds a subnet of a length in one of the pools that does not overlap used.
-// It searches from last on, the subnet that was allocated last, so that a freed one is
+// AllocateSubnet finds a subnet with the given prefix length in one of the pools that overlaps none of the
+// ranges in used. The search starts after last, the most recently allocated subnet, so that a freed subnet is
 // reused as late as possible.
 func AllocateSubnet(pools []netip.Prefix, length int, used []netip.Prefix, last netip.Prefix) (netip.Prefix, error) {
 	return AnotherSubnet(pools, length, 0, used, last)
 }
 
-// share is the part that another subnet may have of what its network has, and of what the
-// pools have left.
+// share limits the size of an additional subnet to 1/share of the addresses that its network already has, and
+// to 1/share of the free addresses in the pools.
 const share = 4
 
-// AnotherSubnet is AllocateSubnet for a network that has a number of addresses already. The
-// more it has, the larger the subnet, so that few are enough for any network: 44 for a
-// million addresses. length is that of the smallest. At most a fifth of a network's
-// addresses are therefore unused when it gets another subnet, and a network slows down
-// before it takes the last addresses from the others.
+// AnotherSubnet allocates an additional subnet for a network. The parameter "have" is the number of IP
+// addresses that the network already has, and "length" is the prefix length of the smallest subnet. Larger
+// networks get larger subnets, so that any network needs only a few: 44 subnets for a million addresses. At
+// most a fifth of a network's addresses are unused when it gets another subnet, and a network grows in
+// smaller steps before it takes the last free addresses from other networks.
 func AnotherSubnet(pools []netip.Prefix, length int, have uint64, used []netip.Prefix, last netip.Prefix) (netip.Prefix, error) {
 	busy := spans(used)
 	most := min(have, unused(pools, busy)) / share
@@ -46,7 +46,7 @@ func AnotherSubnet(pools []netip.Prefix, length int, have uint64, used []netip.P
 		strings.Join(names, ", "), length, errdefs.ErrResourceExhausted)
 }
 
-// unused counts the addresses of the pools that are in no range.
+// unused counts the addresses in the pools that are not in any of the busy ranges.
 func unused(pools []netip.Prefix, busy []span) (n uint64) {
 	for _, p := range spans(pools) {
 		n += p.end - p.start
@@ -74,7 +74,7 @@ func find(pools []netip.Prefix, length int, busy []span, last netip.Prefix) (net
 			first, from = i, (end-s.start+size-1)/size
 		}
 	}
-	// The first pool is searched twice: its beginning comes last.
+	// The starting pool is searched twice: first from the previous allocation, and finally from its beginning.
 	for i := 0; len(slots) > 0 && i <= len(slots); i++ {
 		if start, ok := slots[(first+i)%len(slots)].free(from, size, busy); ok {
 			return netip.PrefixFrom(address(start), length), true
@@ -84,13 +84,13 @@ func find(pools []netip.Prefix, length int, busy []span, last netip.Prefix) (net
 	return netip.Prefix{}, false
 }
 
-// slot is a pool as a row of count subnets.
+// slot represents an address pool as a sequence of count subnets of equal size.
 type slot struct{ start, count uint64 }
 
-// span is a range of addresses, without its end.
+// span is a range of IPv4 addresses. The end is exclusive.
 type span struct{ start, end uint64 }
 
-// spans returns the ranges sorted, adjacent ones merged.
+// spans converts IPv4 prefixes to sorted address ranges and merges ranges that touch or overlap.
 func spans(prefixes []netip.Prefix) (out []span) {
 	for _, p := range prefixes {
 		if p.IsValid() && p.Addr().Is4() {
@@ -110,11 +110,11 @@ func spans(prefixes []netip.Prefix) (out []span) {
 	return joined
 }
 
-// free finds the first free subnet, from the given index on.
+// free returns the start address of the first free subnet at or after the index from.
 func (s slot) free(from, size uint64, busy []span) (uint64, bool) {
 	for n := from; n < s.count; {
 		start := s.start + n*size
-		// Only the first range that ends after the start can overlap.
+		// It is enough to check the first busy range that ends after the start of the candidate subnet.
 		i, _ := slices.BinarySearchFunc(busy, start, func(b span, at uint64) int {
 			if b.end <= at {
 				return -1

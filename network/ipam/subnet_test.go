@@ -23,7 +23,7 @@ func TestCut(t *testing.T) {
 		length int
 		used   []netip.Prefix
 		last   string
-		want   string // "" for none
+		want   string // "" if no subnet is free
 	}{
 		{"first", prefixes("10.0.0.0/8"), 24, nil, "", "10.0.0.0/24"},
 		{"second", prefixes("10.0.0.0/8"), 24, prefixes("10.0.0.0/24"), "", "10.0.1.0/24"},
@@ -59,9 +59,9 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// TestCutNeverOverlaps allocates subnets between used ranges of any size until none is
-// left: no two overlap, and no free subnet remains. They are all for new networks, or all
-// for one that grows.
+// TestCutNeverOverlaps allocates subnets between used IP ranges of any size until the pool is exhausted. No
+// two subnets may overlap, and no free subnet may remain. The subnets are either all for new networks, or all
+// added to one existing network.
 func TestCutNeverOverlaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pool := netip.MustParsePrefix("10.0.0.0/20")

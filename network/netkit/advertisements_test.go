@@ -18,8 +18,9 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestAdvertisements: a host keeps what routers gave it when it starts to forward, has it renewed, and listens
-// to them on later interfaces. It does not listen to containers.
+// TestAdvertisements checks that a host keeps the IPv6 addresses and routes from router advertisements when
+// it enables forwarding, that they are renewed, and that interfaces added later also accept router
+// advertisements. Router advertisements from containers must be ignored.
 func TestAdvertisements(t *testing.T) {
 	host, router := nettest.NewNS(t), nettest.NewNS(t)
 	plug := func(name string, prepare func() error) {
@@ -39,7 +40,7 @@ func TestAdvertisements(t *testing.T) {
 		t.Helper()
 		want := learned{stable: true, temporary: true, route: true, hours: hours}
 		for end := time.Now().Add(10 * time.Second); learnedOn(host, name) != want && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-			_ = router.Do(func() error { return sendAdvertisement(name, subnet, hours) }) // fails until the link is up
+			_ = router.Do(func() error { return sendAdvertisement(name, subnet, hours) }) // Sending fails until the link is up.
 		}
 		check(name, want)
 	}
@@ -55,14 +56,15 @@ func TestAdvertisements(t *testing.T) {
 	plug("eth1", nothing)
 	advertise("eth1", 2, 3)
 	router.Must(func() error { return sendAdvertisement("shl0", 3, 3) })
-	advertise("eth1", 2, 4) // by now, the kernel has seen the container's
+	// After this later advertisement has been processed, the kernel has also seen the container's advertisement.
+	advertise("eth1", 2, 4)
 	check("shl0", learned{})
 }
 
-// learned is what an interface has from advertisements.
+// learned is the configuration that an interface has received from router advertisements.
 type learned struct {
 	stable, temporary, route bool
-	hours                    int // of the stable address, rounded up
+	hours                    int // lifetime of the stable IPv6 address in hours, rounded up
 }
 
 func learnedOn(host *nettest.NS, name string) (l learned) {
@@ -89,7 +91,8 @@ func learnedOn(host *nettest.NS, name string) (l learned) {
 	return l
 }
 
-// sendAdvertisement announces a default router and 2001:db8:SUBNET::/64 (RFC 4861, 4.2 and 4.6.2).
+// sendAdvertisement sends a router advertisement that announces a default router and the prefix
+// 2001:db8:SUBNET::/64 (RFC 4861, 4.2 and 4.6.2).
 func sendAdvertisement(name string, subnet byte, hours int) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -103,9 +106,9 @@ func sendAdvertisement(name string, subnet byte, hours int) error {
 	const advertisement, prefixOption, onLinkAndAutonomous = 134, 3, 0xc0
 	b := make([]byte, 16, 48)
 	b[0] = advertisement
-	binary.BigEndian.PutUint16(b[6:], 1800) // the route's lifetime
+	binary.BigEndian.PutUint16(b[6:], 1800) // lifetime of the default route, in seconds
 	b = append(b, prefixOption, 4, 64, onLinkAndAutonomous)
-	for _, field := range []int{hours * 3600, hours * 3600, 0} { // valid, preferred, reserved
+	for _, field := range []int{hours * 3600, hours * 3600, 0} { // valid lifetime, preferred lifetime and a reserved field
 		b = binary.BigEndian.AppendUint32(b, uint32(field))
 	}
 	b = append(b, netip.MustParseAddr(fmt.Sprintf("2001:db8:%d::", subnet)).AsSlice()...)

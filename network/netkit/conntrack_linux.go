@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Constants of linux/netfilter/nfnetlink_conntrack.h that x/sys lacks.
+// These constants from linux/netfilter/nfnetlink_conntrack.h are missing in x/sys.
 const (
 	ctMsgGet    = 1 // IPCTNL_MSG_CT_GET
 	ctMsgDelete = 2 // IPCTNL_MSG_CT_DELETE
@@ -35,7 +35,7 @@ const (
 	ctIPv6Src    = 3
 	ctIPv6Dst    = 4
 	ctProtoNum   = 1
-	ctProtoDst   = 3 // port
+	ctProtoDst   = 3 // destination port
 	ctInfoTCP    = 1
 	ctTCPState   = 1
 
@@ -46,35 +46,36 @@ const (
 	ctByProtoDst  = 1 << 5
 )
 
-// Flow is an entry of the kernel's connection tracking.
+// Flow is an entry in the kernel's connection tracking (conntrack) table.
 type Flow struct {
 	Proto    byte
-	From, To netip.Addr    // as the client sees it
-	Port     uint16        // destination port, as the client sees it
-	Answers  netip.Addr    // source of the replies
-	Asker    netip.Addr    // destination of the replies
-	State    byte          // of TCP, the kernel's number
-	Left     time.Duration // until the kernel forgets it
+	From, To netip.Addr    // source and destination as the client sees them, before NAT
+	Port     uint16        // destination port as the client sees it, before NAT
+	Answers  netip.Addr    // source address of the reply packets
+	Asker    netip.Addr    // destination address of the reply packets
+	State    byte          // the TCP state, as numbered by the kernel
+	Left     time.Duration // time until the conntrack entry expires
 
-	raw []byte // as the kernel wrote it
+	raw []byte // the entry's netlink attributes as received from the kernel
 }
 
-// FlowFilter limits what the kernel lists: all fields that are set must match. Kernels
-// before 5.8 ignore filters and list everything of the family, which Delete notices. IPv6 addresses
-// do not limit it: Linux 6.18 still lists those that differ instead of those that match.
+// FlowFilter restricts which conntrack entries the kernel lists. An entry must match all fields that are set.
+// Kernels before 5.8 ignore filters and list all entries of the address family, which Delete detects. IPv6
+// addresses are not passed to the kernel, because Linux up to at least 6.18 lists the entries that differ
+// instead of the entries that match.
 type FlowFilter struct {
-	Family  Family // zero for IPv4
+	Family  Family // zero means IPv4
 	From    netip.Addr
 	Answers netip.Addr
 	Proto   byte
-	Port    uint16 // with Proto
+	Port    uint16 // used only if Proto is set
 }
 
-// Conntrack changes the kernel's connection tracking.
+// Conntrack modifies the kernel's connection tracking table.
 type Conntrack struct{ conn *netlink.Conn }
 
-// OpenConntrack opens a socket for connection tracking. Keep it open: closing a netfilter
-// socket may wait until the kernel has freed what the last change of the ruleset replaced.
+// OpenConntrack opens a netlink socket for connection tracking. Callers should keep it open, because closing
+// a netfilter socket may block until the kernel has freed the objects that the last ruleset change replaced.
 func OpenConntrack() (*Conntrack, error) {
 	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -99,19 +100,19 @@ func Tracked() int {
 	return n
 }
 
-// Delete removes the entries that one of the filters lists and match accepts. An empty
-// filter lists all of a family. All filters must have the same one.
+// Delete removes the conntrack entries that match one of the filters and that the match function accepts. An
+// empty filter matches all entries of its address family. All filters must have the same address family.
 func (c *Conntrack) Delete(filters []FlowFilter, match func(Flow) bool) error {
 	for _, f := range filters {
 		all := false
 		flows, err := c.list(f)
 		if err != nil {
-			return fmt.Errorf("list connections: %w", err)
+			return fmt.Errorf("list conntrack entries: %w", err)
 		}
 		for _, m := range flows {
 			flow, err := decodeFlow(m.Data)
 			if err != nil {
-				return fmt.Errorf("list connections: %w", err)
+				return fmt.Errorf("list conntrack entries: %w", err)
 			}
 			all = all || !f.lists(flow)
 			if !match(flow) {
@@ -119,14 +120,14 @@ func (c *Conntrack) Delete(filters []FlowFilter, match func(Flow) bool) error {
 			}
 			name, err := flow.name()
 			if err != nil {
-				return fmt.Errorf("forget a connection: %w", err)
+				return fmt.Errorf("delete a conntrack entry: %w", err)
 			}
 			if _, err := c.conn.Execute(ctMessage(ctMsgDelete, f.Family, netlink.Acknowledge, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-				return fmt.Errorf("forget a connection: %w", err)
+				return fmt.Errorf("delete a conntrack entry: %w", err)
 			}
 		}
 		if all {
-			return nil // this kernel ignores filters: the next list would be the same
+			return nil // This kernel ignores filters, so the remaining filters would list the same entries.
 		}
 	}
 	return nil
@@ -153,7 +154,7 @@ func ctMessage(kind int, of Family, flags netlink.HeaderFlags, attrs []byte) net
 	}
 }
 
-// lists reports whether an entry matches the filter.
+// lists reports whether a conntrack entry matches the filter.
 func (f FlowFilter) lists(e Flow) bool {
 	return (!f.From.IsValid() || f.From == e.From) && (!f.Answers.IsValid() || f.Answers == e.Answers) &&
 		(f.Proto == 0 || f.Proto == e.Proto && (f.Port == 0 || f.Port == e.Port))
@@ -212,8 +213,8 @@ func (f FlowFilter) encode() ([]byte, error) {
 	return ae.Encode()
 }
 
-// name returns the attributes by which the kernel finds an entry: its original tuple, its
-// zone, and its ID, which distinguishes it from a later entry of the same connection.
+// name returns the netlink attributes that identify a conntrack entry: its original tuple, its zone, and its
+// ID. The ID distinguishes the entry from a later entry with the same tuple.
 func (f *Flow) name() ([]byte, error) {
 	ad, err := netlink.NewAttributeDecoder(f.raw)
 	if err != nil {
@@ -235,9 +236,9 @@ func (f *Flow) name() ([]byte, error) {
 }
 
 func decodeFlow(b []byte) (f Flow, err error) {
-	const header = 4 // of netfilter
+	const header = 4 // size of the netfilter message header, in bytes
 	if len(b) < header {
-		return f, errors.New("an entry without a header")
+		return f, errors.New("a conntrack entry has no header")
 	}
 	f.raw = b[header:]
 	ad, err := netlink.NewAttributeDecoder(f.raw)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestKernelWithoutFilters: a kernel that ignores filters and lists everything is asked
-// only once.
+// TestKernelWithoutFilters checks that the conntrack table is dumped only once on a kernel that ignores
+// filters and returns all entries.
 func TestKernelWithoutFilters(t *testing.T) {
 	addr := netip.MustParseAddr
 	entries := [][2]netip.Addr{{addr("192.0.2.1"), addr("10.0.0.1")}, {addr("192.0.2.2"), addr("10.0.0.2")}, {addr("192.0.2.3"), addr("10.0.0.3")}}

@@ -16,7 +16,7 @@ import (
 	"shoal/network/netkit"
 )
 
-// track adds an entry for a redirected connection.
+// track adds a conntrack entry for a connection whose destination was rewritten (DNAT).
 func track(t testing.TB, proto byte, from, to, answers string, port uint16) {
 	t.Helper()
 	family := netkit.FamilyOf(netip.MustParseAddr(from))
@@ -32,7 +32,8 @@ func track(t testing.TB, proto byte, from, to, answers string, port uint16) {
 	}
 }
 
-// TestConntrack: the kernel lists what a filter selects, and removes what matches.
+// TestConntrack checks that the kernel lists the conntrack entries that a filter selects, and that matching
+// entries are deleted.
 func TestConntrack(t *testing.T) {
 	for _, f := range []netkit.Family{netkit.IPv4, netkit.IPv6} {
 		t.Run(f.String(), func(t *testing.T) { testConntrack(t, f) })
@@ -40,7 +41,7 @@ func TestConntrack(t *testing.T) {
 }
 
 func testConntrack(t *testing.T, family netkit.Family) {
-	// ip returns an address, or an IPv6 one that looks similar.
+	// ip returns the given IPv4 address, or a similar-looking IPv6 address when testing IPv6.
 	ip := func(s string) string {
 		if family == netkit.IPv6 {
 			return "2001:db8::" + strings.ReplaceAll(s, ".", ":")

@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Count is what the counter of a set's element has counted.
+// Count holds the packet and byte counters of an nftables set element.
 type Count struct{ Packets, Bytes uint64 }
 
-// Counts returns the counters of the elements of some sets, by set and key; a set that does
-// not exist has none. Changes do not wait for it: it has a connection of its own, and takes
-// no lock. If the ruleset changes faster than it can be read, elements that just came or
-// went may be missing.
+// Counts returns the counters of the elements in the given nftables sets, by set name and element key. A set
+// that does not exist has no counters. Counts does not block changes to the table, because it uses its own
+// netlink connection and takes no lock. If the ruleset changes faster than it can be read, elements that were
+// just added or removed may be missing.
 func (t *Table) Counts(sets ...string) (map[string]map[string]Count, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -36,8 +36,8 @@ func (t *Table) Counts(sets ...string) (map[string]map[string]Count, error) {
 	return out, nil
 }
 
-// readCounts repeats a dump during which the ruleset changed, as it may lack elements, and
-// keeps what each attempt has found.
+// readCounts reads the element counters of one set. If the ruleset changes during the dump, the dump may be
+// incomplete, so readCounts retries and merges the results of all attempts.
 func readCounts(conn *netlink.Conn, table *nftables.Table, set string) (map[string]Count, error) {
 	out := map[string]Count{}
 	for range countAttempts {
@@ -64,7 +64,7 @@ func readCounts(conn *netlink.Conn, table *nftables.Table, set string) (map[stri
 	return out, nil
 }
 
-// countAttempts is how often a set is read while the ruleset changes.
+// countAttempts is the maximum number of attempts to read a set's counters while the ruleset keeps changing.
 const countAttempts = 3
 
 func dumpCounts(conn *netlink.Conn, table *nftables.Table, set string) (map[string]Count, error) {
@@ -93,7 +93,7 @@ func dumpCounts(conn *netlink.Conn, table *nftables.Table, set string) (map[stri
 	return out, err
 }
 
-// decode reads a counter expression.
+// decode parses an nftables counter expression.
 func (c *Count) decode(ad *netlink.AttributeDecoder) error {
 	for ad.Next() {
 		if ad.Type() != unix.NFTA_EXPR_DATA {
@@ -115,7 +115,8 @@ func (c *Count) decode(ad *netlink.AttributeDecoder) error {
 	return nil
 }
 
-// CanCount returns an error if the elements of a set cannot count, which needs Linux 5.7.
+// CanCount returns an error if the kernel does not support counters on nftables set elements, which requires
+// Linux 5.7.
 func CanCount() error {
 	return InNewNetNS(func() error {
 		c, err := nftables.New()
@@ -133,11 +134,12 @@ func CanCount() error {
 	})
 }
 
-// Redirected matches connections whose destination was rewritten.
+// Redirected matches connections whose destination was rewritten by DNAT.
 func Redirected() []expr.Any { return ctBits(expr.CtKeySTATUS, dnatBit, expr.CmpOpNeq) }
 
-// OriginalDestIn matches the address that the client sent to against a set, which does not
-// have the address usual: comparing that first saves most connections the lookup.
+// OriginalDestIn matches a connection's original destination address, before DNAT, against an nftables set.
+// The parameter "usual" is the most common destination address, and must not be in the set. Comparing with
+// that address first saves the set lookup for most connections.
 func (f Family) OriginalDestIn(set string, usual netip.Addr) []expr.Any {
 	exprs := []expr.Any{f.originalDest()}
 	if usual.IsValid() {
@@ -146,7 +148,7 @@ func (f Family) OriginalDestIn(set string, usual netip.Addr) []expr.Any {
 	return append(exprs, in(set, false))
 }
 
-// OriginalDestWithin matches that address against a prefix.
+// OriginalDestWithin matches a connection's original destination address, before DNAT, against a prefix.
 func OriginalDestWithin(p netip.Prefix) []expr.Any {
 	return masked(FamilyOf(p.Addr()).originalDest(), mask(p), p.Masked().Addr().AsSlice())
 }
@@ -159,6 +161,6 @@ func (f Family) originalDest() expr.Any {
 	return &expr.Ct{Key: key, Register: Reg0}
 }
 
-// OriginalPort loads the port that the client sent to. As a field of a longer key, it would
-// make "nft list" of 1.0.6 crash.
+// OriginalPort loads a connection's original destination port, before DNAT, into a register. Using it as a
+// field of a concatenated key would crash "nft list" in nftables 1.0.6.
 func OriginalPort(reg uint32) expr.Any { return &expr.Ct{Key: expr.CtKeyPROTODST, Register: reg} }

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// getElement reads one element of a set. The nftables library can only read
-// whole sets, which would make a small change cost as much as a large table.
+// getElement reads one element of an nftables set. The nftables library can only read whole sets, which would
+// make a small change as expensive as reading a large table.
 func getElement(conn *netlink.Conn, table *nftables.Table, set string, e Element) (Element, error) {
 	ae := netlink.NewAttributeEncoder()
 	ae.ByteOrder = binary.BigEndian
@@ -40,23 +40,23 @@ func getElement(conn *netlink.Conn, table *nftables.Table, set string, e Element
 	for _, el := range got {
 		return el, nil
 	}
-	return Element{}, errors.New("no element in the kernel's answer")
+	return Element{}, errors.New("the kernel's reply contains no nftables set element")
 }
 
-// dumpElements reads all elements of a set. The nftables library cannot
-// decode those of verdict maps.
+// dumpElements reads all elements of an nftables set. The nftables library is not used because it cannot
+// decode the elements of verdict maps.
 func dumpElements(conn *netlink.Conn, table *nftables.Table, set string) (Elements, error) {
 	return askElements(conn, table, netlink.Dump, setName(table.Name, set))
 }
 
-// setName returns the attributes that select all elements of a set.
+// setName returns the netlink attributes that select all elements of an nftables set.
 func setName(table, set string) []byte {
 	b, err := netlink.MarshalAttributes([]netlink.Attribute{
 		{Type: unix.NFTA_SET_ELEM_LIST_TABLE, Data: append([]byte(table), 0)},
 		{Type: unix.NFTA_SET_ELEM_LIST_SET, Data: append([]byte(set), 0)},
 	})
 	if err != nil {
-		panic(err) // only for attributes beyond 64 KiB
+		panic(err) // Marshaling fails only for attributes larger than 64 KiB.
 	}
 	return b
 }
@@ -93,11 +93,11 @@ func value(b string) func(*netlink.AttributeEncoder) error {
 	}
 }
 
-// eachElement calls decode with the attributes of each element in the kernel's answer.
+// eachElement calls decode with the attributes of each set element in a netlink reply from the kernel.
 func eachElement(reply []netlink.Message, decode func(*netlink.AttributeDecoder) error) error {
 	for _, m := range reply {
 		if len(m.Data) < 4 {
-			return errors.New("short answer from the kernel")
+			return errors.New("the kernel's netlink reply is too short")
 		}
 		ad, err := netlink.NewAttributeDecoder(m.Data[4:])
 		if err != nil {
@@ -136,8 +136,8 @@ func (e *Element) decode(ad *netlink.AttributeDecoder) error {
 	return nil
 }
 
-// decodeValue reads what the kernel wraps every key and every value in: plain
-// bytes, or a verdict with its chain.
+// decodeValue decodes the netlink wrapper around a set element's key or value, which contains either plain
+// bytes or a verdict with its target chain.
 func decodeValue(bytes, chain *string) func(*netlink.AttributeDecoder) error {
 	return func(ad *netlink.AttributeDecoder) error {
 		for ad.Next() {
@@ -159,7 +159,7 @@ func decodeValue(bytes, chain *string) func(*netlink.AttributeDecoder) error {
 	}
 }
 
-// Generation returns the number of the ruleset's last change, by any program.
+// Generation returns the nftables generation ID, which changes whenever any program modifies the ruleset.
 func Generation() (uint32, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -192,5 +192,5 @@ func generation(conn *netlink.Conn) (uint32, error) {
 			}
 		}
 	}
-	return 0, errors.New("read nftables generation: no number in the kernel's answer")
+	return 0, errors.New("read nftables generation: the kernel's reply contains no generation ID")
 }

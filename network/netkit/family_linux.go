@@ -9,18 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Family is an IP version. Its methods match and change addresses: they are at another place
-// of a packet in each version, and need one register in IPv4 and four in IPv6. A table is of
-// one family, and its rules are written once for both.
+// Family is an IP version. Its methods build nftables expressions that match and modify addresses. The
+// addresses are at different packet offsets in each version, and take one register in IPv4 and four in IPv6.
+// Each table belongs to one family, but the code for its rules is written once for both.
 type Family byte
 
-// The families, with the kernel's numbers for tables and address translation.
+// The values of the families are the kernel's numbers for them in nftables tables and NAT expressions.
 const (
 	IPv4 Family = unix.NFPROTO_IPV4
 	IPv6 Family = unix.NFPROTO_IPV6
 )
 
-// FamilyOf returns the family of an address.
+// FamilyOf returns the IP version of an address.
 func FamilyOf(a netip.Addr) Family {
 	if a.Is4() {
 		return IPv4
@@ -35,12 +35,12 @@ func (f Family) String() string {
 	return "IPv6"
 }
 
-// table returns the kernel's description of a table.
+// table returns the nftables table of this family with the given name.
 func (f Family) table(name string) *nftables.Table {
 	return &nftables.Table{Name: name, Family: nftables.TableFamily(f)}
 }
 
-// AddrType returns the type of addresses in sets.
+// AddrType returns the nftables data type for this family's addresses in sets.
 func (f Family) AddrType() nftables.SetDatatype {
 	if f == IPv4 {
 		return nftables.TypeIPAddr
@@ -48,7 +48,7 @@ func (f Family) AddrType() nftables.SetDatatype {
 	return nftables.TypeIP6Addr
 }
 
-// header says where packets have their addresses.
+// header holds the offsets and the length of the addresses in an IP header.
 type header struct{ source, dest, length uint32 }
 
 func (f Family) header() header {
@@ -58,26 +58,27 @@ func (f Family) header() header {
 	return header{8, 24, net.IPv6len}
 }
 
-// After returns the first register after an address that is loaded to reg.
+// After returns the first free nftables register after an address that is loaded into reg.
 func (f Family) After(reg uint32) uint32 { return reg + f.header().length/4 }
 
-// Source loads the source address.
+// Source loads the packet's source address into a register.
 func (f Family) Source(reg uint32) expr.Any { return f.load(reg, f.header().source) }
 
-// Dest loads the destination address.
+// Dest loads the packet's destination address into a register.
 func (f Family) Dest(reg uint32) expr.Any { return f.load(reg, f.header().dest) }
 
 func (f Family) load(reg, offset uint32) expr.Any {
 	return &expr.Payload{DestRegister: reg, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.header().length}
 }
 
-// SetSource writes another source address into a packet of ICMP itself, whatever its connection.
+// SetSource overwrites the source address in an ICMP packet directly, regardless of the connection that the
+// packet belongs to.
 func SetSource(a netip.Addr) []expr.Any {
 	return []expr.Any{&expr.Immediate{Register: Reg0, Data: a.AsSlice()}, StoreAddr(FamilyOf(a).Source(Reg0))}
 }
 
-// StoreAddr writes the address at Reg0 into a field of the packet, as Source or Dest loads it, and corrects
-// the checksum that covers the field: for IPv4, that of the header alone.
+// StoreAddr writes the address in Reg0 into a packet field, which is given as an expression from Source or
+// Dest. It also updates the checksum that covers the field. For IPv4, it updates only the IP header checksum.
 func StoreAddr(field expr.Any) expr.Any {
 	at := field.(*expr.Payload)
 	write := &expr.Payload{
@@ -85,9 +86,10 @@ func StoreAddr(field expr.Any) expr.Any {
 		CsumType: expr.CsumTypeInet, CsumOffset: 10,
 	}
 	if at.Len == net.IPv6len {
-		// The checksums of TCP, UDP and ICMPv6 include the addresses; the header has none. But the library
-		// sends the flag only with the place of a header's checksum. The kernel writes that one before the
-		// field, so it does no harm in there.
+		// The TCP, UDP and ICMPv6 checksums cover the addresses, and the IPv6 header has no checksum. But the
+		// nftables library sends the pseudo-header flag only together with a header checksum offset. Point
+		// that offset at the address field itself: the kernel writes the checksum first and then overwrites
+		// it with the address, so it does no harm.
 		write.CsumFlags, write.CsumOffset = unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR, at.Offset
 	}
 	return write
@@ -98,7 +100,7 @@ func SourceNAT(a netip.Addr) []expr.Any {
 	return []expr.Any{&expr.Immediate{Register: Reg0, Data: a.AsSlice()}, FamilyOf(a).NAT(expr.NATTypeSourceNAT)}
 }
 
-// NAT rewrites the source or the destination to the address at Reg0.
+// NAT returns an expression that rewrites the source or destination address to the address in Reg0.
 func (f Family) NAT(kind expr.NATType) *expr.NAT {
 	return &expr.NAT{Type: kind, Family: uint32(f), RegAddrMin: Reg0}
 }
@@ -106,22 +108,23 @@ func (f Family) NAT(kind expr.NATType) *expr.NAT {
 // SourceIn matches the source address against a set.
 func (f Family) SourceIn(set string) []expr.Any { return []expr.Any{f.Source(Reg0), in(set, false)} }
 
-// SourceNotIn is its opposite.
+// SourceNotIn matches packets whose source address is not in a set.
 func (f Family) SourceNotIn(set string) []expr.Any { return []expr.Any{f.Source(Reg0), in(set, true)} }
 
 // DestIn matches the destination address against a set.
 func (f Family) DestIn(set string) []expr.Any { return []expr.Any{f.Dest(Reg0), in(set, false)} }
 
-// DestNotIn is its opposite.
+// DestNotIn matches packets whose destination address is not in a set.
 func (f Family) DestNotIn(set string) []expr.Any { return []expr.Any{f.Dest(Reg0), in(set, true)} }
 
-// PairIn matches source and destination together against a set.
+// PairIn matches the pair of source and destination address against a set.
 func (f Family) PairIn(set string) []expr.Any {
 	return []expr.Any{f.Source(Reg0), f.Dest(f.After(Reg0)), in(set, false)}
 }
 
-// within matches an address field against a prefix. The kernel loads and masks four bytes without calling a
-// function, so a short prefix looks at no more, and a whole IPv6 address has no mask.
+// within matches an address field against a prefix. The kernel has a fast path for loading and masking four
+// bytes, so a prefix of up to 32 bits loads only four bytes, and a full IPv6 address is compared without a
+// mask.
 func within(field expr.Any, p netip.Prefix) []expr.Any {
 	const word = 4
 	m, want := mask(p), p.Masked().Addr().AsSlice()
@@ -136,7 +139,8 @@ func within(field expr.Any, p netip.Prefix) []expr.Any {
 	return masked(field, m, want)
 }
 
-// masked matches some bits of a field.
+// masked returns nftables expressions that apply a bit mask to a packet field and compare the result with the
+// expected value.
 func masked(field expr.Any, mask, want []byte) []expr.Any {
 	return []expr.Any{
 		field,
@@ -145,13 +149,13 @@ func masked(field expr.Any, mask, want []byte) []expr.Any {
 	}
 }
 
-// mask returns a prefix's mask in the length of its family.
+// mask returns the netmask of a prefix: 4 bytes for IPv4 and 16 bytes for IPv6.
 func mask(p netip.Prefix) []byte { return net.CIDRMask(p.Bits(), p.Addr().BitLen()) }
 
 // SourceWithin matches packets from a subnet.
 func SourceWithin(p netip.Prefix) []expr.Any { return within(FamilyOf(p.Addr()).Source(Reg0), p) }
 
-// loopback is what a host sends to itself.
+// loopback returns the loopback range of this IP version.
 func (f Family) loopback() netip.Prefix {
 	if f == IPv4 {
 		return netip.MustParsePrefix("127.0.0.0/8")
@@ -159,7 +163,7 @@ func (f Family) loopback() netip.Prefix {
 	return netip.PrefixFrom(netip.IPv6Loopback(), 128)
 }
 
-// DestWithin matches packets to a range.
+// DestWithin matches packets whose destination address is in a subnet.
 func DestWithin(p netip.Prefix) []expr.Any { return within(FamilyOf(p.Addr()).Dest(Reg0), p) }
 
 // SourceLoopback matches packets from 127.0.0.0/8 or ::1, sent by processes of the host.
@@ -168,9 +172,9 @@ func (f Family) SourceLoopback() []expr.Any { return within(f.Source(Reg0), f.lo
 // DestLoopback matches packets to 127.0.0.0/8 or ::1.
 func (f Family) DestLoopback() []expr.Any { return within(f.Dest(Reg0), f.loopback()) }
 
-// DestOtherLoopback matches packets to 127.0.0.0/8 except for 127.0.0.1, which localhost
-// means. Programs expect the other addresses to be free of published ports: many hosts have
-// their DNS resolver at 127.0.0.53. IPv6 has no others.
+// DestOtherLoopback matches packets to 127.0.0.0/8, except for 127.0.0.1 (localhost). Programs expect
+// published ports not to affect the other loopback addresses. For example, many hosts run their DNS resolver
+// on 127.0.0.53. IPv6 has only one loopback address.
 func (f Family) DestOtherLoopback() []expr.Any {
 	localhost := netip.IPv6Loopback()
 	if f == IPv4 {
@@ -193,13 +197,13 @@ func (f Family) DestGateway() []expr.Any {
 	return within(f.Dest(Reg0), netip.PrefixFrom(g, g.BitLen()))
 }
 
-// NotToGateway matches all others.
+// NotToGateway matches packets that are not addressed to the containers' gateway.
 func (f Family) NotToGateway() []expr.Any {
 	return []expr.Any{f.Dest(Reg0), &expr.Cmp{Op: expr.CmpOpNeq, Register: Reg0, Data: f.Gateway().AsSlice()}}
 }
 
-// Reject answers as a closed port does. The rule for TCP comes first, since only TCP has
-// resets.
+// Reject returns rules that reject matching packets in the same way as a closed port: with a reset for TCP,
+// and with ICMP port unreachable otherwise. The TCP rule comes first, because only TCP has resets.
 func (f Family) Reject(why string, match []expr.Any) []Rule {
 	portUnreachable := uint8(icmpPortUnreach)
 	if f == IPv6 {
@@ -220,7 +224,7 @@ const (
 	icmp6PortUnreach = 4
 )
 
-// ICMP returns the number of the family's control protocol.
+// ICMP returns the protocol number of ICMP for IPv4, or of ICMPv6 for IPv6.
 func (f Family) ICMP() byte {
 	if f == IPv4 {
 		return unix.IPPROTO_ICMP

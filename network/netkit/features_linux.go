@@ -6,25 +6,26 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 )
 
-// feature is a kernel feature that the networks need.
+// feature is a kernel feature that cluster networking requires.
 type feature struct {
-	module string // that provides it, unless built in
-	since  string // version of Linux
+	module string // the kernel module that provides the feature, unless it is built in
+	since  string // the first Linux version with the feature
 	try    func() error
 }
 
-// features lists what a kernel may lack, by version or by configuration. 4.18 is the first
-// version with everything, as docs/operating.md says. Later features have a substitute and
-// are not listed: timeouts per rule (4.19, ForgetResets), connections listed by address
-// (5.8, FlowFilter), WireGuard (5.6) and large packets in a tun device (6.17), both in
-// package wireguard. Ranges over several fields of a key (5.6) are not used.
+// features lists the required features that a kernel may lack because of its version or configuration. Linux
+// 4.18 is the first version that has all of them, as docs/operating.md states. Newer features have a fallback
+// and are not listed: per-rule conntrack timeouts (4.19, ForgetResets), listing conntrack entries by address
+// (5.8, FlowFilter), and, both in package wireguard, WireGuard (5.6) and large packets on a tun device
+// (6.17). Ranges in concatenated set keys (5.6) are not used.
 var features = []feature{
 	{"veth", "2.6.24", tryVeth},
 	{"vxlan", "3.12", tryVxlan},
-	// Before 4.18, iptables and nftables could not both translate addresses.
+	// Before Linux 4.18, iptables and nftables could not both do NAT at the same time.
 	{"nf_tables", "4.18", tryRule(prerouting, Return())},
 	{"nf_conntrack", "3.14", tryRule(prerouting, New())},
 	{"nft_nat", "3.13", tryRule(prerouting, []expr.Any{
@@ -43,14 +44,14 @@ var features = []feature{
 	})},
 }
 
-// MissingFeatures tests the features that the networks need in a temporary network
-// namespace. It returns the errors of those that fail, by kernel module.
+// MissingFeatures tests the kernel features that cluster networking requires, in a temporary network
+// namespace. It returns an error message for each missing feature, keyed by kernel module.
 func MissingFeatures() (map[string]string, error) {
 	missing := map[string]string{}
 	err := InNewNetNS(func() error {
 		for _, f := range features {
 			if err := f.try(); err != nil {
-				missing[f.module] = fmt.Sprintf("%v (Linux has it since %s)", err, f.since)
+				missing[f.module] = fmt.Sprintf("%v (available since Linux %s)", err, f.since)
 			}
 		}
 		return nil
@@ -62,7 +63,7 @@ func MissingFeatures() (map[string]string, error) {
 func InNewNetNS(try func() error) error {
 	return OnOwnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("make a network namespace to try the kernel in: %w", err)
+			return fmt.Errorf("create a network namespace for testing kernel features: %w", err)
 		}
 		return try()
 	})
@@ -80,7 +81,8 @@ func tryVxlan() error {
 	return netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: attrs, VxlanId: 1, Port: 4789})
 }
 
-// Chains to test rules in: some expressions are valid only at some hooks.
+// These are the nftables chains that rules are tested in. Several are needed because some expressions are
+// valid only at certain netfilter hooks.
 var (
 	raw         = nftables.Chain{Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRaw}
 	prerouting  = nftables.Chain{Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityNATDest}
@@ -88,7 +90,8 @@ var (
 	postrouting = nftables.Chain{Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource}
 )
 
-// tryRule returns a function that creates a table with one chain and one rule.
+// tryRule returns a function that tests kernel support for an nftables rule by creating a table with one
+// chain that contains the rule.
 func tryRule(in nftables.Chain, exprs []expr.Any, timeouts ...Timeouts) func() error {
 	return func() error {
 		c, err := nftables.New()
@@ -106,4 +109,20 @@ func tryRule(in nftables.Chain, exprs []expr.Any, timeouts ...Timeouts) func() e
 		c.AddRule(&nftables.Rule{Table: table, Chain: c.AddChain(&chain), Exprs: exprs})
 		return c.Flush()
 	}
+}
+
+// TryRulesets loads nftables tables in a temporary network namespace and returns the first error. A kernel
+// may support every feature and still reject the way in which the rules combine them.
+func TryRulesets(f Family, all []*Ruleset) error {
+	return InNewNetNS(func() error {
+		for _, r := range all {
+			table := NewTable(f, r.Table, zap.NewNop())
+			err := table.Set(r)
+			table.close() // Open sockets would keep the namespace alive.
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -4,7 +4,7 @@ package netkit
 
 import "testing"
 
-// TestFeatures: a kernel that passes the other network tests lacks nothing.
+// TestFeatures checks that no kernel feature is reported as missing on a kernel that passes the other network tests.
 func TestFeatures(t *testing.T) {
 	missing, err := MissingFeatures()
 	if err != nil || len(missing) != 0 {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Flows calls do with each tracked connection. The kernel's answer is read piece by piece: a
-// busy host has hundreds of thousands.
+// Flows calls the given callback for each entry in the kernel's connection tracking table. It streams the
+// kernel's reply, because a busy host has hundreds of thousands of entries.
 func (f Family) Flows(do func(Flow)) error {
 	req := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|ctMsgGet, unix.NLM_F_DUMP)
 	req.AddData(&nl.Nfgenmsg{NfgenFamily: uint8(f), Version: unix.NFNETLINK_V0})
@@ -24,10 +24,10 @@ func (f Family) Flows(do func(Flow)) error {
 		return true
 	})
 	if errors.Is(err, nl.ErrDumpInterrupted) {
-		err = nil // the table changed meanwhile, as it always does
+		err = nil // The conntrack table changed during the dump, which is normal.
 	}
 	if err := errors.Join(err, unreadable); err != nil {
-		return fmt.Errorf("list connections: %w", err)
+		return fmt.Errorf("list conntrack entries: %w", err)
 	}
 	return nil
 }

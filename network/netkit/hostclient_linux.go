@@ -5,13 +5,13 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// HostClient returns the address that tasks see for clients whose own address they could not answer,
-// such as the host's 127.0.0.1: the node's. If the host does not have that address, as behind NAT,
-// replies to it would go elsewhere. Then it is the address that the host itself would send from, or
-// the containers' gateway, which always exists.
+// HostClient returns the source address that tasks see for clients whose real address they could not reply
+// to, such as the host's 127.0.0.1. Normally this is the node's address. If the host does not have that
+// address, for example behind NAT, replies to it would go elsewhere. In that case HostClient returns the
+// source address that the host itself would use, or the containers' gateway, which always exists.
 func (f Family) HostClient(node netip.Addr) netip.Addr {
 	if !node.IsValid() {
 		return f.Gateway()

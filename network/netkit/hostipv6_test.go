@@ -11,8 +11,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// TestForwardIPv6: a host that starts to forward keeps listening to routers where it did, on new
-// interfaces, too.
+// TestForwardIPv6 checks that after enabling IPv6 forwarding, a host still accepts router advertisements
+// where it did before, including on new interfaces.
 func TestForwardIPv6(t *testing.T) {
 	set := func(value, iface, key string) error {
 		return netkit.Sysctl(value, "net", "ipv6", "conf", iface, key)

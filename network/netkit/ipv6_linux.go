@@ -8,12 +8,12 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// CheckIPv6 returns why containers here cannot have IPv6 addresses on the cluster's networks; nil if they
-// can. It tries what they need in a temporary network namespace.
+// CheckIPv6 returns an error that explains why containers on this host cannot have IPv6 addresses on cluster
+// networks, or nil if they can. It tests the required kernel features in a temporary network namespace.
 func CheckIPv6() error {
 	switch {
 	case !HasIPv6():
-		return errors.New("the kernel has no IPv6 (ipv6.disable=1 at its start?)")
+		return errors.New("the kernel has no IPv6 support (was it booted with ipv6.disable=1?)")
 	case IPv6Disabled():
 		return errors.New("IPv6 is turned off on this host (net.ipv6.conf.all.disable_ipv6=1)")
 	}
@@ -37,7 +37,7 @@ func CheckIPv6() error {
 		return c.Flush()
 	})
 	if err != nil {
-		return fmt.Errorf("the kernel cannot translate IPv6 addresses (nft_nat, nft_masq, nft_fib_ipv6): %w", err)
+		return fmt.Errorf("the kernel does not support IPv6 NAT (nft_nat, nft_masq, nft_fib_ipv6): %w", err)
 	}
 	return nil
 }

@@ -14,11 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dumpAttempts bounds Dump: it is an error if a table changes faster than it can be read.
+// dumpAttempts is the maximum number of attempts in Dump. If a kernel table keeps changing faster than it can
+// be read, Dump returns an error.
 const dumpAttempts = 10
 
-// Dump calls list until the result is consistent. A netlink dump is not atomic: the kernel
-// reports if the table changed meanwhile.
+// Dump calls list until it returns a consistent result. A netlink dump is not atomic, and the kernel reports
+// if the table changed during the dump.
 func Dump[T any](list func() (T, error)) (T, error) {
 	var out T
 	var err error
@@ -31,7 +32,7 @@ func Dump[T any](list func() (T, error)) (T, error) {
 	return out, err
 }
 
-// Sysctl sets a value below /proc/sys. It writes only if the value differs: some sysctls
+// Sysctl sets a kernel parameter under /proc/sys. It writes only if the value differs, because some sysctls
 // flush caches on every write.
 func Sysctl(value string, path ...string) error {
 	p := filepath.Join(append([]string{"/proc/sys"}, path...)...)
@@ -44,16 +45,15 @@ func Sysctl(value string, path ...string) error {
 	return nil
 }
 
-// IPNet converts a prefix for netlink, host bits kept.
+// IPNet converts a prefix to the type that netlink uses, and keeps the host bits.
 func IPNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-// Host returns the prefix of a single address.
+// Host returns the /32 or /128 prefix of an IP address.
 func Host(a netip.Addr) *net.IPNet { return IPNet(netip.PrefixFrom(a, a.BitLen())) }
 
-// Prefix converts an address or subnet from netlink; ok is false for nil and for anything
-// but IPv4.
+// Prefix converts an IPv4 address or subnet from netlink to a netip.Prefix. ok is false if n is nil or not IPv4.
 func Prefix(n *net.IPNet) (p netip.Prefix, ok bool) {
 	p, ok = AnyPrefix(n)
 	if !ok || !p.Addr().Is4() {
@@ -62,7 +62,7 @@ func Prefix(n *net.IPNet) (p netip.Prefix, ok bool) {
 	return p, true
 }
 
-// AnyPrefix is Prefix for both IP versions.
+// AnyPrefix converts an IPv4 or IPv6 address or subnet from netlink's type to a netip.Prefix.
 func AnyPrefix(n *net.IPNet) (p netip.Prefix, ok bool) {
 	if n == nil {
 		return netip.Prefix{}, false
@@ -72,8 +72,8 @@ func AnyPrefix(n *net.IPNet) (p netip.Prefix, ok bool) {
 	return netip.PrefixFrom(a.Unmap(), bits), ok
 }
 
-// ContainerMTU returns the largest packet size with which containers reach other nodes
-// without fragmentation: what the tunnel takes, or will take once it exists.
+// ContainerMTU returns the largest packet size that containers can send to other nodes without fragmentation.
+// This is the MTU of the overlay tunnel or, if the tunnel does not exist yet, the MTU that it will have.
 func ContainerMTU(encrypted bool) (int, error) {
 	overhead := TunnelOverhead
 	if encrypted {
@@ -100,7 +100,7 @@ func ContainerMTU(encrypted bool) (int, error) {
 		if p, ok := Prefix(r.Dst); (ok && p.Bits() > 0) || r.LinkIndex == 0 {
 			continue
 		}
-		// The default route probably leads to the other nodes as well.
+		// Assume that the other nodes are reached through the default route.
 		link, err := netlink.LinkByIndex(r.LinkIndex)
 		if err != nil {
 			return 0, fmt.Errorf("find interface %d: %w", r.LinkIndex, err)
@@ -110,19 +110,19 @@ func ContainerMTU(encrypted bool) (int, error) {
 	return least - overhead, nil
 }
 
-// EnsureGateway makes the host own the containers' gateway address.
+// EnsureGateway adds a local route that makes the containers' gateway address an address of this host.
 func EnsureGateway() error {
 	r, err := localRoute(Gateway)
 	if err != nil {
 		return err
 	}
 	if err := netlink.RouteReplace(r); err != nil {
-		return fmt.Errorf("own gateway address %s: %w", Gateway, err)
+		return fmt.Errorf("add a local route for gateway address %s: %w", Gateway, err)
 	}
 	return nil
 }
 
-// RemoveGateway undoes EnsureGateway.
+// RemoveGateway removes the local route that makes the containers' gateway address an address of this host.
 func RemoveGateway() error {
 	r, err := localRoute(Gateway)
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// LeftoverInterfaces returns those of the host's interfaces that belong to the cluster's
-// networks. Listing them needs no capability. Rules and routes, which disappear with them,
-// are invisible without one.
+// LeftoverInterfaces returns the names of the host's interfaces that belong to cluster networks. Listing
+// interfaces requires no capability. The rules and routes that are removed together with these interfaces
+// cannot be seen without a capability.
 func LeftoverInterfaces() (names []string, err error) {
 	all, err := net.Interfaces()
 	if err != nil {

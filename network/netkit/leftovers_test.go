@@ -12,7 +12,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// TestRemains: only the cluster's interfaces are listed, none of the host's own.
+// TestRemains checks that only the cluster's network interfaces are listed as leftovers, and none of the
+// host's own interfaces.
 func TestRemains(t *testing.T) {
 	for _, name := range []string{"shl0123456789", netkit.Tunnel, netkit.EncryptedTunnel, netkit.WireGuard, "eth7", "mesh0"} {
 		attrs := netlink.NewLinkAttrs()

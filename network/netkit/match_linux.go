@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reg0 is the first of the sixteen 32-bit registers. The fields of a concatenated key are
-// in consecutive ones.
+// Reg0 is the first of the sixteen 32-bit nftables registers. The fields of a concatenated key occupy
+// consecutive registers.
 const Reg0 = unix.NFT_REG32_00
 
 // Join concatenates expression lists.
@@ -24,50 +24,50 @@ func Join(parts ...[]expr.Any) []expr.Any {
 // FromContainer matches packets that come in from a container.
 func FromContainer() []expr.Any { return iface(expr.MetaKeyIIFNAME, expr.CmpOpEq) }
 
-// ToContainer matches packets that leave for a container.
+// ToContainer matches packets that go out to a container.
 func ToContainer() []expr.Any { return iface(expr.MetaKeyOIFNAME, expr.CmpOpEq) }
 
-// NotToContainer matches all others.
+// NotToContainer matches packets that do not go out to a container.
 func NotToContainer() []expr.Any { return iface(expr.MetaKeyOIFNAME, expr.CmpOpNeq) }
 
-// FromTunnel matches packets that come in from another node, encrypted or not.
+// FromTunnel matches packets that arrive from another node through an overlay tunnel, encrypted or not.
 func FromTunnel() []expr.Any { return tunnel(expr.MetaKeyIIFNAME, expr.CmpOpEq) }
 
-// ToTunnel matches packets that leave for another node.
+// ToTunnel matches packets that go out to another node through an overlay tunnel.
 func ToTunnel() []expr.Any { return tunnel(expr.MetaKeyOIFNAME, expr.CmpOpEq) }
 
-// NotToTunnel matches all others.
+// NotToTunnel matches packets that do not go out through an overlay tunnel.
 func NotToTunnel() []expr.Any { return tunnel(expr.MetaKeyOIFNAME, expr.CmpOpNeq) }
 
-// FromPlainTunnel matches what came in unencrypted.
+// FromPlainTunnel matches packets that arrive through an unencrypted overlay tunnel.
 func FromPlainTunnel() []expr.Any {
 	return Join(FromTunnel(), ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, IfaceKey(EncryptedTunnel)))
 }
 
-// FromEncryptedTunnel matches what came in encrypted.
+// FromEncryptedTunnel matches packets that arrive through the encrypted overlay tunnel.
 func FromEncryptedTunnel() []expr.Any {
 	return ifname(expr.MetaKeyIIFNAME, expr.CmpOpEq, IfaceKey(EncryptedTunnel))
 }
 
-// ToNoEncryptedTunnel matches what leaves by any other interface.
+// ToNoEncryptedTunnel matches packets that go out through any interface other than the encrypted overlay tunnel.
 func ToNoEncryptedTunnel() []expr.Any {
 	return ifname(expr.MetaKeyOIFNAME, expr.CmpOpNeq, IfaceKey(EncryptedTunnel))
 }
 
-// ToPlainTunnel matches what leaves unencrypted.
+// ToPlainTunnel matches packets that go out through an unencrypted overlay tunnel.
 func ToPlainTunnel() []expr.Any {
 	return Join(ToTunnel(), ToNoEncryptedTunnel())
 }
 
-// NotToLoopback matches what leaves by any interface but lo.
+// NotToLoopback matches packets that go out through any interface other than lo.
 func NotToLoopback() []expr.Any {
 	return ifname(expr.MetaKeyOIFNAME, expr.CmpOpNeq, IfaceKey("lo"))
 }
 
-// NotFromOwn matches packets that came in by none of shoal's interfaces, nor from this host itself.
+// NotFromOwn matches packets that arrive on neither one of shoal's interfaces nor the loopback interface.
 func NotFromOwn() []expr.Any { return notOwn(expr.MetaKeyIIFNAME) }
 
-// NotToOwn matches packets that leave by none of shoal's interfaces, and are not for this host itself.
+// NotToOwn matches packets that go out through neither one of shoal's interfaces nor the loopback interface.
 func NotToOwn() []expr.Any { return notOwn(expr.MetaKeyOIFNAME) }
 
 func notOwn(key expr.MetaKey) []expr.Any {
@@ -79,8 +79,8 @@ func tunnel(key expr.MetaKey, op expr.CmpOp) []expr.Any { return ifname(key, op,
 
 func iface(key expr.MetaKey, op expr.CmpOp) []expr.Any { return ifname(key, op, IfacePrefix) }
 
-// ifname compares only the bytes of name: a short name is a wildcard, one that is padded to
-// full length is exact.
+// ifname compares an interface name with only as many bytes as name has. A short name therefore matches as a
+// prefix, and a name that is padded to full length matches exactly.
 func ifname(key expr.MetaKey, op expr.CmpOp, name string) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: key, Register: Reg0},
@@ -88,11 +88,10 @@ func ifname(key expr.MetaKey, op expr.CmpOp, name string) []expr.Any {
 	}
 }
 
-// Proto loads the transport protocol.
+// Proto loads the packet's transport protocol into a register.
 func Proto(reg uint32) expr.Any { return &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg} }
 
-// DestPort loads the destination port, which TCP, UDP and SCTP have in the
-// same place.
+// DestPort loads the packet's destination port into a register. TCP, UDP and SCTP have the port at the same offset.
 func DestPort(reg uint32) expr.Any {
 	return &expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}
 }
@@ -104,7 +103,7 @@ func ToPort(proto byte, port uint16) []expr.Any {
 	})
 }
 
-// Continue applies the verdict that a map has for the key at Reg0.
+// Continue looks up the key in Reg0 in an nftables verdict map and applies the resulting verdict.
 func Continue(name string) expr.Any {
 	return &expr.Lookup{SourceRegister: Reg0, SetName: name, IsDestRegSet: true, DestRegister: unix.NFT_REG_VERDICT}
 }
@@ -116,7 +115,7 @@ func in(set string, invert bool) expr.Any {
 // New matches the first packet of a connection.
 func New() []expr.Any { return ctBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq) }
 
-// NotOpening matches TCP packets that do not open a connection, without connection tracking.
+// NotOpening matches TCP packets other than the initial SYN. It does not use connection tracking.
 func NotOpening() []expr.Any {
 	const flags, flagsOffset, syn, synAckRstFin = 1, 13, 0x02, 0x17
 	return Join(IsProto(unix.IPPROTO_TCP), []expr.Any{
@@ -126,7 +125,7 @@ func NotOpening() []expr.Any {
 	})
 }
 
-// NotNew matches all others, including untracked packets.
+// NotNew matches all packets that do not start a new connection, including untracked packets.
 func NotNew() []expr.Any { return ctBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpEq) }
 
 // Established matches the first reply of a connection and all packets after it.
@@ -137,22 +136,23 @@ func Established() []expr.Any {
 // Invalid matches packets that conntrack cannot assign to a connection.
 func Invalid() []expr.Any { return ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID, expr.CmpOpNeq) }
 
-// Untracked matches packets that conntrack leaves alone.
+// Untracked matches packets that conntrack does not track.
 func Untracked() []expr.Any { return ctBits(expr.CtKeySTATE, expr.CtStateBitUNTRACKED, expr.CmpOpNeq) }
 
-// Unconnected matches packets of no connection. For IPv6, these include neighbor discovery and the membership
-// of multicast groups, which conntrack leaves alone wherever they go.
+// Unconnected matches packets that belong to no tracked connection. For IPv6, this includes neighbor
+// discovery and multicast group membership messages, which conntrack never tracks, regardless of their
+// destination.
 func (f Family) Unconnected() []expr.Any {
 	if f == IPv4 {
-		return Invalid() // only a user's own rules make the kernel track less
+		return Invalid() // In IPv4, packets are untracked only if the user's own firewall rules say so.
 	}
 	return ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
 }
 
-// dnatBit is IPS_DST_NAT of a connection's status.
+// dnatBit is the IPS_DST_NAT bit in a conntrack entry's status.
 const dnatBit = 1 << 5
 
-// NotRedirected matches connections whose destination was not rewritten.
+// NotRedirected matches connections whose destination was not rewritten by DNAT.
 func NotRedirected() []expr.Any { return ctBits(expr.CtKeySTATUS, dnatBit, expr.CmpOpEq) }
 
 func ctBits(key expr.CtKey, bits uint32, op expr.CmpOp) []expr.Any {
@@ -163,7 +163,7 @@ func ctBits(key expr.CtKey, bits uint32, op expr.CmpOp) []expr.Any {
 	}
 }
 
-// ViaOtherNode matches connections that came in by another node.
+// ViaOtherNode matches connections that entered the cluster through another node.
 func ViaOtherNode() []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: Reg0},
@@ -172,7 +172,9 @@ func ViaOtherNode() []expr.Any {
 	}
 }
 
-// Marked matches packets with a node's mark (CmpOpNeq) or without one (CmpOpEq).
+// Marked returns nftables expressions that test for the firewall mark that identifies the node through which
+// a packet entered the cluster. With the operator CmpOpNeq they match packets that have such a mark, and with
+// CmpOpEq they match packets that have none.
 func Marked(op expr.CmpOp) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: Reg0},
@@ -181,7 +183,7 @@ func Marked(op expr.CmpOp) []expr.Any {
 	}
 }
 
-// Unmark removes a node's mark from a packet.
+// Unmark removes a node's firewall mark from a packet.
 func Unmark() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: Reg0},
@@ -190,7 +192,7 @@ func Unmark() []expr.Any {
 	}
 }
 
-// RestoreMark sets a packet's mark to that of its connection.
+// RestoreMark copies the connection's mark to the packet.
 func RestoreMark() []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: Reg0},
@@ -199,7 +201,7 @@ func RestoreMark() []expr.Any {
 	}
 }
 
-// SaveMark sets a connection's mark to that of its packet.
+// SaveMark copies the packet's mark to its connection.
 func SaveMark() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: Reg0},
@@ -214,7 +216,7 @@ func keep(bits uint32) expr.Any {
 // OriginalDirection matches packets from the side that opened the connection.
 func OriginalDirection() []expr.Any { return direction(0) }
 
-// ReplyDirection matches packets from the other side.
+// ReplyDirection matches packets from the side that accepted the connection.
 func ReplyDirection() []expr.Any { return direction(1) }
 
 func direction(d byte) []expr.Any {
@@ -249,10 +251,10 @@ func IsProto(p byte) []expr.Any {
 // Drop discards the packet.
 func Drop() []expr.Any { return []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}} }
 
-// Return leaves the chain.
+// Return leaves the current nftables chain.
 func Return() []expr.Any { return []expr.Any{&expr.Verdict{Kind: expr.VerdictReturn}} }
 
-// Jump continues in another chain, and returns here unless that chain has a verdict.
+// Jump continues in another nftables chain, and returns to the current chain unless the other chain issues a verdict.
 func Jump(chain string) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}
 }
@@ -262,23 +264,23 @@ func Goto(chain string) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}}
 }
 
-// IfaceKey returns an interface's name as the kernel compares it.
+// IfaceKey returns an interface name padded with zeros to the full length that the kernel compares.
 func IfaceKey(name string) string {
 	b := make([]byte, unix.IFNAMSIZ)
 	copy(b[:len(b)-1], name)
 	return string(b)
 }
 
-// AddrKey returns an address as a key or as part of one.
+// AddrKey encodes an IP address as an nftables set key or as a field of such a key.
 func AddrKey(a netip.Addr) string { return string(a.AsSlice()) }
 
-// PortKey returns a port as a field of a key, padded to a register.
+// PortKey encodes a port as a field of an nftables set key, padded to the size of a register.
 func PortKey(port uint16) string { return string([]byte{byte(port >> 8), byte(port), 0, 0}) }
 
-// ProtoKey returns a protocol as a field of a key.
+// ProtoKey encodes a protocol number as a field of an nftables set key.
 func ProtoKey(proto byte) string { return string([]byte{proto, 0, 0, 0}) }
 
-// IndexKey returns a number in the machine's byte order, as the kernel has its own numbers.
+// IndexKey encodes a number as an nftables set key in native byte order, which the kernel uses for its own numbers.
 func IndexKey(i uint32) string { return string(binaryutil.NativeEndian.PutUint32(i)) }
 
 // LastAddr returns the highest address of a prefix.
@@ -291,7 +293,7 @@ func LastAddr(p netip.Prefix) netip.Addr {
 	return a
 }
 
-// Subnets returns the elements of an interval set for prefixes that do not overlap.
+// Subnets returns the elements of an nftables interval set for the given prefixes, which must not overlap.
 func Subnets(prefixes []netip.Prefix) Elements {
 	out := Elements{}
 	for _, p := range prefixes {
@@ -300,8 +302,8 @@ func Subnets(prefixes []netip.Prefix) Elements {
 	return out
 }
 
-// AddSubnet adds a prefix to an interval set, or with the data or chain of to, to an
-// interval map.
+// AddSubnet adds an IP prefix to an nftables interval set or interval map. For a map, the second argument
+// provides the value or the target chain.
 func (e Elements) AddSubnet(p netip.Prefix, to Element) {
 	e.Add(Element{Key: AddrKey(p.Masked().Addr()), Data: to.Data, Goto: to.Goto})
 	if end := LastAddr(p).Next(); end.IsValid() {

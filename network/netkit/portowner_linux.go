@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// Owner is the process that holds a port of this host.
+// Owner is the process that is listening on a port of this host.
 type Owner struct {
-	Process string // name; "" if unknown
+	Process string // the process name; "" if unknown
 	PID     int
 }
 
-// String returns the owner as messages name it: nginx (pid 123).
+// String formats the owner for messages, for example "nginx (pid 123)".
 func (o Owner) String() string {
 	if o.Process == "" {
 		return "another process"
@@ -25,21 +25,21 @@ func (o Owner) String() string {
 	return fmt.Sprintf("%s (pid %d)", o.Process, o.PID)
 }
 
-// PortOwner finds the process that receives what is sent to a port of this host; ok is
-// false if there is none, and always for SCTP. Sockets on 127.0.0.1 count too: a published
-// port uses every address but the other loopback ones. With hostIPs, only what is sent to these
-// matters; without, what is sent to an IPv4 address.
+// PortOwner finds the process that is listening on a port of this host. ok is false if there is no such
+// process, and always for SCTP. Sockets on 127.0.0.1 count too, because a published port uses every address
+// except the other loopback addresses. If hostIPs are given, only sockets that receive traffic for these
+// addresses count. Otherwise all sockets that receive IPv4 traffic count.
 func PortOwner(protocol string, port uint16, hostIPs ...netip.Addr) (o Owner, ok bool, err error) {
 	held, err := holders(protocol, IPv4)
 	if len(hostIPs) > 0 {
-		if held, err = receivers(protocol); err == nil {
+		if held, err = listeningSockets(protocol); err == nil {
 			held = slices.DeleteFunc(held, func(s socket) bool { return !slices.ContainsFunc(hostIPs, s.receives) })
 		}
 	}
 	return owner(held, port, err)
 }
 
-// IPv6PortOwner is PortOwner for what is sent to any IPv6 address.
+// IPv6PortOwner is like PortOwner, but for traffic to any IPv6 address.
 func IPv6PortOwner(protocol string, port uint16) (o Owner, ok bool, err error) {
 	held, err := holders(protocol, IPv6)
 	return owner(held, port, err)
@@ -58,15 +58,15 @@ func owner(held []socket, port uint16, err error) (Owner, bool, error) {
 	return processOf(inodes), true, nil
 }
 
-// receives reports whether a socket gets what is sent to an address of the host. One for all IPv6
-// addresses usually gets what is sent to IPv4 ones, too.
+// receives reports whether a socket receives traffic that is sent to the given address of the host. A socket
+// that is bound to [::] usually receives IPv4 traffic too.
 func (s socket) receives(a netip.Addr) bool {
 	at := s.addr.Addr().Unmap()
 	return at == a || at == netip.IPv6Unspecified() || at.IsUnspecified() && a.Is4()
 }
 
-// HeldPorts returns the ports that sockets hold for clients of some IP versions, in order: those for which
-// PortOwner or IPv6PortOwner finds an owner.
+// HeldPorts returns, sorted, the ports that are in use on this host for the given IP versions. These are the
+// ports for which PortOwner or IPv6PortOwner finds an owner.
 func HeldPorts(protocol string, families ...Family) (ports []uint16, err error) {
 	for _, f := range families {
 		held, err := holders(protocol, f)
@@ -81,21 +81,23 @@ func HeldPorts(protocol string, families ...Family) (ports []uint16, err error) 
 	return slices.Compact(ports), nil
 }
 
-// OutgoingPorts returns the range from which the kernel chooses the ports of clients.
+// OutgoingPorts returns the ephemeral port range, from which the kernel chooses the source ports of outgoing
+// connections.
 func OutgoingPorts() (first, last uint16, err error) {
 	b, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if err == nil {
 		_, err = fmt.Sscan(string(b), &first, &last)
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("range of outgoing ports: %w", err)
+		return 0, 0, fmt.Errorf("read the ephemeral port range: %w", err)
 	}
 	return first, last, nil
 }
 
-// holders returns the sockets that a published port would take connections of an IP version from.
+// holders returns the listening sockets that would lose their connections of the given IP version to a
+// published port with the same number.
 func holders(protocol string, f Family) ([]socket, error) {
-	all, err := receivers(protocol)
+	all, err := listeningSockets(protocol)
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
@@ -108,10 +110,10 @@ func holders(protocol string, f Family) ([]socket, error) {
 		if at.Is4() && at.IsLoopback() && at != Localhost {
 			return true
 		}
-		if at.IsUnspecified() { // one for all IPv6 addresses receives IPv4 as well
+		if at.IsUnspecified() { // A socket that is bound to [::] also receives IPv4 traffic.
 			return f == IPv6 && at.Is4()
 		}
-		// The mesh leaves clients with link-local addresses to the host.
+		// The routing mesh does not intercept traffic to link-local addresses.
 		return FamilyOf(at) != f || at.Is6() && at.IsLinkLocalUnicast() || !locals[at]
 	}), nil
 }
@@ -141,7 +143,7 @@ func processOf(inodes []string) Owner {
 	for _, fd := range fds {
 		target, err := os.Readlink(fd)
 		if err != nil {
-			continue // the process ended, or closed the file
+			continue // The process has exited or closed the file.
 		}
 		inode, ok := strings.CutPrefix(target, "socket:[")
 		if !ok || !slices.Contains(inodes, strings.TrimSuffix(inode, "]")) {
@@ -152,4 +154,20 @@ func processOf(inodes []string) Owner {
 		return Owner{Process: strings.TrimSpace(string(name)), PID: pid}
 	}
 	return Owner{}
+}
+
+// WildcardPorts returns the ports that have a socket listening on the wildcard address of an IP version:
+// 0.0.0.0 or [::].
+func WildcardPorts(protocol string, f Family) (map[uint16]bool, error) {
+	all, err := listeningSockets(protocol)
+	if err != nil {
+		return nil, err
+	}
+	ports := map[uint16]bool{}
+	for _, s := range all {
+		if at := s.addr.Addr(); at.IsUnspecified() && FamilyOf(at) == f {
+			ports[s.addr.Port()] = true
+		}
+	}
+	return ports, nil
 }

@@ -46,8 +46,9 @@ func TestPortOwner(t *testing.T) {
 	}
 }
 
-// TestPortOwnerOnOtherLoopback: a port on another loopback address has no owner, since the
-// mesh does not take it, even if the host has that address explicitly.
+// TestPortOwnerOnOtherLoopback checks that a port that is bound on another loopback address, such as
+// 127.0.0.53, is not reported as in use, because the routing mesh does not use that address. This holds even
+// if the address is explicitly assigned to the host.
 func TestPortOwnerOnOtherLoopback(t *testing.T) {
 	if out, err := exec.Command("ip", "addr", "add", "127.0.0.53/32", "dev", "lo").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -62,7 +63,7 @@ func TestPortOwnerOnOtherLoopback(t *testing.T) {
 	}
 }
 
-// TestPortOwnerIgnoresClients: an outgoing connection from the port does not own it.
+// TestPortOwnerIgnoresClients checks that the source port of an outgoing connection is not reported as in use.
 func TestPortOwnerIgnoresClients(t *testing.T) {
 	ln, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -80,7 +81,7 @@ func TestPortOwnerIgnoresClients(t *testing.T) {
 	}
 }
 
-// TestHeldPorts: the list has the ports that have an owner, and no others.
+// TestHeldPorts checks that HeldPorts lists exactly the ports for which PortOwner reports an owner.
 func TestHeldPorts(t *testing.T) {
 	held := func(protocol string, port uint16) bool {
 		t.Helper()
@@ -110,7 +111,7 @@ func TestHeldPorts(t *testing.T) {
 			"0.0.0.0:7001": {true, false}, "127.0.0.1:7002": {true, false}, "[::]:7003": {true, true}, "127.0.0.53:7004": {}, "[::1]:7005": {false, true},
 		} {
 			want := by.ipv4
-			version := "4" // with 0.0.0.0 and no version, Go listens on both
+			version := "4" // without an explicit IP version, Go listens on both IPv4 and IPv6 for 0.0.0.0
 			if at[0] == '[' {
 				version = ""
 			}

@@ -12,8 +12,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// TestProbes sends probes to a port without a socket, as a tunnel's appears, and to one
-// with a socket.
+// TestProbes sends probes to a UDP port that has no socket, which is how a tunnel's port appears, and to a
+// port that has a socket.
 func TestProbes(t *testing.T) {
 	owner, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -58,9 +58,9 @@ func TestProbesIgnoreStrangers(t *testing.T) {
 	}
 	defer func() { _ = c.Close() }()
 	for _, junk := range [][]byte{nil, make([]byte, 29), make([]byte, 9000), []byte("\x00\x00\x00\x00\x00\x00\x00\x00shl?short")} {
-		_, _ = c.Write(junk) // refused or not, it is no probe
+		_, _ = c.Write(junk) // errors are ignored; the junk packet only must not be treated as a probe
 	}
-	// Once this probe has arrived, so has the junk.
+	// Once this probe has arrived, the junk packets sent before it have also arrived.
 	id := netkit.NewProbeID()
 	deadline := time.Now().Add(30 * time.Second)
 	for !p.Heard(id, 1) {
@@ -74,8 +74,8 @@ func TestProbesIgnoreStrangers(t *testing.T) {
 	}
 }
 
-// TestLacking: testing features leaves no interface behind. Like other tests, it needs a
-// kernel that has everything.
+// TestLacking checks that probing for kernel features leaves no network interface behind. Like other tests,
+// it needs a kernel that supports all features.
 func TestLacking(t *testing.T) {
 	before, err := net.Interfaces()
 	if err != nil {

@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// queueNumber is one that no other program has by default: those begin with 0. Packets of
-	// IPv6 are in the next one: each queue has one reader.
+	// queueNumber is the netfilter queue for IPv4 packets. No other program uses this number by default,
+	// because their numbers start at 0. IPv6 packets use the next queue, because each queue has only one
+	// reader.
 	queueNumber = 23770
-	// maxQueued is how many packets the kernel holds. Beyond, it drops new ones, which
-	// their senders repeat.
+	// maxQueued is the maximum number of packets that the kernel holds in the queue. When the queue is full,
+	// the kernel drops new packets, and their senders retransmit them.
 	maxQueued = 1 << 14
-	// headers is as much of a packet as names its ends: the longest IPv4 header, and ports. In
-	// IPv6, that leaves room for short extension headers.
+	// headers is the number of bytes of a queued packet that are needed to read its addresses and ports: the
+	// longest IPv4 header plus the ports. For IPv6, this leaves room for short extension headers.
 	headers = 60 + 4
 )
 
-// queue returns the number of the family's queue.
+// queue returns the netfilter queue number for this IP version.
 func (f Family) queue() uint16 {
 	if f == IPv4 {
 		return queueNumber
@@ -34,12 +35,12 @@ func (f Family) queue() uint16 {
 	return queueNumber + 1
 }
 
-// Hold returns what makes a rule hold packets until a PacketQueue decides on them; without one
-// they are dropped.
+// Hold returns the nftables expressions that make a rule queue packets until a PacketQueue accepts or drops
+// them. If no PacketQueue is open, the packets are dropped.
 type Hold func(Family) []expr.Any
 
-// HoldRule returns an error if the kernel cannot hold packets. Some have the expression of
-// nftables, others only the target of iptables.
+// HoldRule returns a Hold that this kernel supports, or an error if the kernel cannot queue packets. Some
+// kernels have the nftables queue expression, and others have only the iptables NFQUEUE target.
 func HoldRule() (Hold, error) {
 	var errs []error
 	for _, hold := range []Hold{
@@ -55,25 +56,25 @@ func HoldRule() (Hold, error) {
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("the kernel cannot hold packets (nft_queue or xt_NFQUEUE): %w", errors.Join(errs...))
+	return nil, fmt.Errorf("the kernel cannot queue packets (nft_queue or xt_NFQUEUE is required): %w", errors.Join(errs...))
 }
 
-// Packet is a packet that waits for a decision.
+// Packet is a queued packet that is waiting to be accepted or dropped.
 type Packet struct {
 	ID       uint32
 	Proto    byte
 	From, To netip.Addr
-	Port     uint16 // that it was sent to
+	Port     uint16 // the destination port
 }
 
-// PacketQueue decides on held packets.
+// PacketQueue accepts or drops the packets that the kernel holds in a netfilter queue.
 type PacketQueue struct {
 	q   *nfqueue.Nfqueue
 	end context.CancelFunc
 }
 
-// OpenPacketQueue begins to pass held packets of a family to handle, one after the other. It must
-// not block. Packets that cannot be read go on.
+// OpenPacketQueue starts to pass the queued packets of one IP version to handle, one at a time. handle must
+// not block. Packets that cannot be parsed are accepted.
 func OpenPacketQueue(f Family, handle func(Packet)) (*PacketQueue, error) {
 	q, err := nfqueue.Open(&nfqueue.Config{
 		NfQueue: f.queue(), MaxPacketLen: headers, MaxQueueLen: maxQueued, Copymode: nfqueue.NfQnlCopyPacket, AfFamily: uint8(f),
@@ -102,7 +103,7 @@ func OpenPacketQueue(f Family, handle func(Packet)) (*PacketQueue, error) {
 		if ctx.Err() != nil {
 			return 1
 		}
-		return 0 // packets were lost; their senders repeat them
+		return 0 // Some packets were lost. Keep reading, because their senders retransmit them.
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read the queue for held packets: %w", err), p.Close())
@@ -110,16 +111,17 @@ func OpenPacketQueue(f Family, handle func(Packet)) (*PacketQueue, error) {
 	return p, nil
 }
 
-// Accept lets a packet go on.
+// Accept lets a queued packet continue through the network stack.
 func (p *PacketQueue) Accept(id uint32) { p.decide(id, nfqueue.NfAccept) }
 
 // Drop discards a packet.
 func (p *PacketQueue) Drop(id uint32) { p.decide(id, nfqueue.NfDrop) }
 
-// decide ignores errors: the packet is lost then, like any packet may be.
+// decide sends the verdict for a queued packet. It ignores errors: the packet is then lost, which can happen
+// to any packet.
 func (p *PacketQueue) decide(id uint32, verdict int) { _ = p.q.SetVerdict(id, verdict) }
 
-// Close drops all packets that are still held.
+// Close closes the queue and drops all packets that are still in it.
 func (p *PacketQueue) Close() error {
 	p.end()
 	return p.q.Close()
@@ -150,7 +152,8 @@ func decodePacket(id uint32, b []byte) (p Packet, ok bool) {
 
 const ipv6Header = 40
 
-// skipExtensions returns the transport protocol of an IPv6 packet, and where its header begins.
+// skipExtensions skips the extension headers of an IPv6 packet, and returns the transport protocol and the
+// offset of the transport header.
 func skipExtensions(b []byte) (proto byte, offset int) {
 	proto, offset = b[6], ipv6Header
 	for len(b) >= offset+2 {

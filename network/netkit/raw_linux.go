@@ -6,14 +6,15 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
-// ctOriginal encodes an expression that loads a field of a connection's original direction
-// to a register (NFTA_CT_DREG), or sets it from one (NFTA_CT_SREG).
+// ctOriginal encodes an nftables ct expression for a field of a connection's original direction. The
+// expression loads the field into a register (NFTA_CT_DREG) or sets the field from a register (NFTA_CT_SREG).
 func ctOriginal(key uint32, use uint16, reg uint32) []byte {
 	const original = 0 // IP_CT_DIR_ORIGINAL
 	ae := netlink.NewAttributeEncoder()
@@ -27,20 +28,20 @@ func ctOriginal(key uint32, use uint16, reg uint32) []byte {
 	})
 	b, err := ae.Encode()
 	if err != nil {
-		panic(err) // only for attributes beyond 64 KiB
+		panic(err) // Encoding fails only for attributes larger than 64 KiB.
 	}
 	return b
 }
 
-// directed reports whether an expression loads a field that a connection has for each
-// direction. The library encodes the direction in four bytes instead of one, and the kernel
-// logs a warning for each.
+// directed reports whether an expression loads a conntrack field that exists once per direction. The nftables
+// library encodes the direction in four bytes instead of one, and the kernel logs a warning for each such
+// expression.
 func directed(e expr.Any) bool {
 	ct, ok := e.(*expr.Ct)
 	return ok && (ct.Key == unix.NFT_CT_DST_IP || ct.Key == unix.NFT_CT_DST_IP6 || ct.Key == expr.CtKeyPROTODST)
 }
 
-// raw reports whether the library cannot encode the rules of a chain.
+// raw reports whether a chain has rules that the nftables library cannot encode.
 func (c Chain) raw() bool {
 	return slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Raw != nil || slices.ContainsFunc(r.Exprs, directed) })
 }
@@ -65,7 +66,7 @@ func (r Rule) encode(ae *netlink.AttributeEncoder, f Family) error {
 	return nil
 }
 
-// addRaw adds a rule that the library cannot encode, in a transaction of its own.
+// addRaw adds a rule that the nftables library cannot encode. It uses a separate transaction.
 func addRaw(conn *netlink.Conn, table *nftables.Table, chain string, r Rule) error {
 	f := Family(table.Family)
 	text, err := r.comment(f)
@@ -104,4 +105,15 @@ func addRaw(conn *netlink.Conn, table *nftables.Table, chain string, r Rule) err
 		return fmt.Errorf("add rule %q: %w", r.Why, err)
 	}
 	return nil
+}
+
+// OriginalZone returns an expression that assigns a connection to the conntrack zone whose number is in Reg0.
+// The zone applies only to the original direction, so replies have no zone. The expression must be last in
+// its rule. It is encoded by hand because the nftables library cannot encode the direction.
+func OriginalZone() []byte { return ctOriginal(unix.NFT_CT_ZONE, unix.NFTA_CT_SREG, Reg0) }
+
+// ZoneData encodes a conntrack zone as a value in an nftables map of marks. The kernel reads the first two
+// bytes, in native byte order.
+func ZoneData(zone uint16) string {
+	return string(binaryutil.NativeEndian.PutUint16(zone)) + "\x00\x00"
 }

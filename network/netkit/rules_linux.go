@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dumpRules reads the comments of a table's rules, one per line, by chain. They fully
-// identify our rules, and the nftables library fails on rules that it cannot decode.
+// dumpRules reads the comments of a table's nftables rules and returns them by chain, one comment per line.
+// The comments fully identify shoal's rules. The nftables library is not used because it fails on rules that
+// it cannot decode.
 func dumpRules(conn *netlink.Conn, table *nftables.Table) (map[string]string, error) {
 	ae := netlink.NewAttributeEncoder()
 	ae.String(unix.NFTA_RULE_TABLE, table.Name)
@@ -32,7 +33,7 @@ func dumpRules(conn *netlink.Conn, table *nftables.Table) (map[string]string, er
 	out := map[string]string{}
 	for _, m := range reply {
 		if len(m.Data) < 4 {
-			return nil, errors.New("short answer from the kernel")
+			return nil, errors.New("the kernel's netlink reply is too short")
 		}
 		ad, err := netlink.NewAttributeDecoder(m.Data[4:])
 		if err != nil {
@@ -52,7 +53,7 @@ func dumpRules(conn *netlink.Conn, table *nftables.Table) (map[string]string, er
 		if err := ad.Err(); err != nil {
 			return nil, err
 		}
-		if of == table.Name { // some kernels ignore the filter
+		if of == table.Name { // Some kernels ignore the table filter in the request.
 			out[chain] += strings.TrimRight(text, "\x00") + "\n"
 		}
 	}

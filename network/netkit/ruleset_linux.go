@@ -15,57 +15,59 @@ import (
 // Ruleset is the desired content of one nftables table.
 type Ruleset struct {
 	Table    string
-	Timeouts []Timeouts // that rules use
+	Timeouts []Timeouts // the conntrack timeout objects that the rules refer to
 	Sets     []Set
-	Chains   []Chain // a chain comes after those that its rules jump to
-	// Again, if set, computes Sets once more. A Table then keeps no elements between its calls.
+	Chains   []Chain // each chain must come after the chains that its rules jump to
+	// Again is an optional function that recomputes the nftables sets of this ruleset. If it is set, a Table
+	// does not keep the set elements in memory between calls.
 	Again func() []Set
 }
 
-// Set is a named set, or a map if it has Data, which is nftables.TypeVerdict for maps of
-// verdicts. Interval sets have a key of one field: ranges over several need Linux 5.6 (see
+// Set is a named nftables set, or a map if Data is set. For verdict maps, Data is nftables.TypeVerdict. The
+// key of an interval set has only one field, because ranges in concatenated keys require Linux 5.6 (see
 // features).
 type Set struct {
 	Name      string
 	Key, Data nftables.SetDatatype
 	Interval  bool
-	Counter   bool // each element counts the packets that match it: see CanCount
+	Counter   bool // each element counts the packets that match it; see CanCount
 	Elements  Elements
 }
 
-// Element is one entry of a Set, in the kernel's encoding. It is comparable, which makes
-// differences cheap to find.
+// Element is one entry of a Set, in the kernel's encoding. The type is comparable, which makes it cheap to
+// find differences between sets.
 type Element struct {
 	Key  string
-	End  bool // first key after a range, in Interval sets
+	End  bool // in interval sets, marks the key as the first value after a range
 	Data string
-	Goto string // chain, in maps of verdicts
+	Goto string // in verdict maps, the target chain
 }
 
-// Elements are the entries of a set by ID.
+// Elements holds the entries of an nftables set, keyed by ElementID.
 type Elements map[ElementID]Element
 
-// ElementID identifies an entry of a set. The end of one range and the start of the next
-// share a key.
+// ElementID identifies an entry of an nftables set. It includes End because the end of one range and the
+// start of the next range can have the same key.
 type ElementID struct {
 	Key string
 	End bool
 }
 
-// Add inserts an entry, or replaces the one with the same ID.
+// Add inserts a set element, or replaces the element with the same ID.
 func (e Elements) Add(el Element) { e[ElementID{el.Key, el.End}] = el }
 
-// Patch is a change to a Ruleset: elements to delete and to add by the name of their set,
-// and chains without a hook, to add if they are missing. An element in both Del and Add
-// stays; one whose value changes is in Del with the old and in Add with the new value.
+// Patch is an incremental change to a Ruleset. It contains the elements to delete and to add, keyed by set
+// name, and regular chains (without a hook) to add if they are missing. An element that is in both Del and
+// Add stays. To change an element's value, put the old element in Del and the new element in Add.
 type Patch struct {
 	Del, Add map[string]Elements
 	Chains   []Chain
-	// Again replaces that of the Ruleset, which must have one: it returns the sets after the change.
+	// Again replaces the ruleset's function for recomputing its nftables sets (Ruleset.Again), which must
+	// already be set. The new function returns the sets as they are after this change.
 	Again func() []Set
 }
 
-// Chain is one chain with its rules. Without a Hook, only jumps lead to it.
+// Chain is an nftables chain with its rules. A chain without a Hook is reached only by jumps from other chains.
 type Chain struct {
 	Name     string
 	Type     nftables.ChainType
@@ -74,8 +76,8 @@ type Chain struct {
 	Rules    []Rule
 }
 
-// PerSubnet returns a chain that applies then to packets that match one of the subnets. Its
-// name depends on the subnets, because chains are not changed in place.
+// PerSubnet returns a chain that applies the expressions in then to packets that match one of the subnets.
+// The chain's name contains a hash of the subnets, because chains are never modified in place.
 func PerSubnet(name string, subnets []netip.Prefix, why string, match func(netip.Prefix) []expr.Any, then []expr.Any) Chain {
 	h := sha256.New()
 	c := Chain{}
@@ -87,17 +89,18 @@ func PerSubnet(name string, subnets []netip.Prefix, why string, match func(netip
 	return c
 }
 
-// Rule is one rule with its reason, which `nft list` shows as its comment.
+// Rule is an nftables rule together with its purpose, which `nft list` shows as the rule's comment.
 type Rule struct {
 	Why   string
 	Exprs []expr.Any
-	// Raw is one more expression at the end, encoded for netlink because the library
-	// cannot. The rules of its chain are added a moment later, in transactions of their own.
+	// Raw is an additional expression at the end of the rule, already encoded for netlink because the
+	// nftables library cannot encode it. The rules of a chain that uses Raw are added slightly later, each in
+	// a separate transaction.
 	Raw []byte
 }
 
-// comment returns the reason with a digest of the expressions. When a rule is read back,
-// that is enough to recognize it without decoding it.
+// comment returns the rule's comment: its purpose followed by a hash of its expressions. The comment is
+// enough to recognize the rule when it is read back, without decoding it.
 func (r Rule) comment(f Family) (string, error) {
 	h := sha256.New()
 	for _, e := range r.Exprs {
@@ -111,19 +114,19 @@ func (r Rule) comment(f Family) (string, error) {
 	return r.Why + " #" + hex.EncodeToString(h.Sum(nil)[:4]), nil
 }
 
-// observed is a Ruleset in a form that can also be read from the kernel.
+// observed is a form of Ruleset that can also be read back from the kernel, so that the two can be compared.
 type observed struct {
 	chains map[string]chainShape
-	order  []string // of chains, as wanted; nil when read from the kernel
+	order  []string // the desired order of the chains; nil if the ruleset was read from the kernel
 	sets   map[string]setShape
 	elems  map[string]Elements
 }
 
 type chainShape struct {
-	hook     int // -1 without
+	hook     int // -1 if the chain has no hook
 	priority int
 	typ      nftables.ChainType
-	rules    string // comments joined
+	rules    string // the concatenated comments of the chain's rules
 }
 
 type setShape struct {
@@ -156,9 +159,9 @@ func shape(r *Ruleset, f Family) (*observed, error) {
 
 func (s Set) isMap() bool { return s.Data.Name != "" }
 
-// change is what turns one content of a table into another.
+// change is the set of operations that turns one state of an nftables table into another.
 type change struct {
-	rebuild  bool // sets or hooked chains differ: write the whole table
+	rebuild  bool // the set definitions or the chains with a hook differ, so the whole table must be rewritten
 	add, del []string
 	elems    map[string]*elementChange
 }
@@ -169,11 +172,11 @@ func (c *change) empty() bool {
 	return !c.rebuild && len(c.add) == 0 && len(c.del) == 0 && len(c.elems) == 0
 }
 
-// steps divides a change into transactions. Each is atomic for a lookup and for a chain, but
-// not for a packet that is on its way through several: if a map already leads it to a chain
-// that came with the same transaction, that chain is still empty for it, and a second map may
-// have lost the element that the first one led to. So chains come before the elements that
-// lead to them, and what nobody can be led to any more goes last.
+// steps splits a change into several nftables transactions. A transaction is atomic for a single lookup or
+// chain, but not for a packet that passes through several of them. A map may already send the packet to a
+// chain from the same transaction while that chain still appears empty. Or a second map may already have lost
+// the element that the first map's result refers to. So new chains are added before the elements that refer
+// to them, and unreferenced chains and elements are deleted last.
 func (c *change) steps(want *Ruleset) []*change {
 	if c.rebuild {
 		return []*change{c}
@@ -185,7 +188,7 @@ func (c *change) steps(want *Ruleset) []*change {
 		if e == nil {
 			continue
 		}
-		if s.Interval { // ranges may overlap in between
+		if s.Interval { // Change interval sets in one step, because old and new ranges could overlap between steps.
 			middle.elems[s.Name] = e
 			continue
 		}
@@ -218,8 +221,8 @@ func (c *change) size() (n int) {
 	return n
 }
 
-// diff returns the change from have to want. Only elements and chains without a hook can
-// change in place; all other changes are so rare that they replace the whole table.
+// diff returns the change that turns have into want. Only set elements and chains without a hook are changed
+// incrementally. All other changes are so rare that they replace the whole table.
 func diff(have, want *observed) *change {
 	if have == nil || !maps.Equal(have.sets, want.sets) {
 		return &change{rebuild: true}

@@ -14,36 +14,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket receives what is sent to its address: a TCP listener, or a UDP socket without a peer.
+// socket is a listening socket: a TCP listener or an unconnected UDP socket.
 type socket struct {
 	addr  netip.AddrPort
 	inode uint32
 }
 
-// socketKind is how the kernel names the sockets of a protocol that receive.
+// socketKind holds the kernel's protocol number and socket state that identify the listening sockets of a protocol.
 type socketKind struct {
 	protocol uint8
 	state    uint8
 }
 
-// The states are TCP's LISTEN, and that of a UDP socket without a peer.
+// State 10 is TCP's LISTEN, and state 7 is the state of an unconnected UDP socket.
 var socketKinds = map[string]socketKind{"tcp": {unix.IPPROTO_TCP, 10}, "udp": {unix.IPPROTO_UDP, 7}}
 
-// receivers returns the sockets of this host that receive by a protocol; none for SCTP, as the
-// kernel's list of its endpoints depends on a module.
-func receivers(protocol string) ([]socket, error) {
+// listeningSockets returns this host's listening sockets for a protocol. It returns nothing for SCTP, because
+// listing SCTP endpoints depends on a kernel module.
+func listeningSockets(protocol string) ([]socket, error) {
 	kind, ok := socketKinds[protocol]
 	if !ok {
 		return nil, nil
 	}
 	all, err := dumpSockets(kind)
-	if err != nil { // some kernels are built without it
+	if err != nil { // Some kernels are built without sock_diag, so fall back to /proc.
 		return readSockets(protocol, kind)
 	}
 	return all, nil
 }
 
-// Parts of the messages of sock_diag: struct inet_diag_req_v2 and inet_diag_msg.
+// These constants describe the layout of the sock_diag messages, struct inet_diag_req_v2 and struct inet_diag_msg.
 const (
 	sockDiagByFamily = 20
 	diagRequestSize  = 56
@@ -53,8 +53,8 @@ const (
 	diagAnswerSize   = 72
 )
 
-// dumpSockets asks the kernel for the sockets in one state only. A host may have a hundred
-// thousand connections beside its few listeners.
+// dumpSockets uses sock_diag to list only the sockets in one state. The filter matters because a host may
+// have a hundred thousand connections and only a few listeners.
 func dumpSockets(kind socketKind) ([]socket, error) {
 	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
 	if err != nil {
@@ -73,7 +73,7 @@ func dumpSockets(kind socketKind) ([]socket, error) {
 		size := map[uint8]int{unix.AF_INET: 4, unix.AF_INET6: 16}[family]
 		for _, a := range answers {
 			if len(a.Data) < diagAnswerSize {
-				return nil, errors.New("list sockets: short answer")
+				return nil, errors.New("list sockets: the kernel's reply is too short")
 			}
 			addr, _ := netip.AddrFromSlice(a.Data[diagAddr : diagAddr+size])
 			port := binary.BigEndian.Uint16(a.Data[diagPort:])
@@ -83,13 +83,14 @@ func dumpSockets(kind socketKind) ([]socket, error) {
 	return out, nil
 }
 
-// readSockets reads the same from the lists of all sockets.
+// readSockets returns the same sockets as dumpSockets, but reads them from the full socket lists in /proc.
 func readSockets(protocol string, kind socketKind) (out []socket, err error) {
 	state := fmt.Sprintf("%02X", kind.state)
 	for _, file := range []string{protocol, protocol + "6"} {
-		b, err := os.ReadFile("/proc/thread-self/net/" + file) // a thread may be in a namespace of its own
+		// Use thread-self, because this thread may be in a different network namespace than the process.
+		b, err := os.ReadFile("/proc/thread-self/net/" + file)
 		if errors.Is(err, os.ErrNotExist) {
-			continue // no IPv6
+			continue // The kernel has no IPv6 support.
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list sockets: %w", err)
@@ -109,7 +110,7 @@ func readSockets(protocol string, kind socketKind) (out []socket, err error) {
 	return out, nil
 }
 
-// socketAddr parses an address of /proc/net: hexadecimal words in the machine's byte order.
+// socketAddr parses a socket address from /proc/net, which consists of hexadecimal 32-bit words in native byte order.
 func socketAddr(s string) (netip.AddrPort, bool) {
 	host, port, _ := strings.Cut(s, ":")
 	b, err := hex.DecodeString(host)
@@ -122,4 +123,25 @@ func socketAddr(s string) (netip.AddrPort, bool) {
 	a, ok := netip.AddrFromSlice(b)
 	p, err := strconv.ParseUint(port, 16, 16)
 	return netip.AddrPortFrom(a, uint16(p)), ok && err == nil
+}
+
+// ListenersOf returns the addresses of the TCP listeners or unconnected UDP sockets in the network namespace
+// of a process.
+func ListenersOf(pid int, protocol string) (addrs []netip.AddrPort, err error) {
+	namespace, err := os.Open("/proc/" + strconv.Itoa(pid) + "/ns/net")
+	if err != nil {
+		return nil, fmt.Errorf("open network namespace: %w", err)
+	}
+	defer namespace.Close()
+	err = OnOwnThread(func() error {
+		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter the network namespace of process %d: %w", pid, err)
+		}
+		sockets, err := listeningSockets(protocol)
+		for _, s := range sockets {
+			addrs = append(addrs, s.addr)
+		}
+		return err
+	})
+	return addrs, err
 }

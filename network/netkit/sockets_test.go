@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestSocketsOfOldKernels: the kernel's lists of all sockets say the same as its answers.
+// TestSocketsOfOldKernels checks that the fallback for old kernels, which reads the kernel's lists of all
+// sockets, gives the same results as querying the kernel directly.
 func TestSocketsOfOldKernels(t *testing.T) {
 	for _, at := range []string{"0.0.0.0:0", "127.0.0.53:0", "[::]:0", "[::1]:0"} {
 		ln, err := net.Listen("tcp", at)

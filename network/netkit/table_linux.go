@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	// chunk is the number of elements per message. Attributes have 16-bit lengths: the
-	// kernel silently keeps only a part of a longer list.
+	// chunk is the number of set elements per netlink message. Netlink attributes have 16-bit lengths, and
+	// the kernel silently truncates a longer list.
 	chunk = 500
-	// sockBuffer holds a whole batch and its acknowledgements, one per
-	// message; with the default size they are lost (ENOBUFS) beyond some 200.
-	// The kernel charges only what is in use.
+	// sockBuffer is the netlink socket buffer size. It must hold a whole batch and its acknowledgments, one
+	// per message. With the default size, acknowledgments are lost (ENOBUFS) beyond about 200 messages. The
+	// kernel only allocates the memory that is actually used.
 	sockBuffer = 64 << 20
-	// spotCheckMax is the largest change that is verified element by element;
-	// beyond, reading the whole table back is cheaper.
+	// spotCheckMax is the largest number of changed elements that are verified one by one. For larger
+	// changes, it is cheaper to read back the whole table.
 	spotCheckMax = 128
 )
 
-// Table keeps one nftables table equal to a Ruleset. No packet meets a half-written table, not
-// even one that is looked up in two maps while it changes; see change.steps. Each write is
-// read back: an acknowledged write is not always complete.
+// Table keeps one nftables table in sync with a Ruleset. Packets never see a half-written table, even if they
+// are looked up in two maps during a change; see change.steps. Every write is read back, because an
+// acknowledged write is not always complete.
 type Table struct {
 	family Family
 	name   string
@@ -39,21 +39,22 @@ type Table struct {
 
 	mu   sync.Mutex
 	want *Ruleset
-	// live is what the kernel is known to have: nil if unknown, else the shape of want, which
-	// shares its maps. Within a call, it may be what was read.
+	// live is the known state of the nftables table in the kernel. Between calls, it is either nil (unknown)
+	// or the desired ruleset (want) in comparable form, and then it shares its maps with that ruleset. During
+	// a call, it may hold the state that was read from the kernel.
 	live *observed
 	sock *sockets
 
 	postponed postponements
 }
 
-// NewTable returns a table; it reads and writes nothing yet.
+// NewTable returns a Table. It does not access the kernel yet.
 func NewTable(family Family, name string, log *zap.Logger) *Table {
 	return &Table{family: family, name: name, log: log}
 }
 
-// Set makes the kernel's table equal to want, which the Table owns from then on. Equal
-// content is kept: a daemon that restarts finds its table and changes nothing.
+// Set makes the kernel's nftables table match want. The Table takes ownership of want. Content that already
+// matches is left alone, so a restarted daemon finds its table and changes nothing.
 func (t *Table) Set(want *Ruleset) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -65,17 +66,18 @@ func (t *Table) Set(want *Ruleset) error {
 	return t.converge()
 }
 
-// Patch changes the ruleset that was set last, at a cost that depends only on the change.
+// Patch applies an incremental change to the ruleset that was set last. Its cost depends only on the size of
+// the change.
 func (t *Table) Patch(p Patch) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.want == nil {
-		return fmt.Errorf("patch nftables table %s: it was never set", t.name)
+		return fmt.Errorf("patch nftables table %s: no ruleset has been set yet", t.name)
 	}
 	defer t.forgetElements()
 	t.want.Again = p.Again
 	c := &change{elems: map[string]*elementChange{}}
-	whole := t.live == nil // whether more than the change is read or written
+	whole := t.live == nil // whether the whole ruleset must be read or written, not only the change
 	for _, ch := range p.Chains {
 		if slices.ContainsFunc(t.want.Chains, func(have Chain) bool { return have.Name == ch.Name }) {
 			continue
@@ -118,8 +120,8 @@ func (t *Table) Patch(p Patch) error {
 	return nil
 }
 
-// Verify reads the table back, and repairs it if another program changed it. It reports
-// whether it had to.
+// Verify reads the nftables table back and repairs it if another program has changed it. It reports whether a
+// repair was needed.
 func (t *Table) Verify() (repaired bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,7 +130,7 @@ func (t *Table) Verify() (repaired bool, err error) {
 	}
 	defer t.forgetElements()
 	c, err := t.compare()
-	if t.postponed.excuses(err) {
+	if t.postponed.shouldPostpone(err) {
 		return false, nil
 	}
 	if err != nil || c.empty() {
@@ -137,8 +139,8 @@ func (t *Table) Verify() (repaired bool, err error) {
 	return true, t.converge()
 }
 
-// Differs reads the table back and returns how it differs from what was set, or "". It
-// repairs nothing.
+// Differs reads the nftables table back and describes how it differs from the desired ruleset. It returns ""
+// if there is no difference. It does not repair the table.
 func (t *Table) Differs() (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,13 +155,13 @@ func (t *Table) Differs() (string, error) {
 	case c.empty():
 		return "", nil
 	case c.rebuild:
-		return fmt.Sprintf("nftables table %s is missing, or its rules are not ours", t.name), nil
+		return fmt.Sprintf("nftables table %s is missing, or its rules are not the rules that shoal wrote", t.name), nil
 	default:
 		return fmt.Sprintf("nftables table %s: %d chains and %d elements differ", t.name, len(c.add)+len(c.del), c.size()), nil
 	}
 }
 
-// Exists reports whether the kernel has a table of this name, with any content.
+// Exists reports whether the kernel has an nftables table with this name, regardless of its content.
 func (t *Table) Exists() (bool, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -177,7 +179,7 @@ func (t *Table) exists() (bool, error) {
 	return slices.ContainsFunc(tables, func(k *nftables.Table) bool { return k.Name == t.name }), nil
 }
 
-// Clear removes the table, and forgets what was set.
+// Clear removes the nftables table from the kernel and forgets the desired ruleset.
 func (t *Table) Clear() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -187,7 +189,7 @@ func (t *Table) Clear() error {
 	}
 	defer t.close()
 	c := t.sock.nft
-	// Adding first makes the deletion work whether or not the table exists.
+	// Add the table first, so that the deletion succeeds even if the table does not exist.
 	c.DelTable(c.AddTable(t.kernel()))
 	if err := c.Flush(); err != nil {
 		return fmt.Errorf("remove nftables table %s: %w", t.name, err)
@@ -199,12 +201,12 @@ func (t *Table) kernel() *nftables.Table {
 	return t.family.table(t.name)
 }
 
-// converge writes the difference between live and want and verifies the result. If that
-// fails, it writes the whole table once.
+// converge writes the difference between the kernel's table and the desired ruleset, and verifies the result.
+// If that fails, it rewrites the whole table once.
 func (t *Table) converge() error {
 	want, err := shape(t.want, t.family)
 	if err != nil {
-		t.live = nil // it is that of another ruleset
+		t.live = nil // The cached state belongs to the previous ruleset.
 		return err
 	}
 	if t.live == nil {
@@ -223,18 +225,18 @@ func (t *Table) converge() error {
 	return nil
 }
 
-// startOver writes the whole table after a failed write: another program may have changed
-// it between our reading and our writing.
+// startOver rewrites the whole table after a failed write. Another program may have changed the table between
+// the read and the write.
 func (t *Table) startOver(cause error) error {
 	want, err := shape(t.want, t.family)
 	if err != nil {
 		return err
 	}
-	t.log.Warn("table was changed; rewriting it", zap.String("table", t.name), zap.Error(cause))
 	if err := t.write(&change{rebuild: true}, want); err != nil {
 		t.live = nil
 		return fmt.Errorf("write nftables table %s: %w", t.name, err)
 	}
+	t.log.Warn("nftables table was changed unexpectedly; rewrote it", zap.String("table", t.name), zap.Error(cause))
 	return nil
 }
 
@@ -245,7 +247,7 @@ func (t *Table) write(c *change, want *observed) error {
 	t.live = nil
 	for _, step := range c.steps(t.want) {
 		if err := t.commit(step); err != nil {
-			t.close() // it may hold unread replies
+			t.close() // The socket may still hold unread replies.
 			return err
 		}
 	}
@@ -254,7 +256,7 @@ func (t *Table) write(c *change, want *observed) error {
 			return err
 		}
 		if left := diff(t.live, want); !left.empty() {
-			return fmt.Errorf("read back: %d elements differ, frame differs: %t", left.size(), left.rebuild)
+			return fmt.Errorf("the table does not match after writing it: %d elements differ, sets or chains differ: %t", left.size(), left.rebuild)
 		}
 		t.live = want
 		return nil
@@ -269,7 +271,7 @@ func (t *Table) write(c *change, want *observed) error {
 	return nil
 }
 
-// commit writes a change in one transaction, and then its Raw rules.
+// commit writes a change in one transaction, and then adds the rules that need raw encoding.
 func (t *Table) commit(c *change) error {
 	if err := t.queue(t.sock.nft, c); err != nil {
 		return err
@@ -290,8 +292,8 @@ func (t *Table) commit(c *change) error {
 	return nil
 }
 
-// queue puts a change into one batch, in an order in which the kernel can resolve the
-// references between chains, sets and rules.
+// queue adds a change to one netlink batch, in an order that lets the kernel resolve the references between
+// chains, sets and rules.
 func (t *Table) queue(conn *nftables.Conn, c *change) error {
 	table := t.kernel()
 	if c.rebuild {
@@ -323,7 +325,7 @@ func (t *Table) queue(conn *nftables.Conn, c *change) error {
 	}
 	for _, ch := range added {
 		if ch.raw() {
-			continue // write adds its rules
+			continue // commit adds the rules of this chain separately.
 		}
 		for _, r := range ch.Rules {
 			text, err := r.comment(t.family)
@@ -342,8 +344,8 @@ func (t *Table) queue(conn *nftables.Conn, c *change) error {
 		case c.rebuild:
 			e = diffElements(nil, s.Elements)
 		case e != nil && s.Interval && s.isMap():
-			// If only the value of a range changes, its end would stay, and overlap others
-			// while its start is missing.
+			// Rewrite the whole interval map. If only the value of a range changed, the range's end element
+			// would remain, and would overlap other ranges while its start element is missing.
 			conn.FlushSet(sets[s.Name])
 			e = diffElements(nil, s.Elements)
 		}
@@ -351,8 +353,8 @@ func (t *Table) queue(conn *nftables.Conn, c *change) error {
 			continue
 		}
 		if s.Interval {
-			// The kernel expects the start of a range before its end; in any other order it
-			// reports overlaps that do not exist.
+			// The kernel expects the start of a range before its end. With any other order, it reports
+			// overlaps that do not exist.
 			slices.SortFunc(e.del, byKey)
 			slices.SortFunc(e.add, byKey)
 		}
@@ -373,7 +375,7 @@ func (t *Table) queue(conn *nftables.Conn, c *change) error {
 	return nil
 }
 
-// byKey puts the end of a range before the start of the next.
+// byKey orders set elements by key. For equal keys, the end of a range comes before the start of the next range.
 func byKey(a, b Element) int {
 	if c := strings.Compare(a.Key, b.Key); c != 0 || a.End == b.End {
 		return c
@@ -409,11 +411,11 @@ func kernelElements(in []Element) []nftables.SetElement {
 	return out
 }
 
-// sockets stay open between calls: closing one that changed the ruleset takes some ten
-// milliseconds, until the kernel has freed what was replaced.
+// sockets holds the netlink sockets of a Table. They stay open between calls, because closing a socket that
+// changed the ruleset blocks for about ten milliseconds while the kernel frees the replaced objects.
 type sockets struct {
 	nft *nftables.Conn
-	raw *netlink.Conn // for what the library cannot do
+	raw *netlink.Conn // for operations that the nftables library does not support
 }
 
 func (t *Table) open() error {

@@ -8,17 +8,19 @@ import (
 	"github.com/google/nftables"
 )
 
-var errRulesetBusy = errors.New("the ruleset changes faster than it can be read")
+var errRulesetBusy = errors.New("the nftables ruleset changes faster than it can be read")
 
-// maxPostponements is how many verifications in a row may find the ruleset busy before that is an error.
+// maxPostponements is how many consecutive verifications may be skipped because the nftables ruleset keeps
+// changing. After that, the verification reports an error.
 const maxPostponements = 3
 
-// postponements counts those verifications. The ruleset is busy for a moment while the engine starts, and callers
-// verify again after each change. If it stays busy, the table is never repaired, and the operator has to know.
+// postponements counts the consecutive verifications that were skipped because the nftables ruleset kept
+// changing. That happens briefly while the container engine starts, and callers verify again after each
+// change. If it continues, the table is never repaired, and the operator must be told.
 type postponements int
 
-// excuses reports whether a verification that has ended with err is only postponed.
-func (p *postponements) excuses(err error) bool {
+// shouldPostpone reports whether a verification that failed with err should be postponed instead of reported as an error.
+func (p *postponements) shouldPostpone(err error) bool {
 	if !errors.Is(err, errRulesetBusy) {
 		*p = 0
 		return false
@@ -27,9 +29,9 @@ func (p *postponements) excuses(err error) bool {
 	return *p <= maxPostponements
 }
 
-// read loads the table from the kernel; live is nil if there is none. Several dumps are
-// consistent only if nothing changed meanwhile, and the library does not report that a dump
-// was interrupted; the ruleset's generation shows both.
+// read loads the nftables table from the kernel into t.live, which is nil if the table does not exist. The
+// separate dumps are consistent only if nothing changed in between, and the nftables library does not report
+// interrupted dumps. Comparing the ruleset's generation ID before and after detects both problems.
 func (t *Table) read() error {
 	t.live = nil
 	if err := t.open(); err != nil {
@@ -59,8 +61,8 @@ func (t *Table) read() error {
 	return fmt.Errorf("read nftables table %s: %w", t.name, errRulesetBusy)
 }
 
-// compare reads the table back and returns how it differs from want. It keeps nothing of what
-// it read: that would be a second copy of all elements.
+// compare reads the nftables table back and returns how it differs from the desired ruleset. It discards the
+// data that it read, to avoid keeping a second copy of all elements in memory.
 func (t *Table) compare() (*change, error) {
 	t.live = nil
 	t.recallElements()
@@ -72,13 +74,14 @@ func (t *Table) compare() (*change, error) {
 		return nil, err
 	}
 	c := diff(t.live, want)
-	if t.live = nil; c.empty() {
+	t.live = nil
+	if c.empty() {
 		t.live = want
 	}
 	return c, nil
 }
 
-// forgetElements frees the elements of a ruleset that can compute them again.
+// forgetElements frees the memory of the set elements if the ruleset can recompute them.
 func (t *Table) forgetElements() {
 	if t.want.Again == nil {
 		return
@@ -91,7 +94,7 @@ func (t *Table) forgetElements() {
 	}
 }
 
-// recallElements undoes forgetElements.
+// recallElements recomputes the set elements that forgetElements freed.
 func (t *Table) recallElements() {
 	if t.want.Again == nil {
 		return
@@ -145,7 +148,7 @@ func (t *Table) observe() (*observed, error) {
 	return o, nil
 }
 
-// spotCheck reads back only the elements of a change.
+// spotCheck verifies a change by reading back only the set elements that it touched.
 func (t *Table) spotCheck(set string, e *elementChange) error {
 	added := Elements{}
 	for _, el := range e.add {
@@ -155,17 +158,17 @@ func (t *Table) spotCheck(set string, e *elementChange) error {
 			return fmt.Errorf("element %x: %w", el.Key, err)
 		}
 		if got.Data != el.Data || got.Goto != el.Goto {
-			return fmt.Errorf("element %x is another than was written", el.Key)
+			return fmt.Errorf("element %x has a different value than the one that was written", el.Key)
 		}
 	}
 	for _, el := range e.del {
 		if _, kept := added[ElementID{el.Key, el.End}]; kept {
 			continue
 		}
-		// The kernel may return the end of another range.
+		// For a deleted element, the kernel may return the end of another range instead of an error.
 		got, err := getElement(t.sock.raw, t.kernel(), set, el)
 		if gone := errors.Is(err, os.ErrNotExist) || err == nil && (got.Key != el.Key || got.End != el.End); !gone {
-			return fmt.Errorf("element %x is still there (%v)", el.Key, err)
+			return fmt.Errorf("element %x still exists after it was deleted (%v)", el.Key, err)
 		}
 	}
 	return nil

@@ -11,11 +11,11 @@ func TestOnlyABrieflyBusyRulesetIsExcused(t *testing.T) {
 	var p postponements
 	for _, reset := range []error{nil, errors.New("another error")} {
 		for i := 1; i <= maxPostponements+2; i++ {
-			if got := p.excuses(busy); got != (i <= maxPostponements) {
+			if got := p.shouldPostpone(busy); got != (i <= maxPostponements) {
 				t.Errorf("busy %d times in a row: excused is %v", i, got)
 			}
 		}
-		if p.excuses(reset) {
+		if p.shouldPostpone(reset) {
 			t.Errorf("%v is excused", reset)
 		}
 	}

@@ -7,20 +7,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OnOwnThread calls fn on a thread that ends afterwards, so it may join namespaces. What fn opens
-// stays in these.
+// OnOwnThread calls fn on a dedicated OS thread that exits afterwards, so fn may join other namespaces.
+// Sockets and files that fn opens stay in those namespaces.
 func OnOwnThread(fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// The main thread never ends, and /proc shows its namespaces as those of the process.
-			// It is blocked while another thread does the work.
+			// Never use the main thread: it never exits, and /proc reports its namespaces as the namespaces
+			// of the process. Keep it locked while another thread does the work.
 			done <- OnOwnThread(fn)
 			runtime.UnlockOSThread()
 			return
 		}
-		done <- fn() // without an unlock, the thread ends with this goroutine
+		done <- fn() // The thread stays locked, so it exits together with this goroutine.
 	}()
 	return <-done
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestNamespaceStays: some of the goroutines begin on the main thread, whose namespace is the process's.
+// TestNamespaceStays checks that the network namespace of the process does not change. Some goroutines start
+// on the main thread, whose namespace counts as the namespace of the process.
 func TestNamespaceStays(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")

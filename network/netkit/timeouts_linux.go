@@ -17,30 +17,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Timeouts define how long the kernel remembers connections of certain rules, instead of
-// the host's settings. The kernel never changes the timeouts of a name, and they are not
-// read back. The name therefore contains a digest of the values, so that rules with other
-// timeouts differ.
+// Timeouts is a set of conntrack timeouts that specific nftables rules apply instead of the host's settings.
+// The kernel never updates an existing timeout object, and the values are not read back. The name therefore
+// contains a hash of the values, so that rules with different timeouts are recognized as different.
 type Timeouts struct {
 	Name string
-	TCP  expr.CtStatePolicyTimeout // seconds by state; all of them
+	TCP  expr.CtStatePolicyTimeout // timeout in seconds for each TCP state; must contain all states
 }
 
-// forgetResets begins the name of the timeouts that ForgetResets returns.
+// forgetResets is the name prefix of the timeout object that ForgetResets returns.
 const forgetResets = "reset_is_end"
 
-// ForgetResets returns timeouts that end a TCP connection with its reset. By default, the
-// kernel would remember it for ten seconds, and send a client that returns from the same
-// port to the old backend. (It does start a new connection if the client sent the reset, or
-// if the side that closed first did not reset.)
+// ForgetResets returns conntrack timeouts that remove a TCP connection's entry as soon as the connection is
+// reset. By default, the kernel would keep the entry for ten seconds and send a client that reconnects from
+// the same port to the old backend. (The kernel does create a new entry if the client sent the reset, or if
+// the side that closed first did not send the reset.)
 //
-// An open connection is not forgotten too early: a reset whose sequence number is not the
-// next one, which the receiver may ignore, does not end it for the kernel either. But once
-// one side has closed, newer kernels do not check the number: an attacker who can forge
-// packets can cut off what the other side still sends.
+// An open connection is not removed too early, because conntrack ignores a reset whose sequence number is not
+// the next expected number, just as the receiver may. But once one side has closed, newer kernels do not
+// check the sequence number, so an attacker who can forge packets can cut off the data that the other side is
+// still sending.
 //
-// All other timeouts are the host's at the time of the call. It returns an error if the
-// kernel does not support timeouts per rule.
+// All other timeouts are copied from the host's settings at the time of the call. ForgetResets returns an
+// error if the kernel does not support per-rule timeouts.
 func ForgetResets() (Timeouts, error) {
 	t := Timeouts{TCP: expr.CtStatePolicyTimeout{}}
 	for state, name := range map[uint16]string{
@@ -57,11 +56,11 @@ func ForgetResets() (Timeouts, error) {
 	} {
 		b, err := os.ReadFile(filepath.Join("/proc/sys/net/netfilter", "nf_conntrack_tcp_timeout_"+name))
 		if err != nil {
-			return t, fmt.Errorf("read the host's timeouts: %w", err)
+			return t, fmt.Errorf("read the host's conntrack timeouts: %w", err)
 		}
 		seconds, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 32)
 		if err != nil {
-			return t, fmt.Errorf("read the host's timeouts: %w", err)
+			return t, fmt.Errorf("read the host's conntrack timeouts: %w", err)
 		}
 		t.TCP[state] = uint32(seconds)
 	}
@@ -74,13 +73,13 @@ func ForgetResets() (Timeouts, error) {
 	return t, InNewNetNS(tryRule(prerouting, t.Use(), t))
 }
 
-// Use applies the timeouts to a new connection, if it is TCP.
+// Use returns the expression that applies these conntrack timeouts to a new TCP connection.
 func (t Timeouts) Use() []expr.Any {
 	return []expr.Any{&expr.Objref{Type: int(nftables.ObjTypeCtTimeout), Name: t.Name}}
 }
 
-// object converts the timeouts for the kernel. The library takes missing states from a
-// global map that it also writes to, so t.TCP must have all of them.
+// object converts the timeouts to an nftables object. The nftables library fills in missing states from a
+// global map that it also writes to, so t.TCP must contain all states.
 func (t Timeouts) object(table *nftables.Table) *nftables.NamedObj {
 	return &nftables.NamedObj{
 		Table: table, Name: t.Name, Type: nftables.ObjTypeCtTimeout,

@@ -15,26 +15,26 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 )
 
 const (
-	// debounce collects the many small changes that a firewall tool makes at once.
+	// debounce is the delay that batches the many small changes that a firewall tool makes in quick succession.
 	debounce = 50 * time.Millisecond
-	// minPauseFactor times the duration of the last check is the least pause after it, so
-	// that constant firewall changes cost little CPU time.
+	// minPauseFactor limits the CPU time spent when the firewall changes constantly: the pause after a check
+	// is at least minPauseFactor times the duration of the check.
 	minPauseFactor = 10
 )
 
-// newGen is the message that ends every change of the nftables ruleset.
+// newGen is the type of the netlink message that the kernel sends at the end of every nftables ruleset change.
 const newGen = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWGEN
 
-// OnFirewallChange calls check at once, soon after another program changed the nftables
-// ruleset, and every so often besides. It returns nil when ctx ends.
+// OnFirewallChange calls check immediately, shortly after another program changes the nftables ruleset, and
+// periodically at the interval every. It returns nil when ctx is canceled.
 func OnFirewallChange(ctx context.Context, log *zap.Logger, every time.Duration, check func()) error {
 	events, stop, err := firewallEvents()
 	if err != nil {
-		// Polling works without events.
+		// Continue without events, because periodic polling still works.
 		log.Warn("cannot watch the firewall for changes", zap.Error(err))
 	} else {
 		defer stop()
@@ -42,10 +42,12 @@ func OnFirewallChange(ctx context.Context, log *zap.Logger, every time.Duration,
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
-		// The first check covers changes from before the subscription.
-		start := time.Now()
+		// The first check covers changes that happened before the subscription.
+		start, used := time.Now(), cpuTime()
 		check()
-		if !notify.Sleep(ctx, minPauseFactor*time.Since(start)) {
+		// Count only CPU time, not time spent waiting. A container engine that is starting responds late and
+		// then rewrites its rules, so the next check must not be delayed.
+		if !notify.Sleep(ctx, minPauseFactor*min(time.Since(start), cpuTime()-used)) {
 			return nil
 		}
 		select {
@@ -61,6 +63,16 @@ func OnFirewallChange(ctx context.Context, log *zap.Logger, every time.Duration,
 	}
 }
 
+// cpuTime returns the CPU time that this process and its exited child processes have used.
+func cpuTime() (total time.Duration) {
+	for _, who := range []int{unix.RUSAGE_SELF, unix.RUSAGE_CHILDREN} {
+		var usage unix.Rusage
+		_ = unix.Getrusage(who, &usage) // Getrusage fails only for invalid arguments.
+		total += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	}
+	return total
+}
+
 func drain(c <-chan struct{}) {
 	select {
 	case <-c:
@@ -68,7 +80,8 @@ func drain(c <-chan struct{}) {
 	}
 }
 
-// firewallEvents signals changes by other programs; several may coalesce.
+// firewallEvents returns a channel that signals nftables changes made by other programs, and a function that
+// stops watching. Several changes may produce only one signal.
 func firewallEvents() (<-chan struct{}, func(), error) {
 	comm, err := os.ReadFile("/proc/self/comm")
 	if err != nil {
@@ -88,8 +101,7 @@ func firewallEvents() (<-chan struct{}, func(), error) {
 	reader.Go(func() {
 		for {
 			msgs, err := conn.Receive()
-			// An overflow means that messages were lost; any other error comes from
-			// closing.
+			// A buffer overflow means that messages were lost. Any other error means that the socket was closed.
 			overflow := errors.Is(err, unix.ENOBUFS)
 			if err != nil && !overflow {
 				return
@@ -105,10 +117,10 @@ func firewallEvents() (<-chan struct{}, func(), error) {
 	return events, func() { _ = conn.Close(); reader.Wait() }, nil
 }
 
-// onlyGenerations makes the kernel drop all messages but the one that ends a change:
-// loading a large table would otherwise send us a copy of each element.
+// onlyGenerations installs a BPF filter that drops all netlink messages except the one that ends a ruleset
+// change. Without the filter, loading a large table would send this process a copy of every element.
 func onlyGenerations(conn *netlink.Conn) error {
-	// BPF loads in network byte order; the message type is in the machine's.
+	// BPF loads values in network byte order, but the message type is in native byte order.
 	typ := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, newGen))
 	prog, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: 4, Size: 2},
@@ -122,8 +134,8 @@ func onlyGenerations(conn *netlink.Conn) error {
 	return conn.SetBPF(prog)
 }
 
-// foreign reports whether any of the changes was made by a program with another name than own.
-// The kernel also reports the thread, but by a number that means nothing in a PID namespace.
+// foreign reports whether any of the nftables changes was made by a program whose name differs from own. The
+// kernel also reports a thread ID, but that ID is meaningless inside a PID namespace.
 func foreign(msgs []netlink.Message, own string) bool {
 	for _, m := range msgs {
 		if m.Header.Type != newGen || len(m.Data) < 4 {

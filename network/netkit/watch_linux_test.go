@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestForeign: in a PID namespace, the kernel's number for a thread of ours is not one that we
-// know, and one that we know may be another program's.
+// TestForeign checks how changes by other programs are told apart from shoal's own changes. In a PID
+// namespace, the thread ID that the kernel reports for a shoal thread is unknown to shoal, and an ID that
+// shoal knows may belong to another program.
 func TestForeign(t *testing.T) {
 	for _, c := range []struct {
 		name   string

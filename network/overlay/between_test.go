@@ -12,13 +12,13 @@ import (
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
 
-// TestBetweenNodes: containers of two hosts reach each other by both IP versions, whichever of them the
-// tunnel uses.
+// TestBetweenNodes checks that containers on two hosts can reach each other over both IPv4 and IPv6,
+// regardless of which IP version the tunnel uses.
 func TestBetweenNodes(t *testing.T) {
 	for outer, hosts := range map[netkit.Family][2]string{netkit.IPv4: {"192.0.2.1", "192.0.2.2"}, netkit.IPv6: {"2001:db8::1", "2001:db8::2"}} {
 		t.Run("over "+outer.String(), func(t *testing.T) {

@@ -13,17 +13,17 @@ import (
 	"shoal/network/netkit"
 )
 
-// bridgeName matches the names that engines give to bridges of their own networks.
+// bridgeName matches the interface names that container engines give to the bridges of their local networks.
 var bridgeName = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
-// askTime bounds the request to the engine, which may hang.
-const askTime = 2 * time.Second
+// listBridgesTimeout is the timeout for listing the container engine's bridges, because the engine may hang.
+const listBridgesTimeout = 2 * time.Second
 
-// bridges lists the bridges of the engine's own networks. While the engine does not answer,
-// its last list is used.
+// bridges lists the bridge interfaces of the container engine's local networks. If the engine does not
+// respond, its previous list is used.
 func (o *Overlay) bridges(ctx context.Context) ([]string, error) {
 	if o.ask != nil {
-		ctx, cancel := context.WithTimeout(ctx, askTime)
+		ctx, cancel := context.WithTimeout(ctx, listBridgesTimeout)
 		defer cancel()
 		if named, err := o.ask(ctx); err == nil {
 			o.named = named

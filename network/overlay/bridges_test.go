@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap/zaptest"
 )
 
-// TestBridges: the engine's bridges are found by their names, and others by the engine's
-// last list.
+// TestBridges checks that the Docker engine's bridges are recognized by their standard names, and that
+// bridges with custom names are recognized from the most recent list that the engine reported.
 func TestBridges(t *testing.T) {
 	for _, name := range []string{"docker0", "br-0123456789ab", "mine", "uplink"} {
 		attrs := netlink.NewLinkAttrs()

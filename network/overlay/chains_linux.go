@@ -11,13 +11,13 @@ import (
 	"shoal/network/netkit"
 )
 
-// Every packet of every container passes the chains at the hooks, and so does each tunnel
-// packet that carries one. Comparing interface names is expensive, so a chain compares a
-// packet's source once and continues in a chain for that source. Rules that matter only to
-// first packets see only those.
+// Every container packet passes through the nftables chains that are attached to hooks, and so does the
+// tunnel packet that carries it. Comparing interface names is expensive, so each of these chains checks where
+// a packet came from only once and then continues in a chain for that source. Rules that matter only for the
+// first packet of a connection see only first packets.
 
-// antiSpoofChains drops packets with a false sender, and keeps tunnel packets out of
-// connection tracking: what they carry is tracked.
+// antiSpoofChains returns the chains that drop packets with a spoofed source address. They also exclude
+// tunnel packets from connection tracking, because the packets inside the tunnel are tracked instead.
 func antiSpoofChains(f netkit.Family) []netkit.Chain {
 	return []netkit.Chain{
 		{
@@ -55,7 +55,8 @@ func antiSpoofChains(f netkit.Family) []netkit.Chain {
 	}
 }
 
-// arriveTask checks the senders of containers' packets. Package plugin does so for IPv6.
+// arriveTask returns the rules that validate the source address of packets from containers. For IPv6, package
+// plugin validates the source address.
 func arriveTask(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv6 {
 		return refuseRouting(f)
@@ -66,18 +67,19 @@ func arriveTask(f netkit.Family) []netkit.Rule {
 	}}
 }
 
-// refuseRouting drops IPv6 packets that name further hops: the firewall sees the next one only. Other
-// extension headers pass. So do fragments, which connection tracking puts together before.
+// refuseRouting drops IPv6 packets that have a routing header, because the firewall would see only the next
+// hop and not the final destination. Other extension headers are allowed. So are fragments, which connection
+// tracking has already reassembled.
 func refuseRouting(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv4 {
-		return nil // the kernel refuses source routes by itself
+		return nil // For IPv4, the kernel already rejects source-routed packets.
 	}
 	return []netkit.Rule{{Why: "senders choose no route", Exprs: netkit.Join(hasRoutingHeader(), netkit.Drop())}}
 }
 
-// isolationChains decides which connections containers and nodes may open, before the mesh
-// redirects them. It also returns replies through the node that a client came in by: the
-// connection keeps that node's mark.
+// isolationChains returns the chains that decide which connections containers and other nodes may open,
+// before the routing mesh redirects them. The chains also send replies back through the node that the client
+// entered by, using that node's mark on the connection.
 func isolationChains(f netkit.Family) []netkit.Chain {
 	return []netkit.Chain{
 		{
@@ -95,8 +97,8 @@ func isolationChains(f netkit.Family) []netkit.Chain {
 					Exprs: netkit.Join(f.DestIn(setSubnets), netkit.Goto("begin_within")),
 				},
 				{
-					// Published ports and the host's own addresses also lead out of the
-					// network.
+					// For a container on an internal network, connections to published ports and to the
+					// host's own addresses also count as leaving the network, and are dropped.
 					Why: "no way out of internal networks",
 					Exprs: netkit.Join(f.SourceIn(setInternal), f.DestNotIn(setSubnets),
 						f.NotToGateway(), netkit.Drop()),
@@ -108,8 +110,8 @@ func isolationChains(f netkit.Family) []netkit.Chain {
 			Rules: []netkit.Rule{
 				{Why: "from containers", Exprs: netkit.Join(netkit.FromContainer(), netkit.Goto("begin_task"))},
 				{
-					// The node that it came in by has redirected it, and checked the
-					// sender.
+					// The node that the connection entered by has already redirected it and checked its
+					// source address.
 					Why:   "from other nodes to published ports and within networks alone",
 					Exprs: netkit.Join(netkit.FromTunnel(), f.DestNotIn(setIngress), netkit.Goto("begin_within")),
 				},
@@ -124,9 +126,9 @@ func isolationChains(f netkit.Family) []netkit.Chain {
 				},
 				{Why: "task to task", Exprs: netkit.Join(f.SourceIn(setListed), netkit.Return())},
 				{
-					// With the mark, the kernel's reverse path check finds the tunnel,
-					// however strict it is. The connection gets it with each packet: replies
-					// go to the node that the client used last.
+					// The mark makes the kernel's reverse path check find the tunnel, even in strict mode.
+					// Every packet updates the connection's mark, so replies go to the node that the client
+					// used most recently.
 					Why: "client's packet", Exprs: netkit.Join(
 						entry(), []expr.Any{&expr.Meta{Key: expr.MetaKeyMARK, Register: netkit.Reg0, SourceRegister: true}},
 						netkit.OriginalDirection(), netkit.SaveMark()),
@@ -150,7 +152,7 @@ func isolationChains(f netkit.Family) []netkit.Chain {
 		},
 		{
 			Name:  "answer_client",
-			Rules: append(errorsFromNobody(f), netkit.Rule{Why: "answer by the same node", Exprs: netkit.RestoreMark()}),
+			Rules: append(icmpErrorSourceRules(f), netkit.Rule{Why: "answer by the same node", Exprs: netkit.RestoreMark()}),
 		},
 		{
 			Name: "refusal", Type: nftables.ChainTypeRoute, Hook: nftables.ChainHookOutput, Priority: prioTrack,
@@ -162,40 +164,54 @@ func isolationChains(f netkit.Family) []netkit.Chain {
 	}
 }
 
-// errorsFromNobody changes the source of ICMP errors. Without a route to the client, the host takes the
-// client's address for its own and sends them from there. The client's node would drop them, and the
-// client never learn that its packets are too large. For IPv6, hosts choose only addresses that an
-// interface has.
-func errorsFromNobody(f netkit.Family) []netkit.Rule {
+// icmpErrorSourceRules returns a rule that rewrites the source address of ICMP errors. If the host has no route
+// to a client, it treats the client's address as its own and uses it as the source of the errors. The
+// client's node would drop those errors, and the client would never learn that its packets are too large.
+// IPv6 needs no such rule, because hosts only choose source addresses that an interface has.
+func icmpErrorSourceRules(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv6 {
 		return nil
 	}
 	return []netkit.Rule{{
 		Why:   "no task's address is this host's",
-		Exprs: netkit.Join(netkit.IsProto(unix.IPPROTO_ICMP), f.SourceIn(setIngress), netkit.SetSource(nobody)),
+		Exprs: netkit.Join(netkit.IsProto(unix.IPPROTO_ICMP), f.SourceIn(setIngress), netkit.SetSource(dummyICMPSource)),
 	}}
 }
 
-// nobody is the address for ICMP errors of hosts that have none of their own (RFC 7600).
-var nobody = netip.AddrFrom4([4]byte{192, 0, 0, 8})
+// dummyICMPSource is the IPv4 dummy address from RFC 7600, which hosts without a suitable address use as the source of
+// ICMP errors.
+var dummyICMPSource = netip.AddrFrom4([4]byte{192, 0, 0, 8})
 
-// forwardChains filters what the host forwards, after the mesh has redirected it.
+// forwardChains returns the chains that filter forwarded packets, after the routing mesh has redirected them.
 func forwardChains(f netkit.Family) []netkit.Chain {
 	return []netkit.Chain{
 		{
 			Name: "speak",
 			Rules: []netkit.Rule{
 				{
-					// Masqueraded as this host, it would look like our tunnel to another
-					// node, and could pretend to come from any task.
+					// Drop packets that a container or another sender behind this host sends to the tunnel's
+					// port. After masquerading, such a packet would look to another node like traffic from
+					// this host's tunnel, and could impersonate any task.
 					Why:   "nobody behind this host may speak for its tunnel",
 					Exprs: netkit.Join(f.SourceNotIn(setEnds), netkit.Drop()),
 				},
+			},
+		},
+		{
+			Name: "speak_as_node",
+			Rules: []netkit.Rule{
+				{Why: "only forwarded packets are checked", Exprs: netkit.Join(netkit.DestLocal(), netkit.Return())},
 				{
-					Why:   "nor under another node's address",
-					Exprs: netkit.Join(reversePathFails(), netkit.Drop()),
+					Why:   "nobody behind this host may use another node's address",
+					Exprs: netkit.Join(f.SourceIn(setEnds), reversePathFails(), netkit.Drop()),
 				},
 			},
+		},
+		{
+			// Older kernels, such as Linux 5.10, check the reverse path only in the prerouting hook. This chain
+			// runs after all address translation, so it sees the destination that the forward hook would see.
+			Name: "before_forward", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPrerouting, Priority: prioFilter,
+			Rules: []netkit.Rule{{Why: "the tunnel's port", Exprs: netkit.Join(tunnelPort(), netkit.Goto("speak_as_node"))}},
 		},
 		{
 			Name: "open_task",
@@ -208,7 +224,8 @@ func forwardChains(f netkit.Family) []netkit.Chain {
 						&expr.Lookup{SourceRegister: netkit.Reg0, SetName: setBridges},
 					}, netkit.NotRedirected(), netkit.Drop()),
 				}},
-				// The host may have a network around the subnet, and a route to it.
+				// The host may have a route to a larger network that contains the subnet, so packets to
+				// unused addresses must be rejected explicitly.
 				f.Reject("no task or virtual address", netkit.Join(
 					f.DestIn(setSubnets), netkit.NotRedirected(), netkit.NotToContainer(), netkit.NotToTunnel())),
 			),
@@ -231,9 +248,9 @@ func forwardChains(f netkit.Family) []netkit.Chain {
 				},
 				dropUnknownSubnets(f),
 				[]netkit.Rule{{
-					// This applies before the first state, and to a removed network. That
-					// may have been encrypted, and its open connections would leave
-					// unencrypted by any remaining route.
+					// This rule applies before the first node state arrives, and to networks that were
+					// removed. A removed network may have been encrypted, and its open connections would
+					// otherwise leave the host unencrypted through any remaining route.
 					Why:   "no way out of networks that are not known",
 					Exprs: netkit.Join(f.SourceNotIn(setSubnets), netkit.Drop()),
 				}},
@@ -253,14 +270,15 @@ func forwardChains(f netkit.Family) []netkit.Chain {
 					Exprs: netkit.Join(netkit.New(), netkit.Drop()),
 				},
 				{
-					// For example, when a task is gone and its network with it: a node that
-					// does not know yet continues to send. Only replies to clients of
+					// A packet that arrived through the encrypted tunnel must not be forwarded unencrypted.
+					// That could happen, for example, when a task and its network have been removed from this
+					// node and another node that does not know yet keeps sending. Only replies to clients of
 					// published ports are forwarded.
 					Why:   "what came in encrypted does not go on in the clear",
 					Exprs: netkit.Join(netkit.FromEncryptedTunnel(), netkit.NotRedirected(), netkit.Drop()),
 				},
 				{
-					// Connections to virtual addresses are redirected, too.
+					// Connections to virtual IPs are also redirected, so the previous rule does not catch them.
 					Why: "what came in encrypted does not go on in the clear",
 					Exprs: netkit.Join(netkit.FromEncryptedTunnel(), netkit.Established(),
 						f.SourceNotIn(setIngress), netkit.Drop()),
@@ -291,15 +309,16 @@ func forwardChains(f netkit.Family) []netkit.Chain {
 						Exprs: netkit.Join(netkit.New(), netkit.NotRedirected(), netkit.Jump("forward_stranger")),
 					},
 				},
-				untrackedStrangers(f),
+				untrackedExternalRules(f),
 				[]netkit.Rule{{Why: "the tunnel's port", Exprs: netkit.Join(tunnelPort(), netkit.Jump("speak"))}},
 			),
 		},
 	}
 }
 
-// untrackedStrangers keeps what rules for first packets never see away from containers, too.
-func untrackedStrangers(f netkit.Family) []netkit.Rule {
+// untrackedExternalRules returns a rule that also blocks untracked packets from outside to containers. The rules
+// for the first packet of a connection never see untracked packets.
+func untrackedExternalRules(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv4 {
 		return nil
 	}
@@ -309,7 +328,7 @@ func untrackedStrangers(f netkit.Family) []netkit.Rule {
 	}}
 }
 
-// inputChains filters what reaches the host itself.
+// inputChains returns the chains that filter packets addressed to the host itself.
 func inputChains(f netkit.Family) []netkit.Chain {
 	return []netkit.Chain{
 		{
@@ -320,26 +339,26 @@ func inputChains(f netkit.Family) []netkit.Chain {
 						Why:   "tunnels of nodes of this cluster alone",
 						Exprs: netkit.Join(tunnelPort(), f.SourceNotIn(setEnds), netkit.Drop()),
 					},
-					// Resets and ICMP errors may also come this way.
+					// TCP resets and ICMP errors can also arrive here and must not be rejected.
 					{Why: "first packets alone are refused", Exprs: netkit.Join(netkit.NotNew(), netkit.Return())},
 				},
 				allowOnlyDNS(f),
 				ownDaemon(f),
-				// The host owns the whole subnet. What was not redirected on the way here
-				// must not reach the host's own services.
+				// The host has a local route for each whole subnet. Packets that were not redirected before
+				// this point must not reach the host's own services.
 				f.Reject("no task or virtual address", f.DestIn(setSubnets)),
 			),
 		},
 	}
 }
 
-// postroutingChains filters and masquerades what leaves for a container, another node or
-// the outside.
+// postroutingChains returns the chains that filter and masquerade packets that go out to a container, another
+// node or an external host.
 func postroutingChains(f netkit.Family) []netkit.Chain {
 	return []netkit.Chain{
 		{
-			// Routes already ensure this. The rules apply while routes are wrong or
-			// missing, as when the encrypted tunnel was just removed.
+			// The routes normally keep encrypted traffic in the encrypted tunnel. These rules protect it
+			// while routes are wrong or missing, for example just after the encrypted tunnel was removed.
 			Name: "leave_encrypted",
 			Rules: []netkit.Rule{
 				{
@@ -366,8 +385,7 @@ func postroutingChains(f netkit.Family) []netkit.Chain {
 			Name: "leave", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPostrouting, Priority: prioTrack,
 			Rules: []netkit.Rule{
 				{
-					// With the mark, the tunnel's own packet would be routed into the
-					// tunnel again.
+					// If the mark stayed, the encapsulated packet would be routed into the tunnel again.
 					Why: "the mark has done its work", Exprs: netkit.Join(netkit.Marked(expr.CmpOpNeq), netkit.Unmark()),
 				},
 				{Why: "to encrypted networks", Exprs: netkit.Join(f.DestIn(setEncrypted), netkit.Jump("leave_encrypted"))},
@@ -389,8 +407,9 @@ func postroutingChains(f netkit.Family) []netkit.Chain {
 					Exprs: netkit.Join(tunnelPort(), f.DestIn(setEnds), []expr.Any{&expr.Notrack{}}),
 				},
 				{
-					// Clients that are refused give up at once; others ask again, and a daemon
-					// restarts within that time.
+					// Suppress the ICMP error while the DNS server is down. A client that gets the error
+					// gives up immediately. Without the error it retries, which gives the daemon time to
+					// restart.
 					Why:   "DNS queries wait for the daemon",
 					Exprs: netkit.Join(refusesQuery(f), netkit.Drop()),
 				},
@@ -399,10 +418,10 @@ func postroutingChains(f netkit.Family) []netkit.Chain {
 	}
 }
 
-// engineClients shows containers on the engine's own bridges to tasks by the address of this node.
-// Engines from 28 on drop what reaches such a container other than by its bridge, before any rule of
-// ours, and so the task's answers. Those to the host's address pass. With older engines, the containers
-// keep their own addresses.
+// engineClients returns a chain that makes containers on the engine's local bridges appear to tasks with this
+// node's address. Docker Engine 28 and later drops packets that reach such a container through any interface
+// but its bridge, before shoal's rules run, and that includes the task's replies. Replies to the host's
+// address get through. With older engines, the containers keep their own addresses.
 func engineClients(f netkit.Family, node netip.Addr) []netkit.Chain {
 	return []netkit.Chain{{
 		Name: "engine_clients", Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPostrouting, Priority: prioMesh,
@@ -416,16 +435,16 @@ func engineClients(f netkit.Family, node netip.Addr) []netkit.Chain {
 	}}
 }
 
-// dropUnknownSubnets rejects what may be meant for a new subnet of an encrypted network:
-// masqueraded as this host, it would leave unencrypted. Other nodes' addresses are in no
-// subnet.
+// dropUnknownSubnets rejects packets that may be addressed to a new subnet of an encrypted network that this
+// node does not know yet. Such packets would be masqueraded and leave the host unencrypted. The addresses of
+// other nodes are exempt, because they are never in a subnet.
 func dropUnknownSubnets(f netkit.Family) []netkit.Rule {
 	return f.Reject("an encrypted network may have grown there",
 		netkit.Join(f.DestIn(setGrounds), f.DestNotIn(setSubnets), f.DestNotIn(setEnds)))
 }
 
-// allowOnlyDNS restricts the gateway address to DNS for containers. Otherwise it would be
-// one more address of the host.
+// allowOnlyDNS allows only DNS queries from containers to the gateway address. Without these rules, the
+// gateway address would expose all of the host's services.
 func allowOnlyDNS(f netkit.Family) []netkit.Rule {
 	var rules []netkit.Rule
 	for _, proto := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {

@@ -11,9 +11,9 @@ import (
 	"shoal/network/netkit"
 )
 
-// Differences lists what the kernel lacks of the last set state, not what it has in
-// addition. It repairs nothing, Run does: a difference that persists is one that Run cannot
-// repair, or that another program keeps causing.
+// Differences lists the parts of the desired network state that are missing from the kernel. It does not list
+// extra configuration. It repairs nothing, which is the job of Run. A difference that persists is therefore
+// something that Run cannot repair or that another program keeps causing.
 func (o *Overlay) Differences() ([]string, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -49,7 +49,7 @@ func (o *Overlay) Differences() ([]string, error) {
 		}
 		more, text, err := endDiffers(name, plain, s.through(name))
 		if err != nil || text != "" {
-			return nonEmpty(out, text), err // without the device, its routes are missing as well
+			return nonEmpty(out, text), err // Stop here: if the tunnel device is missing, its routes are missing too.
 		}
 		out, routes = append(out, more.lost...), append(routes, more.routes...)
 	}
@@ -61,19 +61,19 @@ func (o *Overlay) Differences() ([]string, error) {
 		out = append(nonEmpty(out, text), more.lost...)
 		routes = append(routes, more.routes...)
 	}
-	lost, err := lostRoutes(routes)
+	lost, err := missingRoutes(routes)
 	if err != nil {
 		return nil, err
 	}
 	out = append(out, lost...)
-	n, err := lostRules(netkit.IPv4, returnRules(s))
+	n, err := countMissingRules(netkit.IPv4, returnRules(s))
 	if err == nil && len(s.IPv6) > 0 {
 		var more int
-		more, err = lostRules(netkit.IPv6, returnRules(s))
+		more, err = countMissingRules(netkit.IPv6, returnRules(s))
 		n += more
 	}
 	if n > 0 {
-		out = append(out, fmt.Sprintf("%d routing rules for the way back to other nodes are missing", n))
+		out = append(out, fmt.Sprintf("%d routing rules for replies to other nodes are missing", n))
 	}
 	return out, err
 }
@@ -85,13 +85,14 @@ func nonEmpty(list []string, text string) []string {
 	return append(list, text)
 }
 
-// tunnelDiff is what an existing tunnel lacks, and the routes that it should have.
+// tunnelDiff lists the entries that are missing from an existing tunnel, and the routes that the tunnel should have.
 type tunnelDiff struct {
 	lost   []string
 	routes []netlink.Route
 }
 
-// encryptedDiffers is endDiffers for the encrypted tunnel.
+// encryptedDiffers compares the encrypted tunnel in the kernel with the desired state, as endDiffers does for
+// any tunnel.
 func (o *Overlay) encryptedDiffers(s State) (w tunnelDiff, text string, err error) {
 	mtu, err := s.Tunnel.wireMTU()
 	if err != nil {
@@ -121,7 +122,7 @@ func endDiffers(name string, want *end, through traffic) (w tunnelDiff, text str
 	for _, f := range want.carries {
 		w.routes = append(w.routes, through.routes(f, link.Attrs().Index)...)
 	}
-	w.lost, err = lostNeighbors(want, link)
+	w.lost, err = missingNeighbors(want, link)
 	return w, "", err
 }
 
@@ -129,20 +130,20 @@ func tunnelDiffers(want *netlink.Vxlan, link netlink.Link) string {
 	name := "tunnel " + want.Name
 	switch {
 	case link == nil:
-		return name + " is missing: no task of another node can be reached over it"
+		return name + " is missing: tasks on other nodes cannot be reached through it"
 	case !sameDevice(link, want) || !link.(*netlink.Vxlan).SrcAddr.Equal(want.SrcAddr):
-		return name + " is not as it should be"
+		return name + " has the wrong configuration"
 	case link.Attrs().Flags&net.FlagUp == 0:
 		return name + " is down"
 	case link.Attrs().MTU != want.MTU:
 		return fmt.Sprintf("%s has MTU %d, not %d", name, link.Attrs().MTU, want.MTU)
 	case !bytes.Equal(link.Attrs().HardwareAddr, want.HardwareAddr):
-		return fmt.Sprintf("%s has the address %s, not %s", name, link.Attrs().HardwareAddr, want.HardwareAddr)
+		return fmt.Sprintf("%s has the MAC address %s, not %s", name, link.Attrs().HardwareAddr, want.HardwareAddr)
 	}
 	return ""
 }
 
-func lostNeighbors(e *end, link netlink.Link) ([]string, error) {
+func missingNeighbors(e *end, link netlink.Link) ([]string, error) {
 	type entries struct {
 		family int
 		want   map[place]bool
@@ -167,10 +168,10 @@ func lostNeighbors(e *end, link netlink.Link) ([]string, error) {
 	return out, nil
 }
 
-// maxNamed bounds how many missing routes are listed one by one.
+// maxNamed is the maximum number of missing routes that are listed individually.
 const maxNamed = 3
 
-func lostRoutes(want []netlink.Route) ([]string, error) {
+func missingRoutes(want []netlink.Route) ([]string, error) {
 	filter := netlink.Route{Protocol: netkit.RouteProtocol}
 	have, err := netkit.Dump(func() ([]netlink.Route, error) {
 		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &filter, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
@@ -199,11 +200,21 @@ func lostRoutes(want []netlink.Route) ([]string, error) {
 	return out, nil
 }
 
-func lostRules(f netkit.Family, want map[rule]bool) (int, error) {
+func countMissingRules(f netkit.Family, want map[rule]bool) (int, error) {
 	have, err := netkit.Dump(func() ([]netlink.Rule, error) { return netlink.RuleList(int(f)) })
 	if err != nil {
 		return 0, fmt.Errorf("list routing rules: %w", err)
 	}
 	missing, _ := diffRules(have, want)
 	return len(missing), nil
+}
+
+// RuleForReplies returns the "ip rule add" arguments for a rule that lets reply packets skip another
+// program's routing rule with the given priority and continue at shoal's rules. It returns "" if shoal's
+// rules come first anyway.
+func RuleForReplies(priority int) string {
+	if priority > prefPeers {
+		return ""
+	}
+	return fmt.Sprintf("not fwmark 0/%#x goto %d", netkit.MarkMask, prefPast)
 }

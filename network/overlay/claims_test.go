@@ -11,13 +11,13 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit/nettest"
 )
 
-// TestSubnetsAreSeen: engines, which look for used subnets among the routes of scope link,
-// find the cluster's. A subnet inside one of the host's own networks is not owned as a
-// whole.
+// TestSubnetsAreSeen checks that the Docker engine can see the cluster's subnets. The engine looks for used
+// subnets among the routes with link scope. A cluster subnet that lies inside one of the host's own networks
+// is not claimed as a whole.
 func TestSubnetsAreSeen(t *testing.T) {
 	ns := nettest.NewNS(t)
 	ns.Must(func() error {

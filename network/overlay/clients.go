@@ -7,26 +7,28 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// Restricted are the tasks of this node that do not accept every client, and whom they do
-// accept. The zero value restricts nothing.
+// Restricted lists the tasks on this node that accept only certain clients, and the clients that they accept.
+// The zero value restricts nothing.
 type Restricted struct {
-	// Subnets are those of the cluster's networks. A client with another address used a
-	// published port, or is the host itself, and is never refused.
+	// Subnets are the subnets of the cluster's networks. A client with an address outside them either used a
+	// published port or is the host itself, and is never rejected.
 	Subnets []netip.Prefix
-	Groups  []Group // by service, then network
+	Groups  []Group // sorted by service, then by network
 }
 
-// Group are a service's tasks on one network.
+// Group is the set of a service's tasks on one network, with the clients that may connect to them.
 type Group struct {
-	Service, Network string        // IDs
-	AllowFrom        string        // see api.AllowFromOn
-	Tasks            []netip.Addr  // sorted
-	Clients          []Client      // sorted, those of the service itself included
-	Open             []ServicePort // for every client, sorted
+	Service, Network string // the service ID and the network ID
+	// AllowFrom lists the allowed clients. It is the service's allow-from label, or else the network's label;
+	// see api.AllowFromOn.
+	AllowFrom string
+	Tasks     []netip.Addr  // sorted
+	Clients   []Client      // the allowed clients, sorted; includes the service's own tasks
+	Open      []ServicePort // the ports that are open to all clients, sorted
 
 	of api.Identity
 }
@@ -35,13 +37,13 @@ func (g Group) compare(o Group) int {
 	return cmp.Or(cmp.Compare(g.Service, o.Service), cmp.Compare(g.Network, o.Network))
 }
 
-// Client is a task or container that may connect, perhaps to one port only.
+// Client is a task or container that is allowed to connect, optionally to one port only.
 type Client struct {
 	Addr netip.Addr
-	Port ServicePort // zero for every port and protocol
+	Port ServicePort // the zero value allows all ports and protocols
 }
 
-// ServicePort is a port of a task.
+// ServicePort is a protocol and port number on a task.
 type ServicePort struct {
 	Protocol byte
 	Number   uint16
@@ -49,14 +51,15 @@ type ServicePort struct {
 
 var protocols = map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "sctp": unix.IPPROTO_SCTP}
 
-// CompileRestricted returns whom the tasks of a node accept. Clients are found by their
-// service, so that a right ends with the task that had it, not with its address.
+// CompileRestricted computes which clients the tasks on a node accept. Clients are identified by their
+// service, so a permission ends with the task that had it and does not pass to the next owner of its IP
+// address.
 func CompileRestricted(state *api.NodeState) Restricted {
 	if !anyRestricted(state) {
 		return Restricted{}
 	}
 	own := ownTasks(state)
-	groups := map[[2]string]*Group{} // by service and network
+	groups := map[[2]string]*Group{} // keyed by service ID and network ID
 	for at, a := range own {
 		n := state.Networks[at.network]
 		label := allowFrom(n, a)
@@ -84,7 +87,7 @@ func CompileRestricted(state *api.NodeState) Restricted {
 	return r
 }
 
-// allowFrom returns the label that applies to a task on a network.
+// allowFrom returns the value of the allow-from label that applies to a task on a network.
 func allowFrom(n *api.Network, a *api.Assignment) string {
 	own := ""
 	if a.AllowFrom != nil {
@@ -93,8 +96,8 @@ func allowFrom(n *api.Network, a *api.Assignment) string {
 	return api.AllowFromOn(n, own)
 }
 
-// restricts reports whether a label keeps some clients out. One that this release cannot
-// read keeps all out.
+// restricts reports whether an allow-from label blocks any clients. A label that this release cannot parse
+// blocks all clients.
 func restricts(allowFrom string) bool {
 	if allowFrom == "" {
 		return false
@@ -114,14 +117,15 @@ func anyRestricted(state *api.NodeState) bool {
 	return false
 }
 
-// attached is an address on a network.
+// attached is an IP address on a specific network.
 type attached struct {
 	network string
 	addr    netip.Addr
 }
 
-// ownTasks returns the tasks of this node by their addresses. The state still lists ended
-// tasks, perhaps as running, and their addresses may have another owner.
+// ownTasks returns this node's tasks, keyed by their IP addresses. It must filter them, because the node
+// state still lists tasks that have exited, possibly as running, and their addresses may already belong to
+// other tasks.
 func ownTasks(state *api.NodeState) map[attached]*api.Assignment {
 	own := map[attached]*api.Assignment{}
 	for _, a := range state.Tasks {
@@ -143,16 +147,16 @@ func ownTasks(state *api.NodeState) map[attached]*api.Assignment {
 	return own
 }
 
-// directory finds the services on a network.
+// directory indexes the services on one network by service name and by stack.
 type directory struct{ names, stacks map[string][]*member }
 
-// member is a service with the addresses of its tasks.
+// member is a service on a network, with the IP addresses of its tasks.
 type member struct {
 	api.Identity
 	addrs []netip.Addr
 }
 
-// directories lists the services on the networks of groups, by network.
+// directories builds the service index for each network that the groups use, keyed by network ID.
 func directories(state *api.NodeState, own map[attached]*api.Assignment, groups map[[2]string]*Group) map[string]directory {
 	members := map[string]map[api.Identity]*member{}
 	for _, g := range groups {
@@ -173,7 +177,7 @@ func directories(state *api.NodeState, own map[attached]*api.Assignment, groups 
 	}
 	for _, r := range state.Remotes {
 		if r.Service == nil {
-			continue // a standalone container
+			continue // This is a standalone container, which belongs to no service.
 		}
 		for _, at := range r.Networks {
 			add(*r.Service, attached{at.NetworkID, at.Addr.Addr()})
@@ -194,7 +198,8 @@ func directories(state *api.NodeState, own map[attached]*api.Assignment, groups 
 	return out
 }
 
-// like returns the services that an entry of a label can mean, and perhaps others.
+// like returns the candidate services that an entry of an allow-from label may refer to. The result can
+// include services that do not match.
 func (d directory) like(a api.AllowedClient, of api.Identity) []*member {
 	if a.Stack != "" {
 		return d.stacks[a.Stack]
@@ -202,7 +207,7 @@ func (d directory) like(a api.AllowedClient, of api.Identity) []*member {
 	return slices.Concat(d.names[a.Service], d.names[of.Stack+"_"+a.Service])
 }
 
-// admit adds the clients that a group accepts.
+// admit fills in the clients and the open ports that a group's allow-from label permits.
 func (g *Group) admit(on directory) {
 	allow := func(m *member, p ServicePort) {
 		for _, addr := range m.addrs {
@@ -214,7 +219,7 @@ func (g *Group) admit(on directory) {
 			allow(m, ServicePort{})
 		}
 	}
-	allowed, _ := api.ParseAllowFrom(g.AllowFrom) // an unreadable label allows nobody
+	allowed, _ := api.ParseAllowFrom(g.AllowFrom) // A label that cannot be parsed allows no clients.
 	for _, a := range allowed {
 		port := ServicePort{protocols[a.Protocol], a.Port}
 		if a.Any {
@@ -237,9 +242,9 @@ func (p ServicePort) compare(o ServicePort) int {
 	return cmp.Or(cmp.Compare(p.Protocol, o.Protocol), cmp.Compare(p.Number, o.Number))
 }
 
-// publishedPorts returns the ports of a service's tasks that the mesh leads to on every
-// node. Another node has redirected those clients, so nothing else distinguishes them. A new
-// version of a service gets clients of its ports.
+// publishedPorts returns the target ports of a service's tasks that the routing mesh publishes on every node.
+// Clients of these ports may have been redirected by another node, so only the port distinguishes them from
+// other clients. A canary also receives clients on the ports of its stable service.
 func publishedPorts(state *api.NodeState, service string) (out []ServicePort) {
 	e := state.Endpoints[service]
 	if e == nil {
@@ -259,8 +264,7 @@ func publishedPorts(state *api.NodeState, service string) (out []ServicePort) {
 	return out
 }
 
-// refuses reports whether a connection would be refused if it were opened now, as the
-// kernel's rules do.
+// refuses reports whether the kernel's firewall rules would reject a connection if it were opened now.
 func (r *Restricted) refuses(f netkit.Flow) bool {
 	within := func(a netip.Addr) bool {
 		return slices.ContainsFunc(r.Subnets, func(p netip.Prefix) bool { return p.Contains(a) })
@@ -278,8 +282,9 @@ func (r *Restricted) refuses(f netkit.Flow) bool {
 	return false
 }
 
-// stricter returns the tasks that may have open connections of clients that they accept no
-// longer. A client that has ended needs no attention: package lb/nft ends its connections.
+// stricter returns the tasks whose restrictions have changed, which may therefore have open connections from
+// clients that are no longer allowed. Clients that have exited need no handling here, because package lb/nft
+// closes their connections.
 func (r *Restricted) stricter(old *Restricted) (tasks []netip.Addr) {
 	for _, g := range r.Groups {
 		if old != nil {

@@ -16,30 +16,31 @@ import (
 	"shoal/network/netkit"
 )
 
-// clientsName is the nftables table that keeps clients from restricted tasks. It is a table
-// of its own because it changes with the tasks of other nodes, and exists only on nodes with
+// clientsName is the nftables table that blocks disallowed clients from reaching restricted tasks. It is a
+// separate table because it changes whenever tasks on other nodes change, and it exists only on nodes with
 // restricted tasks.
 const clientsName = "shoal_clients"
 
 const (
-	setRestricted  = "restricted"   // addresses of restricted tasks
-	setClients     = "clients"      // client . task that may use every port
-	setClientPorts = "client_ports" // client . task . protocol . port
-	setOpen        = "open"         // task . protocol . port for every client
-	setEnded       = "ended"        // task . client whose open connections were ended
+	setRestricted  = "restricted"   // IP addresses of the restricted tasks
+	setClients     = "clients"      // client . task pairs where the client may use every port
+	setClientPorts = "client_ports" // client . task . protocol . port tuples that are allowed
+	setOpen        = "open"         // task . protocol . port tuples that are open to all clients
+	setEnded       = "ended"        // task . client pairs whose open connections were terminated
 )
 
-// pairType returns the type of a client's and a task's address, with more fields.
+// pairType returns the nftables key type that consists of two IP addresses, for a client and a task, followed
+// by optional further fields.
 func pairType(f netkit.Family, more ...nftables.SetDatatype) nftables.SetDatatype {
 	return nftables.MustConcatSetType(append([]nftables.SetDatatype{f.AddrType(), f.AddrType()}, more...)...)
 }
 
-// pair is a restricted task and a client.
+// pair holds the IP addresses of a restricted task and of a client.
 type pair struct{ task, client netip.Addr }
 
-// clientsRuleset returns the kernel's form of restrictions. It has the same rules for any
-// number of services. Only first packets pass them: connections that may not stay open are
-// removed from connection tracking, see keeper.end.
+// clientsRuleset converts client restrictions to an nftables ruleset. The number of rules does not depend on
+// the number of services. The rules check only the first packet of a connection. Open connections that are no
+// longer allowed are removed from connection tracking instead; see keeper.end.
 func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.Ruleset {
 	restricted, clients, ports, open, past := netkit.Elements{}, netkit.Elements{}, netkit.Elements{}, netkit.Elements{}, netkit.Elements{}
 	for _, g := range r.Groups {
@@ -76,8 +77,8 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 		},
 		Chains: []netkit.Chain{
 			{
-				// Its rules come a moment after the others (netkit.Chain), and the second
-				// after the first: until then, nobody is accepted here.
+				// The rules of this chain are added one by one, slightly after the other rules (see
+				// netkit.Chain). The chain accepts no packets until its second rule has been added.
 				Name: "published",
 				Rules: []netkit.Rule{
 					{Why: "a virtual address", Exprs: netkit.Join(f.OriginalDestIn(setSubnets, netip.Addr{}), netkit.Return())},
@@ -110,8 +111,9 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 						{Why: "open connections", Exprs: netkit.Join(netkit.NotNew(), accept)},
 						{Why: "to tasks with rules of their own", Exprs: netkit.Join(f.DestIn(setRestricted), netkit.Goto("to_restricted"))},
 					},
-					// Without its tracking entry, the connection would go on as one that the
-					// task had opened.
+					// Reject packets of a connection that was terminated because its client is no longer
+					// allowed. After its conntrack entry is deleted, the connection could otherwise continue
+					// as if the task had opened it.
 					f.Reject("a connection that was ended", netkit.Join(netkit.NotOpening(), f.PairIn(setEnded)))[:1],
 				),
 			},
@@ -119,37 +121,37 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 	}
 }
 
-// key returns the port as fields of a key.
+// key encodes the protocol and port as fields of an nftables set key.
 func (p ServicePort) key() string { return netkit.ProtoKey(p.Protocol) + netkit.PortKey(p.Number) }
 
-// keeper keeps clients from restricted tasks.
-type keeper struct {
+// clientFilter maintains the firewall rules that block disallowed clients from reaching restricted tasks.
+type clientFilter struct {
 	family    netkit.Family
 	log       *zap.Logger
 	table     *netkit.Table
 	conntrack *netkit.Conntrack
 
 	mu    sync.Mutex
-	want  *Restricted   // nil before the first
-	done  *Restricted   // what the kernel has; nil if unknown
-	ended map[pair]bool // refused even if the task sends first
-	open  error         // why the kernel does not have the rules of want
+	want  *Restricted   // the desired restrictions; nil until set is first called
+	done  *Restricted   // the restrictions that are active in the kernel; nil if unknown
+	ended map[pair]bool // terminated connections, which are rejected even if the task sends the next packet
+	open  error         // the error that prevented loading the desired rules into the kernel
 }
 
-func newKeeper(f netkit.Family, log *zap.Logger) *keeper {
-	return &keeper{family: f, log: log, table: netkit.NewTable(f, clientsName, log), ended: map[pair]bool{}}
+func newClientFilter(f netkit.Family, log *zap.Logger) *clientFilter {
+	return &clientFilter{family: f, log: log, table: netkit.NewTable(f, clientsName, log), ended: map[pair]bool{}}
 }
 
-// set makes the kernel refuse whom the tasks do not accept, and ends open connections that
-// are not allowed any more.
-func (k *keeper) set(want Restricted) error {
+// set configures the kernel to reject clients that the tasks do not allow, and terminates open connections
+// that are no longer allowed.
+func (k *clientFilter) set(want Restricted) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.want = &want
 	return k.converge()
 }
 
-func (k *keeper) converge() error {
+func (k *clientFilter) converge() error {
 	if k.done != nil && k.done.equal(k.want) {
 		return nil
 	}
@@ -162,7 +164,7 @@ func (k *keeper) converge() error {
 	return nil
 }
 
-func (k *keeper) load(before *Restricted) error {
+func (k *clientFilter) load(before *Restricted) error {
 	k.open = nil
 	if len(k.want.Groups) == 0 {
 		if before != nil && len(before.Groups) == 0 {
@@ -170,25 +172,28 @@ func (k *keeper) load(before *Restricted) error {
 		}
 		clear(k.ended)
 		if err := k.table.Clear(); err != nil {
-			return fmt.Errorf("open tasks to all clients: %w", err)
+			return fmt.Errorf("remove the client restrictions of tasks: %w", err)
 		}
 		return nil
 	}
 	maps.DeleteFunc(k.ended, func(p pair, _ bool) bool {
 		return !k.want.refuses(netkit.Flow{From: p.client, To: p.task, Answers: p.task})
 	})
-	if k.open = k.table.Set(clientsRuleset(k.family, *k.want, k.ended)); k.open != nil {
-		return fmt.Errorf("keep clients from tasks that do not allow them: %w", k.open)
+	k.open = k.table.Set(clientsRuleset(k.family, *k.want, k.ended))
+	if k.open != nil {
+		return fmt.Errorf("apply the client restrictions of tasks: %w", k.open)
 	}
 	if err := k.end(k.want.stricter(before)); err != nil {
-		return fmt.Errorf("end connections that are not allowed any more: %w", err)
+		return fmt.Errorf("terminate connections that are no longer allowed: %w", err)
 	}
 	return nil
 }
 
-// end ends the open connections to some tasks that would be refused now. The next packet is
-// then a first one, and refused. If the task sends it, only the set of ended pairs says so.
-func (k *keeper) end(tasks []netip.Addr) error {
+// end terminates the open connections to the given tasks that are no longer allowed, by deleting their
+// conntrack entries. The next packet then counts as a new connection and is rejected. If that packet comes
+// from the task instead of the client, it is recognized only because an nftables set lists the task and
+// client addresses of terminated connections.
+func (k *clientFilter) end(tasks []netip.Addr) error {
 	if len(tasks) == 0 {
 		return nil
 	}
@@ -211,7 +216,9 @@ func (k *keeper) end(tasks []netip.Addr) error {
 		if k.want.refuses(f) && f.Proto == unix.IPPROTO_TCP {
 			k.ended[pair{f.Answers, f.From}] = true
 		}
-		return false // only after the set has it
+		// Do not delete the conntrack entry yet. The task and client addresses must first be added to the
+		// nftables set of terminated connections.
+		return false
 	})
 	if err == nil && len(k.ended) > known {
 		err = k.table.Set(clientsRuleset(k.family, *k.want, k.ended))
@@ -220,18 +227,18 @@ func (k *keeper) end(tasks []netip.Addr) error {
 		err = k.conntrack.Delete(filters, k.want.refuses)
 	}
 	if err != nil {
-		k.conntrack.Close() // the next attempt opens another
+		k.conntrack.Close() // The next attempt opens a new socket.
 		k.conntrack = nil
 	}
 	return err
 }
 
-// maxFilters is how many lists of a task's connections are cheaper than one of all: for
-// each, the kernel walks its whole table.
+// maxFilters is the largest number of tasks for which separate filtered conntrack dumps are cheaper than one
+// full dump. The kernel walks its whole table for each dump.
 const maxFilters = 8
 
-// verify repairs what others changed, and retries what failed.
-func (k *keeper) verify() (repaired bool, err error) {
+// verify repairs changes that other programs made to the table, and retries a failed update.
+func (k *clientFilter) verify() (repaired bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.want == nil {
@@ -243,7 +250,7 @@ func (k *keeper) verify() (repaired bool, err error) {
 	return repaired, errors.Join(err, k.converge())
 }
 
-func (k *keeper) differs() (string, error) {
+func (k *clientFilter) differs() (string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.want == nil || len(k.want.Groups) == 0 {
@@ -252,9 +259,9 @@ func (k *keeper) differs() (string, error) {
 	return k.table.Differs()
 }
 
-// closed returns an error if a task does not accept all clients, but the kernel would let
-// them through.
-func (k *keeper) closed(addr netip.Addr) error {
+// closed returns an error if the task at addr restricts its clients but the kernel does not enforce the
+// restriction yet.
+func (k *clientFilter) closed(addr netip.Addr) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.open == nil {
@@ -262,13 +269,13 @@ func (k *keeper) closed(addr netip.Addr) error {
 	}
 	for _, g := range k.want.Groups {
 		if slices.Contains(g.Tasks, addr) {
-			return fmt.Errorf("%s must not be reachable by all clients yet: %w", addr, k.open)
+			return fmt.Errorf("the client restrictions for %s are not in effect yet: %w", addr, k.open)
 		}
 	}
 	return nil
 }
 
-func (k *keeper) clear() error {
+func (k *clientFilter) clear() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.want, k.done, k.open = nil, nil, nil

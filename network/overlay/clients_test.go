@@ -17,14 +17,14 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
 // cluster is a random set of services, each with tasks on two networks, a and b.
 type cluster struct {
 	services []service
-	state    *api.NodeState // of the node "here"
+	state    *api.NodeState // the state of the node named "here"
 }
 
 type service struct {
@@ -66,7 +66,8 @@ func drawCluster(t *rapid.T) *cluster {
 	return c
 }
 
-// accepts says what the manual does.
+// accepts reports whether a service accepts a connection from another service, according to the rules in the
+// documentation.
 func accepts(to, from service, n *api.Network, port uint16, protocol string) bool {
 	rule := to.spec.Labels[api.AllowFromLabel]
 	if rule == "" {
@@ -94,11 +95,11 @@ func accepts(to, from service, n *api.Network, port uint16, protocol string) boo
 	case "any:80,api":
 		return http || client == "api"
 	}
-	return false // none, or one that cannot be read
+	return false // the rule is "none", or the rule cannot be parsed
 }
 
-// TestCompileRestricted compares what the kernel gets with the rules as documented, for either IP
-// version.
+// TestCompileRestricted checks that the access rules compiled for the kernel match the documented rules, for
+// both IPv4 and IPv6.
 func TestCompileRestricted(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
@@ -176,8 +177,8 @@ func restricted(label string) *api.NodeState {
 	return s
 }
 
-// TestAddressIsNoRight: the state still lists tasks that have ended, while another has their
-// address.
+// TestAddressIsNoRight checks that a task does not inherit the network access of an ended task that had the
+// same IP address. The node's state can still list the ended task after its IP address has been reused.
 func TestAddressIsNoRight(t *testing.T) {
 	s := restricted("web")
 	flow := netkit.Flow{Proto: unix.IPPROTO_TCP, From: netip.MustParseAddr("10.1.0.4"), To: netip.MustParseAddr("10.1.0.2"), Answers: netip.MustParseAddr("10.1.0.2"), Port: 80}
@@ -196,7 +197,8 @@ func TestAddressIsNoRight(t *testing.T) {
 	}
 }
 
-// TestKeeper: the kernel's table follows the state, and is restored.
+// TestKeeper checks that the nftables table of allowed clients is updated when the node's state changes, and
+// is restored after external changes.
 func TestKeeper(t *testing.T) {
 	o := New(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = o.Clear(ctx) })
@@ -241,8 +243,8 @@ func TestKeeper(t *testing.T) {
 	}
 }
 
-// BenchmarkRestricted loads the rules of 1,000 services, each with a task here and a client
-// elsewhere, and then changes one client.
+// BenchmarkRestricted loads the access rules of 1,000 services, each with a task on this node and a client on
+// another node, and then changes one client.
 func BenchmarkRestricted(b *testing.B) {
 	s := state(network("a", false, "10.1.0.0/16"))
 	s.Tasks, s.Remotes = map[string]*api.Assignment{}, map[string]*api.Remote{}
@@ -255,9 +257,9 @@ func BenchmarkRestricted(b *testing.B) {
 		s.Tasks[name] = &api.Assignment{Task: &api.Task{ServiceID: name, Networks: on(i/250, i%250+1)}, Revision: &api.Revision{Spec: spec}, AllowFrom: &client}
 		s.Remotes[client] = &api.Remote{Networks: on(100+i/250, i%250+1), Service: &api.Identity{Name: client}}
 	}
-	k := newKeeper(netkit.IPv4, zaptest.NewLogger(b))
+	k := newClientFilter(netkit.IPv4, zaptest.NewLogger(b))
 	b.Cleanup(func() { _ = k.clear() })
-	// The processor time counts on a busy machine.
+	// Measure CPU time, because wall-clock time is unreliable on a busy machine.
 	cpu := func() time.Duration {
 		var u unix.Rusage
 		if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

@@ -8,17 +8,17 @@ import (
 	"shoal/network/netkit"
 )
 
-// An attacker in a container should not even reach the daemons. Certificates and encrypted
-// gossip would keep it out, but it cannot attack what it cannot reach.
+// An attacker in a container should not be able to reach the shoal daemons at all. Certificates and encrypted
+// gossip would already keep the attacker out, but blocking the ports also removes the attack surface.
 
 const (
 	setOwnPort = "daemon"  // protocol . port of this node's daemon
-	setDaemons = "daemons" // address . protocol . port of other nodes' daemons; protocol . port for IPv6
+	setDaemons = "daemons" // address . protocol . port of other nodes' daemons; for IPv6, only protocol . port
 )
 
 var typePort = nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)
 
-// typeTarget is the type of an address with a protocol and a port.
+// typeTarget returns the nftables key type that consists of an IP address, a protocol and a port.
 func typeTarget(f netkit.Family) nftables.SetDatatype {
 	return nftables.MustConcatSetType(f.AddrType(), nftables.TypeInetProto, nftables.TypeInetService)
 }
@@ -47,8 +47,8 @@ func daemonSets(f netkit.Family, d Daemons) []netkit.Set {
 	}
 }
 
-// ownDaemon rejects containers' connections to this node's daemon, on any of its addresses.
-// It sees first packets only.
+// ownDaemon returns rules that reject connections from containers to this node's daemon, on any of the node's
+// addresses. The rules see only the first packet of a connection.
 func ownDaemon(f netkit.Family) []netkit.Rule {
 	return f.Reject("the daemon's port is for nodes", netkit.Join([]expr.Any{
 		netkit.Proto(netkit.Reg0), netkit.DestPort(netkit.Reg0 + 1),
@@ -56,9 +56,10 @@ func ownDaemon(f netkit.Family) []netkit.Rule {
 	}, netkit.FromContainer()))
 }
 
-// otherDaemons rejects containers' connections to other nodes' daemons. It sees first
-// packets only. A node may have more IPv6 addresses than the one that is known, if any, so for
-// IPv6 the ports are closed on all of them, and on other hosts. Tasks may use the same numbers.
+// otherDaemons returns rules that reject connections from containers to the daemons of other nodes. The rules
+// see only the first packet of a connection. A node may have IPv6 addresses that the cluster does not know,
+// so for IPv6 the daemon ports are blocked for all destinations outside the cluster's networks, including
+// unrelated hosts. Tasks can still use the same port numbers.
 func otherDaemons(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv6 {
 		return f.Reject("the daemons' ports are for nodes", netkit.Join([]expr.Any{

@@ -1,3 +1,3 @@
-// Package overlay makes the host a router for the containers on the cluster's networks:
-// isolation, access to the outside, and masquerading.
+// Package overlay makes the host a router for the containers on the cluster's networks. It provides network
+// isolation, outbound access and masquerading.
 package overlay

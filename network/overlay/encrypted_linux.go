@@ -13,18 +13,19 @@ import (
 	"shoal/network/wireguard"
 )
 
-// encryptedID is the VNI of the encrypted tunnel.
+// encryptedID is the VXLAN ID (VNI) of the encrypted tunnel.
 const encryptedID = tunnelID + 1
 
-// WirePort is WireGuard's UDP port: the one after the tunnel's.
+// WirePort returns WireGuard's UDP port, which is the VXLAN tunnel's port plus one.
 func WirePort(tunnel uint16) uint16 { return tunnel + 1 }
 
-// minWireGuardMTU is IPv6's minimum: with less, WireGuard's device has no addresses.
+// minWireGuardMTU is the minimum MTU of IPv6. With a smaller MTU, the WireGuard device cannot have its IPv6
+// addresses.
 const minWireGuardMTU = 1280
 
-// setEncryptedTunnel sets up the tunnel and routes of encrypted networks, or removes them
-// if there are none. If WireGuard's device disappears, the kernel removes the tunnel and
-// its routes with it, so no packet takes another route.
+// setEncryptedTunnel sets up the tunnel and the routes for encrypted networks, or removes them if the node
+// has no encrypted networks. If the WireGuard device disappears, the kernel removes the tunnel and its routes
+// too, so packets never leave by an unencrypted route.
 func (o *Overlay) setEncryptedTunnel(s State) error {
 	if o.wire == nil {
 		return nil
@@ -62,13 +63,13 @@ func (t Tunnel) wireMTU() (int, error) {
 		if t.overIPv6() {
 			header = netkit.IPv6Overhead
 		}
-		return 0, fmt.Errorf("the way to other nodes takes packets of %d bytes, and encrypted networks need %d", path+header, minWireGuardMTU+overhead+header)
+		return 0, fmt.Errorf("the path to other nodes has an MTU of %d bytes, but encrypted networks need %d", path+header, minWireGuardMTU+overhead+header)
 	}
 	return path - overhead, nil
 }
 
-// wireConfig has a peer for each key of each other node, so that a new key is known before
-// it is used.
+// wireConfig returns the WireGuard configuration. It has one peer for each key of each other node, so that a
+// node's next key is already known when the node starts to use it.
 func (s State) wireConfig(mtu int) wireguard.Config {
 	c := wireguard.Config{Private: s.Keys.Private, Own: s.Keys.Own, Port: WirePort(s.Tunnel.Port), MTU: mtu}
 	for _, p := range s.Tunnel.Peers {
@@ -81,8 +82,8 @@ func (s State) wireConfig(mtu int) wireguard.Config {
 	return c
 }
 
-// encryptedEnd returns this node's end of the encrypted tunnel. Its packets go to
-// link-local addresses on WireGuard's device, so they cannot leave by another.
+// encryptedEnd returns this node's endpoint of the encrypted tunnel. The tunnel's packets go to link-local
+// addresses on the WireGuard device, so they cannot leave through any other interface.
 func (s State) encryptedEnd(lower, mtu int) *end {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr = netkit.EncryptedTunnel, mtu-netkit.InnerOverhead, netkit.EncryptedMAC(s.Tunnel.identity())
@@ -92,22 +93,22 @@ func (s State) encryptedEnd(lower, mtu int) *end {
 	}}
 	for _, p := range s.Tunnel.Peers {
 		if p.Key != (wireguard.Key{}) {
-			e.others = append(e.others, other{string(netkit.EncryptedMAC(p.identity())), p.hop(), wireguard.Address(p.Key)})
+			e.others = append(e.others, remoteEnd{string(netkit.EncryptedMAC(p.identity())), p.hop(), wireguard.Address(p.Key)})
 		}
 	}
 	return e
 }
 
-// changeable reports whether a tunnel's source address can change in place. The encrypted
-// tunnel's changes with the node's key, and the plain one's is given up for a WireGuard network between
-// the nodes. Neither must cost it its routes.
+// changeable reports whether a tunnel's source address can be changed without recreating the device. The
+// encrypted tunnel's address changes with the node's key, and the unencrypted tunnel drops its address when
+// the nodes move to a WireGuard network. In both cases the tunnel must keep its routes.
 func changeable(have, want *netlink.Vxlan) bool {
 	return have.SrcAddr.To4() != nil && want.SrcAddr == nil && want.Group == nil ||
 		want.VtepDevIndex != 0 && len(have.SrcAddr) == net.IPv6len && len(want.SrcAddr) == net.IPv6len
 }
 
-// setSource changes only the source address of a tunnel: the kernel refuses requests with
-// attributes that cannot change, even if they have the same value.
+// setSource changes only the source address of a tunnel. It builds its own request because the kernel rejects
+// requests that contain immutable attributes, even if their values are unchanged.
 func setSource(link *netlink.Vxlan, source net.IP) error {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_ACK)
 	msg := nl.NewIfInfomsg(unix.AF_UNSPEC)
@@ -122,23 +123,23 @@ func setSource(link *netlink.Vxlan, source net.IP) error {
 	info.AddRtAttr(nl.IFLA_INFO_DATA, nil).AddRtAttr(attribute, source)
 	req.AddData(info)
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
-		return fmt.Errorf("set the address that %s sends from to %s: %w", link.Attrs().Name, source, err)
+		return fmt.Errorf("set the source address of %s to %s: %w", link.Attrs().Name, source, err)
 	}
 	if link.VtepDevIndex == 0 {
-		return nil // entries that change get the new source, and the others need the old one
+		return nil // Forwarding entries that change get the new source address, and the other entries still need the old address.
 	}
-	// Each forwarding entry caches its route, and with it the source address, until that
-	// route is replaced.
+	// Each forwarding entry caches its route, including the source address, until that route is replaced.
+	// Replace the route to flush these caches.
 	inside := netip.PrefixFrom(netip.AddrFrom16([16]byte{0xfe, 0x80}), 64)
 	route := &netlink.Route{
 		LinkIndex: link.VtepDevIndex, Dst: netkit.IPNet(inside), Table: unix.RT_TABLE_MAIN,
 		Protocol: unix.RTPROT_KERNEL, Priority: kernelMetric,
 	}
 	if err := netlink.RouteReplace(route); err != nil {
-		return fmt.Errorf("have %s look for its ways again: %w", link.Attrs().Name, err)
+		return fmt.Errorf("flush the cached routes of %s: %w", link.Attrs().Name, err)
 	}
 	return nil
 }
 
-// kernelMetric is the metric of the routes that the kernel adds with IPv6 addresses.
+// kernelMetric is the metric of the routes that the kernel adds automatically for IPv6 addresses.
 const kernelMetric = 256

@@ -18,14 +18,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/wireguard"
 )
 
-// closedState returns a state with an encrypted network a and a plain network b, and a task
-// of each on every peer.
+// closedState returns a node state with an encrypted network "a" and an unencrypted network "b". Every peer
+// has a task on each of the two networks.
 func closedState(peers ...string) *api.NodeState {
 	s := many("192.0.2.1", peers...)
 	s.Networks["a"].Spec.DriverConfiguration = &swarm.Driver{Options: map[string]string{api.OptionEncrypted: ""}}
@@ -76,8 +76,8 @@ func TestCompileEncrypted(t *testing.T) {
 	}
 }
 
-// TestOthersWithoutKeys: nodes without a key are left out of the encrypted tunnel, but not
-// of the plain one.
+// TestOthersWithoutKeys checks that nodes without a WireGuard key are excluded from the encrypted tunnel, but
+// not from the unencrypted tunnel.
 func TestOthersWithoutKeys(t *testing.T) {
 	state := closedState("192.0.2.2", "192.0.2.3")
 	for _, key := range []string{"", "no key", "AAAA"} {
@@ -97,7 +97,8 @@ func TestOthersWithoutKeys(t *testing.T) {
 	}
 }
 
-// TestTwoRecordsOfANode: the key of the record that is up counts, whichever key is larger.
+// TestTwoRecordsOfANode covers a host that has two node records. The WireGuard key of the record that is up
+// must be used, regardless of which key sorts higher.
 func TestTwoRecordsOfANode(t *testing.T) {
 	small, large := wireguard.Key{5}, wireguard.Key{6}
 	for name, tc := range map[string]struct {
@@ -116,7 +117,7 @@ func TestTwoRecordsOfANode(t *testing.T) {
 				p.DataPath = netip.MustParseAddr("192.0.2.2")
 				state.Peers[fmt.Sprint("peer", i)] = p
 			}
-			for range 10 { // records come in any order
+			for range 10 { // repeat, because the node records are iterated in random order
 				if got := Compile(state).Tunnel.Peers; len(got) != 1 || got[0].Key != tc.want {
 					t.Fatalf("%s: %+v, want key %s", name, got, tc.want)
 				}
@@ -125,13 +126,15 @@ func TestTwoRecordsOfANode(t *testing.T) {
 	}
 }
 
-// TestKeyOfARecordThatIsDown: a key leads to the node that is up, whichever address is larger.
+// TestKeyOfARecordThatIsDown covers two node records with the same WireGuard key. The key must map to the
+// node that is up, regardless of which IP address is higher.
 func TestKeyOfARecordThatIsDown(t *testing.T) {
 	for _, down := range []string{"peer0", "peer1"} {
 		state := closedState("192.0.2.2", "192.0.2.3")
 		var up netip.Addr
 		for id, p := range state.Peers {
-			if p.WireGuard, p.Down = (api.WireGuard{Key: wireguard.Key{5}.String()}), id == down; !p.Down {
+			p.WireGuard, p.Down = (api.WireGuard{Key: wireguard.Key{5}.String()}), id == down
+			if !p.Down {
 				up = p.DataPath
 			}
 			state.Peers[id] = p
@@ -142,8 +145,8 @@ func TestKeyOfARecordThatIsDown(t *testing.T) {
 	}
 }
 
-// TestKeysOfAChange: during a rotation, all keys are accepted, and packets are sent to the
-// used one.
+// TestKeysOfAChange checks that during a key rotation all of a peer's keys are accepted, and that packets are
+// sent with the key that the peer currently uses.
 func TestKeysOfAChange(t *testing.T) {
 	state := closedState("192.0.2.2")
 	used, next, last := wireguard.Key{5}, wireguard.Key{6}, wireguard.Key{7}
@@ -168,8 +171,8 @@ func TestKeysOfAChange(t *testing.T) {
 	}
 }
 
-// TestNothingToEncrypt: there is no device without an encrypted network, without a key, or
-// without peers.
+// TestNothingToEncrypt checks that no WireGuard device is created if there is no encrypted network, no key,
+// or no peer.
 func TestNothingToEncrypt(t *testing.T) {
 	if s := withKeys(Compile(many("192.0.2.1", "192.0.2.2"))); s.encrypts() {
 		t.Error("without a network")
@@ -196,15 +199,15 @@ func (someKeys) Keys() (wireguard.Key, []wireguard.Key) {
 	return wireguard.Key{1}, []wireguard.Key{{2}}
 }
 
-// emptyHost has one interface only, and drops all forwarded packets.
+// emptyHost sets up a host that has only one interface and drops all forwarded packets.
 func emptyHost(t *testing.T) {
 	run(t, "ip link add lan type veth peer name lanp; ip link set lan up; ip link set lanp up; ip addr add 192.0.2.1/24 dev lan")
 	run(t, "nft flush ruleset; iptables -P FORWARD DROP")
 	t.Cleanup(func() { run(t, "ip link del lan; nft flush ruleset") })
 }
 
-// TestBrokenEncryption: plain networks work even if encryption fails, also on a host that
-// was never set up.
+// TestBrokenEncryption checks that unencrypted networks work even if encryption cannot be set up, including
+// on a host that was never configured before.
 func TestBrokenEncryption(t *testing.T) {
 	emptyHost(t)
 	ring, err := wireguard.NewKeyring(wireguard.Daily, wireguard.Key{})
@@ -219,7 +222,7 @@ func TestBrokenEncryption(t *testing.T) {
 	wantPlain(t)
 }
 
-// wantPlain checks what plain networks need.
+// wantPlain checks that the firewall rules and routes that unencrypted networks need are present.
 func wantPlain(t *testing.T) {
 	t.Helper()
 	got := run(t, "iptables -S; ip route")
@@ -230,8 +233,8 @@ func wantPlain(t *testing.T) {
 	}
 }
 
-// TestNoIPv6Firewall: if ip6tables always fails, that is an error only if encrypted
-// networks need it, and everything else works.
+// TestNoIPv6Firewall covers a host on which ip6tables always fails. The failure is an error only if encrypted
+// networks need ip6tables, and everything else must still work.
 func TestNoIPv6Firewall(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "ip6tables"), []byte("#!/bin/sh\necho no IPv6 here >&2\nexit 3\n"), 0o755); err != nil {
@@ -241,7 +244,8 @@ func TestNoIPv6Firewall(t *testing.T) {
 	emptyHost(t)
 	o := New(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = o.Clear(ctx) })
-	if err := o.Set(ctx, closedState("192.0.2.2")); err != nil { // it has no keys
+	// this overlay has no WireGuard keys, so it does not need ip6tables
+	if err := o.Set(ctx, closedState("192.0.2.2")); err != nil {
 		t.Error(err)
 	}
 	wantPlain(t)
@@ -258,7 +262,8 @@ func TestNoIPv6Firewall(t *testing.T) {
 	wantPlain(t)
 }
 
-// TestBar: containers' packets stay on the host until the first state.
+// TestBar checks that packets from containers cannot leave the host until the node has received its first
+// network state.
 func TestBar(t *testing.T) {
 	for _, tc := range []struct {
 		family                    netkit.Family
@@ -267,7 +272,7 @@ func TestBar(t *testing.T) {
 	}{
 		{netkit.IPv4, "192.0.2.1/24", "192.0.2.9/24", "10.1.0.1/24", "10.1.0.9/24", (*Overlay).DropUntilConfigured},
 		{netkit.IPv6, "2001:db8::1/64", "2001:db8::9/64", "fd00::a01:1/120", "fd00::a01:9/120", func(o *Overlay) error {
-			return o.Closed(netip.MustParseAddr("fd00::a01:9")) // as a container gets the address
+			return o.Closed(netip.MustParseAddr("fd00::a01:9")) // this is the call that is made when a container gets the IP address
 		}},
 	} {
 		t.Run(tc.family.String(), func(t *testing.T) {
@@ -304,7 +309,7 @@ func TestBar(t *testing.T) {
 	}
 }
 
-// speaks checks whether a container's packet gets out.
+// speaks checks whether a packet from a container leaves the host.
 func speaks(t *testing.T, container *nettest.NS, heard net.PacketConn, to, word string, out bool) {
 	t.Helper()
 	container.Must(func() error {
@@ -327,9 +332,9 @@ func speaks(t *testing.T, container *nettest.NS, heard net.PacketConn, to, word 
 	}
 }
 
-// TestUnheardOfSubnet: packets that may be meant for a new subnet of an encrypted network
-// stay on the host. To a node that does not know the subnet yet, its addresses look like
-// outside ones.
+// TestUnheardOfSubnet checks that packets that may be addressed to a new subnet of an encrypted network do
+// not leave the host. To a node that does not know the subnet yet, the subnet's IP addresses look like
+// external addresses.
 func TestUnheardOfSubnet(t *testing.T) {
 	outside, container := nettest.NewNS(t), nettest.NewNS(t)
 	outside.Connect("out", netip.MustParsePrefix("192.0.2.1/24"), netip.MustParsePrefix("192.0.2.9/24"))
@@ -369,7 +374,8 @@ func TestUnheardOfSubnet(t *testing.T) {
 	}
 }
 
-// TestZonesOfBothTunnels: a node has the same zone in both tunnels.
+// TestZonesOfBothTunnels checks that a peer node has the same conntrack zone in the encrypted tunnel and in
+// the unencrypted tunnel.
 func TestZonesOfBothTunnels(t *testing.T) {
 	s := Compile(closedState("192.0.2.2", "192.0.2.3"))
 	elements := zones(s.Tunnel.Peers).Sets[0].Elements

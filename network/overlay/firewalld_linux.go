@@ -12,38 +12,38 @@ import (
 	"shoal/network/netkit"
 )
 
-// firewalld, the firewall of Red Hat's and SUSE's systems, rejects packets from interfaces
-// that are in no accepting zone, whatever other tables decide. A reload makes it forget the
-// interfaces that were added to it; we see that as a firewall change.
+// firewalld, the firewall of Red Hat and SUSE systems, rejects packets from interfaces that are not in a zone
+// that accepts them, regardless of other tables. When firewalld reloads, it forgets the interfaces that were
+// added at run time. The daemon detects the reload as a firewall change.
 const (
 	firewalld     = "org.fedoraproject.FirewallD1"
 	firewalldPath = "/org/fedoraproject/FirewallD1"
-	// firewalldTime bounds all calls together: firewalld does not answer while it reloads.
+	// firewalldTime is the total timeout for all calls to firewalld, which does not respond while it reloads.
 	firewalldTime = 10 * time.Second
 	systemBus     = "/run/dbus/system_bus_socket"
 )
 
-// acceptingZones accept all traffic: the engine's zone, which it creates if it finds
-// firewalld, and one that always exists.
+// acceptingZones are the firewalld zones that accept all traffic: "docker", which the engine creates if it
+// detects firewalld, and "trusted", which always exists.
 var acceptingZones = []string{"docker", "trusted"}
 
-// zoned are our interfaces in firewalld's notation.
+// zoned lists shoal's network interfaces in firewalld's notation.
 var zoned = []string{netkit.IfacePrefix + "+", netkit.Tunnel, netkit.SecondTunnel, netkit.EncryptedTunnel, netkit.WireGuard, netkit.Underlay}
 
-// setZone puts the interfaces of want into the first accepting zone that exists, and
-// removes our other interfaces from it and all of them from the rest.
+// setZone adds the interfaces in want to the first of acceptingZones that exists in firewalld. It removes
+// shoal's other interfaces from that zone, and all of shoal's interfaces from the remaining accepting zones.
 func (o *Overlay) setZone(ctx context.Context, want []string) error {
 	if _, err := os.Stat(systemBus); err != nil || !o.firewalld {
-		return nil // no firewalld, or not to be configured
+		return nil // The host has no firewalld, or shoal must not configure it.
 	}
 	ctx, cancel := context.WithTimeout(ctx, firewalldTime)
 	defer cancel()
 	bus, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
 	if err != nil {
-		return fmt.Errorf("ask for firewalld: %w", err)
+		return fmt.Errorf("connect to D-Bus to look for firewalld: %w", err)
 	}
 	defer bus.Close()
-	var runs bool // any other call would start it
+	var runs bool // Check first whether firewalld is running, because any other D-Bus call would start it.
 	if err := bus.BusObject().CallWithContext(ctx, "org.freedesktop.DBus.NameHasOwner", 0, firewalld).Store(&runs); err != nil || !runs {
 		return err
 	}

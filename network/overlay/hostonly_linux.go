@@ -12,28 +12,30 @@ import (
 	"shoal/network/netkit"
 )
 
-// Containers need a host that forwards IPv6. A host that did not forward before must not become a router
-// between its own links: engines see to that for IPv4, when they turn on forwarding.
+// Containers need IPv6 forwarding on the host. But a host that did not forward IPv6 before must not become a
+// router between its own interfaces. For IPv4, container engines prevent that when they enable forwarding.
 
-// hostOnlyName is the nftables table that drops what concerns no container. It exists as long as forwarding is
-// on because of us, so it also tells the next daemon that.
+// hostOnlyName is the nftables table that drops forwarded IPv6 packets that are unrelated to containers. The
+// table exists only while shoal is the reason that forwarding is enabled, so it also records that fact for
+// the next daemon.
 const hostOnlyName = "shoal_host"
 
-// engineBridges are the bridges of engines that have the same name everywhere.
+// engineBridges are the container engine's bridges that have the same name on every host.
 var engineBridges = []string{"docker0", "docker_gwbridge"}
 
-// hostOnly keeps the host from being a router for others than containers, if it was none.
+// hostOnly limits IPv6 forwarding to container traffic on a host that did not forward IPv6 before shoal enabled it.
 type hostOnly struct {
 	table *netkit.Table
-	asked bool // whether an earlier daemon turned on forwarding
-	ours  bool // forwarding is on because of us
+	asked bool // it has been checked whether a previous daemon enabled forwarding
+	ours  bool // shoal enabled IPv6 forwarding
 }
 
 func newHostOnly(log *zap.Logger) hostOnly {
 	return hostOnly{table: netkit.NewTable(netkit.IPv6, hostOnlyName, log)}
 }
 
-// set keeps the host closed if forwarding is ours. forward turns it on.
+// set limits IPv6 forwarding to container traffic if shoal enabled the forwarding. If forward is true, it
+// also enables forwarding.
 func (h *hostOnly) set(bridges []string, forward bool) (err error) {
 	if err := h.ask(); err != nil || !netkit.HasIPv6() {
 		return err
@@ -47,7 +49,7 @@ func (h *hostOnly) set(bridges []string, forward bool) (err error) {
 	}
 	if h.ours {
 		if err := h.table.Set(hostOnlyRuleset(bridges)); err != nil {
-			return fmt.Errorf("keep the host from routing for others: %w", err)
+			return fmt.Errorf("limit IPv6 forwarding to container traffic: %w", err)
 		}
 	}
 	if !forward {
@@ -56,7 +58,7 @@ func (h *hostOnly) set(bridges []string, forward bool) (err error) {
 	return netkit.ForwardIPv6()
 }
 
-// ask finds out whether an earlier daemon turned on forwarding.
+// ask checks whether a previous daemon enabled IPv6 forwarding.
 func (h *hostOnly) ask() (err error) {
 	if h.asked || !netkit.HasIPv6() {
 		return nil
@@ -66,8 +68,8 @@ func (h *hostOnly) ask() (err error) {
 	return err
 }
 
-// clear turns forwarding off again if it is ours. If the engine has networks with IPv6 by now, which need
-// it, all stays until the host restarts.
+// clear disables IPv6 forwarding again if shoal enabled it. If the engine has meanwhile created IPv6
+// networks, which need forwarding, both the forwarding and the table stay until the host restarts.
 func (h *hostOnly) clear(bridges []string) error {
 	if err := h.ask(); err != nil || !h.ours {
 		return err
@@ -84,13 +86,13 @@ func (h *hostOnly) clear(bridges []string) error {
 	return h.table.Clear()
 }
 
-// hasIPv6 reports whether an interface exists and has an IPv6 address that others may know.
+// hasIPv6 reports whether an interface exists and has a global unicast IPv6 address.
 func hasIPv6(name string) bool {
 	link, err := net.InterfaceByName(name)
 	if err != nil {
 		return false
 	}
-	addrs, _ := link.Addrs() // it may be gone
+	addrs, _ := link.Addrs() // The interface may have been removed in the meantime.
 	return slices.ContainsFunc(addrs, func(a net.Addr) bool {
 		at, ok := a.(*net.IPNet)
 		return ok && at.IP.To4() == nil && at.IP.IsGlobalUnicast()
@@ -130,8 +132,8 @@ func hostOnlyRuleset(bridges []string) *netkit.Ruleset {
 	}
 }
 
-// notOurs matches interfaces that are neither a container's nor a tunnel. Every forwarded packet gets here, so
-// it copies the name once for both comparisons.
+// notOurs matches interfaces that are neither a container interface nor a tunnel. Every forwarded packet
+// reaches this match, so it loads the interface name only once for both comparisons.
 func notOurs(name expr.MetaKey) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: name, Register: netkit.Reg0},
@@ -140,8 +142,8 @@ func notOurs(name expr.MetaKey) []expr.Any {
 	}
 }
 
-// engineNamed matches the names that engines give to bridges by themselves, also to later ones: br- and
-// twelve digits, which is as long as a name can be.
+// engineNamed matches the names that engines generate for bridges, including bridges that are created later.
+// Such a name is "br-" followed by twelve digits, which is the maximum length of an interface name.
 func engineNamed(name expr.Any) []expr.Any {
 	const prefix = "br-"
 	begins, last := make([]byte, 16), make([]byte, 16)

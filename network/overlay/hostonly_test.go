@@ -18,8 +18,8 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestHostOnly: a host that forwards IPv6 because of us does so for containers and engines alone. One that
-// was a router before stays one.
+// TestHostOnly checks that a host on which shoal enabled IPv6 forwarding forwards only the traffic of
+// containers and Docker networks. A host that was already a router must keep forwarding all traffic.
 func TestHostOnly(t *testing.T) {
 	for _, router := range []bool{false, true} {
 		t.Run(fmt.Sprintf("router %t", router), func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestHostOnly(t *testing.T) {
 					}
 					want, patience := router || from != "one", 300*time.Millisecond
 					if want {
-						patience = 20 * time.Second // the kernel probes link-local addresses first
+						patience = 20 * time.Second // the kernel first runs duplicate address detection on link-local addresses
 					}
 					err := ends[from].Do(func() error {
 						c, err := net.DialTimeout("tcp", "[2001:db8::2]:80", patience)
@@ -82,7 +82,8 @@ func TestHostOnly(t *testing.T) {
 			start()
 			check("after it joined again")
 
-			// Without networks of the engine that need it, forwarding ends when the node leaves.
+			// If no network of the Docker engine needs IPv6 forwarding, forwarding is turned off when the
+			// node leaves the cluster.
 			host.Must(func() error {
 				run(t, "ip link del br-0123456789ab; ip link del docker0; ip link del mine")
 				if err := New(zaptest.NewLogger(t)).Clear(ctx); err != nil {

@@ -13,15 +13,15 @@ import (
 	"shoal/network/netkit"
 )
 
-// The engine has the FORWARD chain drop unknown traffic. It creates DOCKER-USER for the
-// user's exceptions.
+// The container engine makes the FORWARD chain drop unknown traffic. It creates the DOCKER-USER chain for the
+// operator's rules and jumps to that chain first.
 const (
 	userChain    = "DOCKER-USER"
 	forwardChain = "FORWARD"
 	inputChain   = "INPUT"
 )
 
-// comment explains our rules in listings.
+// comment is the comment that explains shoal's iptables rules in rule listings.
 const comment = "shoal: decided in nftables table " + tableName
 
 var (
@@ -29,16 +29,9 @@ var (
 	ip6tables = firewall{"ip6tables", netkit.IPv6}
 )
 
-// acceptRules returns rules that accept an interface's traffic, as iptables lists them. Our
-// own table has already filtered it.
-func acceptRules(iface string) []string {
-	tail := iface + ` -m comment --comment "` + comment + `" -j ACCEPT`
-	return []string{"-i " + tail, "-o " + tail}
-}
-
-// nameRules returns rules that accept containers' DNS queries, for hosts whose own firewall
-// drops input.
-func nameRules(f netkit.Family) []string {
+// dnsInputRules returns iptables rules that accept DNS queries from containers, for hosts whose own firewall
+// drops incoming packets.
+func dnsInputRules(f netkit.Family) []string {
 	var rules []string
 	for _, proto := range []string{"udp", "tcp"} {
 		rules = append(rules, fmt.Sprintf(`-d %s/%d -i %s+ -p %s -m %s --dport %d -m comment --comment "%s" -j ACCEPT`,
@@ -47,48 +40,37 @@ func nameRules(f netkit.Family) []string {
 	return rules
 }
 
-// ours lists all rules that we may have in a chain.
-func (f firewall) ours(chain string) []string {
-	if chain == inputChain {
-		if f.family == netkit.IPv6 {
-			return append(nameRules(f.family), insideRules()...)
-		}
-		return nameRules(f.family)
-	}
-	return slices.Concat(acceptRules(netkit.IfacePrefix+"+"), acceptRules(netkit.Tunnel), acceptRules(netkit.SecondTunnel), acceptRules(netkit.EncryptedTunnel))
-}
-
-// insideRules returns rules that accept the encrypted tunnel's packets, which WireGuard has
+// insideRules returns iptables rules that accept the encrypted tunnel's packets, which WireGuard has already
 // authenticated.
 func insideRules() []string {
 	return []string{`-i ` + netkit.WireGuard + ` -p udp -m comment --comment "` + comment + `" -j ACCEPT`}
 }
 
-// openTries bounds the attempts: the engine or another program may rewrite the rules
-// between our listing and our change.
+// openTries is the maximum number of attempts to update the iptables rules. The engine or another program may
+// rewrite the rules between the listing and the change.
 const openTries = 3
 
-// openForward puts our rules first in the engine's chain for users, or in FORWARD if that
-// chain does not exist, and in INPUT. It runs the iptables command as the engine does, so
-// both use the same tables, legacy or nftables.
+// openForward allows the traffic of shoal's interfaces in the iptables FORWARD chain, and DNS queries in the
+// INPUT chain. It runs the iptables command, as the engine does, so that both use the same backend, legacy or
+// nftables.
 func openForward(ctx context.Context, t Tunnel, encrypted, ipv6 bool) error {
-	open := acceptRules(netkit.IfacePrefix + "+")
+	open := []string{containerIfaces}
 	if len(t.Peers) > 0 {
-		open = append(open, acceptRules(netkit.Tunnel)...)
+		open = append(open, netkit.Tunnel)
 	}
 	if t.Second.IsValid() {
-		open = append(open, acceptRules(netkit.SecondTunnel)...)
+		open = append(open, netkit.SecondTunnel)
 	}
 	var open6, input6 []string
 	if encrypted {
-		open = append(open, acceptRules(netkit.EncryptedTunnel)...)
+		open = append(open, netkit.EncryptedTunnel)
 		input6 = insideRules()
 	}
 	if ipv6 {
-		open6, input6 = open, append(input6, nameRules(netkit.IPv6)...)
+		open6, input6 = open, append(input6, dnsInputRules(netkit.IPv6)...)
 	}
-	// Try each, even if the other fails.
-	return errors.Join(iptables.open(ctx, open, nameRules(netkit.IPv4)), ip6tables.open(ctx, open6, input6))
+	// Update both iptables and ip6tables, even if one of them fails.
+	return errors.Join(iptables.open(ctx, open, dnsInputRules(netkit.IPv4)), ip6tables.open(ctx, open6, input6))
 }
 
 // closeForward undoes openForward.
@@ -96,8 +78,8 @@ func closeForward(ctx context.Context) error {
 	return errors.Join(iptables.open(ctx, nil, nil), ip6tables.open(ctx, nil, nil), ip6tables.removeUnused(ctx))
 }
 
-// removeUnused removes the table that the command made in nftables for our rules, if nothing is in it. For
-// IPv4, the engine uses it.
+// removeUnused removes the nftables filter table that ip6tables created for shoal's rules, if the table is
+// empty. The IPv4 table is never removed, because the engine uses it.
 func (f firewall) removeUnused(ctx context.Context) error {
 	table := netkit.NewTable(f.family, "filter", zap.NewNop())
 	if there, err := table.Exists(); !there {
@@ -105,22 +87,25 @@ func (f firewall) removeUnused(ctx context.Context) error {
 	}
 	out, err := f.run(ctx, "-S")
 	if err != nil || strings.TrimSpace(out) != "-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-P OUTPUT ACCEPT" {
-		return nil // others use it
+		return nil // Other programs are using the table.
 	}
 	return table.Clear()
 }
 
-// open sets our rules for forwarded packets and for the host's input. Without IPv6 and encrypted
-// networks, there are none for IPv6. A host that cannot even list them then has none of ours.
-func (f firewall) open(ctx context.Context, forward, input []string) error {
-	err := f.set(ctx, func(listing []string) chains {
-		chain := forwardChain
-		if slices.Contains(listing, "-N "+userChain) {
-			chain = userChain
+// open sets shoal's iptables rules for traffic that is forwarded through the given interfaces and for the
+// host's input. If the node uses neither IPv6 nor encrypted networks, it needs no IPv6 rules. In that case,
+// failing to list the IPv6 rules is not an error, because such a host cannot have any of shoal's rules.
+func (f firewall) open(ctx context.Context, ifaces, input []string) error {
+	if _, err := exec.LookPath(f.command); err != nil {
+		return nil // The command is not installed, so nothing on this host uses it to filter traffic.
+	}
+	var err error
+	for range openTries {
+		if err = f.try(ctx, ifaces, input); err == nil || ctx.Err() != nil {
+			break
 		}
-		return chains{chain: forward, inputChain: input}
-	})
-	if f.family == netkit.IPv6 && len(forward)+len(input) == 0 && errors.Is(err, errNoListing) {
+	}
+	if f.family == netkit.IPv6 && len(ifaces)+len(input) == 0 && errors.Is(err, errNoListing) {
 		return nil
 	}
 	return err
@@ -128,75 +113,59 @@ func (f firewall) open(ctx context.Context, forward, input []string) error {
 
 var errNoListing = errors.New("cannot list the host's firewall rules")
 
-// chains maps each chain to our rules in it.
-type chains map[string][]string
-
-// firewall is a command with which the engine and users set rules.
+// firewall is the iptables or ip6tables command, which the engine and users use to set rules.
 type firewall struct {
 	command string
 	family  netkit.Family
 }
 
-// set makes each chain have exactly the rules of ours that choose returns for it, once
-// each. If they are all in place, this takes a single listing.
-func (f firewall) set(ctx context.Context, choose func(listing []string) chains) error {
-	if _, err := exec.LookPath(f.command); err != nil {
-		return nil // then nothing on this host filters with it
-	}
-	var err error
+// try applies changes until a listing shows that the rules are in place. It must check again because rules
+// are inserted by position and the engine may move its own rules in the meantime. If the rules are already in
+// place, a single listing is enough.
+func (f firewall) try(ctx context.Context, ifaces, input []string) error {
 	for range openTries {
-		if err = f.try(ctx, choose); err == nil || ctx.Err() != nil {
-			break
+		listing, err := f.run(ctx, "-S")
+		if err != nil {
+			return fmt.Errorf("%w: %w", errNoListing, err)
 		}
-	}
-	return err
-}
-
-func (f firewall) try(ctx context.Context, choose func(listing []string) chains) error {
-	out, err := f.run(ctx, "-S")
-	if err != nil {
-		return fmt.Errorf("%w: %w", errNoListing, err)
-	}
-	listing := strings.Split(out, "\n")
-	open := choose(listing)
-	for _, chain := range []string{userChain, forwardChain, inputChain} {
-		for _, rule := range f.ours(chain) {
-			have, want := count(listing, "-A "+chain+" "+rule), 0
-			if slices.Contains(open[chain], rule) {
-				want = 1
-			}
-			for ; have < want; have++ {
-				if _, err := f.run(ctx, append([]string{"-I", chain}, words(rule)...)...); err != nil {
-					return fmt.Errorf("accept containers' traffic: %w", err)
-				}
-			}
-			for ; have > want; have-- {
-				if _, err := f.run(ctx, append([]string{"-D", chain}, words(rule)...)...); err != nil {
-					return fmt.Errorf("remove an old rule: %w", err)
-				}
+		changes := append(forwardChanges(listing, ifaces), f.inputChanges(listing, input)...)
+		if len(changes) == 0 {
+			return nil
+		}
+		for _, change := range changes {
+			if _, err := f.run(ctx, change...); err != nil {
+				return fmt.Errorf("update the firewall rules that accept containers' traffic: %w", err)
 			}
 		}
 	}
-	return nil
+	return nil // Another program keeps changing the rules. The next periodic check will correct them.
 }
 
-func count(lines []string, line string) (n int) {
-	for _, l := range lines {
-		if strings.TrimSpace(l) == line {
-			n++
+// inputChanges returns the iptables commands that make the INPUT chain contain exactly the wanted rules for
+// DNS and the encrypted tunnel.
+func (f firewall) inputChanges(listing string, want []string) [][]string {
+	input := chainIn(listing, inputChain)
+	for _, rule := range append(dnsInputRules(f.family), insideRules()...) {
+		switch {
+		case !slices.Contains(want, rule):
+			input.keepLast(rule, 0)
+		case slices.Contains(input.rules, rule):
+			input.keepLast(rule, 1)
+		default:
+			input.insert(0, rule)
 		}
 	}
-	return n
+	return input.changes
 }
 
-// words splits a rule as a shell would: the comment is one word.
+// words splits an iptables rule into arguments as a shell would, so the quoted comment is one argument.
 func words(rule string) []string {
 	before, rest, _ := strings.Cut(rule, `"`)
 	quoted, after, _ := strings.Cut(rest, `"`)
 	return append(append(strings.Fields(before), quoted), strings.Fields(after)...)
 }
 
-// run runs the command, which waits up to 5 seconds for its lock.
+// run runs the iptables command, which waits up to 5 seconds for the xtables lock.
 func (f firewall) run(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, f.command, append([]string{"-w", "5"}, args...)...).Output()
 	var exit *exec.ExitError

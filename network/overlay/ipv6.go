@@ -4,11 +4,11 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// ipv6Network returns a network with its IPv6 ranges instead of its subnets.
+// ipv6Network returns a copy of a network that has the IPv6 subnets and growth ranges instead of the IPv4 ones.
 func ipv6Network(n *api.Network, v4 Network) Network {
 	v6 := v4
 	v6.Subnets, v6.Grounds = n.IPv6Subnets(), nil
@@ -19,25 +19,25 @@ func ipv6Network(n *api.Network, v4 Network) Network {
 		slices.SortFunc(ranges, comparePrefixes)
 	}
 	v6.Subnets = slices.Compact(v6.Subnets)
-	if slices.Equal(v6.Subnets, []netip.Prefix{n.IPv6}) {
-		v6.Grounds = nil // the user's range has all of the network's addresses
+	if slices.Equal(v6.Subnets, []netip.Prefix{n.RoutedIPv6()}) {
+		v6.Grounds = nil // The subnet that the user chose already covers all addresses that the network can ever have.
 	}
 	return v6
 }
 
-// ipv6 returns the state as the firewall for IPv6 needs it: its networks are those with IPv6.
+// ipv6 returns a copy of the state for the IPv6 firewall. It contains only the networks that have IPv6.
 func (s State) ipv6() State {
 	s.Family, s.Networks, s.IPv6, s.Shared = netkit.IPv6, s.IPv6, nil, nil
 	return s
 }
 
-// ipv6 returns the same restrictions for IPv6 addresses. A task without one is listed, too: no
-// packet can reach it.
+// ipv6 returns the same client restrictions, translated to IPv6 addresses. Tasks without an IPv6 address are
+// listed too, which is harmless because no IPv6 packet can reach them.
 func (r Restricted) ipv6(networks map[string]*api.Network) Restricted {
 	out := Restricted{}
 	for _, g := range r.Groups {
 		n := networks[g.Network]
-		if !n.IPv6.IsValid() {
+		if !n.RoutedIPv6().IsValid() {
 			continue
 		}
 		tasks, clients := make([]netip.Addr, len(g.Tasks)), make([]Client, len(g.Clients))

@@ -10,27 +10,32 @@ import (
 	"shoal/network/netkit"
 )
 
-// twin is the part of the overlay that only networks with IPv6 need. Without any, nothing of it exists.
-type twin struct {
+// ipv6Overlay is the IPv6 part of the overlay. If no network has IPv6, none of its configuration exists in the kernel.
+type ipv6Overlay struct {
 	tables
-	senders *netkit.Table // of package plugin; only asked for
+	// senders is the nftables table in which package plugin validates the IPv6 source addresses of
+	// containers. This package only checks whether the table exists.
+	senders *netkit.Table
 	host    hostOnly
-	unused  bool // nothing of it is in the kernel, except for host
-	// guards is set if the last converge has set the firewall.
+	// unused is true if the kernel has no IPv6 overlay configuration, except possibly the nftables table that
+	// limits IPv6 forwarding to container traffic.
+	unused bool
+	// guards is true if the last call to converge set up the IPv6 firewall.
 	guards bool
-	// known is set while the firewall is there for a state with IPv6.
+	// known is true while the IPv6 firewall is set up for a state that has IPv6 networks.
 	known atomic.Bool
 }
 
-// exists reports whether anything of it may be in the kernel: the firewall comes first, and goes last.
-func (t *twin) exists() (bool, error) {
+// exists reports whether the kernel may have any IPv6 overlay configuration. Checking the firewall table is
+// enough, because it is created first and removed last.
+func (t *ipv6Overlay) exists() (bool, error) {
 	if t.unused || !netkit.HasIPv6() {
 		return false, nil
 	}
 	return t.table.Exists()
 }
 
-// allowed returns a state without IPv6 if the host's administrator has turned that off.
+// allowed removes the IPv6 networks from a state if the host's administrator has disabled IPv6.
 func allowed(s State) (_ State, changed bool) {
 	if len(s.IPv6) == 0 || !netkit.IPv6Disabled() {
 		return s, false
@@ -39,11 +44,11 @@ func allowed(s State) (_ State, changed bool) {
 	return s, true
 }
 
-// converge sets the firewall and the local routes for IPv6, or removes all of it. It returns whether
-// containers use IPv6.
-func (t *twin) converge(s State, bridges []string) (used bool, err error) {
+// converge sets up the IPv6 firewall and local routes, or removes them if they are not needed. It reports
+// whether containers use IPv6.
+func (t *ipv6Overlay) converge(s State, bridges []string) (used bool, err error) {
 	used, t.guards = len(s.IPv6) > 0, false
-	outer := s.Tunnel.overIPv6() // the firewall protects the tunnel's port
+	outer := s.Tunnel.overIPv6() // A tunnel over IPv6 needs the IPv6 firewall to protect its port.
 	if !used {
 		if err := t.host.set(bridges, false); err != nil {
 			return false, err
@@ -53,7 +58,7 @@ func (t *twin) converge(s State, bridges []string) (used bool, err error) {
 			t.unused = err == nil
 			return false, err
 		}
-		// Containers on a network that was just removed still have their addresses.
+		// Containers on a network that was just removed may still have their IPv6 addresses.
 		if used, err = t.senders.Exists(); err != nil {
 			return false, err
 		}
@@ -78,15 +83,16 @@ func (t *twin) converge(s State, bridges []string) (used bool, err error) {
 	if err != nil {
 		return true, fmt.Errorf("find loopback: %w", err)
 	}
-	// The DNS server listens there, also before the first container has an interface.
+	// The DNS server listens on the gateway address, so the address must exist even before the first
+	// container has an interface.
 	if err := netkit.AddGateway6(lo); err != nil {
 		return true, err
 	}
 	return true, addLocalRoutes(netkit.IPv6, six.held())
 }
 
-// verify repairs what others changed.
-func (t *twin) verify() (repaired bool, err error) {
+// verify repairs changes that other programs made to the IPv6 tables.
+func (t *ipv6Overlay) verify() (repaired bool, err error) {
 	repaired, err = t.host.table.Verify()
 	if err != nil || t.unused {
 		return repaired, err
@@ -95,8 +101,8 @@ func (t *twin) verify() (repaired bool, err error) {
 	return repaired || more, err
 }
 
-// differs lists the tables that are not as they were set.
-func (t *twin) differs() (out []string, err error) {
+// differs lists the IPv6 nftables tables that do not match the desired state.
+func (t *ipv6Overlay) differs() (out []string, err error) {
 	if !t.unused {
 		if out, err = t.tables.differs(); err != nil {
 			return nil, err
@@ -106,8 +112,8 @@ func (t *twin) differs() (out []string, err error) {
 	return nonEmpty(out, text), err
 }
 
-// restrict sets whom tasks accept by their IPv6 addresses.
-func (t *twin) restrict(r Restricted) error {
+// restrict applies the client restrictions of tasks to their IPv6 addresses.
+func (t *ipv6Overlay) restrict(r Restricted) error {
 	if len(r.Groups) == 0 {
 		if there, err := t.exists(); !there {
 			return err
@@ -116,15 +122,17 @@ func (t *twin) restrict(r Restricted) error {
 	return t.clients.set(r)
 }
 
-// dropUntilConfigured is the same as for IPv4, but a later state without IPv6 removes the firewall.
-func (t *twin) dropUntilConfigured() error {
+// dropUntilConfigured blocks containers' IPv6 packets until the firewall is configured, as for IPv4. A later
+// state without IPv6 removes the firewall again.
+func (t *ipv6Overlay) dropUntilConfigured() error {
 	err := t.tables.dropUntilConfigured()
 	t.unused = false
 	return err
 }
 
-// clear removes everything, except for what went with the tunnels, and for forwarding with its limits.
-func (t *twin) clear() error {
+// clear removes the IPv6 overlay configuration. It does not touch the configuration that is removed together
+// with the tunnels, or IPv6 forwarding and the table that limits it.
+func (t *ipv6Overlay) clear() error {
 	t.known.Store(false)
 	if there, err := t.exists(); !there {
 		return err

@@ -14,10 +14,11 @@ func tunnelPort() []expr.Any {
 	})
 }
 
-// entry loads the mark of the node that sent a packet through the tunnel.
+// entry loads the firewall mark of the node that sent a packet through the tunnel.
 func entry() []expr.Any { return sentBy(mapEntries) }
 
-// sentBy loads a map's value for the node that sent a packet through the tunnel.
+// sentBy looks up the source MAC address of a tunnel packet in the named map, and loads the value for the
+// sending node.
 func sentBy(name string) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: netkit.Reg0, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6},
@@ -25,8 +26,8 @@ func sentBy(name string) []expr.Any {
 	}
 }
 
-// toNetwork matches packets to an address of the network with a number. It costs the same
-// for any number of subnets.
+// toNetwork matches packets whose destination is in the network with the given number. The cost does not
+// depend on the number of subnets.
 func toNetwork(f netkit.Family, number uint32) []expr.Any {
 	return []expr.Any{
 		f.Dest(netkit.Reg0),
@@ -35,10 +36,10 @@ func toNetwork(f netkit.Family, number uint32) []expr.Any {
 	}
 }
 
-// clampMSS limits the MSS of a TCP connection to what its route takes, or both ends would
-// only learn it from lost packets.
+// clampMSS clamps the MSS of a TCP connection to the MTU of its route. Otherwise both sides would discover
+// the limit only through lost packets.
 func clampMSS() []expr.Any {
-	const flags, syn, mss = 13, 2, 2 // offset of the flags, the bit, the option's kind
+	const flags, syn, mss = 13, 2, 2 // the offset of the TCP flags, the SYN bit, and the kind of the MSS option
 	return netkit.Join(netkit.IsProto(unix.IPPROTO_TCP), []expr.Any{
 		&expr.Payload{DestRegister: netkit.Reg0, Base: expr.PayloadBaseTransportHeader, Offset: flags, Len: 1},
 		&expr.Bitwise{SourceRegister: netkit.Reg0, DestRegister: netkit.Reg0, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
@@ -49,13 +50,14 @@ func clampMSS() []expr.Any {
 	})
 }
 
-// refusesQuery matches the host's errors about UDP packets to the DNS server's port at the gateway.
+// refusesQuery matches the ICMP port-unreachable errors that the host sends for UDP packets to the DNS port
+// on the gateway address.
 func refusesQuery(f netkit.Family) []expr.Any {
 	unreachable, port, header := byte(3), byte(3), uint32(20)
 	if f == netkit.IPv6 {
 		unreachable, port, header = 1, 4, 40
 	}
-	refused := 8 + header + 2 // offset of the destination port in the packet that the error quotes
+	refused := 8 + header + 2 // offset of the destination port in the original packet that the ICMP error quotes
 	return netkit.Join(netkit.IsProto(f.ICMP()), []expr.Any{
 		f.Source(netkit.Reg0),
 		&expr.Cmp{Op: expr.CmpOpEq, Register: netkit.Reg0, Data: f.Gateway().AsSlice()},
@@ -66,8 +68,8 @@ func refusesQuery(f netkit.Family) []expr.Any {
 	})
 }
 
-// hasRoutingHeader matches IPv6 packets with a routing header. If TCP follows the first header, there is
-// no other to search for.
+// hasRoutingHeader matches IPv6 packets that have a routing header. It skips the search if TCP directly
+// follows the IPv6 header.
 func hasRoutingHeader() []expr.Any {
 	const present = 1 // NFT_EXTHDR_F_PRESENT
 	const nextHeader = 6
@@ -79,9 +81,9 @@ func hasRoutingHeader() []expr.Any {
 	}
 }
 
-// reversePathFails matches packets that did not come in by the interface that leads back to
-// their sender. The /32 route of a container thus also permits its source address, and the
-// two cannot disagree.
+// reversePathFails matches packets that did not arrive on the interface that the route to their source
+// address uses. A container's /32 route therefore also authorizes its source address, so routing and
+// anti-spoofing can never disagree.
 func reversePathFails() []expr.Any {
 	return []expr.Any{
 		&expr.Fib{Register: netkit.Reg0, FlagSADDR: true, FlagIIF: true, ResultOIF: true},
@@ -89,10 +91,12 @@ func reversePathFails() []expr.Any {
 	}
 }
 
-// senderIsHere matches packets whose sender is a container of this node.
+// senderIsHere matches packets whose source address belongs to a container on this node. The interface of
+// "shoal doctor" is excluded, because it has the same address on every node and no task has that address.
 func senderIsHere() []expr.Any {
 	return []expr.Any{
 		&expr.Fib{Register: netkit.Reg0, FlagSADDR: true, ResultOIFNAME: true},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: netkit.Reg0, Data: []byte(netkit.IfacePrefix)},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: netkit.Reg0, Data: []byte(netkit.IfaceKey(netkit.DoctorIface))},
 	}
 }

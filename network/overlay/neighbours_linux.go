@@ -13,13 +13,13 @@ import (
 	"shoal/network/netkit"
 )
 
-// place is an address with the hardware address that stands for it.
+// place is a pair of an IP address and its MAC address in a neighbor or forwarding table.
 type place struct {
 	mac string
 	ip  netip.Addr
 }
 
-// setForwarding sets the address of each other end in the tunnel's forwarding database.
+// setForwarding adds the IP address of each remote endpoint to the VXLAN tunnel's forwarding database.
 func setForwarding(link netlink.Link, e *end) error {
 	return setNeighs(link, e.forwarding(), neighbor{
 		Neigh: netlink.Neigh{Family: unix.AF_BRIDGE, Flags: unix.NTF_SELF, State: unix.NUD_PERMANENT | unix.NUD_NOARP},
@@ -27,7 +27,7 @@ func setForwarding(link netlink.Link, e *end) error {
 	})
 }
 
-// setNeighbors sets the hardware address of each next hop.
+// setNeighbors adds a permanent neighbor entry with the MAC address of each next hop.
 func setNeighbors(link netlink.Link, e *end) error {
 	for _, f := range e.carries {
 		if err := setNeighs(link, e.neighbors(f), neighbor{Neigh: netlink.Neigh{Family: int(f), State: unix.NUD_PERMANENT}}); err != nil {
@@ -70,8 +70,8 @@ func listNeighs(link netlink.Link, family int) (map[place]netlink.Neigh, error) 
 	return out, nil
 }
 
-// setNeighs makes one of the tunnel's tables equal to want. It adds missing entries before
-// it removes wrong ones, so that packets always find one.
+// setNeighs makes the tunnel's neighbor table or forwarding database match want. It adds missing entries
+// before it removes wrong entries, so that packets always find an entry.
 func setNeighs(link netlink.Link, want map[place]bool, like neighbor) error {
 	have, err := listNeighs(link, like.Family)
 	if err != nil {
@@ -94,7 +94,7 @@ func setNeighs(link netlink.Link, want map[place]bool, like neighbor) error {
 		case want[at]:
 			continue
 		case like.Family != unix.AF_BRIDGE && (known[at.ip] || n.State&unix.NUD_NOARP != 0):
-			continue // already replaced, or a multicast address, which the kernel added
+			continue // The entry was already replaced, or it is a multicast entry that the kernel added.
 		}
 		if err := (neighbor{n, like.via}).remove(); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("remove neighbor %s of %s: %w", n.IP, link.Attrs().Name, err)
@@ -103,8 +103,8 @@ func setNeighs(link netlink.Link, want map[place]bool, like neighbor) error {
 	return nil
 }
 
-// neighbor is an entry with the interface by which the tunnel's packets to it leave. The
-// netlink library does not support that attribute.
+// neighbor is a neighbor or forwarding entry, extended with the interface that the tunnel's packets to that
+// neighbor go out through. The netlink library does not support that attribute.
 type neighbor struct {
 	netlink.Neigh
 	via int

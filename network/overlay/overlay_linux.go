@@ -13,95 +13,104 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 	"shoal/network/wireguard"
 )
 
-// verifyEvery is how often everything is checked without a change event. Legacy iptables
-// sends none, so this bounds how long containers' traffic can be blocked after the engine
-// rewrote its rules.
+// verifyEvery is the interval at which the overlay is verified when no change event arrives. Legacy iptables
+// sends no events, so this interval limits how long container traffic can stay blocked after the engine
+// rewrites its rules.
 const verifyEvery = 10 * time.Second
 
-// reachPause times the duration of the last check of the tunnels and all routes is the least
-// pause before the next one without an event: with thousands of nodes, it takes a second.
+// reachPause limits the cost of periodic checks of the tunnels and all routes: the pause before the next
+// check is at least reachPause times the duration of the last check, unless an event triggers it. With
+// thousands of nodes, a check takes a second.
 const reachPause = 50
 
-// Overlay keeps a host's routes and firewall as the cluster's networks need.
+// Overlay maintains the routes and firewall rules that the cluster's networks need on this host.
 type Overlay struct {
 	log    *zap.Logger
-	tables                                         // of IPv4
-	six    twin                                    // of IPv6
-	ask    func(context.Context) ([]string, error) // lists bridges of the engine
+	tables                                         // the IPv4 tables
+	six    ipv6Overlay                             // the IPv6 part of the overlay
+	ask    func(context.Context) ([]string, error) // lists the container engine's bridges
 	wire   wire
 	keys   keys
-	// firewalld is set if the host's firewalld may be configured.
+	// firewalld is true if shoal may configure the host's firewalld.
 	firewalld bool
 
-	mu    sync.Mutex // orders Set, reconciling and Clear
+	mu    sync.Mutex // serializes Set, reconciliation and Clear
 	want  *State
-	done  bool     // want was reached
-	named []string // bridges that the engine listed last
-	// underlayRules are nil before OpenUnderlay.
+	done  bool     // the kernel matches want
+	named []string // the bridge names from the engine's last successful listing
+	// underlayRules is nil until OpenUnderlay is called.
 	underlayRules []string
-	reached       struct { // the last check of the tunnels and all routes
+	reached       struct { // time and duration of the last check of the tunnels and all routes
 		at   time.Time
 		took time.Duration
 	}
-	// broken is why the encrypted tunnel could not be set up.
+	// broken holds the error that prevented setting up the encrypted tunnel.
 	broken atomic.Pointer[error]
+	// problem holds the reason why no cluster network works on this node.
+	problem problem
 
-	state       atomic.Pointer[api.NodeState] // the last that was set
+	state       atomic.Pointer[api.NodeState] // the node state from the last call to Set
 	keysChanged notify.Chan
 }
 
 // Option configures an optional part of an Overlay.
 type Option func(*Overlay)
 
-// WithBridges calls ask to find those bridges of the engine that have user-chosen names.
+// WithBridges makes the overlay call ask to find the container engine's bridges that have user-chosen names.
 func WithBridges(ask func(context.Context) ([]string, error)) Option {
 	return func(o *Overlay) { o.ask = ask }
 }
 
-// WithEncryption provides what encrypted networks need. Without it, their packets stay on
-// the node.
+// WithEncryption provides the WireGuard device and keys for encrypted networks. Without this option, packets
+// of encrypted networks never leave the node.
 func WithEncryption(w wire, k keys) Option {
 	return func(o *Overlay) { o.wire, o.keys = w, k }
 }
 
-// WithFirewalld has firewalld accept the networks' traffic, where it runs. It changes the
-// host's firewalld even when called from another network namespace.
+// WithFirewalld makes the overlay configure firewalld, if it is running, to accept the traffic of cluster
+// networks. It changes the host's firewalld even if the overlay runs in another network namespace.
 func WithFirewalld() Option { return func(o *Overlay) { o.firewalld = true } }
 
-// New returns an overlay; it does not touch the kernel before Set.
+// New returns an Overlay. The Overlay does not change the kernel until Set is called.
 func New(log *zap.Logger, options ...Option) *Overlay {
-	o := &Overlay{log: log, tables: newTables(netkit.IPv4, log), six: twin{tables: newTables(netkit.IPv6, log), senders: netkit.NewTable(netkit.IPv6, netkit.SendersTable, log), host: newHostOnly(log)}, keysChanged: notify.NewChan()}
+	o := &Overlay{
+		log:         log,
+		tables:      newTables(netkit.IPv4, log),
+		six:         ipv6Overlay{tables: newTables(netkit.IPv6, log), senders: netkit.NewTable(netkit.IPv6, netkit.SendersTable, log), host: newHostOnly(log)},
+		keysChanged: notify.NewChan(),
+	}
+	o.problem.changed = notify.NewChan()
 	for _, set := range options {
 		set(o)
 	}
 	return o
 }
 
-// wire is the device that carries the encrypted tunnel's packets.
+// wire is the WireGuard device that carries the encrypted tunnel's packets.
 type wire interface {
 	Set(wireguard.Config) (index int, err error)
 	Remove() error
 }
 
-// keys are the node's own WireGuard keys, which rotate.
+// keys manages this node's WireGuard keys, which are rotated periodically.
 type keys interface {
-	// Keys returns the private key in use, zero if there is none, and the public keys that
-	// others may know, the used one first.
+	// Keys returns the private key that is in use, or the zero key if there is none. It also returns this
+	// node's public keys that other nodes may know, starting with the key that is in use.
 	Keys() (used wireguard.Key, own []wireguard.Key)
-	// Public returns what other nodes need to know.
+	// Public returns the public WireGuard information that other nodes need.
 	Public() api.WireGuard
 	// Step performs the next step of a key rotation if it is due.
 	Step(f wireguard.Facts) (changed bool, err error)
 }
 
-// Set configures the kernel for the networks of a node state. Whom the tasks accept comes
-// first: a packet of a new client needs a route back, and then it also has its right.
+// Set configures the kernel for the networks in a node state. It applies the client restrictions before the
+// routes, so that a new client is already allowed by the time it has a return route.
 func (o *Overlay) Set(ctx context.Context, state *api.NodeState) error {
 	o.state.Store(state)
 	s, restricted := Compile(state), CompileRestricted(state)
@@ -111,14 +120,14 @@ func (o *Overlay) Set(ctx context.Context, state *api.NodeState) error {
 	return errors.Join(o.clients.set(restricted), o.six.restrict(restricted.ipv6(state.Networks)), o.set(ctx, s))
 }
 
-// Closed returns an error if the task at an address does not accept all clients, but this
-// node cannot keep them out: it must not start. For an IPv6 address, there is a firewall when Closed
-// returns.
+// Closed returns an error if the task at an IP address restricts its clients but this node cannot enforce the
+// restriction. Such a task must not start. For an IPv6 address, Closed also ensures that the IPv6 firewall
+// exists.
 func (o *Overlay) Closed(task netip.Addr) error {
 	if !task.Is6() {
 		return o.clients.closed(task)
 	}
-	if o.six.known.Load() { // the usual case: containers do not wait for the lock
+	if o.six.known.Load() { // In this common case, starting containers do not have to wait for the lock.
 		return o.six.clients.closed(task)
 	}
 	o.mu.Lock()
@@ -134,15 +143,20 @@ func (o *Overlay) own() Keys {
 	return Keys{used, own}
 }
 
-// DropUntilConfigured blocks containers' packets from leaving the host if its firewall has
-// not been set since it started: their networks and isolation are not known yet.
+// DropUntilConfigured blocks container packets from leaving the host if the firewall has not been configured
+// since the host started. Until then, the containers' networks and isolation rules are unknown.
 func (o *Overlay) DropUntilConfigured() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.dropUntilConfigured()
+	err := o.dropUntilConfigured()
+	if err != nil {
+		err = unusable(err)
+		o.noteProblem(err) // Record the problem before the node first reports to the managers, so that it gets no tasks.
+	}
+	return err
 }
 
-// SetState makes the kernel equal to a state, whatever it was before.
+// SetState makes the kernel's network configuration match a state, regardless of the previous configuration.
 func (o *Overlay) SetState(ctx context.Context, s State) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -154,16 +168,16 @@ func (o *Overlay) set(ctx context.Context, s State) error {
 	s, _ = allowed(s)
 	same := o.done && equal(*o.want, s)
 	if same && slices.Equal(o.want.Tunnel.Remotes, s.Tunnel.Remotes) {
-		return nil // Run repairs what others change
+		return nil // Nothing has changed. Run repairs changes that other programs make.
 	}
 	before := o.want
 	o.want = &s
-	if same { // only tasks on other nodes changed, which happens all the time
+	if same { // Only tasks on other nodes have changed, which is the most frequent case.
 		if err := reroute(*before, s); err == nil {
 			return nil
 		}
 		o.done = false
-		if err := o.reach(); err != nil {
+		if err := o.setTunnelsAndRoutes(); err != nil {
 			return err
 		}
 		o.done = true
@@ -172,31 +186,33 @@ func (o *Overlay) set(ctx context.Context, s State) error {
 	return o.converge(ctx, true)
 }
 
-// converge sets the firewall before routes, so that no address is reachable before its
-// isolation is in place. Without routes, it checks them only if that is due.
-func (o *Overlay) converge(ctx context.Context, routes bool) error {
+// converge applies the desired state. It sets up the firewall before the routes, so that no address is
+// reachable before it is isolated. If routes is false, it checks the routes only when a periodic check is
+// due.
+func (o *Overlay) converge(ctx context.Context, routes bool) (err error) {
 	routes = routes || !o.done || time.Since(o.reached.at) >= reachPause*o.reached.took
 	o.done = false
 	bridges, err := o.bridges(ctx)
 	if err != nil {
 		return err
 	}
+	defer func() { o.noteProblem(err) }()
 	if err := o.tables.set(*o.want, bridges); err != nil {
-		return err
+		return unusable(err)
 	}
-	ipv6, err6 := o.six.converge(*o.want, bridges) // IPv4 works without
+	ipv6, err6 := o.six.converge(*o.want, bridges) // Continue after an IPv6 error, because IPv4 works without IPv6.
 	if err := netkit.Sysctl("1", "net", "ipv4", "ip_forward"); err != nil {
-		return err
+		return unusable(err)
 	}
 	if err := netkit.EnsureGateway(); err != nil {
-		return err
+		return unusable(err)
 	}
 	if routes {
 		if err := addLocalRoutes(netkit.IPv4, o.want.held()); err != nil {
-			return err
+			return unusable(err)
 		}
-		// Containers need access to the outside even if encryption, or every tunnel, fails.
-		err = o.reach()
+		// Continue after an error, because containers need outbound access even if encryption or all tunnels fail.
+		err = o.setTunnelsAndRoutes()
 	}
 	if err := errors.Join(err, err6, openForward(ctx, o.want.Tunnel, o.want.encrypts(), ipv6), o.keepUnderlayRules(ctx, true), o.setZone(ctx, zoned)); err != nil {
 		return err
@@ -205,9 +221,9 @@ func (o *Overlay) converge(ctx context.Context, routes bool) error {
 	return nil
 }
 
-// reach sets up the tunnels and the routes to other nodes' tasks. The plain tunnel comes
-// first, so that a failure of the encrypted one does not affect it.
-func (o *Overlay) reach() error {
+// setTunnelsAndRoutes sets up the tunnels and the routes to tasks on other nodes. It sets up the unencrypted tunnel first,
+// so that a failure of the encrypted tunnel does not affect it.
+func (o *Overlay) setTunnelsAndRoutes() error {
 	start := time.Now()
 	defer func() { o.reached.at, o.reached.took = time.Now(), time.Since(start) }()
 	s := *o.want
@@ -216,7 +232,7 @@ func (o *Overlay) reach() error {
 		return err
 	}
 	first := o.setPlainTunnel(s, netkit.Tunnel)
-	second := o.setPlainTunnel(s, netkit.SecondTunnel) // the other peers do not depend on it
+	second := o.setPlainTunnel(s, netkit.SecondTunnel) // A failure of this tunnel must not affect the peers that do not use it.
 	if first != nil {
 		return errors.Join(first, second)
 	}
@@ -234,13 +250,16 @@ func (o *Overlay) reach() error {
 func (o *Overlay) setPlainTunnel(s State, name string) error {
 	s = s.over(name)
 	if s.Tunnel.Local.Is6() && !o.six.guards {
-		return nil // it would accept packets from any host; converge returns the firewall's error
+		return nil // Without the IPv6 firewall, the tunnel would accept packets from any host. converge reports the firewall's error.
 	}
 	end, err := s.plainEnd(name)
 	if err != nil {
 		return err
 	}
 	device, err := setEnd(name, end)
+	if err != nil && name == netkit.Tunnel && end != nil {
+		return unusable(fmt.Errorf("%s (UDP port %d): %w", name, s.Tunnel.Port, err))
+	}
 	if err != nil {
 		return err
 	}
@@ -257,7 +276,7 @@ func (o *Overlay) setReturnRules(s State) error {
 	return setRules(netkit.IPv6, returnRules(s))
 }
 
-// Run repairs what others change, until ctx ends.
+// Run repairs changes that other programs make to the overlay's kernel configuration, until ctx is canceled.
 func (o *Overlay) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
@@ -282,30 +301,42 @@ func (o *Overlay) reconcile(ctx context.Context, routes bool) {
 		six, err = o.six.verify()
 		repaired = repaired || six
 	}
-	if err == nil {
-		err = o.converge(ctx, routes)
-	}
-	if ctx.Err() != nil {
-		return // interrupted by the end of Run
+	// Call converge even if a table could not be repaired, because it determines whether the node can still
+	// run tasks.
+	err = errors.Join(err, o.converge(ctx, routes))
+	if ctx.Err() != nil || IsUnusable(err) {
+		return // Either Run is stopping, or the problem was already logged when it first occurred.
 	}
 	if err != nil {
-		o.log.Error("cannot restore the overlay", zap.Error(err))
+		o.log.Error("cannot restore the overlay network configuration", zap.Error(err))
 	} else if repaired {
-		o.log.Warn("the overlay's firewall tables were changed from outside; restored")
+		o.log.Warn("the overlay's firewall tables were changed by another program; restored them")
 	}
 }
 
-// Clear removes everything of the overlay from the kernel. Forwarding stays on if the engine
-// needs it too.
+// Clear removes all overlay configuration from the kernel. IP forwarding stays enabled if the container
+// engine also needs it.
 func (o *Overlay) Clear(ctx context.Context) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.want, o.done = nil, false
-	// Try each, even if others fail.
+	// Try every cleanup step, even if some fail.
 	err := errors.Join(o.setPlainTunnel(State{}, netkit.Tunnel), o.setPlainTunnel(State{}, netkit.SecondTunnel))
 	bridges, errBridges := o.bridges(ctx)
 	if errBridges == nil {
 		errBridges = o.six.host.clear(bridges)
 	}
-	return errors.Join(errBridges, closeForward(ctx), o.keepUnderlayRules(ctx, false), o.setZone(ctx, nil), addLocalRoutes(netkit.IPv4, nil), err, o.setEncryptedTunnel(State{}), setRules(netkit.IPv4, nil), netkit.RemoveGateway(), o.tables.clear(), o.six.clear())
+	return errors.Join(
+		errBridges,
+		closeForward(ctx),
+		o.keepUnderlayRules(ctx, false),
+		o.setZone(ctx, nil),
+		addLocalRoutes(netkit.IPv4, nil),
+		err,
+		o.setEncryptedTunnel(State{}),
+		setRules(netkit.IPv4, nil),
+		netkit.RemoveGateway(),
+		o.tables.clear(),
+		o.six.clear(),
+	)
 }

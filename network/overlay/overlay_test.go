@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -69,7 +69,7 @@ func run(t testing.TB, command string) string {
 	return string(out)
 }
 
-// byInterface matches the metric of netkit.LocalhostRoute6.
+// byInterface matches the route metric that netkit.LocalhostRoute6 uses.
 var byInterface = regexp.MustCompile(`metric 40000\d{5}`)
 
 // kernel returns all kernel state that the overlay might touch, sorted.
@@ -82,7 +82,7 @@ func kernel(t testing.TB) string {
 		lines[i] = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(lines[i]), "elements = "))
 		lines[i] = strings.TrimSpace(strings.Trim(lines[i], "{}"))
 	}
-	// The kernel adds link-local addresses late, when it has probed them.
+	// Ignore link-local addresses, because the kernel adds them late, after duplicate address detection.
 	lines = slices.DeleteFunc(lines, func(l string) bool {
 		return strings.HasPrefix(l, "local fe80:") || strings.HasPrefix(l, "anycast fe80:")
 	})
@@ -92,7 +92,8 @@ func kernel(t testing.TB) string {
 
 var two = state(network("a", false, "10.1.0.0/24", "10.1.1.0/24"), network("b", true, "10.2.0.0/16"))
 
-// TestConverge starts from what other tools and crashed daemons leave behind.
+// TestConverge checks that the overlay converges to the desired kernel state from states left behind by other
+// tools and crashed daemons.
 func TestConverge(t *testing.T) {
 	run(t, "nft flush ruleset; iptables -P INPUT ACCEPT; iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER; iptables -P FORWARD DROP")
 	run(t, "echo 0 > /proc/sys/net/ipv4/ip_forward")
@@ -102,25 +103,26 @@ func TestConverge(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := kernel(t)
-	for _, must := range []string{"-A DOCKER-USER -i shl+", "local 10.2.0.0/16 dev lo proto 83", "local 169.254.1.1 dev lo"} {
+	for _, must := range []string{"-A FORWARD -i shl+", "local 10.2.0.0/16 dev lo proto 83", "local 169.254.1.1 dev lo"} {
 		if !strings.Contains(want, must) {
 			t.Errorf("no %q in:\n%s", must, want)
 		}
 	}
 	damage := map[string]string{
-		"table gone":          "nft delete table ip shoal_overlay",
-		"ruleset flushed":     "nft flush ruleset; iptables -P INPUT ACCEPT; iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER; iptables -P FORWARD DROP",
-		"a chain flushed":     "nft flush chain ip shoal_overlay begin_task",
-		"a subnet gone":       "nft delete element ip shoal_overlay subnets { 10.2.0.0/16 }",
-		"a reach more":        "nft add rule ip shoal_overlay begin_within return",
-		"user chain flushed":  "iptables -F DOCKER-USER",
-		"user chain reversed": "iptables -D DOCKER-USER 1",
-		"names closed":        "iptables -F INPUT",
-		"rules in FORWARD":    "iptables -I FORWARD -i shl+ -m comment --comment '" + comment + "' -j ACCEPT",
-		"routes gone":         "ip route flush proto 83 table main",
-		"gateway gone":        "ip route del local 169.254.1.1 table local",
-		"a stale route":       "ip route replace local 10.9.0.0/24 dev lo proto 83 table main",
-		"forwarding off":      "echo 0 > /proc/sys/net/ipv4/ip_forward",
+		"table gone":       "nft delete table ip shoal_overlay",
+		"ruleset flushed":  "nft flush ruleset; iptables -P INPUT ACCEPT; iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER; iptables -P FORWARD DROP",
+		"a chain flushed":  "nft flush chain ip shoal_overlay begin_task",
+		"a subnet gone":    "nft delete element ip shoal_overlay subnets { 10.2.0.0/16 }",
+		"a reach more":     "nft add rule ip shoal_overlay begin_within return",
+		"forward flushed":  "iptables -F FORWARD; iptables -A FORWARD -j DOCKER-USER",
+		"a rule gone":      "iptables -D FORWARD 2",
+		"rules of fffd74c": "iptables -I DOCKER-USER -i shl+ -m comment --comment '" + comment + "' -j ACCEPT",
+		"names closed":     "iptables -F INPUT",
+		"rules in FORWARD": "iptables -I FORWARD -i shl+ -m comment --comment '" + comment + "' -j ACCEPT",
+		"routes gone":      "ip route flush proto 83 table main",
+		"gateway gone":     "ip route del local 169.254.1.1 table local",
+		"a stale route":    "ip route replace local 10.9.0.0/24 dev lo proto 83 table main",
+		"forwarding off":   "echo 0 > /proc/sys/net/ipv4/ip_forward",
 	}
 	for name, command := range damage {
 		t.Run(name, func(t *testing.T) {
@@ -152,7 +154,7 @@ func TestConverge(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Only forwarding stays on.
+	// IP forwarding is the only setting that stays enabled after the cleanup.
 	run(t, "echo 0 > /proc/sys/net/ipv4/ip_forward")
 	if diff := cmp.Diff(before, kernel(t)); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
@@ -160,7 +162,8 @@ func TestConverge(t *testing.T) {
 	run(t, "nft flush ruleset")
 }
 
-// TestOwnSubnet: a host with an address in a network's subnet keeps its route.
+// TestOwnSubnet checks that a host that has its own IP address in a cluster network's subnet keeps its route
+// to that subnet.
 func TestOwnSubnet(t *testing.T) {
 	run(t, "ip link add lan type veth peer name lanp; ip link set lan up; ip link set lanp up; ip addr add 10.2.0.1/16 dev lan")
 	t.Cleanup(func() { run(t, "ip link del lan") })
@@ -174,7 +177,7 @@ func TestOwnSubnet(t *testing.T) {
 	}
 }
 
-// TestRun: the firewall is restored soon after it was flushed.
+// TestRun checks that the firewall rules are restored soon after they were flushed.
 func TestRun(t *testing.T) {
 	o := New(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = o.Clear(ctx) })

@@ -9,17 +9,20 @@ import (
 	"shoal/network/netkit"
 )
 
-// A host, or a container of it, may use a published port of another node, which leads to a task of the
-// same host. The task's answer must return through that node, but goes to an address of this host: the
-// kernel would deliver it here. For IPv4, the other node shows such clients with its own address, because
-// it knows those of all nodes. A node may have many IPv6 addresses, which change. So this host replaces
-// its own by addresses that do not exist as long as the packet is here: one bit of the first byte differs,
-// which leads out of 2000::/3 and fc00::/7. Tasks see the address that stands for the node.
+// A host, or a container on it, may connect to a published port on another node, which then forwards the
+// connection to a task on the first host. The task's reply must return through the other node, but it is
+// addressed to this host, so the kernel would deliver it locally. For IPv4, the other node masquerades such
+// clients with its own address, because it knows the IPv4 addresses of all nodes. For IPv6, a node may have
+// many addresses, and they change. So while the packet is on this host, the host replaces its own address
+// with a nonexistent address: it flips one bit of the first byte, which moves the address out of 2000::/3 and
+// fc00::/7. Tasks see the address that represents the node.
 
-// flip is the bit that differs, in the first byte.
+// flip is the bit in the first byte of an IPv6 address that is inverted to disguise this host's own address.
 const flip = 0x40
 
-// ifReturned returns rules for packets with such an address. Two comparisons cost less than a lookup in a set.
+// ifReturned returns firewall rules for packets that contain one of this host's own IPv6 addresses in
+// disguised form, that is, with one bit inverted (see flip). The rules compare two prefixes, which is cheaper
+// than a set lookup.
 func ifReturned(why string, within func(netip.Prefix) []expr.Any, then []expr.Any) []netkit.Rule {
 	return []netkit.Rule{
 		{Why: why, Exprs: netkit.Join(within(netip.MustParsePrefix("6000::/3")), then)},
@@ -27,7 +30,8 @@ func ifReturned(why string, within func(netip.Prefix) []expr.Any, then []expr.An
 	}
 }
 
-// ownArrive replaces the sender of what this host sent to another node and got back.
+// ownArrive returns a rule that disguises the source address of packets that this host sent to another node
+// and that came back through the tunnel.
 func ownArrive(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv4 {
 		return nil
@@ -38,7 +42,7 @@ func ownArrive(f netkit.Family) []netkit.Rule {
 	}}
 }
 
-// ownLeave undoes that for the answers.
+// ownLeave returns rules that restore this host's real address in the replies to packets that ownArrive changed.
 func ownLeave(f netkit.Family) []netkit.Rule {
 	if f == netkit.IPv4 {
 		return nil
@@ -46,7 +50,8 @@ func ownLeave(f netkit.Family) []netkit.Rule {
 	return ifReturned("to this host by another node", netkit.DestWithin, flipAddr(f.Dest(netkit.Reg0)))
 }
 
-// ownClients shows this host to its tasks with the address that stands for it.
+// ownClients returns a chain that makes this host appear to its own tasks with the IPv6 address that
+// represents the node.
 func ownClients(f netkit.Family, node netip.Addr) []netkit.Chain {
 	if f == netkit.IPv4 {
 		return nil
@@ -57,7 +62,8 @@ func ownClients(f netkit.Family, node netip.Addr) []netkit.Chain {
 	}}
 }
 
-// flipAddr changes the bit in a field of the packet, whatever its connection.
+// flipAddr returns nftables expressions that invert one bit (see flip) of an IPv6 address in a packet, which
+// disguises or restores this host's own address. They do not use connection tracking.
 func flipAddr(field expr.Any) []expr.Any {
 	load := field.(*expr.Payload)
 	mask, xor := make([]byte, load.Len), make([]byte, load.Len)

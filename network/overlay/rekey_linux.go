@@ -6,15 +6,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/network/wireguard"
 )
 
-// stepEvery is how often a node checks whether a step of the key rotation is due.
+// stepEvery is how often a node checks whether the next step of the WireGuard key rotation is due.
 const stepEvery = 2 * time.Second
 
-// WireGuard returns what other nodes need to know to encrypt for this one.
+// WireGuard returns the public keys and status that other nodes need to send encrypted traffic to this node.
 func (o *Overlay) WireGuard() api.WireGuard {
 	if o.keys == nil {
 		return api.WireGuard{}
@@ -26,10 +26,10 @@ func (o *Overlay) WireGuard() api.WireGuard {
 	return w
 }
 
-// WireGuardChanged is notified when the result of WireGuard changes.
+// WireGuardChanged returns a channel that is notified when the result of the WireGuard method changes.
 func (o *Overlay) WireGuardChanged() <-chan struct{} { return o.keysChanged }
 
-// RotateKeys changes the node's keys when due, until ctx ends.
+// RotateKeys rotates the node's WireGuard keys when rotation is due, until ctx is canceled.
 func (o *Overlay) RotateKeys(ctx context.Context) error {
 	var told api.WireGuard
 	for range notify.Every(ctx, stepEvery) {
@@ -38,7 +38,7 @@ func (o *Overlay) RotateKeys(ctx context.Context) error {
 			continue
 		}
 		if err := o.stepKeys(ctx, s); err != nil && ctx.Err() == nil {
-			o.log.Error("cannot change the key for encrypted networks; retrying", zap.Error(err))
+			o.log.Error("cannot rotate the key for encrypted networks; retrying", zap.Error(err))
 		}
 		if now := o.WireGuard(); now != told {
 			told = now
@@ -49,7 +49,7 @@ func (o *Overlay) RotateKeys(ctx context.Context) error {
 }
 
 func (o *Overlay) stepKeys(ctx context.Context, s *api.NodeState) error {
-	changed, err := o.keys.Step(changeOfKeys(s, time.Now()))
+	changed, err := o.keys.Step(keyRotationFacts(s, time.Now()))
 	if err != nil || !changed {
 		return err
 	}
@@ -63,9 +63,9 @@ func (o *Overlay) stepKeys(ctx context.Context, s *api.NodeState) error {
 	return o.set(ctx, next)
 }
 
-// changeOfKeys returns the facts about this node's keys from the managers' state. Nodes
-// take turns in the order of their IDs.
-func changeOfKeys(s *api.NodeState, now time.Time) wireguard.Facts {
+// keyRotationFacts extracts from the node state the facts that the key rotation depends on. Nodes rotate their
+// keys one after another, in the order of their IDs.
+func keyRotationFacts(s *api.NodeState, now time.Time) wireguard.Facts {
 	f := wireguard.Facts{Now: now, Known: s.Node.WireGuard, Since: s.Node.WireGuardSince, Older: s.WireGuardFrom, AllUp: true}
 	f.Known.Error = ""
 	for id, p := range s.Peers {

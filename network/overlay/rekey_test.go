@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/wireguard"
 )
 
@@ -27,7 +27,7 @@ func TestChangeOfKeys(t *testing.T) {
 		}
 		want := wireguard.Facts{Now: now, Known: api.WireGuard{Key: "used"}, Since: now.Add(-time.Hour), Older: now.Add(-time.Minute), AllUp: true}
 		tc.want(&want)
-		if got := changeOfKeys(s, now); got != want {
+		if got := keyRotationFacts(s, now); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"shoal/network/netkit"
 )
 
-// reroute changes the routes to tasks on other nodes from those of one state to those of
-// another that differs in nothing else. It reads nothing back: with thousands of nodes,
-// that takes longer than the next change does to come. Run repairs what others change.
+// reroute updates the routes to tasks on other nodes when two states differ only in those tasks. It does not
+// read the routes back, because with thousands of nodes that takes longer than the time until the next
+// change. Run repairs changes that other programs make.
 func reroute(from, to State) error {
 	from.Tunnel.Remotes, to.Tunnel.Remotes = diffRemotes(from.Tunnel.Remotes, to.Tunnel.Remotes)
 	var err error
@@ -51,7 +51,7 @@ func reroute(from, to State) error {
 	}
 	for _, r := range gone {
 		if kept[idOf(r).dst] {
-			continue // replaced
+			continue // The route has already been replaced.
 		}
 		if err := netlink.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
 			return fmt.Errorf("remove route of %s: %w", r.Dst, err)
@@ -60,8 +60,8 @@ func reroute(from, to State) error {
 	return nil
 }
 
-// diffRemotes returns what is only in the first or only in the second of two lists, which
-// are sorted by address.
+// diffRemotes returns the remote tasks that are only in before and those that are only in after. Both lists
+// must be sorted by address.
 func diffRemotes(before, after []Remote) (gone, added []Remote) {
 	for len(before) > 0 && len(after) > 0 {
 		switch a, b := before[0], after[0]; {

@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestReroute changes tasks of other nodes one by one and many at once, also while a tunnel
-// is missing. The kernel always has exactly the routes to them.
+// TestReroute changes tasks on other nodes, one at a time and many at once, including while a tunnel device
+// is missing. The kernel must always have exactly the routes to those tasks.
 func TestReroute(t *testing.T) {
 	run(t, "ip link add lan type veth peer name lanp; ip link set lan up; ip link set lanp up; ip addr add 192.0.2.1/24 dev lan")
 	t.Cleanup(func() { run(t, "ip link del lan") })
@@ -47,7 +47,8 @@ func TestReroute(t *testing.T) {
 		}
 		want := map[string]bool{}
 		for _, r := range Compile(s).Tunnel.Remotes {
-			if id := r.Addr.String() + " " + r.Via.String(); i != 5 || r.Addr.String() != "10.1.0.100" { // Run repairs that one
+			// this one route is expected to be missing until Run repairs it
+			if id := r.Addr.String() + " " + r.Via.String(); i != 5 || r.Addr.String() != "10.1.0.100" {
 				want[id] = true
 			}
 		}
@@ -57,8 +58,8 @@ func TestReroute(t *testing.T) {
 	}
 }
 
-// BenchmarkRemoteTask replaces one task of another node, in a cluster of 2,000 nodes with
-// 20,000 tasks, and does the periodic check.
+// BenchmarkRemoteTask measures replacing one task on another node, and the periodic check, in a cluster with
+// 2,000 nodes and 20,000 tasks.
 func BenchmarkRemoteTask(b *testing.B) {
 	run(b, "ip link add lan type veth peer name lanp; ip link set lan up; ip link set lanp up; ip addr add 192.10.0.0/16 dev lan")
 	b.Cleanup(func() { run(b, "ip link del lan") })

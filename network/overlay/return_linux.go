@@ -11,17 +11,17 @@ import (
 	"shoal/network/netkit"
 )
 
-// Preferences of our routing rules: after the local table, before all others, since a reply
-// that takes another route is lost.
+// These are the priorities of shoal's routing rules. They come after the local table and before all other
+// rules, because a reply that takes another route is lost.
 const (
-	prefPast  = 8301 // packets without a mark of ours skip the others
+	prefPast  = 8301 // packets without a shoal mark skip the remaining shoal rules
 	prefPeers = 8302
 	prefEnd   = 8303
 )
 
-// Preferences of the groups that the rules for many peers are split into. They come after
-// the kernel's last table, where no other program's rules are in between: packets without a
-// mark skip whatever is between prefPast and prefEnd.
+// These are the priorities of the groups that the routing rules are split into when there are many peers. The
+// groups come after the kernel's last table, where no other program has rules. They cannot go between
+// prefPast and prefEnd, because unmarked packets skip everything in that range.
 const (
 	prefGroups  = 40000
 	prefNoGroup = 49999
@@ -30,24 +30,23 @@ const (
 // actionNop is FR_ACT_NOP.
 const actionNop = 3
 
-// rule is a routing rule in comparable form.
+// rule is a policy routing rule in a comparable form.
 type rule struct {
 	pref        int
 	iif         string
-	mask, mark  uint32 // no mask: any mark
+	mask, mark  uint32 // a zero mask matches any mark
 	table, jump int
 }
 
-// returnRules returns rules that route packets with a peer's mark to that peer. The kernel
-// tries them one by one, so a first rule lets all other packets skip them.
+// returnRules returns the routing rules that send packets with a peer's mark to that peer. The kernel
+// evaluates rules one by one, so an initial rule lets all unmarked packets skip them.
 func returnRules(s State) map[rule]bool {
 	rules := map[rule]bool{}
 	peers := s.Tunnel.Peers
 	if len(peers) == 0 {
 		return rules
 	}
-	// Packets from a tunnel need no such rule: they are marked only for the kernel's
-	// reverse path check.
+	// Packets that arrive from a tunnel skip the rules. They are marked only for the kernel's reverse path check.
 	rules[rule{pref: prefPast, iif: netkit.Tunnel, jump: prefEnd}] = true
 	if s.Tunnel.Second.IsValid() {
 		rules[rule{pref: prefPast, iif: netkit.SecondTunnel, jump: prefEnd}] = true
@@ -58,8 +57,8 @@ func returnRules(s State) map[rule]bool {
 	rules[rule{pref: prefPast, mask: netkit.MarkMask, jump: prefEnd}] = true
 	rules[rule{pref: prefEnd}] = true
 	if len(peers) > maxListed {
-		// These see packets that no table has a route for, and marks of nodes that have
-		// left.
+		// These rules handle packets that no routing table has a route for, and packets with the mark of a
+		// node that has left.
 		rules[rule{pref: prefGroups, mask: netkit.MarkMask, jump: prefNoGroup}] = true
 		rules[rule{pref: prefNoGroup, table: unix.RT_TABLE_MAIN}] = true
 	}
@@ -68,18 +67,20 @@ func returnRules(s State) map[rule]bool {
 }
 
 const (
-	// maxListed is how many peers' rules are tried one by one.
+	// maxListed is the maximum number of per-peer routing rules that the kernel evaluates one by one before
+	// they are split into groups.
 	maxListed = 32
-	// groupBits is how many bits of the mark choose a group.
+	// groupBits is the number of bits of a peer's mark that select a group of routing rules.
 	groupBits = 4
-	// maxDepth keeps to the bits in which all marks differ evenly: see netkit.Mark.
+	// maxDepth limits the nesting of rule groups, so that only the evenly distributed low bits of the marks
+	// are used; see netkit.Mark.
 	maxDepth = 3
 )
 
-// split adds the rules of a group of peers at a preference. If they are many, there is a
-// rule for each value of the next bits of their marks instead, which leads to a smaller
-// group: with 5,000 peers, a packet is compared with 29 rules instead of 2,500. Groups are
-// numbered as in a heap, since rules can only lead to later ones.
+// split adds the routing rules for a group of peers at the priority pref. If the group has too many peers, it
+// instead adds one rule for each value of the next bits of their marks, and each of these rules jumps to a
+// smaller group. With 5,000 peers, a packet is then compared with 29 rules instead of 2,500. Groups are
+// numbered like the nodes of a heap, because rules can only jump forward.
 func split(rules map[rule]bool, pref, group, depth int, peers []Peer) {
 	if len(peers) <= maxListed || depth == maxDepth {
 		for _, p := range peers {
@@ -103,7 +104,7 @@ func split(rules map[rule]bool, pref, group, depth int, peers []Peer) {
 	}
 }
 
-// setRules makes our routing rules equal to want.
+// setRules makes shoal's routing rules in the kernel match want.
 func setRules(f netkit.Family, want map[rule]bool) error {
 	have, err := netkit.Dump(func() ([]netlink.Rule, error) { return netlink.RuleList(int(f)) })
 	if err != nil {
@@ -124,9 +125,9 @@ func setRules(f netkit.Family, want map[rule]bool) error {
 	return nil
 }
 
-// diffRules returns the rules to add, and then those of ours to remove. Groups are added
-// before the rules that lead there, and removed after them, so that replies keep their
-// route meanwhile. have is in the kernel's order.
+// diffRules returns the routing rules to add and the shoal rules to remove. The order ensures that a group is
+// added before the rules that jump to it and removed after them, so replies always have a route. have must be
+// in the kernel's order.
 func diffRules(have []netlink.Rule, want map[rule]bool) (missing []rule, surplus []netlink.Rule) {
 	seen := map[rule]bool{}
 	for _, h := range have {
@@ -165,8 +166,8 @@ func (r rule) kernel(f netkit.Family) *netlink.Rule {
 	return k
 }
 
-// observedRule converts a rule read from the kernel. It returns false if the rule cannot be
-// ours.
+// observedRule converts a routing rule that was read from the kernel. It returns false if the rule uses
+// options that shoal's rules never use.
 func observedRule(h netlink.Rule) (rule, bool) {
 	r := rule{pref: h.Priority, iif: h.IifName, mark: h.Mark, table: h.Table, jump: max(h.Goto, 0)}
 	if h.Mask != nil {

@@ -16,7 +16,7 @@ import (
 	"shoal/network/netkit"
 )
 
-// routing is a list of rules as the kernel has it.
+// routing simulates the kernel's ordered list of policy routing rules.
 type routing []rule
 
 func (l *routing) add(r rule) {
@@ -27,8 +27,8 @@ func (l *routing) add(r rule) {
 	*l = slices.Insert(*l, i, r)
 }
 
-// table returns the table that a packet's route comes from, and how many rules the kernel
-// compares it with.
+// table returns the routing table that is selected for a packet with the given mark, and the number of rules
+// that the kernel evaluates for the packet.
 func (l *routing) table(mark uint32) (table, tried int) {
 	for i := 0; i < len(*l); i++ {
 		r := (*l)[i]
@@ -46,8 +46,8 @@ func (l *routing) table(mark uint32) (table, tried int) {
 	return 0, tried
 }
 
-// TestReplyRules changes the number of peers. While rules are added and removed one by one,
-// all packets have their route at any time, and they pass few rules.
+// TestReplyRules changes the number of peers. While policy routing rules are added and removed one at a time,
+// every packet must always get the correct route, and only a few rules may be evaluated for each packet.
 func TestReplyRules(t *testing.T) {
 	var addrs []string
 	for i := range 5000 {
@@ -63,8 +63,8 @@ func TestReplyRules(t *testing.T) {
 				stay = append(stay, p)
 			}
 		}
-		// routed checks the packets of peers and others, and returns how many rules one of a
-		// peer passes on average.
+		// routed checks the routing of packets with and without a peer's mark, and returns the average number
+		// of rules that are evaluated for a peer's packet.
 		routed := func(peers []Peer) int {
 			t.Helper()
 			sum := 0
@@ -91,7 +91,7 @@ func TestReplyRules(t *testing.T) {
 			have = append(have, *k)
 		}
 		missing, surplus := diffRules(have, returnRules(s))
-		step := 1 + (len(missing)+len(surplus))/50 // a check of 5,000 peers takes a while
+		step := 1 + (len(missing)+len(surplus))/50 // check only after some of the steps, because checking 5,000 peers is slow
 		for i, r := range missing {
 			if list.add(r); i%step == 0 {
 				routed(stay[:min(len(stay), 200)])
@@ -116,8 +116,8 @@ func TestReplyRules(t *testing.T) {
 	}
 }
 
-// TestReplyRulesInKernel checks that the kernel keeps the rules as they are, and that they
-// lead a marked packet to its peer's table.
+// TestReplyRulesInKernel checks that the kernel stores the policy routing rules unchanged, and that the rules
+// select the peer's routing table for a marked packet.
 func TestReplyRulesInKernel(t *testing.T) {
 	t.Cleanup(func() { _ = setRules(netkit.IPv4, nil) })
 	for _, n := range []int{300, 20, 60, 0} {
@@ -129,7 +129,7 @@ func TestReplyRulesInKernel(t *testing.T) {
 		if err := setRules(netkit.IPv4, returnRules(s)); err != nil {
 			t.Fatal(err)
 		}
-		if lost, err := lostRules(netkit.IPv4, returnRules(s)); lost != 0 || err != nil {
+		if lost, err := countMissingRules(netkit.IPv4, returnRules(s)); lost != 0 || err != nil {
 			t.Errorf("%d peers: %d rules are lost, %v", n, lost, err)
 		}
 		if have := strings.Count(run(t, "ip rule"), "proto 83"); have != len(returnRules(s)) {
@@ -146,9 +146,9 @@ func TestReplyRulesInKernel(t *testing.T) {
 	}
 }
 
-// BenchmarkReply measures what the routing rules cost a packet with the mark of a peer, as
-// replies to clients have, and one without. Each route is a black hole, so that it measures
-// little else.
+// BenchmarkReply measures the cost of the policy routing rules for a packet with a peer's mark, such as a
+// reply to a client, and for an unmarked packet. Every route is a blackhole route, so that little else is
+// measured.
 func BenchmarkReply(b *testing.B) {
 	nowhere := func(table int) {
 		way := netlink.Route{Type: unix.RTN_BLACKHOLE, Table: table, Dst: netkit.IPNet(everything)}

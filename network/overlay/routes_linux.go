@@ -13,32 +13,34 @@ import (
 	"shoal/network/wireguard"
 )
 
-// Metrics of our routes. A local container's route has the best.
+// These are the metrics of shoal's routes. The route to a local container has the best (lowest) metric.
 const (
-	// viaTunnel is for remote tasks: a local container with the same address has priority.
+	// viaTunnel is the metric of routes to tasks on other nodes. A local container with the same address
+	// takes priority.
 	viaTunnel = 1
-	// viaTunnelIPv6 is the same for IPv6, whose best metric is 1: 0 means unspecified there.
+	// viaTunnelIPv6 is the metric of IPv6 routes to tasks on other nodes. The best IPv6 metric is 1, because
+	// 0 means unspecified.
 	viaTunnelIPv6 = 2
-	// unspecified is the metric that IPv6 routes get without one.
+	// unspecified is the metric that the kernel gives to IPv6 routes that do not specify one.
 	unspecified = 1024
-	// lastResort is the second worst: a host that is connected to the same subnet keeps its
-	// own route.
+	// lastResort is the second-worst route metric. It lets a host that is directly connected to the same
+	// subnet keep using its own route.
 	lastResort metric = 1<<32 - 2
-	// never is for routes that only have to exist.
+	// never is the worst route metric, for routes that must exist but should never be used.
 	never metric = 1<<32 - 1
 )
 
-// metric is a route's metric as the kernel has it.
+// metric is a route metric in the kernel's representation.
 type metric uint32
 
 // priority returns the metric as the netlink library's int, which on 32-bit machines is
 // negative for the worst metrics.
 func (m metric) priority() int { return int(m) }
 
-// addLocalRoutes makes the host own every address of the subnets that has no more specific
-// route. It then answers ARP for all of them on containers' interfaces. Packets to unused
-// and virtual addresses are delivered to the host, where the mesh redirects them or the
-// firewall rejects them. One route per subnet serves any number of services.
+// addLocalRoutes adds a local route for each subnet, so that the host owns every address in it that has no
+// more specific route. The host then answers ARP requests for all these addresses on container interfaces.
+// Packets to unused addresses and virtual IPs are delivered to the host, where the routing mesh redirects
+// them or the firewall rejects them. One route per subnet is enough for any number of services.
 func addLocalRoutes(f netkit.Family, subnets []netip.Prefix) error {
 	want, err := localRoutes(subnets)
 	if err != nil {
@@ -54,9 +56,9 @@ func addLocalRoutes(f netkit.Family, subnets []netip.Prefix) error {
 	)
 }
 
-// claims returns routes that keep the engine from choosing a subnet for a network of its
-// own. Since 23.0, it respects only routes of scope link, which a local route cannot have.
-// For IPv6, it takes random ones.
+// claims returns routes that prevent the container engine from choosing these subnets for its own networks.
+// Since version 23.0, the engine only considers routes with scope link, which a local route cannot have. IPv6
+// needs no such routes, because the engine chooses random IPv6 subnets.
 func claims(subnets []netip.Prefix) (out []netlink.Route) {
 	for _, s := range subnets {
 		out = append(out, netlink.Route{
@@ -82,16 +84,16 @@ func localRoutes(subnets []netip.Prefix) ([]netlink.Route, error) {
 	return want, nil
 }
 
-// traffic is what one of the tunnels carries.
+// traffic describes the destinations that are routed through one tunnel.
 type traffic struct {
 	remotes []Remote
-	answers []Peer // replies to what came in by these nodes
-	all     bool   // not only what changes
-	// hops has the next hops to the nodes if they have IPv6 addresses.
+	answers []Peer // the nodes to which this tunnel carries replies for clients that entered through them
+	all     bool   // include the static routes, not only the routes to tasks
+	// hops maps the IPv6 addresses of nodes to the IPv4 next hops that routes use for them.
 	hops map[netip.Addr]netip.Addr
 }
 
-// through returns the traffic of the tunnel with a name.
+// through returns the destinations that are routed through the named tunnel.
 func (s State) through(name string) traffic {
 	if name == netkit.EncryptedTunnel {
 		return s.traffic(true)
@@ -101,8 +103,8 @@ func (s State) through(name string) traffic {
 
 func (s State) traffic(encrypted bool) (w traffic) {
 	w.all = true
-	// Tasks at nodes without a key get no route, so connections to them are rejected at
-	// once.
+	// On encrypted networks, tasks on nodes without a WireGuard key get no route, so connections to them are
+	// rejected immediately.
 	keyless := map[netip.Addr]bool{}
 	for _, p := range s.Tunnel.Peers {
 		keyless[p.Addr] = p.Key == wireguard.Key{}
@@ -124,8 +126,8 @@ func (s State) traffic(encrypted bool) (w traffic) {
 	return w
 }
 
-// setRoutes sets the routes of all packets that a tunnel carries. Those of others went when the
-// device lost IPv6.
+// setRoutes sets the tunnel's routes for each IP version that the tunnel carries. If the device has lost
+// IPv6, the kernel has already removed its IPv6 routes.
 func (e *end) setRoutes(w traffic, device int) error {
 	if e == nil {
 		return nil
@@ -138,17 +140,17 @@ func (e *end) setRoutes(w traffic, device int) error {
 	return nil
 }
 
-// setTunnelRoutes routes packets for remote tasks to their nodes, and marked replies to the
-// node that the request came in by.
+// setTunnelRoutes routes packets for remote tasks to the tasks' nodes, and marked replies to the node that
+// the request entered by.
 func setTunnelRoutes(f netkit.Family, w traffic, device int) error {
 	if device == 0 {
-		return nil // the routes went with the device
+		return nil // The kernel removed the routes together with the device.
 	}
-	// Without a table, the filter matches all tables.
+	// The filter names no routing table, so it matches all tables.
 	return setRoutes(f, w.routes(f, device), netlink.Route{LinkIndex: device}, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
 }
 
-// hop returns the next hop to a node.
+// hop returns the next-hop address that routes to a node use.
 func (w traffic) hop(node netip.Addr) netip.Addr {
 	if node.Is4() {
 		return node
@@ -198,8 +200,8 @@ func (w traffic) ipv6Routes(device int) []netlink.Route {
 	return want
 }
 
-// ipv6Hop returns the next hop of IPv6 routes to a node from that of IPv4. It is link-local: with any other, the kernel
-// refuses a route if the host has another route to the hop.
+// ipv6Hop derives the next hop for IPv6 routes to a node from its IPv4 next hop. The result is link-local,
+// because with any other address the kernel rejects the route if the host has another route to the next hop.
 func ipv6Hop(hop netip.Addr) netip.Addr {
 	a, v4 := [16]byte{0xfe, 0x80}, hop.As4()
 	copy(a[12:], v4[:])
@@ -211,14 +213,14 @@ var (
 	everyIPv6  = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 )
 
-// routeID identifies a route as the kernel does.
+// routeID holds the fields by which the kernel identifies a route.
 type routeID struct {
 	dst           netip.Prefix
 	table, metric int
 }
 
-// setRoutes makes those of our routes that match a filter equal to want. It replaces
-// instead of adding: any route in its place is wrong.
+// setRoutes makes shoal's routes that match a filter equal to want. It replaces routes instead of adding
+// them, because any existing route with the same ID is wrong.
 func setRoutes(f netkit.Family, want []netlink.Route, filter netlink.Route, by uint64) error {
 	filter.Protocol = netkit.RouteProtocol
 	have, err := netkit.Dump(func() ([]netlink.Route, error) {
@@ -231,7 +233,7 @@ func setRoutes(f netkit.Family, want []netlink.Route, filter netlink.Route, by u
 	for _, r := range have {
 		known[idOf(r)] = r
 	}
-	// A route that cannot be set must not keep the others from being set.
+	// A failure to set one route must not prevent setting the other routes.
 	var errs []error
 	kept := make(map[routeID]bool, len(want))
 	for _, r := range want {

@@ -11,43 +11,43 @@ import (
 	"shoal/network/wireguard"
 )
 
-// tableName is our nftables table, of each family.
+// tableName is the name of the overlay's nftables table, for both IPv4 and IPv6.
 const tableName = "shoal_overlay"
 
 const (
-	setSubnets  = "subnets"  // every address of every network
-	mapNetworks = "networks" // address -> chain for its network
-	mapNumbers  = "numbers"  // address -> number of its network
-	mapSenders  = "senders"  // address -> chain that checks it as the sender of another node's packet
-	setListed   = "listed"   // networks whose tasks elsewhere all have a route
-	setInternal = "internal" // internal networks
-	setOutgoing = "outgoing" // networks with access to the outside
-	setBridges  = "bridges"  // the engine's own bridges
-	setIngress  = "ingress"  // networks that published ports lead to
-	setEnds     = "ends"     // addresses of other nodes' tunnel ends
+	setSubnets  = "subnets"  // the subnets of all cluster networks
+	mapNetworks = "networks" // maps an address to the chain for its network
+	mapNumbers  = "numbers"  // maps an address to the number of its network
+	mapSenders  = "senders"  // maps a source address to the chain that validates it in packets from other nodes
+	setListed   = "listed"   // subnets of networks in which this node has a route to every remote task
+	setInternal = "internal" // subnets of internal networks
+	setOutgoing = "outgoing" // subnets of networks with outbound access
+	setBridges  = "bridges"  // the container engine's local bridges
+	setIngress  = "ingress"  // subnets of ingress networks, which carry the traffic of published ports
+	setEnds     = "ends"     // IP addresses of the tunnel endpoints of other nodes
 	setPort     = "port"     // UDP port of the tunnel
-	mapEntries  = "entries"  // MAC of a node's tunnel end -> its mark
+	mapEntries  = "entries"  // maps the MAC address of a node's tunnel endpoint to that node's firewall mark
 
-	setEncrypted = "encrypted" // networks that no packet enters or leaves unencrypted
-	setGrounds   = "grounds"   // where these may have subnets that this node does not know yet
+	setEncrypted = "encrypted" // subnets of encrypted networks, whose packets must never travel unencrypted
+	setGrounds   = "grounds"   // ranges in which encrypted networks may have new subnets that this node does not know yet
 )
 
-// Our filter chains run before the host's own rules at the same hook. Connections are
-// checked after conntrack and before the mesh redirects them.
+// The overlay's filter chains run before the host's own rules at the same hook. Connections are checked after
+// conntrack and before the routing mesh redirects them.
 var (
 	prioRaw    = *nftables.ChainPriorityRaw
 	prioTrack  = *nftables.ChainPriorityMangle
 	prioFilter = *nftables.ChainPriorityRef(-10)
 	prioSNAT   = *nftables.ChainPriorityNATSource
-	prioMesh   = *nftables.ChainPriorityRef(80) // before the mesh decides which clients keep their address
+	prioMesh   = *nftables.ChainPriorityRef(80) // runs before the routing mesh decides which clients keep their source address
 )
 
-// ruleset returns the firewall for a state, in its family. bridges are the names of the engine's own
-// bridges.
+// ruleset returns the overlay's nftables ruleset for a state, in the state's IP version. bridges are the
+// names of the container engine's local bridges.
 func ruleset(s State, bridges []string) *netkit.Ruleset {
 	f := s.Family
 	networks, numbers, within := isolated(f, s.Networks)
-	senders, arrive := checked(s.Networks)
+	senders, arrive := sourceCheckChains(s.Networks)
 	names := netkit.Elements{}
 	for _, b := range bridges {
 		names.Add(netkit.Element{Key: netkit.IfaceKey(b)})
@@ -56,13 +56,15 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 	for _, p := range s.Tunnel.Peers {
 		entries.Add(netkit.Element{Key: string(netkit.TunnelMAC(p.identity())), Data: netkit.IndexKey(p.Mark)})
 		entries.Add(netkit.Element{Key: string(netkit.EncryptedMAC(p.identity())), Data: netkit.IndexKey(p.Mark)})
-		if f == netkit.IPv6 && s.Tunnel.overIPv6() { // the encrypted tunnel has the same port, inside of WireGuard's
+		// The encrypted tunnel uses the same UDP port inside WireGuard, so the peers' WireGuard addresses
+		// must be allowed too.
+		if f == netkit.IPv6 && s.Tunnel.overIPv6() {
 			for _, k := range []wireguard.Key{p.Key, p.Next, p.Last} {
 				ends.Add(netkit.Element{Key: netkit.AddrKey(wireguard.Address(k))})
 			}
 		}
 		if netkit.FamilyOf(p.Addr) != f {
-			continue // the tunnel's own packets are of the other family
+			continue // The tunnel to this peer runs over the other IP version.
 		}
 		ends.Add(netkit.Element{Key: netkit.AddrKey(p.Addr)})
 		if p.Also.Is4() && f == netkit.IPv4 {
@@ -87,20 +89,22 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 			{Name: setOutgoing, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.subnets(outgoing))},
 			{Name: setIngress, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.subnets(ingress))},
 			{Name: setEncrypted, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.subnets(encrypted))},
-			{Name: setGrounds, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.grounds())},
+			{Name: setGrounds, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.growthRanges())},
 			{Name: setBridges, Key: nftables.TypeIFName, Elements: names},
 			{Name: setEnds, Key: f.AddrType(), Elements: ends},
 			{Name: setPort, Key: nftables.TypeInetService, Elements: port},
 			{Name: mapEntries, Key: nftables.TypeEtherAddr, Data: nftables.TypeMark, Elements: entries},
 		}),
-		Chains: slices.Concat(within, arrive, antiSpoofChains(f), isolationChains(f), forwardChains(f), inputChains(f), postroutingChains(f), clients, ownClients(f, s.Host)),
+		Chains: slices.Concat(within, arrive, antiSpoofChains(f), isolationChains(f), forwardChains(f), inputChains(f), postroutingChains(f), clients,
+			ownClients(f, s.Host), routerChains(s)),
 	}
 }
 
-// isolated returns what keeps packets within their network: maps from subnets to the chain
-// for a network and to its number, and these chains. A chain for each network compares
-// numbers, because nftables before Linux 6.13 cannot compare two values of a packet. A
-// number depends on the network's ID, so that others can come and go without changing it.
+// isolated returns the nftables objects that keep packets within their network: a map from subnets to each
+// network's chain, a map from subnets to each network's number, and the chains. Each network has its own
+// chain that compares against its number, because nftables before Linux 6.13 cannot compare two values from a
+// packet. The number is derived from the network ID, so it does not change when other networks are added or
+// removed.
 func isolated(f netkit.Family, all []Network) (networks, numbers netkit.Elements, within []netkit.Chain) {
 	networks, numbers = netkit.Elements{}, netkit.Elements{}
 	taken := map[uint32]bool{}

@@ -10,11 +10,11 @@ import (
 	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestGrowInPlace: when a network gains or loses a subnet, the table is changed in place,
-// not rebuilt, and the kernel accepts the change.
+// TestGrowInPlace checks that when a network gains or loses a subnet, the nftables table is updated in place
+// instead of being rebuilt, and that the kernel accepts the update.
 func TestGrowInPlace(t *testing.T) {
 	core, warnings := observer.New(zap.WarnLevel)
 	o := New(zap.New(core))
@@ -39,8 +39,9 @@ func TestGrowInPlace(t *testing.T) {
 	}
 }
 
-// TestEngineClients: only with engines that would drop the answers, containers on the engine's bridges are
-// seen with the node's address, also after the engine's version changes.
+// TestEngineClients checks that traffic from containers on the Docker engine's bridges is masqueraded with
+// the node's IP address only for engine versions that would otherwise drop the replies. This must also hold
+// after the engine's version changes.
 func TestEngineClients(t *testing.T) {
 	o := New(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = o.Clear(ctx) })

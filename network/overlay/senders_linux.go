@@ -4,9 +4,9 @@ import (
 	"shoal/network/netkit"
 )
 
-// checked returns what checks the senders of packets from other nodes: a map from subnets to
-// the chain for their kind of network, and these chains.
-func checked(all []Network) (netkit.Elements, []netkit.Chain) {
+// sourceCheckChains returns the nftables objects that validate the source address of packets from other nodes: a map
+// from subnets to the chain for their kind of network, and those chains.
+func sourceCheckChains(all []Network) (netkit.Elements, []netkit.Chain) {
 	out := netkit.Elements{}
 	for _, n := range all {
 		for _, p := range n.Subnets {
@@ -24,8 +24,8 @@ func senderChain(ingress, encrypted bool) netkit.Chain {
 		Exprs: netkit.Join(reversePathFails(), netkit.Drop()),
 	}}}
 	if ingress {
-		// Such a task may be a client of any published port, and not all of them have a
-		// route here.
+		// Any task on the ingress network may be a client of a published port, and this node does not have a
+		// route to all of them. So only reject source addresses that belong to this node.
 		c = netkit.Chain{Name: "from_ingress", Rules: []netkit.Rule{{
 			Why:   "tasks of this node do not live behind the tunnel",
 			Exprs: netkit.Join(senderIsHere(), netkit.Drop()),
@@ -38,7 +38,9 @@ func senderChain(ingress, encrypted bool) netkit.Chain {
 			Why:   "nobody writes in the clear for a task of an encrypted network",
 			Exprs: netkit.Join(netkit.FromPlainTunnel(), netkit.Drop()),
 		})
-	case ingress: // a task of another network has its route by the plain tunnel alone
+	// Among unencrypted networks, only the ingress network needs a rule that drops packets from the encrypted
+	// tunnel. The tasks of the other unencrypted networks are routed only through the unencrypted tunnel.
+	case ingress:
 		c.Rules = append(c.Rules, netkit.Rule{
 			Why:   "and would be answered in the clear",
 			Exprs: netkit.Join(netkit.FromEncryptedTunnel(), netkit.Drop()),

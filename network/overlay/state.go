@@ -12,88 +12,94 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/wireguard"
 )
 
 // State is the desired kernel configuration for the cluster's networks.
 type State struct {
-	Family   netkit.Family // of the subnets and the firewall
-	Networks []Network     // by ID
-	// IPv6 has the networks with IPv6 again, with their IPv6 subnets: see ipv6.
+	Family   netkit.Family // the IP version of the subnets and the firewall
+	Networks []Network     // sorted by ID
+	// IPv6 lists the networks that have IPv6 a second time, with their IPv6 subnets; see the ipv6 method.
 	IPv6   []Network
 	Tunnel Tunnel
-	// Keys are this node's, for encrypted networks. They do not come from the managers.
+	// Keys are this node's WireGuard keys for encrypted networks. They do not come from the managers.
 	Keys    Keys
 	Daemons Daemons
-	// Host is this node's address. Where HidesClients is set, containers on the engine's own bridges
-	// are seen with it.
+	// Host is this node's IP address. If HidesClients is true, tasks see this address as the source of
+	// connections from containers on the engine's local bridges.
 	Host         netip.Addr
 	HidesClients bool
-	// Shared are subnets inside a larger range that this host also uses, such as its LAN.
-	// Of those, it owns only the addresses of its containers.
+	// Shared lists the subnets that lie inside a larger range that this host also uses, such as its LAN. In
+	// these subnets, the host owns only the addresses of its own containers.
 	Shared []netip.Prefix
 }
 
-// Daemons are the ports of the cluster's daemons, which containers must not reach.
+// Daemons holds the listen ports of the cluster's daemons, which containers must not be able to reach.
 type Daemons struct {
-	Own   uint16           // this node's; zero if unknown
-	Peers []netip.AddrPort // other nodes', sorted
+	Own   uint16           // the port of this node's daemon; zero if unknown
+	Peers []netip.AddrPort // the addresses of the other nodes' daemons, sorted
 }
 
 // Keys are this node's WireGuard keys.
 type Keys struct {
-	Private wireguard.Key   // zero: it cannot encrypt
-	Own     []wireguard.Key // public keys that others may know, Private's first
+	Private wireguard.Key   // zero if this node cannot encrypt
+	Own     []wireguard.Key // this node's public keys that other nodes may know, starting with the public key for Private
 }
 
-// Network is one network that has containers here.
+// Network is a cluster network that has containers on this node.
 type Network struct {
 	ID       string
 	Subnets  []netip.Prefix
-	Internal bool // no access to the outside
-	Ingress  bool // published ports lead here
-	// Encrypted reports whether packets reach other nodes through the encrypted tunnel or
-	// not at all.
+	Internal bool // the network has no outbound access
+	Ingress  bool // the network carries the traffic of published ports
+	// Encrypted is true if the network's packets may reach other nodes only through the encrypted tunnel.
 	Encrypted bool
-	// Grounds are the ranges of an encrypted network's future subnets: this node may not
-	// know the latest one yet.
+	// Grounds are the growth ranges that an encrypted network's future subnets are allocated from. They
+	// matter because this node may not know the newest subnet yet.
 	Grounds []netip.Prefix
 }
 
-// Tunnel connects this node to the others. Without peers there is none.
+// Tunnel describes the overlay tunnel from this node to the other nodes. If there are no peers, no tunnel exists.
 type Tunnel struct {
-	Local netip.Addr // where others send to; behind NAT, no address of this host
-	// Second takes the place of an IPv4 address for peers with IPv6 alone; zero if there are none.
-	Second  netip.Addr
-	Former  netip.Addr // see Peer
-	Port    uint16     // UDP, the same on every node
-	Peers   []Peer     // by address
-	Remotes []Remote   // by address
+	Local netip.Addr // the address that other nodes send to; behind NAT, this host does not have that address
+	// Second is the local address that is used instead of an IPv4 address for IPv6-only peers. It is zero if
+	// there are no such peers.
+	Second netip.Addr
+	// Former, if set, is the IP address by which other nodes identify this node's tunnel instead of Local;
+	// see Peer.Former.
+	Former  netip.Addr
+	Port    uint16   // the UDP port, which is the same on every node
+	Peers   []Peer   // sorted by address
+	Remotes []Remote // sorted by address
 }
 
-// Peer is another node's end of the tunnel. Its address alone identifies it: a node that
-// left may stay listed for a while, and its address may be reused.
+// Peer is another node's tunnel endpoint. It is identified by its address alone, because a node that has left
+// may stay listed for a while and a new node may reuse its address.
 type Peer struct {
 	Addr netip.Addr
-	// Former takes the place of Addr as its identity, if Addr is its second address, or it has moved to a
-	// WireGuard network between the nodes. Until all have, its packets may also come from Also.
+	// Former is the IP address that identifies the peer if Addr does not. This is the case if Addr is the
+	// peer's address in its second IP version, or if the peer has migrated to a WireGuard network between the
+	// nodes. Also is an additional source address that the peer's packets may have until all nodes have
+	// migrated.
 	Former, Also netip.Addr
-	Mark         uint32 // of packets that came in by this node, and its routing table
-	Zone         uint16 // of its connections; two nodes may share one
-	// Key is the public key in use, zero if there is none. Next is the one that it will
-	// use, Last the previous one.
+	Mark         uint32 // the firewall mark for packets that entered through this peer; also the number of its routing table
+	Zone         uint16 // the conntrack zone for this peer's connections; two nodes may share a zone
+	// Key is the peer's current WireGuard public key, or zero if it has none. Next is the key that the peer
+	// will use next, and Last is its previous key.
 	Key, Next, Last wireguard.Key
 }
 
 func (p Peer) keys() [3]wireguard.Key { return [...]wireguard.Key{p.Key, p.Next, p.Last} }
 
-// identity returns the address that determines a tunnel's MAC, and with it mark and zone.
+// identity returns the IP address from which the peer's tunnel MAC address, firewall mark and conntrack zone
+// are derived.
 func (p Peer) identity() netip.Addr   { return cmp.Or(p.Former, p.Addr) }
 func (t Tunnel) identity() netip.Addr { return cmp.Or(t.Former, t.Local) }
 
-// also returns the other address of a node whose cluster is moving to a WireGuard network; zero otherwise.
+// also returns a node's alternative address while its cluster is moving to a WireGuard network, and the zero
+// address otherwise.
 func also(p api.Peer) netip.Addr {
 	switch {
 	case p.Underlay.Step == "":
@@ -104,8 +110,9 @@ func also(p api.Peer) netip.Addr {
 	return p.Underlay.Addr
 }
 
-// hop returns the next hop of routes to the peer: its address, or for IPv6, one from a range that no
-// host uses. The tunnel's entry for it leads to the address.
+// hop returns the next hop for routes to the peer. This is the peer's IPv4 address or, for an IPv6 peer, a
+// placeholder address from a range that no host uses. The tunnel's neighbor and forwarding entries map the
+// next hop to the peer's real address.
 func (p Peer) hop() netip.Addr {
 	if p.Addr.Is4() {
 		return p.Addr
@@ -113,19 +120,25 @@ func (p Peer) hop() netip.Addr {
 	return netip.AddrFrom4([4]byte{240, byte(p.Mark >> 24), byte(p.Mark >> 8), byte(p.Mark)})
 }
 
-// Remote is the address of a task on a peer.
+// Remote is the IP address of a task on another node, with the address of that node.
 type Remote struct {
 	Addr, Via netip.Addr
-	Encrypted bool       // in an encrypted network
-	IPv6      netip.Addr // zero if it has none
+	Encrypted bool       // the task's address is in an encrypted network
+	IPv6      netip.Addr // zero if the task has no IPv6 address
 }
 
-// defaultPort applies if the managers send none.
+// defaultPort is the tunnel's UDP port if the managers do not specify one.
 const defaultPort = 4789
 
-// Compile returns the kernel state for a node's state. Equal states compile to equal ones.
+// Compile returns the desired kernel configuration for a node state. Equal node states compile to equal results.
 func Compile(state *api.NodeState) State {
-	s := State{Family: netkit.IPv4, Tunnel: compileTunnel(state), Daemons: compileDaemons(state), Host: state.Node.ReplyAddr(), HidesClients: dropsAnswers(state.Node)}
+	s := State{
+		Family:       netkit.IPv4,
+		Tunnel:       compileTunnel(state),
+		Daemons:      compileDaemons(state),
+		Host:         state.Node.ReplyAddr(),
+		HidesClients: engineDropsReplies(state.Node),
+	}
 	for _, n := range state.Networks {
 		net := Network{ID: n.ID, Internal: n.Spec.Internal, Ingress: n.Spec.Ingress, Encrypted: n.Encrypted()}
 		for _, sub := range n.Subnets {
@@ -140,10 +153,11 @@ func Compile(state *api.NodeState) State {
 			net.Grounds = n.GrowthRanges(state.AddrPools)
 		}
 		slices.SortFunc(net.Subnets, comparePrefixes)
-		if net.Subnets = slices.Compact(net.Subnets); len(net.Subnets) > 0 {
+		net.Subnets = slices.Compact(net.Subnets)
+		if len(net.Subnets) > 0 {
 			s.Networks = append(s.Networks, net)
 		}
-		if n.IPv6.IsValid() {
+		if n.RoutedIPv6().IsValid() {
 			s.IPv6 = append(s.IPv6, ipv6Network(n, net))
 		}
 	}
@@ -153,10 +167,11 @@ func Compile(state *api.NodeState) State {
 	return s
 }
 
-// dropsAnswers reports whether a node's engine drops what reaches containers on its bridges by another
-// way, as engines do from 28 on. A version that is not known yet, or is no number, as of development
-// builds, counts as one that does: such a container would get no answers otherwise.
-func dropsAnswers(n *api.Node) bool {
+// engineDropsReplies reports whether a node's engine drops packets that reach containers on its bridges through
+// another interface, as Docker Engine 28 and later does. If the version is not known yet or is not a number,
+// as in development builds, engineDropsReplies returns true, because such containers might otherwise get no
+// replies.
+func engineDropsReplies(n *api.Node) bool {
 	if n == nil {
 		return false
 	}
@@ -225,11 +240,11 @@ func compileTunnel(state *api.NodeState) Tunnel {
 	return t
 }
 
-// byAddress sorts remotes. There may be many thousands, of which a few change at a time, so
-// it sorts numbers. Managers never assign an address twice; if they did, all nodes would
-// choose the same task.
+// byAddress sorts remote tasks by IP address and removes duplicates. It sorts plain integers for speed,
+// because there may be many thousands of tasks, and it runs whenever a few of them change. Managers never
+// assign an address twice, but if they did, all nodes would choose the same task.
 func byAddress(all []Remote) []Remote {
-	order := make([]uint64, len(all)) // address, then index
+	order := make([]uint64, len(all)) // the address in the high 32 bits and the index in the low 32 bits
 	for i, r := range all {
 		a := r.Addr.As4()
 		order[i] = uint64(binary.BigEndian.Uint32(a[:]))<<32 | uint64(i)
@@ -248,20 +263,20 @@ func byAddress(all []Remote) []Remote {
 	return out
 }
 
-// record is a node as managers list it. They may list several at one address, such as a
-// node that left and joined again.
+// record is a node as the managers list it. They may list several nodes with the same address, for example if
+// a host left and joined again.
 type record struct {
 	id   string
 	down bool
 	Peer
 }
 
-// compare sorts by address, and puts the preferred record of an address first.
+// compare sorts records by address. Among records with the same address, the preferred record comes first.
 func (r record) compare(other record) int {
 	return cmp.Or(r.Addr.Compare(other.Addr), r.prefer(other))
 }
 
-// prefer sorts a node that is up first, then one that has a key.
+// prefer orders records by preference: first nodes that are up, then nodes that have a WireGuard key.
 func (r record) prefer(other record) int {
 	there := 0
 	if r.down != other.down {
@@ -272,8 +287,9 @@ func (r record) prefer(other record) int {
 	return cmp.Or(there, bytes.Compare(other.Key[:], r.Key[:]), r.Addr.Compare(other.Addr))
 }
 
-// dropReusedKeys takes the keys from a node that is down if one that is up has any of them, as when a host joined
-// again with another address. WireGuard leads a key to one address.
+// dropReusedKeys removes the WireGuard keys of a node that is down if a node that is up has any of the same
+// keys. This happens when a host joins again with another address. WireGuard can associate a key with only
+// one endpoint address.
 func dropReusedKeys(records []record) {
 	down := map[wireguard.Key][]*record{}
 	for i, r := range records {
@@ -297,14 +313,14 @@ func dropReusedKeys(records []record) {
 
 func compileDaemons(state *api.NodeState) (d Daemons) {
 	if state.Node != nil {
-		own, _ := netip.ParseAddrPort(state.Node.Addr) // zero if the node has not reported one
+		own, _ := netip.ParseAddrPort(state.Node.Addr) // The result is zero if the node has not reported its address.
 		d.Own = own.Port()
 	}
 	for _, p := range state.Peers {
 		if at, err := netip.ParseAddrPort(p.Addr); err == nil {
 			d.Peers = append(d.Peers, netip.AddrPortFrom(at.Addr().Unmap(), at.Port()))
 		}
-		if p.Second.Addr.Addr().Is4() { // the ports are closed on all IPv6 addresses
+		if p.Second.Addr.Addr().Is4() { // IPv6 addresses need no entry, because the daemon ports are blocked for all IPv6 addresses.
 			d.Peers = append(d.Peers, p.Second.Addr)
 		}
 	}
@@ -313,8 +329,8 @@ func compileDaemons(state *api.NodeState) (d Daemons) {
 	return d
 }
 
-// parseKey returns zero for an invalid key: that node is then unreachable on encrypted
-// networks.
+// parseKey parses a WireGuard public key. It returns the zero key if the key is invalid, which makes that
+// node unreachable on encrypted networks.
 func parseKey(s string) wireguard.Key {
 	if s == "" {
 		return wireguard.Key{}
@@ -326,17 +342,17 @@ func parseKey(s string) wireguard.Key {
 	return k
 }
 
-// usable reports whether a tunnel can end at an address.
+// usable reports whether an IP address can be a tunnel endpoint.
 func usable(a netip.Addr) bool {
 	return a.IsValid() && !a.Is4In6() && !a.IsUnspecified() && !a.IsLoopback() && !a.IsMulticast() && (a.Is4() || !a.IsLinkLocalUnicast())
 }
 
-// mark derives peers' marks from their addresses, so that the marks of open connections
-// stay valid when the daemon restarts. On a collision, the later peer takes the next free
-// mark. There are fewer zones than marks: for two nodes that share a zone it is as if there
-// were none.
+// mark assigns each peer a firewall mark and a conntrack zone. The mark is a hash of the peer's address, so
+// the marks of open connections stay valid when the daemon restarts. On a collision, the later peer gets the
+// next free mark. There are fewer zones than marks, and the connections of two nodes that share a zone are
+// not separated from each other.
 func mark(peers []Peer) {
-	const zones = 1<<16 - 1 // zone 0 is for all other connections
+	const zones = 1<<16 - 1 // Zone 0 is reserved for all other connections.
 	taken := map[uint32]bool{}
 	for i := range peers {
 		h := fnv.New64a()
@@ -362,19 +378,19 @@ func (s State) subnets(pick func(Network) bool) []netip.Prefix {
 	return slices.Compact(out)
 }
 
-// held lists the subnets that this host owns as a whole.
+// held lists the subnets that this host owns entirely, which excludes the Shared subnets.
 func (s State) held() []netip.Prefix {
 	return slices.DeleteFunc(s.subnets(all), func(p netip.Prefix) bool { return slices.Contains(s.Shared, p) })
 }
 
-// grounds lists the growth ranges of all networks.
-func (s State) grounds() []netip.Prefix {
+// growthRanges lists the growth ranges of all networks.
+func (s State) growthRanges() []netip.Prefix {
 	var out []netip.Prefix
 	for _, n := range s.Networks {
 		out = append(out, n.Grounds...)
 	}
 	slices.SortFunc(out, comparePrefixes)
-	// The ranges of two networks are equal or disjoint: see api.Network.
+	// The growth ranges of two networks are either equal or disjoint; see api.Network.
 	return slices.Compact(out)
 }
 
@@ -387,13 +403,13 @@ func internal(n Network) bool { return n.Internal }
 func outgoing(n Network) bool { return !n.Internal }
 func ingress(n Network) bool  { return n.Ingress }
 
-// listed reports whether this node is told of all tasks on a network that it has itself. On the
-// ingress network, it is told only of those that it may send clients to.
+// listed reports whether the managers tell this node about all tasks on a network. On the ingress network,
+// the node only learns about the tasks that it may forward clients to.
 func listed(n Network) bool { return !n.Ingress }
 
 func encrypted(n Network) bool { return n.Encrypted }
 
-// encrypts reports whether the state needs the encrypted tunnel and can have it.
+// encrypts reports whether the state needs the encrypted tunnel and has the keys to set it up.
 func (s State) encrypts() bool {
 	return s.Keys.Private != wireguard.Key{} && slices.ContainsFunc(s.Networks, encrypted) &&
 		slices.ContainsFunc(s.Tunnel.Peers, func(p Peer) bool { return p.Key != wireguard.Key{} })
@@ -405,13 +421,14 @@ func (s State) clientsEncrypted() bool {
 	return slices.ContainsFunc(s.Networks, func(n Network) bool { return n.Ingress && n.Encrypted })
 }
 
-// equal compares two states except for remotes: all that the firewall depends on, and
-// everything else but the routes to tasks.
+// equal reports whether two states are equal apart from their remote tasks. It therefore covers everything
+// that the firewall depends on, and all other configuration except the routes to tasks.
 func equal(a, b State) bool {
 	return a.Family == b.Family && a.Host == b.Host && a.HidesClients == b.HidesClients && a.Daemons.Own == b.Daemons.Own && slices.Equal(a.Daemons.Peers, b.Daemons.Peers) &&
 		slices.Equal(a.Shared, b.Shared) && a.Keys.Private == b.Keys.Private && slices.Equal(a.Keys.Own, b.Keys.Own) &&
 		a.Tunnel.Local == b.Tunnel.Local && a.Tunnel.Second == b.Tunnel.Second && a.Tunnel.Former == b.Tunnel.Former && a.Tunnel.Port == b.Tunnel.Port && slices.Equal(a.Tunnel.Peers, b.Tunnel.Peers) &&
-		slices.EqualFunc(a.Networks, b.Networks, sameNetwork) && slices.EqualFunc(a.IPv6, b.IPv6, sameNetwork)
+		slices.EqualFunc(a.Networks, b.Networks, sameNetwork) &&
+		slices.EqualFunc(a.IPv6, b.IPv6, sameNetwork)
 }
 
 func sameNetwork(x, y Network) bool {

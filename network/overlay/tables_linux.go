@@ -9,21 +9,21 @@ import (
 	"shoal/network/netkit"
 )
 
-// tables are the nftables tables of one IP version.
+// tables holds the overlay's nftables tables for one IP version.
 type tables struct {
 	table *netkit.Table
 	zones *netkit.Table
-	// clients keeps clients from tasks that do not allow them.
-	clients  *keeper
+	// clients blocks clients from reaching tasks that do not allow them.
+	clients  *clientFilter
 	family   netkit.Family
-	zoneless bool // the kernel has no conntrack zones; this was logged
+	zoneless bool // the kernel does not support conntrack zones, and this has been logged
 }
 
 func newTables(f netkit.Family, log *zap.Logger) tables {
-	return tables{family: f, table: netkit.NewTable(f, tableName, log), zones: netkit.NewTable(f, zonesName, log), clients: newKeeper(f, log)}
+	return tables{family: f, table: netkit.NewTable(f, tableName, log), zones: netkit.NewTable(f, zonesName, log), clients: newClientFilter(f, log)}
 }
 
-// set sets the firewall and the zones for a state of the same family.
+// set configures the firewall and the conntrack zones. The state must have the same IP version as the tables.
 func (t *tables) set(s State, bridges []string) error {
 	if err := t.table.Set(ruleset(s, bridges)); err != nil {
 		return fmt.Errorf("set overlay firewall for %s: %w", t.family, err)
@@ -31,19 +31,20 @@ func (t *tables) set(s State, bridges []string) error {
 	return t.setZones(s.Tunnel.Peers)
 }
 
-// dropUntilConfigured sets a firewall that knows no network, unless there is one.
+// dropUntilConfigured installs a firewall without any networks, which blocks container traffic, unless the
+// firewall table already exists.
 func (t *tables) dropUntilConfigured() error {
 	there, err := t.table.Exists()
 	if err != nil || there {
 		return err
 	}
 	if err := t.table.Set(ruleset(State{Family: t.family}, nil)); err != nil {
-		return fmt.Errorf("close the overlay firewall: %w", err)
+		return fmt.Errorf("block container traffic until the overlay firewall is configured: %w", err)
 	}
 	return nil
 }
 
-// verify repairs what others changed.
+// verify repairs changes that other programs made to the nftables tables.
 func (t *tables) verify() (repaired bool, err error) {
 	checks := []func() (bool, error){t.table.Verify, t.zones.Verify, t.clients.verify}
 	if t.zoneless {
@@ -59,7 +60,7 @@ func (t *tables) verify() (repaired bool, err error) {
 	return repaired, nil
 }
 
-// differs lists the tables that are not as they were set.
+// differs lists the nftables tables that do not match the desired state.
 func (t *tables) differs() (out []string, err error) {
 	checks := []func() (string, error){t.table.Differs, t.zones.Differs, t.clients.differs}
 	if t.zoneless {

@@ -14,27 +14,28 @@ import (
 	"shoal/network/netkit"
 )
 
-// tunnelID is the VNI of the VXLAN between all nodes. It is the number of a cluster's first
-// network, ingress, and stays the same when the user replaces that network: changing it
-// would disconnect the nodes for a moment.
+// tunnelID is the VNI of the VXLAN tunnel between all nodes. It equals the VNI of the ingress network, which
+// is a cluster's first network. It stays the same if the user replaces that network, because changing it
+// would briefly disconnect the nodes.
 const tunnelID = 4096
 
-// end is the desired configuration of this node's end of a tunnel.
+// end is the desired configuration of this node's tunnel endpoint.
 type end struct {
 	device  *netlink.Vxlan
-	others  []other
-	carries []netkit.Family // IPv4, and perhaps IPv6
+	others  []remoteEnd
+	carries []netkit.Family // the IP versions that the tunnel carries: IPv4, and possibly IPv6
 }
 
-// other is another node's end of the tunnel.
-type other struct {
+// remoteEnd is the tunnel endpoint of another node.
+type remoteEnd struct {
 	mac  string
-	hop  netip.Addr // next hop in routes
-	addr netip.Addr // destination of the tunnel's packets
+	hop  netip.Addr // the next hop that routes to the node use
+	addr netip.Addr // the destination address of the encapsulated packets
 }
 
-// plainEnd returns the end of an unencrypted tunnel, whose state s is; nil without peers. The device learns
-// no addresses from received packets: the managers define where tasks are.
+// plainEnd returns this node's endpoint of the named unencrypted tunnel, or nil if the tunnel has no peers. s
+// must be the state for that tunnel. The VXLAN device does not learn addresses from received packets, because
+// the managers define where tasks are.
 func (s State) plainEnd(name string) (*end, error) {
 	t := s.Tunnel
 	if len(t.Peers) == 0 {
@@ -51,19 +52,21 @@ func (s State) plainEnd(name string) (*end, error) {
 	if err != nil {
 		return nil, err
 	}
-	if here[t.Local] && (name == netkit.SecondTunnel || !t.Former.IsValid()) { // otherwise it is behind NAT or has two addresses, and the kernel chooses
+	// Set the tunnel's source address only if this host has that address and uses no other. If the node is
+	// behind NAT or has two addresses, the kernel chooses the source address.
+	if here[t.Local] && (name == netkit.SecondTunnel || !t.Former.IsValid()) {
 		e.device.SrcAddr = t.Local.AsSlice()
 	} else if t.Local.Is6() {
-		e.device.Group = net.IPv6unspecified // says only which IP version it is
+		e.device.Group = net.IPv6unspecified // The unspecified address only tells the kernel which IP version to use.
 	}
 	for _, p := range t.Peers {
-		e.others = append(e.others, other{string(netkit.TunnelMAC(p.identity())), p.hop(), p.Addr})
+		e.others = append(e.others, remoteEnd{string(netkit.TunnelMAC(p.identity())), p.hop(), p.Addr})
 	}
 	return e, nil
 }
 
-// setEnd creates or updates a tunnel's device, with an entry for each other end, or removes
-// it if e is nil. It returns the device's index.
+// setEnd creates or updates a tunnel device, with entries for the endpoints of all other nodes. If e is nil,
+// it removes the device. It returns the device's interface index.
 func setEnd(name string, e *end) (index int, err error) {
 	link, err := findTunnel(name)
 	if err != nil {
@@ -87,7 +90,7 @@ func setEnd(name string, e *end) (index int, err error) {
 			return 0, fmt.Errorf("add tunnel %s on UDP port %d: %w", want.Name, want.Port, err)
 		}
 		if link, err = findTunnel(name); err != nil || link == nil {
-			return 0, errors.Join(errors.New("tunnel is gone as soon as it was made"), err)
+			return 0, errors.Join(errors.New("the tunnel disappeared right after it was created"), err)
 		}
 	}
 	if err := tuneTunnel(link, want, slices.Contains(e.carries, netkit.IPv6)); err != nil {
@@ -117,7 +120,7 @@ func removeTunnel(link netlink.Link) error {
 	return nil
 }
 
-// sameDevice compares the attributes that cannot change in place.
+// sameDevice compares the attributes of a VXLAN device that cannot be changed without recreating the device.
 func sameDevice(link netlink.Link, want *netlink.Vxlan) bool {
 	have, ok := link.(*netlink.Vxlan)
 	return ok && have.VxlanId == want.VxlanId && have.Port == want.Port &&
@@ -127,13 +130,14 @@ func sameDevice(link netlink.Link, want *netlink.Vxlan) bool {
 
 func tuneTunnel(link netlink.Link, want *netlink.Vxlan, ipv6 bool) error {
 	name, have := want.Name, link.Attrs()
-	// First: packets sent from the old address are lost.
+	// Change the source address first, because packets that are sent from the old address are lost.
 	if v, ok := link.(*netlink.Vxlan); ok && !v.SrcAddr.Equal(want.SrcAddr) {
 		if err := setSource(v, want.SrcAddr); err != nil {
 			return err
 		}
 	}
-	// Before disable_ipv6: below IPv6's minimum MTU, the kernel forgets that setting.
+	// Set the MTU before disable_ipv6, because the kernel forgets that setting while the MTU is below the
+	// IPv6 minimum.
 	if have.MTU != want.MTU {
 		if err := netlink.LinkSetMTU(link, want.MTU); err != nil {
 			return fmt.Errorf("set tunnel's MTU to %d: %w", want.MTU, err)
@@ -142,15 +146,15 @@ func tuneTunnel(link netlink.Link, want *netlink.Vxlan, ipv6 bool) error {
 	v4 := []string{"net", "ipv4", "conf", name}
 	err := errors.Join(
 		netkit.Sysctl("1", append(v4, "forwarding")...),
-		// Replies to what the host sent from 127.0.0.1 arrive here.
+		// Replies to packets that the host sent from 127.0.0.1 arrive on this interface.
 		netkit.Sysctl("1", append(v4, "route_localnet")...),
-		// Clients' packets arrive here, but only their mark routes replies back this way:
-		// the reverse path check must respect it.
+		// Client packets arrive on this interface, but replies are routed back through it only because of
+		// their mark. The reverse path check must therefore take the mark into account.
 		netkit.Sysctl("1", append(v4, "src_valid_mark")...),
 		netkit.Sysctl("0", append(v4, "send_redirects")...),
 		netkit.Sysctl("0", append(v4, "accept_redirects")...),
 	)
-	// Without IPv6 networks, the tunnel carries no IPv6, so that none needs to be filtered.
+	// If no network has IPv6, disable IPv6 on the tunnel, so that no IPv6 filtering is needed.
 	err = errors.Join(err, netkit.TuneIPv6(name, ipv6))
 	if err == nil && !bytes.Equal(have.HardwareAddr, want.HardwareAddr) {
 		err = netlink.LinkSetHardwareAddr(link, want.HardwareAddr)
@@ -164,7 +168,7 @@ func tuneTunnel(link netlink.Link, want *netlink.Vxlan, ipv6 bool) error {
 	return nil
 }
 
-// carried returns the IP versions of the packets that a tunnel with an MTU carries.
+// carried returns the IP versions that a tunnel with the given MTU can carry.
 func (s State) carried(mtu int) []netkit.Family {
 	if len(s.IPv6) == 0 || mtu < netkit.MinIPv6MTU {
 		return []netkit.Family{netkit.IPv4}
@@ -172,14 +176,14 @@ func (s State) carried(mtu int) []netkit.Family {
 	return []netkit.Family{netkit.IPv4, netkit.IPv6}
 }
 
-// underlayMTU returns the largest packet size that reaches every peer, counted with a header of IPv4.
+// underlayMTU returns the largest packet size that reaches every peer, assuming an outer IPv4 header.
 func underlayMTU(t Tunnel) (int, error) {
 	least := 0
 	links := map[int]int{}
 	for _, p := range t.Peers {
 		routes, err := netlink.RouteGet(p.Addr.AsSlice())
 		if err != nil || len(routes) == 0 {
-			continue // unreachable peers limit nothing
+			continue // Unreachable peers do not limit the MTU.
 		}
 		mtu := routes[0].MTU
 		if mtu == 0 {
@@ -209,11 +213,12 @@ func underlayMTU(t Tunnel) (int, error) {
 	return max(least, minMTU), nil
 }
 
-// minMTU leaves room for 576 bytes, which every IPv4 host must accept.
+// minMTU is the smallest MTU between nodes that leaves room for inner packets of 576 bytes, which every IPv4
+// host must accept.
 const minMTU = 576 + netkit.TunnelOverhead
 
-// reachable omits peers at an address that this host has itself, as when it took over the
-// address of a node that managers still list.
+// reachable returns the tunnel without the peers whose address belongs to this host. That happens when this
+// host has taken over the address of a node that the managers still list.
 func (t Tunnel) reachable() (Tunnel, error) {
 	if len(t.Peers) == 0 {
 		return t, nil

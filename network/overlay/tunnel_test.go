@@ -13,11 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// many returns the state of a node with peers at these addresses, each with one task.
+// many returns the state of a node whose peers have the given IP addresses. Each peer has one task.
 func many(self string, peers ...string) *api.NodeState {
 	s := state(network("a", false, "10.1.0.0/24"), network("b", true, "10.2.0.0/16"))
 	s.Node = &api.Node{Meta: api.Meta{ID: "self"}, DataPath: self}
@@ -35,7 +35,7 @@ func many(self string, peers ...string) *api.NodeState {
 	return s
 }
 
-// dual gives all networks and tasks of a state IPv6.
+// dual enables IPv6 for all networks and tasks in a node state.
 func dual(s *api.NodeState) *api.NodeState {
 	for _, n := range s.Networks {
 		n.IPv6 = netip.MustParsePrefix("fd00::/96")
@@ -71,8 +71,8 @@ func TestCompileTunnel(t *testing.T) {
 	}
 }
 
-// TestMarks: each of many peers has a mark of its own within MarkMask, independent of the
-// other peers.
+// TestMarks checks that each of many peers gets a unique firewall mark within MarkMask, and that a peer's
+// mark does not depend on the other peers.
 func TestMarks(t *testing.T) {
 	var addrs []string
 	for i := range 2000 {
@@ -93,7 +93,7 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-// ways returns everything that the tunnel consists of, sorted and without counters.
+// ways returns all kernel state that makes up the tunnel, sorted and without counters.
 func ways(t testing.TB) string {
 	t.Helper()
 	return kernel(t) + run(t, `ip rule | sort; ip -6 rule | sort; ip -d -o link show type vxlan | sed 's/^[0-9]*: //'
@@ -102,7 +102,8 @@ func ways(t testing.TB) string {
 		for k in route_localnet src_valid_mark forwarding; do cat /proc/sys/net/ipv4/conf/shoal0/$k 2>/dev/null || true; done`)
 }
 
-// TestTunnelConverges starts from what other tools and crashed daemons leave behind.
+// TestTunnelConverges checks that the tunnel converges to the desired kernel state from states left behind by
+// other tools and crashed daemons.
 func TestTunnelConverges(t *testing.T) {
 	run(t, "ip link add lan type veth peer name lanp; for i in lan lanp; do echo 1 > /proc/sys/net/ipv6/conf/$i/disable_ipv6; done; ip link set lan up; ip link set lanp up; ip addr add 192.0.2.1/24 dev lan")
 	t.Cleanup(func() { run(t, "ip link del lan") })
@@ -117,7 +118,8 @@ func TestTunnelConverges(t *testing.T) {
 	if strings.Contains(alone, "ip6 shoal") || strings.Contains(alone, "fd53:") {
 		t.Errorf("a node without IPv6 networks has rules for them:\n%s", alone)
 	}
-	run(t, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; ip6tables -P FORWARD ACCEPT; ip6tables -P INPUT ACCEPT") // stays
+	// these settings remain after the cleanup, so include them in the baseline
+	run(t, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; ip6tables -P FORWARD ACCEPT; ip6tables -P INPUT ACCEPT")
 	alone = ways(t)
 	s := dual(many("192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"))
 	if err := o.Set(ctx, s); err != nil {
@@ -136,7 +138,7 @@ func TestTunnelConverges(t *testing.T) {
 		}
 	}
 	mark := fmt.Sprintf("%#x", Compile(s).Tunnel.Peers[0].Mark)
-	// Differences lists what is missing, not what is surplus.
+	// Differences does not report these cases, because it lists only missing kernel state and not extra state.
 	unseen := map[string]bool{
 		"forwarded twice": true, "forwarded by default": true, "neighbor more": true, "route of a dead task": true,
 		"a rule twice": true, "sysctls": true, "closed to the tunnel": true, "no gateway": true,
@@ -228,7 +230,7 @@ func TestTunnelConverges(t *testing.T) {
 	}
 }
 
-// TestPathMTU: the tunnel's MTU follows the route to the peers.
+// TestPathMTU checks that the tunnel's MTU is adjusted to the MTU of the route to the peers.
 func TestPathMTU(t *testing.T) {
 	run(t, "ip link add lan mtu 9000 type veth peer name lanp mtu 9000; for i in lan lanp; do echo 1 > /proc/sys/net/ipv6/conf/$i/disable_ipv6; done; ip link set lan up; ip link set lanp up; ip addr add 192.0.2.1/24 dev lan")
 	t.Cleanup(func() { run(t, "ip link del lan") })
@@ -253,7 +255,7 @@ func TestPathMTU(t *testing.T) {
 	}
 }
 
-// TestTunnelComesBack: a removed tunnel is restored before the next regular check.
+// TestTunnelComesBack checks that a deleted tunnel device is restored before the next periodic check.
 func TestTunnelComesBack(t *testing.T) {
 	run(t, "ip link add lan type veth peer name lanp; for i in lan lanp; do echo 1 > /proc/sys/net/ipv6/conf/$i/disable_ipv6; done; ip link set lan up; ip link set lanp up; ip addr add 192.0.2.1/24 dev lan")
 	t.Cleanup(func() { run(t, "ip link del lan") })

@@ -11,9 +11,10 @@ import (
 	"shoal/network/netkit"
 )
 
-// OpenUnderlay lets other nodes through the host's own firewall inside the WireGuard network between
-// nodes, from now on: to the node's port, and to the tunnels. It needs no state, as the managers that would
-// send one must first reach each other that way.
+// OpenUnderlay configures the host's own firewall to let other nodes reach the node's port and the tunnel
+// ports over the WireGuard network between nodes. The rules are maintained from then on. OpenUnderlay needs
+// no node state, because the managers must be able to reach each other over that network before they can send
+// one.
 func (o *Overlay) OpenUnderlay(ctx context.Context, nodePort, tunnelPort uint16) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -21,7 +22,8 @@ func (o *Overlay) OpenUnderlay(ctx context.Context, nodePort, tunnelPort uint16)
 	return errors.Join(setUnderlayRules(ctx, o.underlayRules), o.setZone(ctx, zoned))
 }
 
-// underlayRule begins the rules for that network, as iptables lists them.
+// underlayRule is the prefix of the iptables rules for the WireGuard network between nodes, in the format of
+// iptables -S.
 const underlayRule = "-i " + netkit.Underlay + " "
 
 func underlayRules(nodePort, tunnelPort uint16) []string {
@@ -31,7 +33,8 @@ func underlayRules(nodePort, tunnelPort uint16) []string {
 	return []string{rule("tcp", nodePort), rule("udp", nodePort), rule("udp", tunnelPort), rule("udp", WirePort(tunnelPort))}
 }
 
-// keepUnderlayRules restores the rules of OpenUnderlay, or removes them for good.
+// keepUnderlayRules restores the iptables rules that OpenUnderlay added. If keep is false, it removes them
+// permanently.
 func (o *Overlay) keepUnderlayRules(ctx context.Context, keep bool) error {
 	if o.underlayRules == nil {
 		return nil
@@ -44,7 +47,7 @@ func (o *Overlay) keepUnderlayRules(ctx context.Context, keep bool) error {
 
 func setUnderlayRules(ctx context.Context, want []string) error {
 	if _, err := exec.LookPath(iptables.command); err != nil {
-		return nil // then nothing on this host filters with it
+		return nil // iptables is not installed, so nothing on this host uses it to filter traffic.
 	}
 	listing, err := iptables.run(ctx, "-S", inputChain)
 	if err != nil {
@@ -52,13 +55,14 @@ func setUnderlayRules(ctx context.Context, want []string) error {
 	}
 	for _, change := range underlayChanges(listing, want) {
 		if _, err := iptables.run(ctx, change...); err != nil {
-			return fmt.Errorf("accept the traffic of other nodes: %w", err)
+			return fmt.Errorf("update the firewall rules that accept the traffic of other nodes: %w", err)
 		}
 	}
 	return nil
 }
 
-// underlayChanges returns the arguments of the commands that leave exactly the wanted rules of ours.
+// underlayChanges returns the iptables arguments that make shoal's rules for the WireGuard network in the
+// INPUT chain match want.
 func underlayChanges(listing string, want []string) (changes [][]string) {
 	missing := slices.Clone(want)
 	for line := range strings.Lines(listing) {

@@ -7,13 +7,14 @@ import (
 	"shoal/network/netkit"
 )
 
-// A VXLAN device with a forwarding database sends over one IP version. So a node with IPv4 has a second device for
-// peers that have IPv6 alone, while there are any.
+// A VXLAN device with a forwarding database can send over only one IP version. A node with IPv4 therefore has
+// a second VXLAN device as long as it has IPv6-only peers.
 
 // plainTunnels are the names of the unencrypted tunnels.
 var plainTunnels = []string{netkit.Tunnel, netkit.SecondTunnel}
 
-// over returns the state with only those peers and remotes that a plain tunnel leads to.
+// over returns a copy of the state that contains only the peers and remote tasks that are reached through the
+// named unencrypted tunnel.
 func (s State) over(name string) State {
 	t := s.Tunnel
 	if !t.Second.IsValid() {
@@ -31,11 +32,12 @@ func (s State) over(name string) State {
 	return s
 }
 
-// overIPv6 reports whether any of the tunnel's own packets are IPv6.
+// overIPv6 reports whether the tunnel uses IPv6 for any of its outer packets.
 func (t Tunnel) overIPv6() bool { return t.Local.Is6() || t.Second.IsValid() }
 
-// oneForEachMAC omits the records that have the identity of a preferred one, but another address, as when a host
-// joined again with the same IPv4 address and a new IPv6 address. A tunnel leads a MAC to one address.
+// oneForEachMAC removes node records that have the same identity, and thus the same tunnel MAC address, as a
+// preferred record but a different address. This happens when a host joins again with the same IPv4 address
+// and a new IPv6 address. A tunnel can forward a MAC address to only one IP address.
 func oneForEachMAC(records []record) []record {
 	best := map[netip.Addr]record{}
 	for _, r := range records {

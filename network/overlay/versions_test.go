@@ -9,26 +9,27 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// mixed returns the state of a node with both IP versions.
+// mixed returns the state of a node that has both an IPv4 and an IPv6 address.
 func mixed(peers ...string) *api.NodeState {
 	s := many("192.0.2.1", peers...)
 	s.Node.Second.DataPath = netip.MustParseAddr("2001:db8::1")
 	return s
 }
 
-// withLAN gives the host both addresses of that node.
+// withLAN gives the test host the IPv4 and IPv6 addresses of the dual-stack test node.
 func withLAN(t *testing.T) {
 	run(t, `ip link add lan type veth peer name lanp; ip link set lan up; ip link set lanp up
 		ip addr add 192.0.2.1/24 dev lan; ip addr add 2001:db8::1/64 dev lan nodad`)
 	t.Cleanup(func() { run(t, "ip link del lan") })
 }
 
-// TestJoinedAgainWithOtherIPv6: a host that joined again is listed twice with one IPv4 address, and so with
-// one MAC. The tunnel can lead that to only one IPv6 address.
+// TestJoinedAgainWithOtherIPv6 covers a host that rejoined the cluster with a different IPv6 address. The
+// host is listed twice with the same IPv4 address, and therefore with the same MAC address. The tunnel can
+// map that MAC address to only one IPv6 address.
 func TestJoinedAgainWithOtherIPv6(t *testing.T) {
 	for up, down := range map[string]string{"2001:db8::2": "2001:db8::3", "2001:db8::3": "2001:db8::2"} {
 		s := many("2001:db8::1", "192.0.2.2", "192.0.2.2")
@@ -44,12 +45,13 @@ func TestJoinedAgainWithOtherIPv6(t *testing.T) {
 	}
 }
 
-// TestNoTunnelWithoutFirewall: only the firewall keeps hosts that are no nodes out of a tunnel.
+// TestNoTunnelWithoutFirewall checks that a tunnel is not created if its firewall rules cannot be installed,
+// because only the firewall keeps hosts outside the cluster from sending into the tunnel.
 func TestNoTunnelWithoutFirewall(t *testing.T) {
 	withLAN(t)
 	for name, tc := range map[string]struct {
 		state           *api.NodeState
-		without, withIt int // tunnels
+		without, withIt int // expected number of tunnels without and with the IPv6 firewall
 	}{
 		"both versions": {mixed("192.0.2.2", "2001:db8::3"), 1, 2},
 		"IPv6 alone":    {many("2001:db8::1", "2001:db8::3"), 0, 1},
@@ -59,7 +61,8 @@ func TestNoTunnelWithoutFirewall(t *testing.T) {
 			t.Cleanup(func() { _ = o.Clear(ctx) })
 			tunnels := func() int { return strings.Count(run(t, "ip -o link show type vxlan"), "\n") }
 			works := o.six.table
-			o.six.table = netkit.NewTable(netkit.IPv6, strings.Repeat("x", 300), o.log) // the kernel refuses that name
+			// the kernel rejects a table name that is this long
+			o.six.table = netkit.NewTable(netkit.IPv6, strings.Repeat("x", 300), o.log)
 			if err := o.Set(ctx, tc.state); err == nil || tunnels() != tc.without {
 				t.Errorf("without the firewall for IPv6: %d tunnels, %v", tunnels(), err)
 			}
@@ -71,7 +74,8 @@ func TestNoTunnelWithoutFirewall(t *testing.T) {
 	}
 }
 
-// TestSecondTunnelTooSmallForIPv6: the mesh must not send IPv6 clients to tasks that have no route.
+// TestSecondTunnelTooSmallForIPv6 covers a second tunnel whose MTU is too small for IPv6. The routing mesh
+// must not send IPv6 clients to tasks for which there is no IPv6 route.
 func TestSecondTunnelTooSmallForIPv6(t *testing.T) {
 	withLAN(t)
 	run(t, "ip link set lan mtu 1340")

@@ -12,25 +12,25 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 )
 
-// debounce collects the many changes that a network manager makes at once.
+// debounce is the delay that batches the many changes that a network manager makes in quick succession.
 const debounce = 50 * time.Millisecond
 
-// watchAgain is the pause before a new subscription after an error.
+// watchAgain is the delay before subscribing to netlink events again after an error.
 const watchAgain = time.Second
 
-// watch reconciles soon after a tunnel or a routing rule was removed, until ctx ends.
-// Network managers remove unknown rules and devices when they start; with polling alone,
-// replies would be misrouted until the next check.
+// watch reconciles the overlay shortly after a tunnel or a routing rule is removed, until ctx is canceled.
+// Network managers remove unknown rules and devices when they start. With polling alone, replies would be
+// misrouted until the next check.
 func (o *Overlay) watch(ctx context.Context) error {
 	said := ""
 	for {
 		if err := o.watchOnce(ctx); ctx.Err() == nil && err.Error() != said {
 			said = err.Error()
-			o.log.Warn("cannot watch the tunnel; polling it", zap.Error(err))
+			o.log.Warn("cannot watch the tunnel for changes; falling back to polling", zap.Error(err))
 		}
 		if !notify.Sleep(ctx, watchAgain) {
 			return nil
@@ -45,7 +45,7 @@ func (o *Overlay) watchOnce(ctx context.Context) error {
 	}
 	defer conn.Close()
 	if err := errors.Join(conn.JoinGroup(unix.RTNLGRP_LINK), conn.JoinGroup(unix.RTNLGRP_IPV4_RULE), conn.JoinGroup(unix.RTNLGRP_IPV6_RULE)); err != nil {
-		return fmt.Errorf("subscribe to routing: %w", err)
+		return fmt.Errorf("subscribe to interface and routing rule changes: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
@@ -70,7 +70,8 @@ func (o *Overlay) watchOnce(ctx context.Context) error {
 
 var watched = []string{netkit.Tunnel, netkit.SecondTunnel, netkit.EncryptedTunnel, netkit.WireGuard}
 
-// concerns reports whether a routing rule was removed, or a tunnel was removed or is down.
+// concerns reports whether the netlink messages say that a routing rule was removed, or that a tunnel was
+// removed or is down.
 func concerns(msgs []netlink.Message) bool {
 	for _, m := range msgs {
 		switch m.Header.Type {

@@ -12,55 +12,36 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/rpc"
 )
-
-// Paths of the managers' API for the addresses of standalone containers. The first two take
-// a Place, the last a NamedPlace.
-const (
-	PathAttach = "/shoal/attach"
-	PathDetach = "/shoal/detach"
-	PathName   = "/shoal/name"
-)
-
-// Place is an address on a network.
-type Place struct {
-	NetworkID string
-	Addr      netip.Addr
-}
-
-// NamedPlace is a place and the names of its container.
-type NamedPlace struct {
-	Place
-	Names []string
-}
 
 // AttachmentsConfig configures Attachments.
 type AttachmentsConfig struct {
 	// State returns the last state that the managers sent to this node, or nil.
 	State func() *api.NodeState
-	// Ask sends a request to the managers. It is nil if this manager is locked.
-	Ask func(ctx context.Context, path string, in, out any) error
-	// Names returns the names that the container at an address has on the engine.
+	// Ask sends a request to the managers. It is nil if this node is a locked manager.
+	Ask rpc.Target
+	// Names returns the names that the engine has for the container with the given IP address.
 	Names func(ctx context.Context, networkID string, addr netip.Addr) ([]string, error)
-	// FailedStarts returns the standalone containers that the engine could not start, with
-	// its reason, by name; Start retries one.
+	// FailedStarts returns the standalone containers that the engine could not start, as a map from container
+	// name to the engine's error. Start tries to start such a container again.
 	FailedStarts func(ctx context.Context) (map[string]string, error)
 	Start        func(ctx context.Context, container string) error
 	Log          *zap.Logger
 }
 
-// Attachments manages the addresses of standalone containers on the cluster's networks: it
-// gets them from the managers, and releases those that no container has. The worker creates
-// attachable networks on the engine.
+// Attachments manages the IP addresses of standalone containers on cluster networks. It requests addresses
+// from the managers and releases addresses that no container uses. It does not create the attachable networks
+// on the Docker engine: the component that runs tasks (the worker) does that.
 type Attachments struct {
 	cfg     AttachmentsConfig
 	release chan Place
 	joined  chan Place
-	idle    map[Place]time.Time // since when an address of this node has no container
-	online  atomic.Bool         // a session with the leader exists
-	began   notify.Chan         // notified when a session begins
+	idle    map[Place]time.Time // for each address that this node holds without a container, when it was first seen unused
+	online  atomic.Bool         // the node has a session with the leader
+	began   notify.Chan         // notified when a session with the leader starts
 }
 
 // NewAttachments returns Attachments for a configuration.
@@ -69,34 +50,33 @@ func NewAttachments(cfg AttachmentsConfig) *Attachments {
 }
 
 const (
-	// releases bounds how many addresses wait to be released, or for their container's
-	// names. What does not fit, or is lost, is found by the next check.
+	// releases is the capacity of the queues of addresses that wait to be released or to have their
+	// container's names reported. The next periodic check finds any address that did not fit or was lost.
 	releases = 256
-	// guestsEvery is how often this node checks for addresses without a container.
-	guestsEvery = 15 * time.Second
-	// nameEvery is how often the engine is asked for the names of a container that is
-	// starting: it lists the container only after that.
+	// unusedAddrCheckInterval is how often this node checks for standalone container addresses that no container uses.
+	unusedAddrCheckInterval = 15 * time.Second
+	// nameEvery is the polling interval for the names of a container that is starting. The engine lists the
+	// container only after it has started.
 	nameEvery = 100 * time.Millisecond
-	// unusedAddrTTL is how long an address may have no container: the engine requests it
-	// some time before the container has it.
+	// unusedAddrTTL is how long an IP address may remain unused before it is released. The engine requests an
+	// address some time before the container gets it.
 	unusedAddrTTL = time.Minute
-	// known is how long a container waits until this node knows what its network needs. It
-	// may start without: the rest follows a moment later.
-	known = 2 * time.Second
+	// stateWaitTimeout is how long a container's start waits for this node to receive the state for the container's
+	// network. After that, the container starts anyway, and the network configuration follows shortly.
+	stateWaitTimeout = 2 * time.Second
 )
 
-// Request implements Addresses. A task requests the address that it has; the driver has
-// checked that no container here uses it already. Before the managers have sent a state,
-// the addresses of tasks are unknown, and any request is granted: containers restart while
-// there is no manager.
+// Request implements Addresses. A task requests the IP address that it was already assigned, and the driver
+// has checked that no local container is using that address. Until the managers have sent a node state, task
+// addresses are unknown and every request for a specific address is granted, so that containers can restart
+// while no manager is reachable.
 func (g *Attachments) Request(ctx context.Context, networkID string, want netip.Addr) (netip.Prefix, error) {
 	if want.IsValid() {
 		s := g.cfg.State()
 		if s == nil {
 			return netip.PrefixFrom(want, want.BitLen()), nil
 		}
-		// An ended task does not start again. The managers decide whether its address is
-		// free.
+		// A task that has exited is never started again, so the managers must decide whether its address is free.
 		if t := taskAt(s, Place{networkID, want}); t != nil && !api.Terminal(t.Status.State) {
 			for _, at := range t.Networks {
 				if at.NetworkID == networkID {
@@ -108,21 +88,21 @@ func (g *Attachments) Request(ctx context.Context, networkID string, want netip.
 	if g.cfg.Ask == nil {
 		return netip.Prefix{}, errdefs.ErrUnavailable.WithMessage(noAddress + ": this manager is locked; run \"shoal swarm unlock\" first")
 	}
-	var given netip.Prefix
-	if err := g.cfg.Ask(ctx, PathAttach, Place{networkID, want}, &given); err != nil {
+	given, err := AttachCall.Ask(ctx, g.cfg.Ask, Place{networkID, want})
+	if err != nil {
 		return netip.Prefix{}, fmt.Errorf(noAddress+": %w", err)
 	}
 	g.waitForState(ctx, given.Addr())
 	return given, nil
 }
 
-// waitForState waits until this node's state has a standalone container at an address.
+// waitForState waits until this node's state lists a standalone container with the given IP address.
 func (g *Attachments) waitForState(ctx context.Context, addr netip.Addr) {
-	ctx, cancel := context.WithTimeout(ctx, known)
+	ctx, cancel := context.WithTimeout(ctx, stateWaitTimeout)
 	defer cancel()
 	for range notify.NowAndEvery(ctx, 10*time.Millisecond) {
 		if s := g.cfg.State(); s != nil {
-			for p := range guestsOf(s) {
+			for p := range standaloneAddrs(s) {
 				if p.Addr == addr {
 					return
 				}
@@ -147,9 +127,9 @@ func (g *Attachments) Joined(networkID string, addr netip.Addr) {
 	}
 }
 
-// OwnsDefaultRoute implements Addresses. A task has its default route on the first of its
-// networks that is not internal: the ingress network, if it publishes ports. That is where
-// clients of published ports are sent to, and where replies must come from.
+// OwnsDefaultRoute implements Addresses. A task's default route uses the first of its networks that is not
+// internal. If the task publishes ports, that is the ingress network. Clients of published ports are sent to
+// the task's address on that network, so replies must come from there.
 func (g *Attachments) OwnsDefaultRoute(networkID string, addr netip.Addr) (yes, known bool) {
 	s := g.cfg.State()
 	if s == nil {
@@ -164,7 +144,8 @@ func (g *Attachments) OwnsDefaultRoute(networkID string, addr netip.Addr) (yes, 
 			return at.NetworkID == networkID, true
 		}
 	}
-	return t.Networks[0].NetworkID == networkID, true // all are internal: a route to the host only
+	// All networks are internal, so the first network gets only a route to the host.
+	return t.Networks[0].NetworkID == networkID, true
 }
 
 // IsStandalone implements Addresses. Before the managers have sent a state, it returns
@@ -174,8 +155,8 @@ func (g *Attachments) IsStandalone(networkID string, addr netip.Addr) bool {
 	return s != nil && taskAt(s, Place{networkID, addr}) == nil
 }
 
-// taskAt returns the task of this node that has an address, else an ended one that had it,
-// else nil.
+// taskAt returns the task on this node that has the given IP address. If there is none, it returns an exited
+// task that had the address, or nil.
 func taskAt(s *api.NodeState, p Place) (had *api.Task) {
 	for _, a := range s.Tasks {
 		for _, at := range a.Task.Networks {
@@ -191,9 +172,9 @@ func taskAt(s *api.NodeState, p Place) (had *api.Task) {
 	return had
 }
 
-// guestsOf returns the addresses that this node holds for standalone containers, with their
-// records.
-func guestsOf(s *api.NodeState) map[Place]*api.Remote {
+// standaloneAddrs returns the IP addresses that this node holds for standalone containers, with their records from
+// the node state.
+func standaloneAddrs(s *api.NodeState) map[Place]*api.Remote {
 	own := map[Place]*api.Remote{}
 	if s.Node == nil {
 		return own
@@ -208,12 +189,12 @@ func guestsOf(s *api.NodeState) map[Place]*api.Remote {
 	return own
 }
 
-// Run releases unused addresses and reports containers' names until ctx ends. inUse lists
-// the addresses that containers have.
+// Run releases unused IP addresses and reports container names to the managers until ctx is canceled. inUse
+// lists the addresses that containers currently have.
 func (g *Attachments) Run(ctx context.Context, inUse func() (map[netip.Addr]bool, error)) error {
-	tick := time.NewTicker(guestsEvery)
+	tick := time.NewTicker(unusedAddrCheckInterval)
 	defer tick.Stop()
-	fresh := map[Place]time.Time{} // when those without a name joined
+	fresh := map[Place]time.Time{} // join times of the containers whose names have not been reported yet
 	for {
 		var soon <-chan time.Time
 		if len(fresh) > 0 {
@@ -223,7 +204,7 @@ func (g *Attachments) Run(ctx context.Context, inUse func() (map[netip.Addr]bool
 		case <-ctx.Done():
 			return nil
 		case p := <-g.release:
-			if s := g.cfg.State(); s != nil && guestsOf(s)[p] != nil {
+			if s := g.cfg.State(); s != nil && standaloneAddrs(s)[p] != nil {
 				g.releaseAddr(ctx, p)
 			}
 		case p := <-g.joined:
@@ -232,7 +213,7 @@ func (g *Attachments) Run(ctx context.Context, inUse func() (map[netip.Addr]bool
 			}
 		case <-soon:
 			for p, since := range fresh {
-				if g.name(ctx, p, nil) || time.Since(since) > guestsEvery {
+				if g.name(ctx, p, nil) || time.Since(since) > unusedAddrCheckInterval {
 					delete(fresh, p)
 				}
 			}
@@ -242,21 +223,21 @@ func (g *Attachments) Run(ctx context.Context, inUse func() (map[netip.Addr]bool
 	}
 }
 
-// collect releases addresses that no container has: it was removed while no manager could
-// be reached, or never started.
+// collect releases IP addresses that no container has, because the container was removed while no manager was
+// reachable or was never started.
 func (g *Attachments) collect(ctx context.Context, inUse func() (map[netip.Addr]bool, error)) {
 	s := g.cfg.State()
 	if s == nil {
 		return
 	}
-	held := guestsOf(s)
-	if len(held) == 0 { // most nodes: the list of all routes may be long
+	held := standaloneAddrs(s)
+	if len(held) == 0 { // Most nodes have no standalone containers. Skip listing all routes, which may be slow.
 		clear(g.idle)
 		return
 	}
 	used, err := inUse()
 	if err != nil {
-		g.cfg.Log.Warn("cannot list the containers' addresses; none is released", zap.Error(err))
+		g.cfg.Log.Warn("cannot list the containers' IP addresses; not releasing any", zap.Error(err))
 		return
 	}
 	now := time.Now()
@@ -265,7 +246,7 @@ func (g *Attachments) collect(ctx context.Context, inUse func() (map[netip.Addr]
 		since, ok := g.idle[p]
 		switch {
 		case used[p.Addr]:
-			g.name(ctx, p, r.Names) // the container may have been renamed
+			g.name(ctx, p, r.Names) // The container may have been renamed.
 		case !ok:
 			g.idle[p] = now
 		case now.Sub(since) >= unusedAddrTTL:
@@ -277,19 +258,20 @@ func (g *Attachments) collect(ctx context.Context, inUse func() (map[netip.Addr]
 func (g *Attachments) releaseAddr(ctx context.Context, p Place) {
 	bounded, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	if err := g.cfg.Ask(bounded, PathDetach, p, &struct{}{}); err != nil && ctx.Err() == nil {
-		g.cfg.Log.Warn("cannot release an address; retrying", zap.Stringer("address", p.Addr), zap.Error(err))
+	if err := DetachCall.Tell(bounded, g.cfg.Ask, p); err != nil && ctx.Err() == nil {
+		g.cfg.Log.Warn("cannot release a container's IP address; retrying", zap.Stringer("address", p.Addr), zap.Error(err))
 	}
 }
 
-// name reports the names of a standalone container to the managers, if they differ from
-// known. It returns whether that is done.
+// name reports the DNS names of a standalone container to the managers if the names differ from the
+// previously reported names in the parameter "known". It returns true if the managers now have the current
+// names.
 func (g *Attachments) name(ctx context.Context, p Place, known []string) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
 	names, err := g.cfg.Names(ctx, p.NetworkID, p.Addr)
 	if err == nil && len(names) > 0 && !slices.Equal(names, known) {
-		err = g.cfg.Ask(ctx, PathName, NamedPlace{p, names}, &struct{}{})
+		err = NameCall.Tell(ctx, g.cfg.Ask, NamedPlace{p, names})
 	}
 	if err != nil {
 		g.cfg.Log.Debug("cannot report a container's names; retrying", zap.Stringer("address", p.Addr), zap.Error(err))
@@ -297,5 +279,5 @@ func (g *Attachments) name(ctx context.Context, p Place, known []string) (done b
 	return err == nil && len(names) > 0
 }
 
-// callTime bounds one request to the leader.
+// callTime is the timeout for one request to the leader.
 const callTime = 5 * time.Second

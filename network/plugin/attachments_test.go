@@ -9,23 +9,23 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// attachmentsOf returns those of a node with a state that cannot reach the managers.
+// attachmentsOf returns the Attachments of a node that has the given state and cannot reach the managers.
 func attachmentsOf(s *api.NodeState) *Attachments {
 	return NewAttachments(AttachmentsConfig{State: func() *api.NodeState { return s }})
 }
 
-// TestWayOutOfATask: a task has its default route on its first network that is not
-// internal, and its route to the host on the first if all are.
+// TestWayOutOfATask checks that a task's default route is on its first network that is not internal. If all
+// of its networks are internal, the task's route to the host is on its first network.
 func TestWayOutOfATask(t *testing.T) {
 	s := &api.NodeState{Networks: map[string]*api.Network{}, Tasks: map[string]*api.Assignment{}}
 	for _, id := range []string{"shut", "shut2", "ingress", "front"} {
 		s.Networks[id] = &api.Network{Meta: api.Meta{ID: id}}
 		s.Networks[id].Spec.Internal = id == "shut" || id == "shut2"
 	}
-	addr := netip.MustParsePrefix("10.0.0.7/24") // the same on all networks
+	addr := netip.MustParsePrefix("10.0.0.7/24") // the task has the same IP address on all networks
 	for i, c := range []struct {
 		networks []string
 		want     string
@@ -61,8 +61,8 @@ func TestWayOutOfATask(t *testing.T) {
 	}
 }
 
-// TestAskForATask: a running task gets its address. An ended one does not: a request for
-// its address is treated like that of a standalone container.
+// TestAskForATask checks that a request for the IP address of a running task is granted. A request for the IP
+// address of an ended task is treated like a request from a standalone container.
 func TestAskForATask(t *testing.T) {
 	addr := netip.MustParsePrefix("10.0.0.7/24")
 	for state, granted := range map[swarm.TaskState]bool{
@@ -71,13 +71,13 @@ func TestAskForATask(t *testing.T) {
 	} {
 		task := &api.Task{Networks: []api.Attachment{{NetworkID: "front", Addr: addr}}}
 		task.Status.State = state
-		// The managers cannot be reached: this one is locked.
+		// The managers cannot be reached, as on a locked manager.
 		m := attachmentsOf(&api.NodeState{Tasks: map[string]*api.Assignment{"t": {Task: task}}})
 		if given, err := m.Request(t.Context(), "front", addr.Addr()); (err == nil) != granted {
 			t.Errorf("a task that is %s: %v, %v", state, given, err)
 		}
 	}
-	// On a small network, an address is soon reused, on this node as well.
+	// On a small network, an IP address is reused quickly, even on the same node.
 	over, runs := &api.Task{Networks: []api.Attachment{{NetworkID: "front", Addr: addr}}}, &api.Task{Networks: []api.Attachment{{NetworkID: "front", Addr: addr}}}
 	over.Status.State, runs.Status.State = swarm.TaskStateFailed, swarm.TaskStatePreparing
 	s := &api.NodeState{Tasks: map[string]*api.Assignment{"runs": {Task: runs}}}

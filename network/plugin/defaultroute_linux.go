@@ -7,15 +7,15 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// hasOtherGateway reports whether the task with an address is also on one of its engine's
-// own networks: the default bridge or a node-local one. The engine then chooses the gateway
-// of the default route by the networks' names, and mostly not ours. Replies to clients of
-// published ports would take that route and bypass the node that the client used; datagrams
-// would even have another source address.
+// hasOtherGateway reports whether the task with the given IP address is also attached to one of the engine's
+// local networks: the default bridge or a node-local network. The engine then chooses the default gateway by
+// network name, and usually does not choose the cluster network. Replies to clients of published ports would
+// take that route and bypass the node that the client used, and UDP replies would even have the wrong source
+// address.
 func hasOtherGateway(s *api.NodeState, addr netip.Addr) bool {
 	if s == nil {
 		return false
@@ -30,8 +30,8 @@ func hasOtherGateway(s *api.NodeState, addr netip.Addr) bool {
 	return false
 }
 
-// needsDefaultRoute reports whether an endpoint should have its container's default route
-// while the engine may have given that to another network.
+// needsDefaultRoute reports whether an endpoint should carry its container's default route although the
+// engine may have assigned that route to another network.
 func (p *Plugin) needsDefaultRoute(id string, e Endpoint) bool {
 	if !hasOtherGateway(p.state.Load(), e.Addr.Addr()) {
 		return false
@@ -41,30 +41,31 @@ func (p *Plugin) needsDefaultRoute(id string, e Endpoint) bool {
 	return out
 }
 
-// viaTable is a container's routing table that leads to the cluster's network alone.
+// viaTable is the number of a routing table inside a container that routes only through the cluster network.
 const viaTable = 2377
 
-// viaCluster returns the route of viaTable.
+// viaCluster returns the default route for the routing table viaTable.
 func viaCluster(gateway netip.Addr) netlink.Route {
 	return netlink.Route{Dst: netkit.IPNet(netip.MustParsePrefix("0.0.0.0/0")), Gw: gateway.AsSlice(), Table: viaTable}
 }
 
-// defaultIPv6 returns a default route that precedes the engine's, which has metric 1024. Rules as for
-// IPv4 are not possible: none matches a connection that has no address yet. So what the container
-// answers from an IPv6 address of another network is lost.
+// defaultIPv6 returns an IPv6 default route that takes priority over the engine's default route, which has
+// metric 1024. Routing rules like those for IPv4 are not possible, because no IPv6 rule can match a
+// connection that has no source address yet. As a result, replies from the container's IPv6 address on
+// another network are lost.
 func defaultIPv6(gateway netip.Addr) netlink.Route {
 	return netlink.Route{Dst: netkit.IPNet(netip.PrefixFrom(netip.IPv6Unspecified(), 0)), Gw: gateway.AsSlice(), Priority: 512}
 }
 
-// rulesFor returns the rules for a container whose default route may lead elsewhere than to
-// the cluster's network, where it has an address:
+// rulesFor returns the routing rules for a container that has the address addr on a cluster network but whose
+// default route may use another network:
 //
-//   - Answers from that address go back by that network, also to clients on another link
-//     of the container.
-//   - What has no address yet, such as a new connection or a datagram, follows the
-//     container's other routes, but not the default route: it would get another address
+//   - Replies from addr go through the cluster network, even to clients that are on another of the
+//     container's networks.
+//   - Packets that have no source address yet, such as new connections and datagrams, follow the container's
+//     other routes but not its default route. The default route would give them a different source address
 //     than the one that clients of a published port used.
-//   - The default route remains for answers from the container's other addresses.
+//   - The default route still applies to replies from the container's other addresses.
 func rulesFor(addr netip.Addr) []*netlink.Rule {
 	rule := func(priority, table int, from *netip.Addr) *netlink.Rule {
 		r := netlink.NewRule()
@@ -75,12 +76,12 @@ func rulesFor(addr netip.Addr) []*netlink.Rule {
 		return r
 	}
 	others := rule(1, unix.RT_TABLE_MAIN, nil)
-	others.SuppressPrefixlen = 0 // all but the default route
+	others.SuppressPrefixlen = 0 // Use all routes except the default route.
 	none := netip.IPv4Unspecified()
 	return []*netlink.Rule{rule(0, viaTable, &addr), others, rule(2, viaTable, &none)}
 }
 
-// Started adds the routes of containers that the engine has just started.
+// Started adds the missing routes to containers that the engine has just started.
 func (p *Plugin) Started() {
 	for id, e := range p.records.endpoints() {
 		if hasOtherGateway(p.state.Load(), e.Addr.Addr()) {

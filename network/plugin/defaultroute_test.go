@@ -11,13 +11,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
 
-// TestOverDefaultRoute: a task that is also on one of its engine's own networks replies by
-// the cluster's network, whatever default route the engine adds.
+// TestOverDefaultRoute checks that a task that is also attached to a local network of the Docker engine sends
+// replies through the cluster network, regardless of the default route that the engine adds.
 func TestOverDefaultRoute(t *testing.T) {
 	lan := &api.Network{Meta: api.Meta{ID: "lan"}}
 	lan.Spec.DriverConfiguration = &swarm.Driver{Name: "macvlan"}
@@ -45,28 +45,28 @@ func TestOverDefaultRoute(t *testing.T) {
 			call(t, p, "NetworkDriver.CreateEndpoint", `{`+where+`,"Interface":{"Address":"10.0.0.7/24"}}`)
 			t.Cleanup(func() { call(t, p, "NetworkDriver.Leave", `{`+where+`}`) })
 			call(t, p, "NetworkDriver.Join", `{`+where+`,"SandboxKey":"`+ns.Path()+`"}`)
-			p.Started() // nothing to do yet
+			p.Started() // the container has no interface yet, so this call has nothing to do
 			ns.Take(netkit.PeerIface(endpointID), "eth0", netip.MustParsePrefix("10.0.0.7/24"))
 			p.Started()
-			p.Started()            // nothing is added twice
-			ns.Must(func() error { // the other network, with the default route
+			p.Started()            // a repeated call must not add anything twice
+			ns.Must(func() error { // set up the other network, which has the default route
 				out, err := exec.Command("sh", "-ec", `ip link add lan0 type veth peer name lan1; ip link set lan1 up; ip addr add 192.168.7.2/24 dev lan0; ip link set lan0 up; ip route add default via 192.168.7.1`).CombinedOutput()
 				if err != nil {
 					return fmt.Errorf("%w: %s", err, out)
 				}
 				return nil
 			})
-			const near, far = "192.168.7.9", "203.0.113.9" // clients on the other network, and beyond
+			const near, far = "192.168.7.9", "203.0.113.9" // a client on the other network, and a client beyond that network's gateway
 			for _, r := range []struct {
 				to, from string
 				cluster  bool
 			}{
-				{near, "10.0.0.7", c.want}, // answers to clients of a published port
+				{near, "10.0.0.7", c.want}, // replies to clients of a published port
 				{far, "10.0.0.7", c.want},
 				{near, "", false},
-				{far, "", c.want}, // connections that the container opens, and its datagrams
+				{far, "", c.want}, // outgoing connections and datagrams of the container
 				{near, "192.168.7.2", false},
-				{far, "192.168.7.2", false}, // answers from its address there
+				{far, "192.168.7.2", false}, // replies from the container's IP address on the other network
 			} {
 				args := []string{"route", "get", r.to}
 				if r.from != "" {

@@ -1,4 +1,3 @@
-// Package plugin implements Docker's remote network driver and IPAM driver "shoal". Through
-// them, every Docker engine attaches containers to the cluster's networks, with the
-// addresses that the managers chose.
+// Package plugin implements "shoal", a remote network driver and IPAM driver for Docker. Each Docker engine
+// uses these drivers to attach containers to cluster networks, with the IP addresses that the managers chose.
 package plugin

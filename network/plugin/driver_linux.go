@@ -11,8 +11,7 @@ import (
 	"shoal/network/netkit"
 )
 
-// Options as the engine sends them: those of `network create -o` are nested under
-// genericOptions.
+// These are option keys in the engine's requests. Options from `network create -o` are nested under genericOptions.
 const (
 	genericOptions = "com.docker.network.generic"
 	internalOption = "com.docker.network.internal"
@@ -33,7 +32,7 @@ func (p *Plugin) createNetwork(req createNetworkRequest) (any, error) {
 	generic, _ := req.Options[genericOptions].(map[string]any)
 	id, _ := generic[OptionNetworkID].(string)
 	if id == "" {
-		return nil, fmt.Errorf("networks of driver %s are made by the cluster, for its own tasks", Driver)
+		return nil, fmt.Errorf("networks with driver %s cannot be created directly: the cluster creates them for its own tasks", Driver)
 	}
 	n := Network{ID: id}
 	n.Internal, _ = req.Options[internalOption].(bool)
@@ -84,7 +83,7 @@ func (p *Plugin) createEndpoint(req createEndpointRequest) (any, error) {
 	if err := e.parseIPv6(req.Interface.AddressIPv6); err != nil {
 		return nil, err
 	}
-	// The engine accepts a value only if it sent none.
+	// The engine accepts a MAC address from the driver only if it did not send one itself.
 	answer := map[string]string{}
 	if e.MAC == "" {
 		e.MAC = hardwareAddr(req.EndpointID).String()
@@ -110,7 +109,7 @@ type staticRoute struct {
 	NextHop     string `json:",omitempty"`
 }
 
-// routeOnLink is libnetwork's number for a route without a gateway.
+// routeOnLink is libnetwork's route type for a directly connected route, which has no gateway.
 const routeOnLink = 1
 
 func (p *Plugin) join(req endpointRequest) (any, error) {
@@ -123,7 +122,7 @@ func (p *Plugin) join(req endpointRequest) (any, error) {
 	if err := p.closed(e.Addr.Addr()); err != nil {
 		return nil, err
 	}
-	n, _ := p.records.network(req.NetworkID) // zero if there is no record
+	n, _ := p.records.network(req.NetworkID) // n is the zero value if the network has no record.
 	if n.MTU == 0 {
 		var err error
 		if n.MTU, err = netkit.ContainerMTU(n.Encrypted); err != nil {
@@ -146,7 +145,9 @@ func (p *Plugin) join(req endpointRequest) (any, error) {
 	}
 	err := p.permitSenders()
 	if err == nil && e.IPv6.IsValid() {
-		err = p.closed(e.IPv6) // from now on, the overlay keeps its firewall for IPv6
+		// Check that the container may already receive packets at its IPv6 address. After this call, the
+		// overlay network keeps its IPv6 firewall rules in place.
+		err = p.closed(e.IPv6)
 	}
 	if err != nil {
 		return nil, errors.Join(err, detach(req.EndpointID))
@@ -154,7 +155,7 @@ func (p *Plugin) join(req endpointRequest) (any, error) {
 	var resp joinResponse
 	resp.InterfaceName.SrcName, resp.InterfaceName.DstPrefix = netkit.PeerIface(req.EndpointID), "eth"
 	resp.InterfaceName.DstName = e.IfName
-	// Otherwise the engine adds an interface of its own for access to the outside.
+	// Without this flag, the engine would add its own interface for outbound access.
 	resp.DisableGatewayService = true
 	host, out := p.routesFor(n, e, siblings)
 	if host {
@@ -176,7 +177,9 @@ func (p *Plugin) join(req endpointRequest) (any, error) {
 			resp.GatewayIPv6 = e.nextHop6().String()
 		}
 		if hasOtherGateway(p.state.Load(), e.Addr.Addr()) {
-			p.revisit() // in case Started is not called
+			// Schedule a later repair of the container's routes, in case this driver is not notified (through
+			// Started) that the container has started.
+			p.revisit()
 		}
 	}
 	if p.addrs != nil {
@@ -185,10 +188,10 @@ func (p *Plugin) join(req endpointRequest) (any, error) {
 	return resp, nil
 }
 
-// routesFor reports whether an endpoint gets its container's route to the host, and its
-// default route. Each must exist only once: engines fail on a second. Engines join networks
-// in any order, and a container that does not choose a source address for a datagram uses
-// the one on this endpoint: for a task, that must be the address at which clients reach it.
+// routesFor reports whether an endpoint gets its container's route to the host, and whether it gets the
+// default route. Each route must exist only once, because engines fail on a duplicate. The choice cannot
+// depend on the join order, which is arbitrary: a container that does not choose a source address for a
+// datagram uses this endpoint's address, and for a task that must be the address at which clients reach it.
 func (p *Plugin) routesFor(n Network, e Endpoint, siblings map[string]Endpoint) (host, out bool) {
 	if p.addrs != nil {
 		if yes, known := p.addrs.OwnsDefaultRoute(n.ID, e.Addr.Addr()); known {
@@ -208,10 +211,10 @@ func (p *Plugin) hasDefaultRoute(endpoints map[string]Endpoint) bool {
 	return false
 }
 
-// nextHop returns the gateway of a container for addresses outside of its subnet. The host
-// answers ARP for all addresses, so any but the container's own works. One in the subnet is
-// reachable by the container's own interface, in whatever order the engine sets up several
-// networks.
+// nextHop returns the gateway that a container uses for addresses outside its subnet. The host answers ARP
+// requests for all addresses, so any address except the container's own works. An address in the subnet is
+// preferred, because it is reachable through the container's own interface regardless of the order in which
+// the engine sets up several networks.
 func nextHop(addr netip.Prefix) netip.Addr {
 	if addr.Bits() > 30 {
 		return netkit.Gateway
@@ -240,11 +243,11 @@ func (p *Plugin) leave(req endpointRequest) (any, error) {
 	return struct{}{}, errors.Join(p.records.change(func(c *content) { c.Endpoints[req.EndpointID] = e }), p.permitSenders())
 }
 
-// removeInterfaces removes an endpoint's interfaces, even if the routes to the container's
-// other addresses cannot change at once: repair retries them.
+// removeInterfaces removes an endpoint's interfaces, even if the routes to the container's other addresses
+// cannot be updated right away. The periodic repair retries those routes.
 func (p *Plugin) removeInterfaces(id string, e Endpoint) error {
 	if err := removeSiblingRoutes(p.siblings(id, e)); err != nil {
-		p.log.Warn("cannot separate a container's interfaces; retrying", zap.String("endpoint", id), zap.Error(err))
+		p.log.Warn("cannot update the routes to a container's remaining interfaces; retrying", zap.String("endpoint", id), zap.Error(err))
 	}
 	return detach(id)
 }

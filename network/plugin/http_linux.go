@@ -10,13 +10,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// maxBody is far more than an engine ever sends.
+// maxBody is the maximum size of a request body, which is far more than an engine ever sends.
 const maxBody = 1 << 20
 
 const contentType = "application/vnd.docker.plugins.v1.2+json"
 
-// handler serves the calls of Docker's plugin protocol: each is a POST of one JSON object,
-// answered by another.
+// handler serves Docker's plugin protocol. Each call is a POST request with one JSON object, and the response
+// is another JSON object.
 func (p *Plugin) handler() http.Handler {
 	mux := http.NewServeMux()
 	handle(p, mux, "Plugin.Activate", func(struct{}) (any, error) {
@@ -54,7 +54,7 @@ func (p *Plugin) handler() http.Handler {
 	return mux
 }
 
-// nothing answers calls that need no action.
+// nothing handles plugin calls that require no action.
 func nothing(struct{}) (any, error) { return struct{}{}, nil }
 
 func handle[Req any](p *Plugin, mux *http.ServeMux, call string, f func(Req) (any, error)) {
@@ -63,7 +63,7 @@ func handle[Req any](p *Plugin, mux *http.ServeMux, call string, f func(Req) (an
 		var req Req
 		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&req)
 		if errors.Is(err, io.EOF) {
-			err = nil // engines send no body for calls without parameters
+			err = nil // Engines send no body for calls without parameters.
 		}
 		var resp any
 		if err == nil {
@@ -71,7 +71,7 @@ func handle[Req any](p *Plugin, mux *http.ServeMux, call string, f func(Req) (an
 		}
 		if err != nil {
 			p.log.Warn("cannot answer the engine's request", zap.String("call", call), zap.Error(err))
-			// The two protocols name the field differently.
+			// The network driver protocol and the IPAM protocol use different names for the error field.
 			resp = map[string]string{"Err": err.Error(), "Error": err.Error()}
 		}
 		w.Header().Set("Content-Type", contentType)

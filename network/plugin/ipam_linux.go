@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
@@ -26,13 +26,12 @@ type requestPoolRequest struct {
 	V6      bool
 }
 
-// requestPool accepts a subnet that the managers chose, or the pool that they choose a
-// network's subnets from. The ID that it returns has all that later calls need, so nothing
-// is stored.
+// requestPool accepts a subnet that the managers chose, or the address pool that they allocate a network's
+// subnets from. The returned pool ID contains everything that later calls need, so nothing is stored.
 func (p *Plugin) requestPool(req requestPoolRequest) (any, error) {
 	id := req.Options[OptionNetworkID]
 	if id == "" {
-		return nil, fmt.Errorf("addresses of driver %s are the cluster's to give, to its own networks", Driver)
+		return nil, fmt.Errorf("IPAM driver %s only assigns addresses to networks that the cluster creates", Driver)
 	}
 	subnet, err := netip.ParsePrefix(req.Pool)
 	switch {
@@ -51,17 +50,17 @@ type requestAddressRequest struct {
 	Options map[string]string
 }
 
-// askTime bounds how long a container's start waits for the managers. Engines give up on a
-// driver after half a minute.
-const askTime = 15 * time.Second
+// addressRequestTimeout is how long a container's start waits for an IP address from the managers. Engines stop waiting for
+// a driver after 30 seconds.
+const addressRequestTimeout = 15 * time.Second
 
-// requestAddress gets an address from the managers: an engine does not know which ones
-// other nodes use. A task requests the address that it has.
+// requestAddress gets an IP address from the managers, because an engine does not know which addresses other
+// nodes use. A task requests the address that it was already assigned.
 func (p *Plugin) requestAddress(req requestAddressRequest) (any, error) {
 	networkID, pool, _ := strings.Cut(req.PoolID, "@")
 	subnet, err := netip.ParsePrefix(pool)
 	if err != nil {
-		return nil, fmt.Errorf("address pool %q is not one of ours", req.PoolID)
+		return nil, fmt.Errorf("address pool %q was not created by this driver", req.PoolID)
 	}
 	var want netip.Addr
 	if req.Address != "" {
@@ -71,7 +70,8 @@ func (p *Plugin) requestAddress(req requestAddressRequest) (any, error) {
 	}
 	switch gateway := req.Options[requestType] == requestGateway; {
 	case gateway && !want.IsValid():
-		// Engines record a gateway per network. Containers get theirs from join.
+		// Docker engines record one gateway address per network, but that address is not used. Each container
+		// gets its gateway from the network driver's response when the container joins the network.
 		return address(subnet.Addr().Next(), subnet), nil
 	case !gateway && subnet.Addr().Is6():
 		return p.requestIPv6(networkID, subnet, want, req.Options[requestMAC])
@@ -83,24 +83,26 @@ func (p *Plugin) requestAddress(req requestAddressRequest) (any, error) {
 	if want.IsValid() && p.taken(want) {
 		return nil, fmt.Errorf("address %s: Address already in use by a container that runs on this node", want)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	ctx, cancel := context.WithTimeout(context.Background(), addressRequestTimeout)
 	defer cancel()
 	given, err := p.addrs.Request(ctx, networkID, want)
 	if err != nil {
 		return nil, err
 	}
 	if !p.records.takes(networkID, subnet, given.Addr()) {
-		// After a restart, the engine would not restore the container on this network.
+		// With an address outside the known pools, the engine would not reconnect the container to this
+		// network after a restart.
 		p.addrs.Release(networkID, given.Addr())
-		return nil, fmt.Errorf("the managers gave %s, and the engine of this node knows the network without it: it was made here before it grew, and is made anew when no container of this node is on it", given.Addr())
+		return nil, fmt.Errorf("the managers assigned %s, which is outside the subnets that this node's engine knows for the "+
+			"network: the network gained a subnet after it was created on this node, and it is recreated once no container on "+
+			"this node uses it", given.Addr())
 	}
 	p.pairs.add(pairKey{networkID, req.Options[requestMAC]}, given.Addr())
 	return address(given.Addr(), p.onLink(given, subnet)), nil
 }
 
-// onLink returns the subnet that is on-link for a container's address. The pool may be
-// larger than that subnet, and before the managers have sent a state, the address comes
-// without one.
+// onLink returns the on-link subnet for a container's IP address. The pool may be larger than that subnet,
+// and until the managers have sent a node state, the address comes without a subnet.
 func (p *Plugin) onLink(given, pool netip.Prefix) netip.Prefix {
 	if !given.IsSingleIP() {
 		return given
@@ -121,9 +123,8 @@ func (p *Plugin) releaseAddress(req releaseAddressRequest) (any, error) {
 	return struct{}{}, nil
 }
 
-// InUse lists the addresses of all containers on the cluster's networks here, from the
-// records and from the kernel's routes: even if the records are lost, no running container
-// may lose its address.
+// InUse lists the IP addresses of all local containers on cluster networks. It uses both the driver's records
+// and the kernel's routes, so that no running container loses its address even if the records are lost.
 func (p *Plugin) InUse() (map[netip.Addr]bool, error) {
 	used := map[netip.Addr]bool{}
 	for _, e := range p.records.endpoints() {
@@ -132,7 +133,7 @@ func (p *Plugin) InUse() (map[netip.Addr]bool, error) {
 	return used, routed(used)
 }
 
-// routed adds the addresses that have a route to a container's interface.
+// routed adds to the set every IP address that has a route to a container interface.
 func routed(to map[netip.Addr]bool) error {
 	links, err := netkit.Dump(netlink.LinkList)
 	if err != nil {
@@ -160,10 +161,10 @@ func routed(to map[netip.Addr]bool) error {
 	return nil
 }
 
-// taken reports whether a running container has an address, according to the records or, if
-// those were lost, to the route. A second container with that address would take over its
-// route. An interface pair that a crashed engine left unfinished does not count: no
-// container has its other end.
+// taken reports whether a running container has the given IP address. It checks the driver's records and, in
+// case they were lost, the kernel's route. A second container with the same address would take over the first
+// container's route. A veth pair that a crashed engine left unfinished does not count, because no container
+// has its other side.
 func (p *Plugin) taken(addr netip.Addr) bool {
 	for id, e := range p.records.endpoints() {
 		if e.Addr.Addr() == addr && e.Sandbox != "" && linkExists(netkit.HostIface(id)) && !linkExists(netkit.PeerIface(id)) {
@@ -172,12 +173,12 @@ func (p *Plugin) taken(addr netip.Addr) bool {
 	}
 	routes, err := netlink.RouteGet(addr.AsSlice())
 	if err != nil {
-		return false // no route to it
+		return false // There is no route to the address.
 	}
 	for _, r := range routes {
 		link, err := netlink.LinkByIndex(r.LinkIndex)
 		if err != nil {
-			continue // removed meanwhile
+			continue // The interface was removed in the meantime.
 		}
 		if id, ours := strings.CutPrefix(link.Attrs().Name, netkit.IfacePrefix); ours && !linkExists(netkit.PeerIface(id)) {
 			return true

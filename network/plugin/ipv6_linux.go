@@ -5,25 +5,26 @@ import (
 	"net/netip"
 	"sync"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A container's IPv6 address on a network ends in its IPv4 address there (api.Network). The engine
-// asks for the two in separate calls, IPv4 first: the second answer must belong to the first.
+// A container's IPv6 address on a network ends in its IPv4 address on that network (see api.Network). The
+// engine requests the two addresses in separate calls, IPv4 first, so the driver must match the second call
+// to the first.
 
-// requestMAC is the option with the container's hardware address, which the engine sends because our
-// capabilities ask for it. It is the same in both calls.
+// requestMAC is the option that contains the container's MAC address. The engine sends it because the
+// driver's capabilities request it. The value is the same in the IPv4 and the IPv6 address request.
 const requestMAC = "com.docker.network.endpoint.macaddress"
 
-// pairs has the IPv4 addresses given to containers that may ask for IPv6 addresses next.
+// pairs remembers the IPv4 addresses that were assigned to containers whose IPv6 address request may follow.
 type pairs struct {
 	mu    sync.Mutex
 	given map[pairKey]netip.Addr
 }
 
-// pairKey identifies a container while the engine creates its endpoint. An engine that first saw the
-// driver of an older release sends no MAC before it restarts: then the last container counts, and
-// createEndpoint refuses a wrong pair.
+// pairKey identifies a container while the engine creates its endpoint. An engine that first loaded the
+// driver of an older release sends no MAC address until the engine restarts. In that case the most recent
+// container is assumed, and createEndpoint rejects a mismatched pair of addresses.
 type pairKey struct{ networkID, mac string }
 
 func (p *pairs) add(k pairKey, a netip.Addr) {
@@ -48,25 +49,25 @@ func (p *pairs) remove(k pairKey) {
 	delete(p.given, k)
 }
 
-// requestIPv6 returns the IPv6 address that belongs to the IPv4 address that a container has just got.
-// A task requests it by itself.
+// requestIPv6 returns the IPv6 address that corresponds to the IPv4 address that a container was just
+// assigned. A task requests its specific IPv6 address directly.
 func (p *Plugin) requestIPv6(networkID string, pool netip.Prefix, want netip.Addr, mac string) (any, error) {
 	if !want.IsValid() {
 		v4, ok := p.pairs.get(pairKey{networkID, mac})
 		if !ok {
-			return nil, fmt.Errorf("no IPv4 address was given before the one in %s; start the container again", pool)
+			return nil, fmt.Errorf("no IPv4 address was assigned before the IPv6 address in %s was requested; start the container again", pool)
 		}
 		want = within(pool, v4)
 	}
 	return address(want, netip.PrefixFrom(want, want.BitLen())), nil
 }
 
-// within returns the address that begins as the prefix does, and ends in an IPv4 address.
+// within returns the IPv6 address that consists of the prefix followed by an IPv4 address.
 func within(prefix netip.Prefix, v4 netip.Addr) netip.Addr {
 	return (&api.Network{IPv6: prefix}).IPv6Of(v4)
 }
 
-// ipv6Of returns the IPv6 address for an IPv4 one on the endpoint's network.
+// ipv6Of returns the IPv6 address that corresponds to an IPv4 address on the endpoint's network.
 func (e Endpoint) ipv6Of(v4 netip.Addr) netip.Addr {
 	return within(netip.PrefixFrom(e.IPv6, api.IPv6Bits), v4)
 }
@@ -74,12 +75,12 @@ func (e Endpoint) ipv6Of(v4 netip.Addr) netip.Addr {
 // nextHop6 returns the container's gateway for IPv6.
 func (e Endpoint) nextHop6() netip.Addr { return e.ipv6Of(nextHop(e.Addr)) }
 
-// ipv6Subnet returns the range of the IPv6 addresses for a subnet of the endpoint's network.
+// ipv6Subnet returns the IPv6 range that corresponds to an IPv4 subnet of the endpoint's network.
 func (e Endpoint) ipv6Subnet(s netip.Prefix) netip.Prefix {
 	return netip.PrefixFrom(e.ipv6Of(s.Masked().Addr()), api.IPv6Bits+s.Bits())
 }
 
-// parseIPv6 reads an endpoint's IPv6 address, if the engine gave it one.
+// parseIPv6 parses and validates an endpoint's IPv6 address, if the engine assigned one.
 func (e *Endpoint) parseIPv6(text string) error {
 	if text == "" {
 		return nil
@@ -91,15 +92,18 @@ func (e *Endpoint) parseIPv6(text string) error {
 	e.IPv6 = p.Addr()
 	if own := e.ipv6Of(e.Addr.Addr()); own != e.IPv6 {
 		b := e.IPv6.As16()
-		return fmt.Errorf("address %s belongs to %s, and the container has %s: on networks of the cluster, an IPv6 address ends in the IPv4 one; request both, or the IPv4 address alone",
+		return fmt.Errorf("address %s belongs to %s, but the container has %s: "+
+			"on cluster networks, a container's IPv6 address must end in its IPv4 address; "+
+			"request matching addresses, or only the IPv4 address",
 			e.IPv6, netip.AddrFrom4([4]byte(b[api.IPv6Bits/8:])), e.Addr.Addr())
 	}
 	return nil
 }
 
-// ipv6Routes returns the routes of a container for IPv6. The host cannot answer for a whole range, as
-// it does for IPv4. So only the next hop is on-link, and all else is reached by it. Like the container's
-// address, the next hop differs on each network: the engine finds a route's interface by it.
+// ipv6Routes returns a container's IPv6 routes. Unlike with IPv4 proxy ARP, the host cannot answer neighbor
+// discovery for a whole range. So only the next hop is on-link, and all other addresses are routed through
+// it. The next hop differs on each network, like the container's address, because the engine uses it to find
+// a route's interface.
 func (p *Plugin) ipv6Routes(e Endpoint) []staticRoute {
 	hop := e.nextHop6()
 	routes := []staticRoute{{Destination: netip.PrefixFrom(hop, hop.BitLen()).String(), RouteType: routeOnLink}}
@@ -109,11 +113,11 @@ func (p *Plugin) ipv6Routes(e Endpoint) []staticRoute {
 	return routes
 }
 
-// ipv6Subnets returns the ranges of the IPv6 addresses on an endpoint's network.
+// ipv6Subnets returns the IPv6 ranges of an endpoint's network.
 func (p *Plugin) ipv6Subnets(e Endpoint) []netip.Prefix {
 	own, others := p.subnetsAround(e.Addr.Addr())
 	if !own.IsValid() {
-		own = e.Addr // no state yet
+		own = e.Addr // The managers have not sent a node state yet.
 	}
 	out := []netip.Prefix{e.ipv6Subnet(own)}
 	for _, s := range others {

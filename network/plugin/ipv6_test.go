@@ -17,16 +17,17 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// container is one that a test attaches to networks as engines do.
+// container is a simulated container that a test attaches to networks in the same way as the Docker engine does.
 type container struct {
 	t  *testing.T
 	p  *Plugin
 	ns *nettest.NS
-	n  int // of its networks
+	n  int // number of networks that the container is attached to
 }
 
-// attach connects the container to a network: e1 has n1 with 10.0.1.0/24, and so on. It gets the
-// interface, addresses and routes that the driver answers.
+// attach connects the container to a numbered network. For example, number 1 is the engine network e1, which
+// represents the cluster network n1 with subnet 10.0.1.0/24. The container gets the interface, IP addresses
+// and routes that the network driver returns.
 func (c *container) attach(network, host int) {
 	c.t.Helper()
 	id := fmt.Sprintf("%d%02d%s", network, host, endpointID[3:])
@@ -63,7 +64,7 @@ func (c *container) attach(network, host int) {
 			}
 			if hop, ok := r["NextHop"].(string); ok {
 				route.Gw, route.Scope = net.ParseIP(hop), netlink.SCOPE_UNIVERSE
-				// As engines do: they find the interface by the next hop.
+				// Like the Docker engine, find the interface by looking up the route to the next hop.
 				if via, err := netlink.RouteGet(route.Gw); err != nil || via[0].LinkIndex != link.Attrs().Index || via[0].Gw != nil {
 					return fmt.Errorf("next hop %s: %v, %w", hop, via, err)
 				}
@@ -77,7 +78,8 @@ func (c *container) attach(network, host int) {
 	c.n++
 }
 
-// dial connects from an address of the container, or any, and returns the one that the other end sees.
+// dial connects from the given IP address of the container, or from any address if the from parameter is
+// empty. It returns the source IP address that the server sees.
 func (c *container) dial(from, to string) (seen string, err error) {
 	ln := make(chan string, 1)
 	err = c.ns.Do(func() error {
@@ -98,8 +100,8 @@ func (c *container) dial(from, to string) (seen string, err error) {
 	return <-ln, nil
 }
 
-// TestBothFamilies: containers reach each other on each of their networks, and their host, by both IP
-// versions from the start, and cannot take the address of another.
+// TestBothFamilies checks that containers can immediately reach their host, and each other on each of their
+// networks, over both IPv4 and IPv6. A container must not be able to use another container's IP address.
 func TestBothFamilies(t *testing.T) {
 	run(t, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; echo 1 > /proc/sys/net/ipv4/ip_forward")
 	p := newPlugin(t, t.TempDir())
@@ -122,8 +124,9 @@ func TestBothFamilies(t *testing.T) {
 		{"", "10.0.2.8", "10.0.2.7"},
 		{"", "fd00::a00:108", "fd00::a00:107"},
 		{"", "fd00::a00:208", "fd00::a00:207"},
-		{"fd00::a00:207", "fd00::a00:108", "fd00::a00:207"}, // by the interface of the other address
-		{"", "fd00::a00:308", "fd00::a00:107"},              // by the default route
+		// this packet leaves through the interface that has the container's other IP address
+		{"fd00::a00:207", "fd00::a00:108", "fd00::a00:207"},
+		{"", "fd00::a00:308", "fd00::a00:107"}, // this packet uses the default route
 	} {
 		if seen, err := client.dial(c.from, c.to); err != nil || seen != c.seen {
 			t.Errorf("to %s from %q: seen as %s, %v; want %s", c.to, c.from, seen, err, c.seen)
@@ -144,8 +147,9 @@ func TestBothFamilies(t *testing.T) {
 	}
 }
 
-// TestIPv6BelongsToIPv4: the engine asks for a standalone container's addresses one after the other,
-// also while it starts several.
+// TestIPv6BelongsToIPv4 checks that a standalone container gets the IPv6 address that corresponds to its IPv4
+// address. The Docker engine requests the two addresses separately, even while it starts several containers
+// at once.
 func TestIPv6BelongsToIPv4(t *testing.T) {
 	p := newPlugin(t, t.TempDir())
 	ask := func(pool, mac string) string {

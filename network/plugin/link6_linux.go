@@ -4,20 +4,23 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/vishvananda/netlink"
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
 	"shoal/network/netkit"
 )
 
-// ownMetric is the metric of the route to a container of this host: the best one, as 0 means 1024.
+// ownMetric is the metric of the IPv6 route to a local container. It is the best possible metric, because the
+// kernel treats 0 as 1024.
 const ownMetric = 1
 
-// connectIPv6 gives the host's end the gateway's address and the route to its container.
+// connectIPv6 adds the IPv6 gateway address and the route to the container to the host side of a veth pair.
 func connectIPv6(link netlink.Link, e Endpoint) error {
 	name := link.Attrs().Name
-	// The host answers for the container's next hop.
+	// The host answers neighbor discovery for the container's next hop.
 	if err := errors.Join(netkit.Sysctl("1", "net", "ipv6", "conf", name, "proxy_ndp"), netkit.Sysctl("0", "net", "ipv6", "neigh", name, "proxy_delay")); err != nil {
 		return fmt.Errorf("interface %s: %w", name, err)
 	}
@@ -47,4 +50,24 @@ func connectIPv6(link netlink.Link, e Endpoint) error {
 		}
 	}
 	return nil
+}
+
+// restoreNextHop adds an interface's NDP proxy entry again when the container side of the veth pair comes up.
+// Older kernels, such as 5.10, remove proxy entries when they detect that an interface has no carrier, which
+// can happen while the engine is still setting up the container. The container would then be unable to send
+// IPv6 packets until the next repair.
+func (p *Plugin) restoreNextHop(u netlink.LinkUpdate) {
+	attrs := u.Attrs()
+	if u.Header.Type != unix.RTM_NEWLINK || attrs.OperState != netlink.OperUp || !strings.HasPrefix(attrs.Name, netkit.IfacePrefix) {
+		return
+	}
+	for id, e := range p.records.endpoints() {
+		if !e.IPv6.IsValid() || netkit.HostIface(id) != attrs.Name {
+			continue
+		}
+		proxy := &netlink.Neigh{LinkIndex: attrs.Index, Family: unix.AF_INET6, Flags: netlink.NTF_PROXY, IP: e.nextHop6().AsSlice()}
+		if err := netlink.NeighSet(proxy); err != nil { // The container may already have been removed.
+			p.log.Debug("cannot restore the proxy entry for a container's IPv6 gateway", zap.String("endpoint", id), zap.Error(err))
+		}
+	}
 }

@@ -15,16 +15,15 @@ import (
 	"shoal/network/netkit"
 )
 
-// keepEvery is how often interfaces are checked without an event.
-const keepEvery = 30 * time.Second
+// repairInterval is the interval at which container interfaces are checked when no change event arrives.
+const repairInterval = 30 * time.Second
 
-// hardwareAddr derives an endpoint's MAC from its ID. Derived from the address, it would be
-// the same for a reused address on another host, and stale neighbor entries there would
-// look right.
+// hardwareAddr derives an endpoint's MAC address from its ID. A MAC derived from the IP address would be the
+// same when the address is reused on another host, so stale neighbor entries would look valid.
 func hardwareAddr(endpointID string) net.HardwareAddr {
 	sum := sha256.Sum256([]byte(endpointID))
 	mac := net.HardwareAddr(sum[:6])
-	mac[0] = mac[0]&^1 | 2 // unicast, locally administered
+	mac[0] = mac[0]&^1 | 2 // Make it a locally administered unicast address.
 	return mac
 }
 
@@ -33,8 +32,8 @@ func linkExists(name string) bool {
 	return err == nil
 }
 
-// attach creates the pair of interfaces of an endpoint, or completes an unfinished one. The
-// container's end stays on the host until the engine moves it.
+// attach creates the veth pair for an endpoint, or completes the setup of an unfinished pair. The container
+// side stays on the host until the engine moves it into the container.
 func attach(id string, e Endpoint, siblings map[string]Endpoint, mtu int) error {
 	host, peer := netkit.HostIface(id), netkit.PeerIface(id)
 	mac, err := net.ParseMAC(e.MAC)
@@ -42,7 +41,7 @@ func attach(id string, e Endpoint, siblings map[string]Endpoint, mtu int) error 
 		return fmt.Errorf("endpoint %s: %w", id, err)
 	}
 	if !linkExists(peer) {
-		// The engine has moved the peer of an old pair, or there is no pair.
+		// Either no pair exists, or the engine has already moved the container side of an old pair.
 		if err := detach(id); err != nil {
 			return err
 		}
@@ -56,7 +55,7 @@ func attach(id string, e Endpoint, siblings map[string]Endpoint, mtu int) error 
 	return connect(id, e, siblings)
 }
 
-// connect sets up the host's end of a pair, as a router with one container behind it.
+// connect configures the host side of a veth pair as the router for the one container behind it.
 func connect(id string, e Endpoint, siblings map[string]Endpoint) error {
 	name := netkit.HostIface(id)
 	link, err := netlink.LinkByName(name)
@@ -80,7 +79,7 @@ func connect(id string, e Endpoint, siblings map[string]Endpoint) error {
 	if err != nil {
 		return err
 	}
-	// Replace: an interface that a crashed container left must not keep the address.
+	// Replace any existing route, because an interface left by a crashed container must not keep the address.
 	if err := netlink.RouteReplace(route); err != nil {
 		return fmt.Errorf("route %s to %s: %w", e.Addr.Addr(), name, err)
 	}
@@ -90,29 +89,30 @@ func connect(id string, e Endpoint, siblings map[string]Endpoint) error {
 	return nil
 }
 
-// tune makes the host answer for the whole network on a container's interface, and for
-// nothing else.
+// tune sets the sysctls on the host side of a container's interface, so that the host acts as the router for
+// the container's whole network.
 func tune(name string) error {
 	v4 := []string{"net", "ipv4", "conf", name}
 	return errors.Join(
-		// The rest of the subnet is reached through the host.
+		// The container reaches the rest of its subnet through the host.
 		netkit.Sysctl("1", append(v4, "proxy_arp")...),
 		netkit.Sysctl("0", "net", "ipv4", "neigh", name, "proxy_delay"),
 		netkit.Sysctl("1", append(v4, "forwarding")...),
-		// Replies to what the host sent from 127.0.0.1 arrive here; the firewall drops what
-		// the container itself sends to that address.
+		// Replies to packets that the host sent from 127.0.0.1 arrive on this interface. The firewall drops
+		// packets that the container itself sends to that address.
 		netkit.Sysctl("1", append(v4, "route_localnet")...),
-		// A container on several networks may reply by another interface than that of its
-		// address; the firewall checks which addresses it has.
+		// Use loose reverse path filtering, because a container on several networks may reply through an
+		// interface other than the one that has the source address. The firewall validates its source
+		// addresses instead.
 		netkit.Sysctl("2", append(v4, "rp_filter")...),
-		// A container that reaches itself through the mesh is routed back to the interface
-		// that it sent by, for which the host would send a redirect.
+		// When a container connects to itself through the routing mesh, its packets are routed back out of
+		// the same interface. The host must not send ICMP redirects for them.
 		netkit.Sysctl("0", append(v4, "send_redirects")...),
 		netkit.Sysctl("0", append(v4, "accept_redirects")...),
 	)
 }
 
-// detach removes an endpoint's interfaces, and thereby its route.
+// detach removes an endpoint's veth pair, which also removes its route.
 func detach(id string) error {
 	for _, name := range []string{netkit.HostIface(id), netkit.PeerIface(id)} {
 		link, err := netlink.LinkByName(name)
@@ -129,18 +129,24 @@ func detach(id string) error {
 	return nil
 }
 
-// keep repairs interfaces and routes that others changed: at once when a route of ours is
-// removed, and periodically.
-func (p *Plugin) keep(ctx context.Context) error {
+// repairLoop repairs container interfaces and routes that other programs have changed. It runs immediately when one
+// of shoal's routes is removed, and also periodically.
+func (p *Plugin) repairLoop(ctx context.Context) error {
 	routes := make(chan netlink.RouteUpdate, 64)
 	done := make(chan struct{})
 	defer close(done)
 	if err := netlink.RouteSubscribeWithOptions(routes, done, netlink.RouteSubscribeOptions{
-		ErrorCallback: func(err error) { p.log.Debug("route events", zap.Error(err)) },
+		ErrorCallback: func(err error) { p.log.Debug("error while receiving route events", zap.Error(err)) },
 	}); err != nil {
 		p.log.Warn("cannot watch routes", zap.Error(err))
 	}
-	tick := time.NewTicker(keepEvery)
+	links := make(chan netlink.LinkUpdate, 64)
+	if err := netlink.LinkSubscribeWithOptions(links, done, netlink.LinkSubscribeOptions{
+		ErrorCallback: func(err error) { p.log.Debug("error while receiving interface events", zap.Error(err)) },
+	}); err != nil {
+		p.log.Warn("cannot watch interfaces", zap.Error(err))
+	}
+	tick := time.NewTicker(repairInterval)
 	defer tick.Stop()
 	p.repair()
 	var taken <-chan time.Time
@@ -151,16 +157,22 @@ func (p *Plugin) keep(ctx context.Context) error {
 		case <-tick.C:
 			p.repair()
 		case <-p.revisits:
-			taken = time.After(takeTime)
+			taken = time.After(interfaceMoveTime)
 		case <-taken:
 			taken = nil
 			p.repair()
+		case u, ok := <-links:
+			if ok {
+				p.restoreNextHop(u)
+			} else {
+				links = nil // The subscription has ended, but periodic repairs continue.
+			}
 		case u, ok := <-routes:
 			if !ok {
-				routes = nil // polling continues
+				routes = nil // The subscription has ended, but periodic repairs continue.
 			} else if u.Type == unix.RTM_DELROUTE && u.Protocol == netkit.RouteProtocol {
 				for len(routes) > 0 {
-					<-routes // one repair covers all changes so far
+					<-routes // Discard pending events, because one repair covers all changes so far.
 				}
 				p.repair()
 			}
@@ -176,7 +188,8 @@ func (p *Plugin) repair() {
 	}
 }
 
-// repairOne reads the endpoint again under the lock: it may have left.
+// repairOne repairs the interface and routes of one endpoint. It reads the endpoint again under the lock,
+// because the container may have left the network.
 func (p *Plugin) repairOne(id string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,17 +12,18 @@ import (
 	"shoal/network/netkit"
 )
 
-// A container on several networks has an interface on each, and may reply from its address
-// on one of them by another: its routes decide, and engines set them up in any order. The
-// firewall requires that the route to a sender uses the interface that its packet came in
-// by. So the route to each address has all of the container's interfaces: its own for
-// nearly all packets, the others only to permit the sender.
+// A container on several networks has one interface per network. It may send a reply from its address on one
+// network through the interface of another, because its routes decide and engines set them up in any order.
+// The firewall requires that the route to a packet's source address uses the interface that the packet
+// arrived on. The host's route to each address is therefore a multipath route over all of the container's
+// interfaces. The address's own interface carries nearly all packets, and the other interfaces are included
+// only to pass that check.
 
-// ownWeight is the weight of an address's own interface, where the others have 1: the
-// maximum in the kernel.
+// ownWeight is the multipath weight of the interface that an address belongs to. It is the kernel's maximum
+// weight, and the container's other interfaces have weight 1.
 const ownWeight = 256
 
-// siblings returns the other endpoints of an endpoint's container, by ID.
+// siblings returns the other endpoints of the same container, keyed by endpoint ID.
 func (p *Plugin) siblings(id string, e Endpoint) map[string]Endpoint {
 	out := map[string]Endpoint{}
 	if e.Sandbox == "" {
@@ -36,7 +37,7 @@ func (p *Plugin) siblings(id string, e Endpoint) map[string]Endpoint {
 	return out
 }
 
-// multipathRoute returns the route to a container's address by all of its existing
+// multipathRoute returns the host's route to a container's IP address over all of the container's existing
 // interfaces.
 func multipathRoute(link netlink.Link, e Endpoint, siblings map[string]Endpoint) (*netlink.Route, error) {
 	route := &netlink.Route{Dst: netkit.Host(e.Addr.Addr()), Scope: netlink.SCOPE_LINK, Protocol: netkit.RouteProtocol}
@@ -51,7 +52,7 @@ func multipathRoute(link netlink.Link, e Endpoint, siblings map[string]Endpoint)
 			return nil, fmt.Errorf("find interface %s: %w", netkit.HostIface(id), err)
 		}
 		if other.Attrs().Flags&net.FlagUp == 0 {
-			continue // the kernel refuses it; its own repair will add it
+			continue // The kernel rejects a route over an interface that is down. The repair of that interface adds it later.
 		}
 		if err := neighbor(other, s.MAC, e); err != nil {
 			return nil, err
@@ -66,9 +67,9 @@ func multipathRoute(link netlink.Link, e Endpoint, siblings map[string]Endpoint)
 	return route, nil
 }
 
-// neighbor sets the hardware address for a container's address on one of its interfaces.
-// The entry is permanent, because the container would not always answer ARP: without a
-// default route, it does not know the sender.
+// neighbor adds the neighbor entry for a container's IP address on one of its interfaces. The entry is
+// permanent because the container does not always answer ARP requests: without a default route, it has no
+// route to the sender.
 func neighbor(link netlink.Link, mac string, e Endpoint) error {
 	hw, err := net.ParseMAC(mac)
 	if err != nil {
@@ -84,18 +85,19 @@ func neighbor(link netlink.Link, mac string, e Endpoint) error {
 	return nil
 }
 
-// addSiblingRoutes adds a container's new interface to the routes to its other addresses.
+// addSiblingRoutes adds a container's new interface to the multipath routes for the container's other IP addresses.
 func addSiblingRoutes(id string, e Endpoint, siblings map[string]Endpoint) error {
 	all := maps.Clone(siblings)
 	all[id] = e
 	return reconnect(all, id)
 }
 
-// removeSiblingRoutes undoes addSiblingRoutes. Call it before the interface is removed: the
-// kernel removes a whole route together with any of its interfaces.
+// removeSiblingRoutes undoes addSiblingRoutes. Call it before removing the interface, because the kernel
+// removes a whole multipath route when any of its interfaces is removed.
 func removeSiblingRoutes(siblings map[string]Endpoint) error { return reconnect(siblings, "") }
 
-// reconnect sets the routes to all of a container's addresses but one.
+// reconnect sets the host's routes to the IP addresses of all of a container's network endpoints. It skips
+// the endpoint whose ID is given in the parameter "except".
 func reconnect(all map[string]Endpoint, except string) error {
 	var errs []error
 	for id, e := range all {

@@ -16,7 +16,7 @@ import (
 	"shoal/network/netkit"
 )
 
-// first puts the default route on the network that it names.
+// first is a fake address provider that puts the default route on the network whose ID is the string value.
 type first string
 
 func (first) Request(context.Context, string, netip.Addr) (netip.Prefix, error) {
@@ -30,8 +30,9 @@ func (f first) OwnsDefaultRoute(id string, _ netip.Addr) (bool, bool) {
 
 func (f first) IsStandalone(id string, _ netip.Addr) bool { return id != string(f) }
 
-// TestWayOut: the default route is on the network that Addresses chooses, in whatever order
-// networks are joined, and else on the first that is not internal.
+// TestWayOut checks that the default route is on the network that Addresses chooses, regardless of the order
+// in which networks are joined. If Addresses chooses no network, the default route is on the first network
+// that is not internal.
 func TestWayOut(t *testing.T) {
 	for addrs, want := range map[first]string{"n2": "n2", "n3": "n3", "": "n1"} {
 		p := New(Config{Socket: filepath.Join(t.TempDir(), "s"), Spec: filepath.Join(t.TempDir(), "j"), StateDir: t.TempDir(), Addresses: addrs, Log: zaptest.NewLogger(t)})
@@ -48,8 +49,8 @@ func TestWayOut(t *testing.T) {
 	}
 }
 
-// TestSeveralNetworks: a container on three networks may send from each of its addresses by
-// each of its interfaces, as long as it has them.
+// TestSeveralNetworks checks that a container on three networks may send from any of its IP addresses through
+// any of its interfaces, as long as the container still has those addresses.
 func TestSeveralNetworks(t *testing.T) {
 	p := newPlugin(t, t.TempDir())
 	id := func(i int) string { return fmt.Sprintf("%d%s", i, endpointID[1:]) }

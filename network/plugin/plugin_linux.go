@@ -16,28 +16,28 @@ import (
 	"go.uber.org/zap"
 
 	"golang.org/x/sync/errgroup"
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
 const (
-	// Driver is the name of our network and IPAM driver on the engine, which finds it by
-	// the socket's file name.
+	// Driver is the name of shoal's network and IPAM driver. The engine finds the driver by the file name of
+	// its socket.
 	Driver = "shoal"
-	// DefaultSocket is where engines look for a driver of that name.
+	// DefaultSocket is the socket path at which engines look for the shoal driver.
 	DefaultSocket = "/run/docker/plugins/" + Driver + ".sock"
-	// DefaultSpec is where engines look for a driver that has no socket.
+	// DefaultSpec is the path of the plugin spec file that engines read if the driver's socket does not exist.
 	DefaultSpec = "/etc/docker/plugins/" + Driver + ".json"
-	// OptionNetworkID is the option with the cluster's ID of the network, both for the
-	// network and for its IPAM.
+	// OptionNetworkID is the option that contains the network's ID in the cluster. It is passed to both the
+	// network driver and the IPAM driver.
 	OptionNetworkID = "com.shoal.network.id"
-	// OptionInternal marks an internal network. The engine's own option is not used: with
-	// it, engines from 25 on forward no DNS queries.
+	// OptionInternal marks an internal network. The engine's own internal option is not used, because Docker
+	// Engine 25 and later does not forward DNS queries on such networks.
 	OptionInternal = "com.shoal.network.internal"
 	// OptionMTU is Docker's own option for the MTU of a network.
 	OptionMTU = "com.docker.network.driver.mtu"
-	// OptionEncrypted is "true" for a network whose packets between nodes are encrypted,
-	// and thus have to be smaller.
+	// OptionEncrypted is "true" for a network whose traffic between nodes is encrypted, and which therefore
+	// needs a smaller MTU.
 	OptionEncrypted = "com.shoal.network.encrypted"
 )
 
@@ -47,53 +47,54 @@ type Config struct {
 	Spec     string // DefaultSpec if empty
 	StateDir string // created if missing
 	Log      *zap.Logger
-	// Addresses gets addresses from the managers. If it is nil, containers can only have
-	// addresses that they request.
+	// Addresses gets IP addresses from the managers. If it is nil, containers must request a specific address.
 	Addresses Addresses
-	// Ports opens the ports that standalone containers publish. If it is nil, they cannot.
+	// Ports opens the ports that standalone containers publish. If it is nil, standalone containers cannot
+	// publish ports.
 	Ports Ports
-	// Closed returns an error while the container at an address must get no packets, as
-	// clients that it does not allow would reach it. If it is nil, all containers may. It is asked
-	// for each of the container's addresses.
+	// Closed returns an error if the container with the given IP address must not receive packets yet,
+	// because clients that it does not allow could reach it. It is called for each of the container's
+	// addresses. If it is nil, all containers may receive packets.
 	Closed func(netip.Addr) error
 }
 
-// Addresses allocates containers' addresses.
+// Addresses allocates IP addresses for containers.
 type Addresses interface {
-	// Request is called when a container is being connected to a network, given by the
-	// cluster's ID. want is the address that it requests, if any: its own if it is a task,
-	// else a wish. If the subnet is unknown, the result is a single address.
+	// Request is called when a container is being connected to a network. networkID is the network's ID in
+	// the cluster. want is the requested IP address, if any: the assigned address for a task, or the
+	// preferred address for a standalone container. If the subnet is unknown, the result is a single-address
+	// prefix.
 	Request(ctx context.Context, networkID string, want netip.Addr) (netip.Prefix, error)
 	// Release is called when a container is removed. It does not block.
 	Release(networkID string, addr netip.Addr)
 	// Joined is called when a container has joined a network. It does not block.
 	Joined(networkID string, addr netip.Addr)
-	// OwnsDefaultRoute reports whether the container with an address has its default route
-	// on that address's network; known is false if that is unknown, or does not matter.
+	// OwnsDefaultRoute reports whether the container with the given IP address should have its default route
+	// on that address's network. known is false if the answer is unknown or does not matter.
 	OwnsDefaultRoute(networkID string, addr netip.Addr) (yes, known bool)
-	// IsStandalone reports whether the container with an address is known not to be a task.
-	// The mesh publishes only tasks' ports.
+	// IsStandalone reports whether the container with the given IP address is known to be a standalone
+	// container rather than a task. The managers publish only the ports of tasks in the routing mesh.
 	IsStandalone(networkID string, addr netip.Addr) bool
 }
 
-// Ports are the ports of this node that lead to standalone containers.
+// Ports manages the ports on this node that are published for standalone containers.
 type Ports interface {
-	// Choose returns ports with numbers that are free on this node, or an error that names the
-	// owner of one.
+	// Choose assigns port numbers that are free on this node. If a requested port is in use, the error names
+	// its owner.
 	Choose(ctx context.Context, want []PortRequest) ([]api.Port, error)
-	// Publish leads ports of this node to the container at an address, instead of those that did
-	// before.
+	// Publish forwards the given ports of this node to the container with an IP address. They replace the
+	// ports that were published for that address before.
 	Publish(ctx context.Context, at netip.Addr, ports []api.Port) error
 }
 
-// PortRequest is a port that a container is to publish: on one of the numbers from First to Last,
-// or on any if they are 0.
+// PortRequest is a port that a container wants to publish. The published port number must be between First
+// and Last. If both are 0, any number is acceptable.
 type PortRequest struct {
 	api.Port
 	First, Last uint16
 }
 
-// Plugin serves the drivers to the engine.
+// Plugin serves shoal's network driver and IPAM driver to the container engine.
 type Plugin struct {
 	socket  string
 	spec    string
@@ -101,21 +102,21 @@ type Plugin struct {
 	records *records
 	addrs   Addresses
 	ports   Ports
-	choice  sync.Mutex // held from choosing ports until they are open
+	choice  sync.Mutex // held from the time that ports are chosen until they are open
 	closed  func(netip.Addr) error
 	pairs   pairs
-	// senders permits containers' IPv6 addresses. noSenders is set while the table is not needed, and
-	// known not to exist.
+	// senders is the nftables table that lists the IPv6 source addresses that containers may use. noSenders
+	// is true while the table is not needed and is known not to exist.
 	senders   *netkit.Table
 	noSenders bool
-	// revisits requests a check of containers when the engine has finished starting them.
+	// revisits requests a repair of container routes after the engine has had time to finish starting the containers.
 	revisits chan struct{}
 	state    atomic.Pointer[api.NodeState]
-	mu       sync.Mutex // serializes changes of interfaces
+	mu       sync.Mutex // serializes changes to interfaces
 	ln       net.Listener
 }
 
-// New returns a plugin; it reads and opens nothing before Listen.
+// New returns a Plugin. It does not read files or open sockets until Listen is called.
 func New(cfg Config) *Plugin {
 	if cfg.Socket == "" {
 		cfg.Socket = DefaultSocket
@@ -139,9 +140,9 @@ func New(cfg Config) *Plugin {
 	}
 }
 
-// Listen opens the socket: from then on, engines wait for Run instead of giving up. It also
-// writes a description for engines that start while the driver is not running; see
-// writeSpec.
+// Listen opens the driver's socket. From then on, engines wait for Run to serve their requests instead of
+// failing. Listen also writes the plugin spec file for engines that start while the driver is not running;
+// see writeSpec.
 func (p *Plugin) Listen() error {
 	if err := os.MkdirAll(filepath.Dir(p.socket), 0o755); err != nil {
 		return fmt.Errorf("make plugin directory: %w", err)
@@ -160,12 +161,12 @@ func (p *Plugin) Listen() error {
 	p.ln = ln
 	p.republish()
 	if err := p.writeSpec(); err != nil {
-		p.log.Warn("an engine that starts while shoal is down will wait for it", zap.String("file", p.spec), zap.Error(err))
+		p.log.Warn("cannot write the plugin spec file; an engine that starts while shoal is down will wait for it", zap.String("file", p.spec), zap.Error(err))
 	}
 	return nil
 }
 
-// Run serves the engine until ctx ends, and repairs the interfaces of known containers.
+// Run serves the engine's requests and repairs the interfaces of known containers, until ctx is canceled.
 func (p *Plugin) Run(ctx context.Context) error {
 	if p.ln == nil {
 		if err := p.Listen(); err != nil {
@@ -183,7 +184,7 @@ func (p *Plugin) Run(ctx context.Context) error {
 	})
 	g.Go(func() error {
 		<-ctx.Done()
-		// Calls take milliseconds; let those in progress finish.
+		// Driver calls take only milliseconds, so let the calls in progress finish.
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
 		if err := srv.Shutdown(grace); err != nil {
@@ -191,7 +192,7 @@ func (p *Plugin) Run(ctx context.Context) error {
 		}
 		return nil
 	})
-	g.Go(func() error { return p.keep(ctx) })
-	g.Go(func() error { return netkit.OnFirewallChange(ctx, p.log, keepEvery, p.repairSenders) })
+	g.Go(func() error { return p.repairLoop(ctx) })
+	g.Go(func() error { return netkit.OnFirewallChange(ctx, p.log, repairInterval, p.repairSenders) })
 	return g.Wait()
 }

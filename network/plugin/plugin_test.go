@@ -30,7 +30,7 @@ func newPlugin(t *testing.T, dir string) *Plugin {
 	return New(Config{Socket: filepath.Join(dir, "shoal.sock"), Spec: filepath.Join(dir, "shoal.json"), StateDir: dir, Log: zap.NewNop()})
 }
 
-// call sends a request as the engine does, and returns the answer.
+// call sends a request to the plugin as the Docker engine does, and returns the response.
 func call(t *testing.T, p *Plugin, name, body string) map[string]any {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -47,7 +47,7 @@ func TestAnswers(t *testing.T) {
 	tests := []struct{ name, call, body, want string }{
 		{"activate", "Plugin.Activate", ``, `{"Implements":["NetworkDriver","IpamDriver"]}`},
 		{"pool", "IpamDriver.RequestPool", `{"Pool":"10.0.0.9/24","Options":{"com.shoal.network.id":"n1"}}`, `{"Data":{},"Pool":"10.0.0.0/24","PoolID":"n1@10.0.0.0/24"}`},
-		{"pool of nobody", "IpamDriver.RequestPool", `{"Pool":"10.0.0.0/24"}`, `to its own networks`},
+		{"pool of nobody", "IpamDriver.RequestPool", `{"Pool":"10.0.0.0/24"}`, `only assigns addresses to networks that the cluster creates`},
 		{"pool IPv6", "IpamDriver.RequestPool", `{"Pool":"fd00::9/96","V6":true,"Options":{"com.shoal.network.id":"n1"}}`, `{"Data":{},"Pool":"fd00::/96","PoolID":"n1@fd00::/96"}`},
 		{"pool IPv6 too small", "IpamDriver.RequestPool", `{"Pool":"fd00::/112","V6":true,"Options":{"com.shoal.network.id":"n1"}}`, `not an IPv6 prefix of up to 96 bits`},
 		{"pool unchosen", "IpamDriver.RequestPool", `{"Options":{"com.shoal.network.id":"n1"}}`, `not an IPv4 subnet`},
@@ -58,16 +58,16 @@ func TestAnswers(t *testing.T) {
 		{"gateway chosen", "IpamDriver.RequestAddress", `{"PoolID":"n1@10.0.0.0/24","Address":"10.0.0.254","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, `"Address":"10.0.0.254/24"`},
 		{"gateway IPv6", "IpamDriver.RequestAddress", `{"PoolID":"n1@fd00::/96","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, `"Address":"fd00::1/96"`},
 		{"address IPv6", "IpamDriver.RequestAddress", `{"PoolID":"n1@fd00::/96","Address":"fd00::a00:7"}`, `"Address":"fd00::a00:7/128"`},
-		{"address IPv6 without IPv4", "IpamDriver.RequestAddress", `{"PoolID":"n1@fd00::/96","Options":{"com.docker.network.endpoint.macaddress":"02:00:00:00:00:01"}}`, `no IPv4 address was given before`},
-		{"strange pool", "IpamDriver.RequestAddress", `{"PoolID":"x","Address":"10.0.0.1"}`, `not one of ours`},
+		{"address IPv6 without IPv4", "IpamDriver.RequestAddress", `{"PoolID":"n1@fd00::/96","Options":{"com.docker.network.endpoint.macaddress":"02:00:00:00:00:01"}}`, `no IPv4 address was assigned before`},
+		{"strange pool", "IpamDriver.RequestAddress", `{"PoolID":"x","Address":"10.0.0.1"}`, `was not created by this driver`},
 		{"network", "NetworkDriver.CreateNetwork", `{"NetworkID":"e1",` + net + `}`, `{}`},
 		{"network again", "NetworkDriver.CreateNetwork", `{"NetworkID":"e1",` + net + `}`, `{}`},
-		{"network of nobody", "NetworkDriver.CreateNetwork", `{"NetworkID":"e2"}`, `made by the cluster`},
+		{"network of nobody", "NetworkDriver.CreateNetwork", `{"NetworkID":"e2"}`, `the cluster creates them`},
 		{"bad MTU", "NetworkDriver.CreateNetwork", `{"NetworkID":"e2","Options":{"com.docker.network.generic":{"com.shoal.network.id":"n2","com.docker.network.driver.mtu":"big"}}}`, `is not an MTU`},
 		{"endpoint without address", "NetworkDriver.CreateEndpoint", `{"NetworkID":"e1","EndpointID":"x","Interface":{}}`, `has no IPv4 address`},
 		{"endpoint with MAC", "NetworkDriver.CreateEndpoint", `{"NetworkID":"e1","EndpointID":"x","Interface":{"Address":"10.0.0.7/24","MacAddress":"02:00:00:00:00:01"}}`, `{"Interface":{}}`},
 		{"endpoint with IPv6", "NetworkDriver.CreateEndpoint", `{"NetworkID":"e1","EndpointID":"x","Interface":{"Address":"10.0.0.7/24","AddressIPv6":"fd00::a00:7/128","MacAddress":"02:00:00:00:00:01"}}`, `{"Interface":{}}`},
-		{"endpoint with another IPv6", "NetworkDriver.CreateEndpoint", `{"NetworkID":"e1","EndpointID":"x","Interface":{"Address":"10.0.0.7/24","AddressIPv6":"fd00::a00:8/128"}}`, `fd00::a00:8 belongs to 10.0.0.8, and the container has 10.0.0.7`},
+		{"endpoint with another IPv6", "NetworkDriver.CreateEndpoint", `{"NetworkID":"e1","EndpointID":"x","Interface":{"Address":"10.0.0.7/24","AddressIPv6":"fd00::a00:8/128"}}`, `fd00::a00:8 belongs to 10.0.0.8, but the container has 10.0.0.7`},
 		{"join of unknown", "NetworkDriver.Join", `{"NetworkID":"e1","EndpointID":"zz"}`, `is not known`},
 		{"leave of unknown", "NetworkDriver.Leave", `{"NetworkID":"zz","EndpointID":"zz"}`, `{}`},
 		{"delete unknown endpoint", "NetworkDriver.DeleteEndpoint", `{"NetworkID":"zz","EndpointID":"zz"}`, `{}`},
@@ -87,7 +87,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestInterfaceName: the engine names a container's interface as the user asked only if the driver repeats it.
+// TestInterfaceName checks that the network driver returns the interface name that the user asked for,
+// because the Docker engine uses that name only if the driver returns it.
 func TestInterfaceName(t *testing.T) {
 	p := newPlugin(t, t.TempDir())
 	const ids = `"NetworkID":"e1","EndpointID":"` + endpointID + `"`
@@ -119,8 +120,8 @@ func run(t *testing.T, command string) string {
 	return string(out)
 }
 
-// TestJoinFromAnyState: Join has the same result whatever a crashed daemon or another
-// container left.
+// TestJoinFromAnyState checks that Join has the same result regardless of the state that a crashed daemon or
+// another container left behind.
 func TestJoinFromAnyState(t *testing.T) {
 	dir := t.TempDir()
 	p := newPlugin(t, dir)
@@ -176,8 +177,8 @@ func TestJoinFromAnyState(t *testing.T) {
 	}
 }
 
-// TestRestart: after a restart, the plugin knows what the engine told it before, even if
-// the record is damaged.
+// TestRestart checks that after a restart, the plugin still knows the networks and endpoints that the Docker
+// engine created, even if the plugin's state file is damaged.
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
 	p := newPlugin(t, dir)
@@ -207,7 +208,7 @@ func TestRestart(t *testing.T) {
 	call(t, p, "NetworkDriver.DeleteEndpoint", `{"EndpointID":"`+endpointID+`"}`)
 }
 
-// TestKeep: a container's route is repaired as soon as it is removed.
+// TestKeep checks that a container's route is restored as soon as it is removed.
 func TestKeep(t *testing.T) {
 	p := newPlugin(t, t.TempDir())
 	ctx, cancel := context.WithCancel(context.Background())
@@ -232,7 +233,7 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// TestListen takes over the socket of a dead daemon, but not that of a running one.
+// TestListen checks that the plugin takes over the socket of a dead daemon, but not the socket of a running daemon.
 func TestListen(t *testing.T) {
 	dir := t.TempDir()
 	first := newPlugin(t, dir)
@@ -251,8 +252,9 @@ func TestListen(t *testing.T) {
 	_ = last.ln.Close()
 }
 
-// TestWordForEnginesThatStartAlone: without the socket, engines must fail at once. They do
-// so only if a certificate cannot be loaded.
+// TestWordForEnginesThatStartAlone checks that a Docker engine that starts while the plugin socket is missing
+// fails immediately instead of waiting for the plugin. The engine fails immediately only if the plugin's spec
+// file names a certificate that cannot be loaded.
 func TestWordForEnginesThatStartAlone(t *testing.T) {
 	dir := t.TempDir()
 	p := newPlugin(t, dir)
@@ -280,7 +282,7 @@ func TestWordForEnginesThatStartAlone(t *testing.T) {
 	if _, err := os.Stat(spec.TLSConfig.CAFile); !os.IsNotExist(err) {
 		t.Errorf("%s: %v, want it to be missing", spec.TLSConfig.CAFile, err)
 	}
-	for range 2 { // the second time, there is nothing to remove
+	for range 2 { // the second call must succeed even though there is nothing to remove
 		if err := p.Clear(); err != nil {
 			t.Error(err)
 		}

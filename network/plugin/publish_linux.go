@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// publishRequest has the ports of a container, as the engine would publish them.
+// publishRequest is the engine's request to publish a container's ports.
 type publishRequest struct {
 	NetworkID, EndpointID string
 	Options               struct {
@@ -29,20 +29,21 @@ type portBinding struct {
 
 var protocols = map[byte]string{6: "tcp", 17: "udp", 132: "sctp"}
 
-// publish gets the ports of a container, on the network of its default route. The managers have the
-// mesh publish those of tasks; those of a standalone container are opened on this node here.
+// publish handles the engine's request to publish a container's ports, which arrives for the network that has
+// the container's default route. It opens the ports of standalone containers on this node. It ignores tasks,
+// because the managers publish their ports through the routing mesh.
 func (p *Plugin) publish(req publishRequest) (any, error) {
 	e, known := p.records.endpoint(req.EndpointID)
 	n, ours := p.records.network(e.NetworkID)
 	if !known || !ours || len(req.Options.Ports) == 0 || p.addrs == nil || !p.addrs.IsStandalone(n.ID, e.Addr.Addr()) {
 		return struct{}{}, nil
 	}
-	want, err := portRequests(req.Options.Ports, e.IPv6.IsValid())
+	want, err := portRequests(req.Options.Ports, e.IPv6.IsValid() || p.state.Load().PublishesOnIPv6())
 	if err != nil {
 		return nil, err
 	}
 	if p.ports == nil {
-		return nil, fmt.Errorf("this node cannot publish ports of containers on networks of the cluster")
+		return nil, fmt.Errorf("this node cannot publish ports of containers on cluster networks")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTime)
 	defer cancel()
@@ -52,15 +53,15 @@ func (p *Plugin) publish(req publishRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// First the record: a daemon that is killed in between must not forget them.
+	// Save the record first, so that the ports are not forgotten if the daemon is killed between the two steps.
 	if err := p.setPorts(req.EndpointID, ports); err != nil {
 		return nil, err
 	}
-	return struct{}{}, p.lead(ctx, e, ports)
+	return struct{}{}, p.forwardPorts(ctx, e, ports)
 }
 
-// lead leads ports of this node to a container, by each of its addresses.
-func (p *Plugin) lead(ctx context.Context, e Endpoint, ports []api.Port) error {
+// forwardPorts forwards ports of this node to a container, for each of the container's IP addresses.
+func (p *Plugin) forwardPorts(ctx context.Context, e Endpoint, ports []api.Port) error {
 	err := p.ports.Publish(ctx, e.Addr.Addr(), ports)
 	if e.IPv6.IsValid() {
 		err = errors.Join(err, p.ports.Publish(ctx, e.IPv6, ports))
@@ -68,14 +69,15 @@ func (p *Plugin) lead(ctx context.Context, e Endpoint, ports []api.Port) error {
 	return err
 }
 
-// portRequests reads what the engine sends for a container, which may have an IPv6 address. One for all
-// ports of IPv6 means nothing here, and would double those of IPv4.
+// portRequests converts the engine's port bindings for a container to port requests. ipv6 says whether IPv6
+// clients can reach the container. A binding on the IPv6 wildcard address is skipped if it would duplicate
+// the IPv4 binding.
 func portRequests(bindings []portBinding, ipv6 bool) (out []PortRequest, err error) {
 	seen := map[portBinding]bool{}
 	for _, b := range bindings {
 		protocol, ok := protocols[b.Proto]
 		if !ok {
-			return nil, fmt.Errorf("port %d: protocol %d is not published", b.Port, b.Proto)
+			return nil, fmt.Errorf("port %d: protocol %d cannot be published", b.Port, b.Proto)
 		}
 		r := PortRequest{Port: api.Port{Protocol: protocol, Target: b.Port}, First: b.HostPort, Last: max(b.HostPort, b.HostPortEnd)}
 		if b.HostIP != "" {
@@ -84,7 +86,7 @@ func portRequests(bindings []portBinding, ipv6 bool) (out []PortRequest, err err
 				return nil, fmt.Errorf("port %d: %w", b.Port, err)
 			}
 			if a = a.Unmap(); a.Is6() && !a.IsUnspecified() && !ipv6 {
-				return nil, fmt.Errorf("port %d on %s: the container has no IPv6 address on its network: name an IPv4 address", b.Port, a)
+				return nil, fmt.Errorf("port %d on %s: the container has no IPv6 address on its network: specify an IPv4 address", b.Port, a)
 			}
 			if !a.IsUnspecified() {
 				r.HostIPs = []netip.Addr{a}
@@ -94,7 +96,7 @@ func portRequests(bindings []portBinding, ipv6 bool) (out []PortRequest, err err
 			b.HostIP = ""
 		}
 		if b.HostPort != 0 && seen[b] {
-			continue // once for IPv4, once for IPv6
+			continue // The engine sends the same binding once for IPv4 and once for IPv6.
 		}
 		seen[b] = true
 		out = append(out, r)
@@ -102,8 +104,8 @@ func portRequests(bindings []portBinding, ipv6 bool) (out []PortRequest, err err
 	return out, nil
 }
 
-// withdraw closes the ports of a container, because it leaves the network or another one gets its
-// default route.
+// withdraw closes a container's published ports. The engine calls it when the container leaves the network or
+// another network gets the container's default route.
 func (p *Plugin) withdraw(req endpointRequest) (any, error) {
 	e, ok := p.records.endpoint(req.EndpointID)
 	if !ok || len(e.Ports) == 0 {
@@ -121,7 +123,7 @@ func (p *Plugin) unpublish(e Endpoint) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTime)
 	defer cancel()
-	return p.lead(ctx, e, nil)
+	return p.forwardPorts(ctx, e, nil)
 }
 
 func (p *Plugin) setPorts(endpointID string, ports []api.Port) error {
@@ -133,8 +135,8 @@ func (p *Plugin) setPorts(endpointID string, ports []api.Port) error {
 	})
 }
 
-// republish opens the ports of containers that were running when the last daemon ended: the engine
-// does not repeat them.
+// republish reopens the published ports of containers that were running when the previous daemon exited. The
+// engine does not send those ports again.
 func (p *Plugin) republish() {
 	if p.ports == nil {
 		return
@@ -143,8 +145,8 @@ func (p *Plugin) republish() {
 		if len(e.Ports) == 0 {
 			continue
 		}
-		if err := p.lead(context.Background(), e, e.Ports); err != nil {
-			p.log.Error("cannot open the ports of a container", zap.String("endpoint", id), zap.Stringer("address", e.Addr.Addr()), zap.Error(err))
+		if err := p.forwardPorts(context.Background(), e, e.Ports); err != nil {
+			p.log.Error("cannot open the published ports of a container", zap.String("endpoint", id), zap.Stringer("address", e.Addr.Addr()), zap.Error(err))
 		}
 	}
 }

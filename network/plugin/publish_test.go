@@ -13,10 +13,11 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// openPorts has the ports that are open, by the address of their container. Port 81 is taken.
+// openPorts is a fake that records the published ports, keyed by the IP address of their container. It
+// reports port 81 as already in use.
 type openPorts map[string]string
 
 func (openPorts) Choose(_ context.Context, want []PortRequest) (out []api.Port, err error) {
@@ -46,8 +47,8 @@ func (o openPorts) Publish(_ context.Context, at netip.Addr, ports []api.Port) e
 	return nil
 }
 
-// TestPublish: a standalone container gets its ports, also from a daemon that starts later, until the
-// engine takes them back. The ports of tasks come from the managers.
+// TestPublish checks that the ports of a standalone container stay published until the Docker engine revokes
+// them, even across a daemon restart. The published ports of tasks come from the managers instead.
 func TestPublish(t *testing.T) {
 	dir, open := t.TempDir(), openPorts{}
 	start := func() *Plugin {
@@ -78,7 +79,7 @@ func TestPublish(t *testing.T) {
 		`[{"Proto":6,"Port":80,"HostIP":"127.0.0.1","HostPort":90,"HostPortEnd":90}]`:                                                                  "127.0.0.1:90/tcp>80",
 		`[{"Proto":6,"Port":80,"HostPort":81,"HostPortEnd":85}]`:                                                                                       "82/tcp>80",
 		`[{"Proto":6,"Port":80,"HostPort":81,"HostPortEnd":81}]`:                                                                                       "port 81/tcp is already in use on node h1 by nginx (pid 7)",
-		`[{"Proto":6,"Port":80,"HostIP":"fd00::1","HostPort":90,"HostPortEnd":90}]`:                                                                    "port 80 on fd00::1: the container has no IPv6 address on its network: name an IPv4 address",
+		`[{"Proto":6,"Port":80,"HostIP":"fd00::1","HostPort":90,"HostPortEnd":90}]`:                                                                    "port 80 on fd00::1: the container has no IPv6 address on its network: specify an IPv4 address",
 	} {
 		if got := publish(2, ports); got != want {
 			t.Errorf("%s: got %q, want %q", ports, got, want)

@@ -13,50 +13,51 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/network/netkit"
 )
 
-// Network is a network as the engine created it. The engine describes it only once, so it
-// is stored.
+// Network is a network as the engine created it. The driver stores it, because the engine sends the details
+// only once.
 type Network struct {
-	ID string // in the cluster
-	// Pools are where the engine expects its addresses.
+	ID string // the network's ID in the cluster
+	// Pools are the address ranges that the engine expects this network's IP addresses to be in.
 	Pools    []netip.Prefix `json:",omitempty"`
-	MTU      int            `json:",omitempty"` // 0 for what fits between nodes
+	MTU      int            `json:",omitempty"` // 0 means the largest MTU that fits the tunnel between nodes
 	Internal bool           `json:",omitempty"`
-	// Encrypted reports whether a smaller MTU fits.
+	// Encrypted is true if the network is encrypted, which reduces the MTU that fits the tunnel.
 	Encrypted bool `json:",omitempty"`
 }
 
 // Endpoint is a container's attachment to a network.
 type Endpoint struct {
-	NetworkID string // on the engine
+	NetworkID string // the network's ID on the engine
 	Addr      netip.Prefix
-	IPv6      netip.Addr `json:",omitzero"` // ends in Addr
+	IPv6      netip.Addr `json:",omitzero"` // the IPv6 address, whose last 32 bits are Addr
 	MAC       string
-	IfName    string `json:",omitempty"` // in the container, if the user chose it
-	Sandbox   string `json:",omitempty"` // the container's namespace, once it joined
-	// Ports are those of this node that a standalone container publishes.
+	IfName    string `json:",omitempty"` // the interface name inside the container, if the user chose one
+	Sandbox   string `json:",omitempty"` // the path of the container's network namespace, set once the container has joined
+	// Ports are the ports that a standalone container publishes on this node.
 	Ports []api.Port `json:",omitempty"`
 }
 
-// content is the file's content, by the engine's IDs.
+// content is the content of the driver's state file. Networks and endpoints are keyed by the engine's IDs.
 type content struct {
 	Networks  map[string]Network
 	Endpoints map[string]Endpoint
-	Subnets   map[string][]netip.Prefix // of networks by the cluster's ID, as the managers last sent them
+	// the subnets of each network as the managers last sent them, keyed by the network's ID in the cluster
+	Subnets map[string][]netip.Prefix
 }
 
-// records survive a restart of the daemon. They are a cache of the engine's calls: without
-// them containers keep running, and the addresses that they use are found in the engine's
-// next calls and in the kernel.
+// records is the driver's persistent state, which survives daemon restarts. It is only a cache of the
+// engine's calls. If it is lost, containers keep running, and their IP addresses are recovered from the
+// engine's next calls and from the kernel.
 type records struct {
 	path string
 	log  *zap.Logger
 
-	load func() // reads the file, once
+	load func() // reads the state file on the first call only
 	mu   sync.Mutex
 	content
 }
@@ -80,9 +81,9 @@ func (r *records) read() {
 		err = json.Unmarshal(b, &c)
 	}
 	if err != nil {
-		// Without the driver, no container on this host could start or stop, and the
-		// records can be rebuilt.
-		r.log.Error("the network driver's file is damaged; continuing without it", zap.String("file", r.path), zap.Error(err))
+		// Do not fail: without the driver, no container on this host could start or stop, and the records can
+		// be rebuilt.
+		r.log.Error("the network driver's state file is damaged; continuing without it", zap.String("file", r.path), zap.Error(err))
 		return
 	}
 	for id, n := range c.Networks {
@@ -90,7 +91,7 @@ func (r *records) read() {
 	}
 	r.Subnets = c.Subnets
 	for id, e := range c.Endpoints {
-		// A container that was running when the host went down left no interface; its
+		// Skip containers that were running when the host went down. Their interface is gone, and their
 		// record would otherwise stay forever.
 		if e.Sandbox != "" && !linkExists(netkit.HostIface(id)) {
 			continue
@@ -127,7 +128,7 @@ func (r *records) endpoints() map[string]Endpoint {
 	return out
 }
 
-// subnets returns the subnets of all networks; callers must not change them.
+// subnets returns the subnets of all networks. Callers must not modify the result.
 func (r *records) subnets() map[string][]netip.Prefix {
 	r.load()
 	r.mu.Lock()
@@ -135,8 +136,8 @@ func (r *records) subnets() map[string][]netip.Prefix {
 	return r.Subnets
 }
 
-// takes reports whether the engine accepts an address for a network, given by the cluster's
-// ID: it must be in pool, or in a pool that the network was created with.
+// takes reports whether the engine accepts an IP address for a network, which is given by its ID in the
+// cluster. The address must be in pool or in one of the pools that the network was created with.
 func (r *records) takes(networkID string, pool netip.Prefix, a netip.Addr) bool {
 	r.load()
 	r.mu.Lock()
@@ -149,8 +150,8 @@ func (r *records) takes(networkID string, pool netip.Prefix, a netip.Addr) bool 
 	return pool.Contains(a)
 }
 
-// change changes the records and writes them to disk. Answers, to the engine too, must not
-// depend on unsaved records.
+// change modifies the records and writes them to disk. The change takes effect only after it is saved,
+// because responses, including those to the engine, must not depend on unsaved records.
 func (r *records) change(f func(*content)) error {
 	r.load()
 	r.mu.Lock()

@@ -8,7 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestRecordsThatCanNotBeWritten: changes that are not on disk are not visible.
+// TestRecordsThatCanNotBeWritten checks that a change to the plugin's records is not visible if it could not
+// be written to disk.
 func TestRecordsThatCanNotBeWritten(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "network")
 	path := filepath.Join(dir, "plugin.json")
@@ -22,7 +23,7 @@ func TestRecordsThatCanNotBeWritten(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(dir, nil, 0o600); err != nil { // no directory can be created here
+	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a regular file at this path prevents the directory from being created
 		t.Fatal(err)
 	}
 	if err := add("b"); err == nil {

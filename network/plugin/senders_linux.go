@@ -17,29 +17,32 @@ import (
 	"shoal/network/netkit"
 )
 
-// A container on several networks may send from each of its addresses by each of its interfaces. For
-// IPv4, its routes permit that (multipath_linux.go). The kernel's reverse path check for IPv6 finds only
-// one of a route's interfaces, so a set permits senders instead.
+// A container on several networks may send from any of its addresses through any of its interfaces. For IPv4,
+// the multipath routes allow that (see multipath_linux.go). The kernel's IPv6 reverse path check considers
+// only one of a route's interfaces, so an nftables set lists the allowed IPv6 source addresses instead.
 
 const (
-	setSenders = "senders" // interface . address
-	setHops    = "hops"    // interface . next hop of its container, and interface . multicast group of that
+	setSenders = "senders" // setSenders names the nftables set of allowed pairs of interface and IPv6 source address.
+	// setHops names the nftables set of IPv6 addresses that containers may resolve with neighbor discovery.
+	// For each interface, the set has the container's next hop and that next hop's solicited-node multicast
+	// group.
+	setHops = "hops"
 )
 
 var typePlace = nftables.MustConcatSetType(nftables.TypeIFIndex, nftables.TypeIP6Addr)
 
-// place is an address on an interface, given by index.
+// place is an IP address on an interface, which is identified by its index.
 type place struct {
 	iface int
 	addr  netip.Addr
 }
 
-// permitted is what containers may use: the addresses that they may send from, and the next hops that they
-// may look for.
+// permitted lists the IPv6 addresses that containers may use: the source addresses that they may send from,
+// and the next hops that they may resolve with neighbor discovery.
 type permitted struct{ senders, hops []place }
 
-// permittedOf returns what known containers may use. interfaces has the indexes of the host's interfaces by
-// name.
+// permittedOf returns the IPv6 addresses that the recorded containers may use. interfaces maps the names of
+// the host's interfaces to their indexes.
 func permittedOf(endpoints map[string]Endpoint, interfaces map[string]int) (out permitted) {
 	bySandbox := map[string][]string{}
 	for id, e := range endpoints {
@@ -62,8 +65,8 @@ func permittedOf(endpoints map[string]Endpoint, interfaces map[string]int) (out 
 	return out
 }
 
-// addUnknown adds what containers whose record was lost may use: the addresses that their routes lead to,
-// and the next hops that the host answers for.
+// addUnknown adds the IPv6 addresses that containers without a record may use. It recovers the source
+// addresses from the routes to their interfaces, and the next hops from the host's NDP proxy entries.
 func (p *permitted) addUnknown(endpoints map[string]Endpoint, interfaces map[string]int) error {
 	unknown := maps.Clone(interfaces)
 	for id := range endpoints {
@@ -72,10 +75,14 @@ func (p *permitted) addUnknown(endpoints map[string]Endpoint, interfaces map[str
 	maps.DeleteFunc(unknown, func(name string, _ int) bool { return !strings.HasPrefix(name, netkit.IfacePrefix) })
 	for name, index := range unknown {
 		routes, err := netkit.Dump(func() ([]netlink.Route, error) {
-			return netlink.RouteListFiltered(netlink.FAMILY_V6, &netlink.Route{LinkIndex: index, Protocol: netkit.RouteProtocol}, netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
+			return netlink.RouteListFiltered(
+				netlink.FAMILY_V6,
+				&netlink.Route{LinkIndex: index, Protocol: netkit.RouteProtocol},
+				netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL,
+			)
 		})
 		if err != nil {
-			return fmt.Errorf("list routes by %s: %w", name, err)
+			return fmt.Errorf("list routes on interface %s: %w", name, err)
 		}
 		for _, r := range routes {
 			if a, ok := netip.AddrFromSlice(r.Dst.IP); ok && r.Table == unix.RT_TABLE_MAIN {
@@ -95,7 +102,7 @@ func (p *permitted) addUnknown(endpoints map[string]Endpoint, interfaces map[str
 	return nil
 }
 
-// elements returns places as a set has them.
+// elements converts pairs of interface and address to nftables set elements.
 func elements(all []place) netkit.Elements {
 	out := netkit.Elements{}
 	for _, at := range all {
@@ -104,7 +111,8 @@ func elements(all []place) netkit.Elements {
 	return out
 }
 
-// solicited returns the multicast group in which neighbors look for an address.
+// solicited returns the solicited-node multicast group of an IPv6 address, which neighbor solicitations for
+// that address are sent to.
 func solicited(a netip.Addr) netip.Addr {
 	group, b := netip.MustParseAddr("ff02::1:ff00:0").As16(), a.As16()
 	copy(group[13:], b[13:])
@@ -148,8 +156,8 @@ func sendersRuleset(all permitted) *netkit.Ruleset {
 	}
 }
 
-// neighborDiscovery matches neighbor solicitations and advertisements. The container may send them from its
-// link-local address.
+// neighborDiscovery matches IPv6 neighbor solicitations and advertisements. A container may send these from
+// its link-local address.
 func neighborDiscovery() []expr.Any {
 	const solicitation, advertisement = 135, 136
 	return []expr.Any{
@@ -158,7 +166,8 @@ func neighborDiscovery() []expr.Any {
 	}
 }
 
-// permitSenders makes the kernel accept the IPv6 addresses of all containers here.
+// permitSenders updates the nftables table so that the kernel accepts the IPv6 source addresses of all local
+// containers.
 func (p *Plugin) permitSenders() error {
 	endpoints := p.records.endpoints()
 	if p.noSenders && !slices.ContainsFunc(slices.Collect(maps.Values(endpoints)), func(e Endpoint) bool { return e.IPv6.IsValid() }) {
@@ -176,7 +185,8 @@ func (p *Plugin) permitSenders() error {
 	if err := all.addUnknown(endpoints, interfaces); err != nil {
 		return err
 	}
-	if p.noSenders = len(all.senders) == 0; !p.noSenders {
+	p.noSenders = len(all.senders) == 0
+	if !p.noSenders {
 		err = p.senders.Set(sendersRuleset(all))
 	} else if there, e := p.senders.Exists(); there || e != nil {
 		err = errors.Join(e, p.senders.Clear())
@@ -188,7 +198,7 @@ func (p *Plugin) permitSenders() error {
 	return nil
 }
 
-// repairSenders restores the table after another program changed it.
+// repairSenders restores the table of allowed IPv6 source addresses after another program has changed it.
 func (p *Plugin) repairSenders() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -197,6 +207,6 @@ func (p *Plugin) repairSenders() {
 		_, err = p.senders.Verify()
 	}
 	if err = errors.Join(err, p.permitSenders()); err != nil {
-		p.log.Warn("containers may lack IPv6", zap.Error(err))
+		p.log.Warn("cannot restore the firewall rules for containers' IPv6 addresses; IPv6 may not work", zap.Error(err))
 	}
 }

@@ -8,21 +8,22 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/internal/atomicfile"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// absentCA is a file that never exists.
+// absentCA is the path of a CA certificate file that never exists. The plugin spec file refers to this path
+// so that Docker engines fail immediately, instead of retrying, while the network driver is not running; see
+// writeSpec.
 const absentCA = "/nonexistent/the-network-driver-is-not-running"
 
-// writeSpec makes engines fail at once while the driver is not running.
+// writeSpec writes a plugin spec file that makes engines fail immediately while the driver is not running.
 //
-// An engine that starts looks for the driver once per network, and again for every
-// container that was running when it stopped. If it finds neither a socket nor a
-// description of the driver, or a socket that no process serves, it retries for 15 seconds
-// each time: minutes on a busy host. It looks for the socket first. Without one it reads
-// this description, which requires TLS with a certificate that cannot be loaded: the only
-// error for which engines do not retry. Once the socket exists, engines use that, so the
-// description can stay.
+// A starting engine looks for the driver once per network, and again for every container that was running
+// when the engine stopped. If it finds neither a socket nor a spec file, or finds a socket that no process
+// serves, it retries for 15 seconds each time, which adds up to minutes on a busy host. The engine looks for
+// the socket first. If there is no socket, it reads this spec file, which requires TLS with a certificate
+// that cannot be loaded. That is the only error that engines do not retry. Once the socket exists, engines
+// use the socket, so the spec file can stay.
 func (p *Plugin) writeSpec() error {
 	spec, err := json.MarshalIndent(map[string]any{
 		"Name":      Driver,
@@ -37,15 +38,15 @@ func (p *Plugin) writeSpec() error {
 		err = atomicfile.Write(p.spec, append(spec, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("describe the driver to the engine: %w", err)
+		return fmt.Errorf("write the network driver's plugin spec file: %w", err)
 	}
 	return nil
 }
 
-// Clear removes the description that Listen wrote. Run must have ended before.
+// Clear removes the plugin spec file that Listen wrote. Call it only after Run has returned.
 func (p *Plugin) Clear() error {
 	if err := os.Remove(p.spec); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the driver's description: %w", err)
+		return fmt.Errorf("remove the network driver's plugin spec file: %w", err)
 	}
 	return nil
 }

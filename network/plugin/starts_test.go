@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestRetryStarts: containers that got no address are started once there is a leader; those
-// that failed for another reason are not.
+// TestRetryStarts checks that containers that failed to start because they got no IP address are started once
+// the cluster has a leader. Containers that failed for another reason are not started.
 func TestRetryStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := map[string]string{

@@ -16,20 +16,20 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// A network may have several subnets, and get another one while containers run on it. Each
-// of a container's interfaces has one of them on-link by its address; routes make the
-// others on-link there. By the default route, they would be reached through another
-// network's interface, from an address that they do not know, or not at all if there is
-// none.
+// A network may have several subnets, and may get another subnet while containers are running on it. A
+// container's interface address puts only one subnet on-link, so additional routes put the other subnets
+// on-link too. Without those routes, the container would use its default route. That route may go through
+// another network's interface, with a source address that the other subnets do not know, or may not exist at
+// all.
 
-// takeTime is how long an engine may take after Join to move an interface to its container.
-const takeTime = 2 * time.Second
+// interfaceMoveTime is how long the engine may take after Join to move an interface into its container.
+const interfaceMoveTime = 2 * time.Second
 
-// Set updates the networks' subnets. Running containers get routes to new ones.
+// Set updates the networks' subnets from a node state, and adds routes to new subnets in running containers.
 func (p *Plugin) Set(s *api.NodeState) error {
 	p.state.Store(s)
 	now := map[string][]netip.Prefix{}
@@ -49,12 +49,12 @@ func (p *Plugin) Set(s *api.NodeState) error {
 	for id := range p.records.endpoints() {
 		p.addMissingRoutes(id)
 	}
-	p.revisit() // for containers that are just starting
+	p.revisit() // Repeat this later for containers that are still starting.
 	return nil
 }
 
-// revisit schedules a repair of all containers' routes, for after the engine has moved the
-// interfaces of those that are just starting.
+// revisit schedules a repair of all containers' routes. The repair is delayed until the engine has moved the
+// interfaces into the containers that are starting.
 func (p *Plugin) revisit() {
 	select {
 	case p.revisits <- struct{}{}:
@@ -62,8 +62,8 @@ func (p *Plugin) revisit() {
 	}
 }
 
-// subnetsAround returns the subnet that contains an address, zero if it is unknown, and the
-// others of its network. Addresses are unique across networks.
+// subnetsAround returns the subnet that contains an IP address, or the zero prefix if it is unknown, and the
+// other subnets of the same network. IP addresses are unique across networks.
 func (p *Plugin) subnetsAround(a netip.Addr) (own netip.Prefix, others []netip.Prefix) {
 	for _, subnets := range p.records.subnets() {
 		i := slices.IndexFunc(subnets, func(s netip.Prefix) bool { return s.Contains(a) })
@@ -74,7 +74,8 @@ func (p *Plugin) subnetsAround(a netip.Addr) (own netip.Prefix, others []netip.P
 	return netip.Prefix{}, nil
 }
 
-// addMissingRoutes reads the endpoint again under the lock: it may have left.
+// addMissingRoutes adds the missing routes to the container of one endpoint. It reads the endpoint again
+// under the lock, because the container may have left the network.
 func (p *Plugin) addMissingRoutes(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,9 +88,9 @@ func (p *Plugin) addMissingRoutes(id string) {
 	}
 }
 
-// addRoutes adds the routes of an endpoint that the engine cannot add, or does not know:
-// those to other subnets of its network, and those that precede another network's default
-// route. If the engine has not moved the interface yet, a later call adds them.
+// addRoutes adds the routes inside a container that the engine cannot add or does not know about: routes to
+// the other subnets of the endpoint's network, and routes that override another network's default route. If
+// the engine has not moved the interface into the container yet, a later call adds the routes.
 func (p *Plugin) addRoutes(id string, e Endpoint) error {
 	var routes []netlink.Route
 	_, others := p.subnetsAround(e.Addr.Addr())
@@ -121,23 +122,29 @@ func (p *Plugin) addRoutes(id string, e Endpoint) error {
 	}
 	ns, err := netns.GetFromPath(e.Sandbox)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the container has just ended
+		return nil // The container has just exited.
 	}
 	if err != nil {
-		return fmt.Errorf("open its namespace: %w", err)
+		return fmt.Errorf("open the container's network namespace: %w", err)
 	}
 	defer func() { _ = ns.Close() }()
 	inside, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
-		return fmt.Errorf("enter its namespace %s: %w", e.Sandbox, err)
+		return fmt.Errorf("enter the container's network namespace %s: %w", e.Sandbox, err)
 	}
 	defer inside.Close()
-	link, err := inside.LinkByIndex(host.Attrs().ParentIndex) // the other end of the pair
+	link, err := inside.LinkByIndex(host.Attrs().ParentIndex) // Find the container side of the veth pair.
 	if err != nil {
-		return fmt.Errorf("find its end of %s: %w", netkit.HostIface(id), err)
+		return fmt.Errorf("find the container's side of %s: %w", netkit.HostIface(id), err)
 	}
 	if mac, err := net.ParseMAC(e.MAC); err != nil || !bytes.Equal(mac, link.Attrs().HardwareAddr) {
-		return fmt.Errorf("its end of %s is not there: %s has %s, not %s", netkit.HostIface(id), link.Attrs().Name, link.Attrs().HardwareAddr, e.MAC)
+		return fmt.Errorf(
+			"the container's side of %s is missing: interface %s has MAC address %s, not %s",
+			netkit.HostIface(id),
+			link.Attrs().Name,
+			link.Attrs().HardwareAddr,
+			e.MAC,
+		)
 	}
 	for _, r := range routes {
 		r.LinkIndex = link.Attrs().Index

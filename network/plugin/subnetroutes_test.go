@@ -10,13 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
 
-// having returns a state in which network n1 has these subnets, and another network has its
-// own.
+// having returns a node state in which network n1 has the given subnets, and a second network has a separate subnet.
 func having(subnets ...string) *api.NodeState {
 	n := &api.Network{Meta: api.Meta{ID: "n1"}}
 	for _, s := range subnets {
@@ -26,9 +25,9 @@ func having(subnets ...string) *api.NodeState {
 	return &api.NodeState{Networks: map[string]*api.Network{"n1": n, "n2": other}}
 }
 
-// TestSubnetsOfANetwork: a container has its own subnet on-link by its address, and the
-// others by routes. That includes later subnets, and a restart of the daemon before the
-// managers have sent a state.
+// TestSubnetsOfANetwork checks that a container reaches its own subnet on-link through its IP address, and
+// the network's other subnets through routes. This must also work for subnets that are added later, and after
+// a daemon restart before the managers have sent the node's state.
 func TestSubnetsOfANetwork(t *testing.T) {
 	dir := t.TempDir()
 	p := newPlugin(t, dir)
@@ -83,7 +82,7 @@ func TestSubnetsOfANetwork(t *testing.T) {
 	p.repair()
 	routes(first, "10.0.0.0/29", "10.0.7.0/29", "10.0.9.0/29")
 	routes(second, "10.0.7.0/29", "10.0.0.0/29", "10.0.9.0/29")
-	p.addrs = generous{} // without subnets, as before the first state
+	p.addrs = generous{} // this address provider knows no subnets, as is the case before the node has received its first state
 	for asked, want := range map[string]string{
 		`"PoolID":"n1@10.0.0.0/8","Address":"10.0.9.3"`:  "10.0.9.3/29",
 		`"PoolID":"n1@10.0.0.0/29","Address":"10.0.0.3"`: "10.0.0.3/29",
@@ -95,19 +94,19 @@ func TestSubnetsOfANetwork(t *testing.T) {
 	}
 }
 
-// giving allocates one address.
+// giving is a fake address provider that always allocates the same IP address.
 type giving struct {
 	first
 	addr netip.Prefix
 }
 
-// TestAddressOfANewSubnet: an engine accepts an address from any pool that it created the
-// network with. If it created the network before that grew, it would not restore the
-// container after a restart.
+// TestAddressOfANewSubnet covers an IP address from a subnet that was added to a network later. The Docker
+// engine accepts an address from any pool that it created the network with. If the engine created the network
+// before the subnet was added, the engine would not restore the container after a restart.
 func TestAddressOfANewSubnet(t *testing.T) {
 	for pools, says := range map[string]string{
 		`{"Pool":"10.0.0.0/24"},{"Pool":"10.7.0.0/16"}`: "10.7.3.4/24",
-		`{"Pool":"10.0.0.0/24"}`:                        "it was made here before it grew",
+		`{"Pool":"10.0.0.0/24"}`:                        "the network gained a subnet after it was created on this node",
 	} {
 		p := newPlugin(t, t.TempDir())
 		p.addrs = giving{addr: netip.MustParsePrefix("10.7.3.4/24")}

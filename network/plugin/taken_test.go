@@ -16,15 +16,16 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// generous grants all requested addresses.
+// generous is a fake address provider that grants every requested IP address.
 type generous struct{ first }
 
 func (generous) Request(_ context.Context, _ string, want netip.Addr) (netip.Prefix, error) {
 	return netip.PrefixFrom(want, want.BitLen()), nil
 }
 
-// TestTakenAddress: no container gets the address of a running one, even if the driver lost
-// its record. Unfinished and removed endpoints hold no address.
+// TestTakenAddress checks that no container gets the IP address of a running container, even if the network
+// driver has lost its record of that container. Incomplete and removed endpoints do not reserve an IP
+// address.
 func TestTakenAddress(t *testing.T) {
 	dir := t.TempDir()
 	begin := func() *Plugin {

@@ -19,7 +19,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// servePlain is wireguard-go by itself, with a configuration.
+// servePlain runs unmodified wireguard-go with the given configuration.
 func servePlain(config string) error {
 	dev := must(tun.CreateTUN("plain", MTU))
 	if err := device.NewDevice(dev, conn.NewDefaultBind(), device.NewLogger(device.LogLevelError, "")).IpcSet(config); err != nil {
@@ -42,8 +42,9 @@ func startPlain(b *testing.B, n, other *node, number int) {
 	testbed.Must(b, n.host.Run(b.Context(), "sh", "-ec", fmt.Sprintf("ip address add 10.1.0.%d/24 dev plain; ip link set plain up", number)))
 }
 
-// BenchmarkThroughput compares one TCP connection through the device with one through wireguard-go alone: between
-// the hosts, and in a VXLAN tunnel as between tasks. It reports the medians of five turns of a second each.
+// BenchmarkThroughput compares the throughput of one TCP connection through shoal's underlay device and
+// through unmodified wireguard-go. It measures both directly between the hosts and inside a VXLAN tunnel, as
+// used between tasks. It reports the medians of five rounds of one second each.
 func BenchmarkThroughput(b *testing.B) {
 	bed := testbed.Start(b, 4, testbed.WithoutEngines())
 	testbed.Behind(b, testbed.Symmetric, bed.Host(2))

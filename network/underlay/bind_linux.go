@@ -11,19 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/network/underlay/paths"
 	"shoal/network/wireguard"
 )
 
-// bind is what wireguard-go takes for its socket. To it, each peer is always at its address inside; the table
-// of paths knows where that is.
+// bind implements the socket interface of wireguard-go. From WireGuard's point of view, each peer's endpoint
+// is always its address inside the WireGuard network. The path table maps that address to an actual path.
 type bind struct {
 	conn.Bind // the UDP socket
 	table     *paths.Table
 	pool      atomic.Pointer[netip.Prefix]
 	streamed  chan streamedPacket
-	closed    atomic.Pointer[chan struct{}] // nil unless it is open
+	closed    atomic.Pointer[chan struct{}] // closed by Close; nil while the socket is not open
 }
 
 // socket implements paths.Network.
@@ -50,7 +50,8 @@ func (s socket) Send(packets [][]byte, to paths.Endpoint) error {
 	}
 	for batch := range slices.Chunk(packets, s.udp.BatchSize()) {
 		err := s.udp.Send(batch, to.(conn.Endpoint))
-		if errors.Is(err, unix.EMSGSIZE) || errors.Is(err, unix.EINVAL) { // segmentation offload says either
+		// With UDP segmentation offload, the kernel reports an oversized packet with either error.
+		if errors.Is(err, unix.EMSGSIZE) || errors.Is(err, unix.EINVAL) {
 			return paths.ErrTooLarge
 		}
 		if err != nil {
@@ -86,11 +87,13 @@ func (b *bind) Send(packets [][]byte, to conn.Endpoint) error {
 		b.table.Send(time.Now(), peer, packets)
 		return nil
 	}
-	return b.Bind.Send(packets, to) // under load, WireGuard answers a handshake with a cookie
+	// This is a cookie reply, which WireGuard sends in response to a handshake when it is under load.
+	return b.Bind.Send(packets, to)
 }
 
-// fromInside makes a relayed handshake come from its sender's address inside. Under load, WireGuard answers with
-// a cookie, which must not end at the relay, and limits the handshakes of each address.
+// fromInside makes a relayed handshake appear to come from its sender's address inside the WireGuard network
+// instead of from the relay. Under load, WireGuard rate-limits handshakes per address and replies with a
+// cookie, which must reach the sender and not stop at the relay.
 func fromInside(from []conn.Endpoint) func(i int, sender netip.Addr) {
 	return func(i int, sender netip.Addr) {
 		from[i] = &conn.StdNetEndpoint{AddrPort: netip.AddrPortFrom(sender, 1)}
@@ -103,11 +106,15 @@ func (b *bind) receiveUDP(receive conn.ReceiveFunc) conn.ReceiveFunc {
 		if _, ofSocket := errors.AsType[net.Error](err); ofSocket {
 			return 0, err
 		} else if err != nil {
-			return 0, nil // of these packets, as a container can send them: WireGuard would pause, and then give up
+			// Ignore errors that are caused by individual packets, which any container could send. WireGuard
+			// would pause on each error and eventually stop receiving.
+			return 0, nil
 		}
 		pool := b.pool.Load()
 		for i := range n {
-			if sizes[i] > 0 && pool.Contains(from[i].DstIP()) { // it would pass for a stream's
+			// Drop UDP packets with a source address inside the WireGuard network, because they would be
+			// mistaken for packets from a stream.
+			if sizes[i] > 0 && pool.Contains(from[i].DstIP()) {
 				sizes[i] = 0
 			}
 		}

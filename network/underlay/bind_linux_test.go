@@ -9,7 +9,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/conn"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/internal/test/testbed"
 )
 
@@ -41,7 +41,8 @@ func TestBothIPVersionsInTurn(t *testing.T) {
 	}
 }
 
-// TestABatchThatCannotBeSplitIsLost: after an error, wireguard-go pauses, and after ten it receives no more.
+// TestABatchThatCannotBeSplitIsLost checks that a batch of coalesced packets that cannot be split is dropped
+// without an error. wireguard-go pauses after each receive error, and stops receiving after ten errors.
 func TestABatchThatCannotBeSplitIsLost(t *testing.T) {
 	for cause, want := range map[error]error{errors.New("splitting coalesced packet resulted in overflow"): nil, net.ErrClosed: net.ErrClosed} {
 		receive := newBind(notify.NewChan()).receiveUDP(func([][]byte, []int, []conn.Endpoint) (int, error) { return 0, cause })

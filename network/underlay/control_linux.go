@@ -6,23 +6,28 @@ import (
 	"io"
 	"net/netip"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// The daemon opens a connection to the process for each request, and both send lines of JSON. The process
-// outlives upgrades of the daemon, so fields may only be added.
+// The daemon opens one connection to the WireGuard process per request, and both sides send lines of JSON.
+// The process keeps running across daemon upgrades, so fields may be added but never changed or removed.
 
-// controlSocket is in a directory that only root may enter.
+// controlSocket is the WireGuard process's control socket. It is in a directory that only root can access.
 const controlSocket = "/run/" + netkit.Underlay + "/control.sock"
 
-// request has one field set.
+// request is a control request to the WireGuard process. Exactly one operation field is set.
 type request struct {
-	Set     *Config    `json:",omitempty"`
-	Status  bool       `json:",omitempty"`
-	Measure bool       `json:",omitempty"` // with Status
-	Watch   bool       `json:",omitempty"` // answered again and again
-	Carry   netip.Addr `json:",omitzero"`  // followed by a stream, and not answered
+	Set    *Config `json:",omitempty"`
+	Status bool    `json:",omitempty"`
+	// Measure is an option of the Status request: all paths to peers are measured before the status is returned.
+	Measure bool `json:",omitempty"`
+	// Watch requests a stream of responses that list the relays that are unreachable over UDP, instead of a
+	// single response.
+	Watch bool `json:",omitempty"`
+	// Carry turns this control connection into a path for WireGuard packets to the peer with this address.
+	// The packet data follows the request, and no response is sent.
+	Carry netip.Addr `json:",omitzero"`
 }
 
 type answer struct {

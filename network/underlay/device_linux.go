@@ -8,35 +8,33 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
-	"os/exec"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/helper"
 	"shoal/network/netkit"
 )
 
-// answerTime bounds the start of the process, and each of its answers.
+// answerTime is the timeout for the WireGuard process to start, and for each of its responses.
 const answerTime = 10 * time.Second
 
-// Device controls the process that serves this node's device. Its methods are safe for concurrent use.
+// Device controls the process that runs this node's WireGuard device. Its methods are safe for concurrent use.
 type Device struct {
 	command  []string
 	socket   string
 	starting sync.Mutex
 }
 
-// New returns a device. command starts a process that calls Serve.
+// New returns a Device. command is the command line that starts a process that calls Serve.
 func New(command ...string) *Device { return &Device{command: command, socket: controlSocket} }
 
-// Set starts the process unless it runs, and returns when the device has the configuration. Paths to
-// unchanged peers stay.
+// Set starts the WireGuard process if it is not running, and returns once the device has applied the
+// configuration. Paths to unchanged peers are kept.
 func (d *Device) Set(ctx context.Context, c Config) error {
 	if err := d.start(ctx); err != nil {
 		return err
@@ -45,7 +43,7 @@ func (d *Device) Set(ctx context.Context, c Config) error {
 	return err
 }
 
-// start starts the process unless it runs, and waits until it answers.
+// start starts the WireGuard process if it is not running, and waits until it accepts connections.
 func (d *Device) start(ctx context.Context) error {
 	d.starting.Lock()
 	defer d.starting.Unlock()
@@ -53,30 +51,13 @@ func (d *Device) start(ctx context.Context) error {
 		return nil
 	}
 	if len(d.command) == 0 {
-		return errors.New("this program cannot find itself, to start the process that serves WireGuard")
+		return errors.New("cannot start the process that serves WireGuard: the path of this executable is unknown")
 	}
-	cmd := exec.Command(d.command[0], d.command[1:]...)
-	cmd.Stderr, cmd.Dir = os.Stderr, "/"
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it must outlive the daemon
-	if err := cmd.Start(); err != nil {
+	process, err := helper.Start(helper.Command{Args: d.command})
+	if err != nil {
 		return fmt.Errorf("start the process that serves WireGuard: %w", err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }() // it may outlive us
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.After(answerTime); !d.runs(); {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		case err := <-ended:
-			return fmt.Errorf("the process that serves WireGuard ended at once (%v): it has said why in the daemon's log", err)
-		case <-late:
-			return errors.Join(fmt.Errorf("the process that serves WireGuard was not ready within %s", answerTime), cmd.Process.Kill())
-		}
-	}
-	return nil
+	return process.AwaitReady(ctx, "the process that serves WireGuard", answerTime, func() (bool, error) { return d.runs(), nil })
 }
 
 func (d *Device) runs() bool {
@@ -84,10 +65,10 @@ func (d *Device) runs() bool {
 	return err == nil && c.Close() == nil
 }
 
-// send sends a request on a connection of its own, which ends with ctx or with done.
+// send sends a request on a new connection. The connection is closed when ctx is canceled or done is called.
 func (d *Device) send(ctx context.Context, r request) (c net.Conn, done func(), err error) {
 	if c, err = net.Dial("unix", d.socket); err != nil {
-		return nil, nil, fmt.Errorf("the process that serves WireGuard does not run: %w", err)
+		return nil, nil, fmt.Errorf("the process that serves WireGuard is not running: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	done = func() {
@@ -118,8 +99,8 @@ func (d *Device) ask(ctx context.Context, r request) (a answer, err error) {
 	return a, nil
 }
 
-// Watch calls unreached with the relays that UDP does not reach, at once and whenever they change. It
-// returns when ctx or the process ends.
+// Watch passes the list of relay nodes that cannot be reached over UDP to the callback, immediately and
+// whenever that list changes. It returns when ctx is canceled or the WireGuard process exits.
 func (d *Device) Watch(ctx context.Context, unreached func(relays []netip.Addr)) error {
 	c, done, err := d.send(ctx, request{Watch: true})
 	if err != nil {
@@ -131,14 +112,14 @@ func (d *Device) Watch(ctx context.Context, unreached func(relays []netip.Addr))
 		if err := readLine(in, &a); ctx.Err() != nil {
 			return ctx.Err()
 		} else if err != nil {
-			return fmt.Errorf("the process that serves WireGuard has ended: %w", err)
+			return fmt.Errorf("the process that serves WireGuard has exited: %w", err)
 		}
 		unreached(a.Unreached)
 	}
 }
 
-// Carry makes a connection to a peer a path to it, until ctx or the connection ends. The peer must do
-// the same with its end. Carry closes conn.
+// Carry uses a stream connection to a peer as a path for WireGuard packets, until ctx is canceled or the
+// connection closes. The peer must call Carry for its side of the connection too. Carry closes conn.
 func (d *Device) Carry(ctx context.Context, peer netip.Addr, conn net.Conn) error {
 	defer conn.Close()
 	c, done, err := d.send(ctx, request{Carry: peer})
@@ -159,12 +140,12 @@ func (d *Device) Carry(ctx context.Context, peer netip.Addr, conn net.Conn) erro
 	case <-ctx.Done():
 		defer func() { _, _ = <-ended, <-ended }()
 	}
-	_, _ = c.Close(), conn.SetDeadline(time.Now()) // they end the other direction
+	_, _ = c.Close(), conn.SetDeadline(time.Now()) // These calls stop the copy in the other direction.
 	return err
 }
 
-// Status returns the paths to all peers. With measure, it first looks for paths to idle ones, and
-// measures all of them for about a second.
+// Status returns the paths to all peers. If measure is true, it first looks for paths to idle peers and
+// measures all paths for about a second.
 func (d *Device) Status(ctx context.Context, measure bool) (api.UnderlayStatus, error) {
 	a, err := d.ask(ctx, request{Status: true, Measure: measure})
 	if err != nil || a.Status == nil {
@@ -173,7 +154,7 @@ func (d *Device) Status(ctx context.Context, measure bool) (api.UnderlayStatus, 
 	return *a.Status, nil
 }
 
-// Remove removes the device and its firewall rules, which ends the process.
+// Remove removes the WireGuard device and its firewall rules. Removing the device makes the WireGuard process exit.
 func (d *Device) Remove() error {
 	link, err := netlink.LinkByName(netkit.Underlay)
 	if err == nil {
@@ -182,9 +163,10 @@ func (d *Device) Remove() error {
 	if err != nil && !errors.As(err, &netlink.LinkNotFoundError{}) && !errors.Is(err, unix.ENODEV) {
 		return fmt.Errorf("remove %s: %w", netkit.Underlay, err)
 	}
-	// Until it has ended, it has the port, and the next Set would take it for a new one.
+	// Wait for the process to exit. Until then, it holds the port, and the next Set would mistake it for a
+	// new process.
 	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
 	defer cancel()
-	_ = d.Watch(ctx, func([]netip.Addr) {}) // it returns an error when the process is gone
+	_ = d.Watch(ctx, func([]netip.Addr) {}) // Watch returns an error when the process has exited.
 	return netkit.NewTable(netkit.IPv4, tableName, zap.NewNop()).Clear()
 }

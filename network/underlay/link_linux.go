@@ -18,9 +18,11 @@ import (
 
 const tableName = "shoal_underlay"
 
-// ruleset drops what claims to be from a node and has not come through the device: the overlay's tunnel trusts
-// these addresses. The overlay checks the senders on its own interfaces. It also drops what is for a node and would
-// leave unencrypted, as by the default route while the device is down.
+// ruleset returns the firewall rules that protect the addresses of the WireGuard network. They drop packets
+// that have a node's source address but did not arrive through the WireGuard device, because the overlay
+// tunnel trusts these addresses. The overlay validates source addresses on its own interfaces. The rules also
+// drop packets to a node that would leave unencrypted, for example through the default route while the device
+// is down.
 func ruleset(pool netip.Prefix) *netkit.Ruleset {
 	return &netkit.Ruleset{Table: tableName, Chains: []netkit.Chain{{
 		Name: "arrive", Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPrerouting, Priority: *nftables.ChainPriorityRaw - 1,
@@ -37,8 +39,8 @@ func ruleset(pool netip.Prefix) *netkit.Ruleset {
 	}}}
 }
 
-// raise brings the interface up, with its one address.
-func raise(addr netip.Prefix) error {
+// bringUp brings the WireGuard interface up and makes addr its only IPv4 address.
+func bringUp(addr netip.Prefix) error {
 	link, err := netlink.LinkByName(netkit.Underlay)
 	if err != nil {
 		return err
@@ -67,8 +69,8 @@ func raise(addr netip.Prefix) error {
 	return netlink.LinkSetUp(link)
 }
 
-// localAddrs returns where other machines may reach a port of this one: IPv4 first, no temporary address, and
-// nothing on the interfaces of containers and tunnels.
+// localAddrs returns the addresses at which other machines may be able to reach a port of this host, IPv4
+// first. It omits temporary addresses and the addresses of container and tunnel interfaces.
 func localAddrs(port uint16) ([]netip.AddrPort, error) {
 	links, err := netkit.Dump(netlink.LinkList)
 	if err != nil {
@@ -95,15 +97,15 @@ func localAddrs(port uint16) ([]netip.AddrPort, error) {
 	return slices.Compact(out), nil
 }
 
-// quietTun hides that the interface goes up and down. WireGuard would open its socket with that, where nobody
-// learns of a failure.
+// quietTun hides the interface's up and down events from WireGuard. WireGuard would otherwise open its socket
+// in response to an event, where a failure could not be reported.
 type quietTun struct{ tun.Device }
 
 func (q quietTun) Events() <-chan tun.Event {
 	none := make(chan tun.Event)
 	go func() {
 		defer close(none)
-		for range q.Device.Events() { // until the device is closed
+		for range q.Device.Events() { // Discard events until the device is closed.
 		}
 	}()
 	return none

@@ -8,7 +8,7 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestNoTemporaryEndpoints: other nodes are not told of privacy addresses.
+// TestNoTemporaryEndpoints checks that temporary IPv6 privacy addresses are not advertised to other nodes.
 func TestNoTemporaryEndpoints(t *testing.T) {
 	nettest.WithPrivacyAddress(t, netip.MustParsePrefix("2001:db8::2/64")).Must(func() error {
 		got, err := localAddrs(2378)

@@ -21,44 +21,48 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/device"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 	"shoal/network/underlay/paths"
 	"shoal/network/wireguard"
 )
 
-// server is the process that serves the device.
+// server is the process that runs the WireGuard device.
 type server struct {
 	wg      *device.Device
 	bind    *bind
 	wake    notify.Chan
 	logf    func(format string, args ...any)
-	streams atomic.Uint32 // counts them
+	streams atomic.Uint32 // counter that gives each stream a unique ID
 
-	mu        sync.Mutex // orders the changes of wg
+	mu        sync.Mutex // serializes changes to wg
 	config    Config
 	firewall  *netkit.Table
 	unreached []netip.Addr
-	changed   chan struct{} // closed and replaced when unreached changes
+	// changed is closed and replaced with a new channel whenever the list of relays that are unreachable over
+	// UDP changes.
+	changed chan struct{}
 }
 
-// Serve runs the device in this process, until the device is removed or ctx ends.
+// Serve runs the WireGuard device in this process until the device is removed or ctx is canceled.
 func Serve(ctx context.Context, logf func(format string, args ...any)) error {
-	signal.Ignore(unix.SIGPIPE) // this process outlives its parent, and the reader of its log
+	signal.Ignore(unix.SIGPIPE) // This process outlives its parent and the process that reads its log output.
 	return serve(ctx, controlSocket, logf)
 }
 
 func serve(ctx context.Context, socket string, logf func(format string, args ...any)) error {
-	// First: only one process can have the device, so the socket is nobody else's.
+	// Open the device first. Only one process can have it open, which guarantees that no other process is
+	// using the control socket.
 	tun, err := wireguard.OpenTun(netkit.Underlay, MTU)
 	if err != nil {
-		return fmt.Errorf("make %s: %w", netkit.Underlay, err)
+		return fmt.Errorf("create interface %s: %w", netkit.Underlay, err)
 	}
 	s := &server{wake: notify.NewChan(), logf: logf, changed: make(chan struct{}), firewall: netkit.NewTable(netkit.IPv4, tableName, zap.NewNop())}
 	s.bind = newBind(s.wake)
-	// What it logs as errors are lost packets, and the removal of the device.
+	// Silence wireguard-go's logger. The only errors that it logs are lost packets and the removal of the device.
 	s.wg = device.NewDevice(quietTun{tun}, s.bind, device.NewLogger(device.LogLevelSilent, ""))
-	s.wg.DisableSomeRoamingForBrokenMobileSemantics() // peers stay at their addresses inside
+	// Peer endpoints must remain the peers' addresses inside the WireGuard network.
+	s.wg.DisableSomeRoamingForBrokenMobileSemantics()
 	defer s.wg.Close()
 	listener, err := listen(socket)
 	if err != nil {
@@ -85,7 +89,7 @@ func serve(ctx context.Context, socket string, logf func(format string, args ...
 	case <-ctx.Done():
 	case <-s.wg.Wait():
 	}
-	s.wg.Close() // the port is free before the daemon learns of the end
+	s.wg.Close() // Release the UDP port before the daemon learns that this process is exiting.
 	return nil
 }
 
@@ -93,16 +97,16 @@ func listen(socket string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(filepath.Dir(socket), 0o700); err != nil {
 		return nil, err
 	}
-	_ = os.Remove(socket) // or else listening fails
+	_ = os.Remove(socket) // Listening fails if a stale socket file exists.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
 	if err != nil {
 		return nil, err
 	}
-	l.SetUnlinkOnClose(false) // by then it may be the next process's
+	l.SetUnlinkOnClose(false) // By the time the listener closes, the socket file may belong to the next process.
 	return l, nil
 }
 
-// answer serves one request of the daemon.
+// answer handles one control request from the daemon.
 func (s *server) answer(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
@@ -132,7 +136,7 @@ func (s *server) answer(ctx context.Context, c net.Conn) {
 	default:
 		out.Error = "the process that serves " + netkit.Underlay + " is older than the daemon, and does not know this request"
 	}
-	_ = writeLine(c, out) // the daemon notices
+	_ = writeLine(c, out) // The daemon notices if it gets no response.
 }
 
 // measure checks all paths twenty times within a second.
@@ -143,18 +147,18 @@ func (s *server) measure(ctx context.Context) {
 	}
 }
 
-// watch sends the unreached relays until the connection ends.
+// watch sends the list of relays that are unreachable over UDP whenever it changes, until the connection is closed.
 func (s *server) watch(c net.Conn, in *bufio.Reader) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = in.ReadByte() // nothing comes
+		_, _ = in.ReadByte() // The daemon sends nothing, so this read returns only when the connection closes.
 	}()
 	for {
 		s.mu.Lock()
 		unreached, changed := s.unreached, s.changed
 		s.mu.Unlock()
-		_ = writeLine(c, answer{Unreached: unreached}) // if it fails, so does reading
+		_ = writeLine(c, answer{Unreached: unreached}) // If the write fails, the read above fails too and ends the loop.
 		select {
 		case <-changed:
 		case <-ended:
@@ -180,20 +184,20 @@ func (s *server) set(c Config) error {
 	}
 	if c.Port != s.config.Port {
 		if err := errors.Join(s.wg.IpcSet(fmt.Sprintf("listen_port=%d\n", c.Port)), s.wg.Up()); err != nil {
-			return fmt.Errorf("UDP port %d, which WireGuard needs between nodes: %w", c.Port, err)
+			return fmt.Errorf("open UDP port %d, which WireGuard needs between nodes: %w", c.Port, err)
 		}
 	}
 	s.config = c
 	s.setLocal()
 	s.bind.table.Set(time.Now(), paths.Config{Private: c.Private, Addr: c.Addr, Metered: c.Metered, Peers: c.Peers})
 	s.step()
-	if err := raise(c.Addr); err != nil {
+	if err := bringUp(c.Addr); err != nil {
 		return fmt.Errorf("give %s the address %s: %w", netkit.Underlay, c.Addr, err)
 	}
 	return nil
 }
 
-// tick keeps the table going until ctx ends.
+// tick drives the path table's timers until ctx is canceled.
 func (s *server) tick(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -210,7 +214,7 @@ func (s *server) tick(ctx context.Context) {
 	}
 }
 
-// step does what the table wants now, and returns when it wants more.
+// step applies the path table's pending actions to the device, and returns the delay until the next step.
 func (s *server) step() time.Duration {
 	now := time.Now()
 	actions, pause := s.bind.table.Tick(now)
@@ -234,19 +238,20 @@ func apply(wg *device.Device, a paths.Action) error {
 		return wg.IpcSet(fmt.Sprintf("public_key=%x\nendpoint=%s:1\nallowed_ip=%[2]s/32\n", a.Add[:], a.Peer))
 	default:
 		if p := wg.LookupPeer(device.NoisePublicKey(a.Handshake)); p != nil {
-			p.ExpireCurrentKeypairs() // or it would wait for its own timer
+			p.ExpireCurrentKeypairs() // Otherwise WireGuard would wait for its own retry timer.
 			return p.SendHandshakeInitiation(true)
 		}
 	}
 	return nil
 }
 
-// followAddresses tells the table when this host's addresses change, and repairs the interface. It also looks by
-// itself, as the kernel drops news that is not read in time, and links go up and down without such news.
+// followAddresses updates the path table when this host's IP addresses change, and repairs the WireGuard
+// interface. It also polls, because the kernel drops events that are not read in time, and links can go up or
+// down without an address event.
 func (s *server) followAddresses(ctx context.Context) {
 	news := make(chan netlink.AddrUpdate, 16)
 	if err := netlink.AddrSubscribe(news, ctx.Done()); err != nil {
-		s.logf("cannot watch this host's addresses; changes are noticed late: %v", err)
+		s.logf("cannot watch this host's IP addresses; changes will be detected late: %v", err)
 	}
 	tick := time.NewTicker(2 * time.Second)
 	defer tick.Stop()
@@ -265,7 +270,7 @@ func (s *server) followAddresses(ctx context.Context) {
 		}
 		s.mu.Lock()
 		if s.setLocal(); s.config.Addr.IsValid() {
-			_ = raise(s.config.Addr) // it fails while the device is removed; the next look tries again
+			_ = bringUp(s.config.Addr) // This fails while the device is being removed. The next poll tries again.
 		}
 		s.mu.Unlock()
 	}
@@ -280,12 +285,12 @@ func (s *server) setLocal() {
 	s.bind.table.SetLocal(time.Now(), local)
 }
 
-// repair restores the firewall rules, which a reload of the host's own may remove.
+// repair restores the WireGuard network's firewall rules, which a reload of the host's firewall may remove.
 func (s *server) repair() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, err := netlink.LinkByName(netkit.Underlay); err != nil || !s.config.Addr.IsValid() {
-		return // the device is being removed, and then its rules
+		return // The device is being removed, and its firewall rules will be removed next.
 	}
 	if _, err := s.firewall.Verify(); err != nil {
 		s.logf("cannot restore the firewall rules: %v", err)

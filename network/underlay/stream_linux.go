@@ -14,11 +14,11 @@ import (
 	"shoal/network/underlay/paths"
 )
 
-// streamQueue is how many packets, or batches of them, may wait. More are dropped, as on any link: the
-// connections inside must learn that it is full.
+// streamQueue is the maximum number of packets, or batches of packets, that are queued for a stream. Further
+// packets are dropped, as on any link, so that the connections inside the tunnel detect the congestion.
 const streamQueue = 64
 
-// stream is a connection that carries packets to and from a peer, each after two bytes with its length.
+// stream is a connection that carries packets to and from a peer. Each packet is prefixed with its two-byte length.
 type stream struct {
 	conn.StdNetEndpoint
 	out chan []byte
@@ -40,7 +40,8 @@ func (s *stream) send(packets [][]byte) {
 	}
 }
 
-// carry makes a connection a path to a peer until it ends. in reads from it.
+// carry uses a connection as a path to a peer until the connection closes. in is the buffered reader for the
+// connection.
 func (b *bind) carry(id netip.AddrPort, c net.Conn, in *bufio.Reader) {
 	s := &stream{conn.StdNetEndpoint{AddrPort: id}, make(chan []byte, streamQueue)}
 	if !b.table.AddStream(time.Now(), s) {
@@ -51,7 +52,7 @@ func (b *bind) carry(id netip.AddrPort, c net.Conn, in *bufio.Reader) {
 	defer func() {
 		b.table.RemoveStream(time.Now(), s)
 		close(done)
-		_ = c.Close() // ends a write that waits
+		_ = c.Close() // Closing the connection interrupts a blocked write.
 		writer.Wait()
 	}()
 	writer.Go(func() {
@@ -59,7 +60,7 @@ func (b *bind) carry(id netip.AddrPort, c net.Conn, in *bufio.Reader) {
 			select {
 			case framed := <-s.out:
 				if _, err := c.Write(framed); err != nil {
-					return // and so does reading
+					return // If writing fails, the read loop fails too.
 				}
 			case <-done:
 				return

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 	"shoal/network/underlay/paths"
 )
@@ -28,7 +28,7 @@ const (
 	patience = time.Minute
 )
 
-// TestMain makes the test binary the process that serves a device, too.
+// TestMain lets the test binary also act as the helper process that runs a WireGuard device.
 func TestMain(m *testing.M) {
 	logf := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 	var err error
@@ -66,7 +66,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// nodes gives each host a device that is not started yet. The first one is the relay.
+// nodes gives each host an underlay device that is not started yet. The first node is the relay.
 func nodes(t testing.TB, hosts ...*testbed.Host) (all []*node) {
 	for i, h := range hosts {
 		socket := filepath.Join(t.TempDir(), "s")
@@ -94,7 +94,7 @@ func set(t testing.TB, all ...*node) {
 	}
 }
 
-// connect returns both ends of a TCP connection from one host to an address of another.
+// connect returns both ends of a TCP connection from one host to an IP address of another host.
 func connect(t testing.TB, from, to *testbed.Host, addr netip.Addr) (near, far net.Conn) {
 	t.Helper()
 	var l net.Listener
@@ -112,7 +112,7 @@ func connect(t testing.TB, from, to *testbed.Host, addr netip.Addr) (near, far n
 	return near, far
 }
 
-// echo returns a function that sends data from a to b and back, always on the same connection.
+// echo returns a function that sends data from node a to node b and back, always over the same connection.
 func echo(t *testing.T, a, b *node) func(why string) {
 	near, far := connect(t, a.host, b.host, b.Addr.Addr())
 	go func() { _, _ = io.Copy(far, far) }()
@@ -162,7 +162,8 @@ func (n *node) kill(t *testing.T) {
 	})
 }
 
-// TestAConnectionOutlivesEverything has two homes with the same addresses, and a relay.
+// TestAConnectionOutlivesEverything checks that a connection survives disruptions. It uses two home networks
+// behind NAT that have the same private IP addresses, and a relay.
 func TestAConnectionOutlivesEverything(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3, testbed.WithoutEngines())
@@ -250,8 +251,9 @@ func TestAddressesInsideComeThroughTheDeviceAlone(t *testing.T) {
 	}
 }
 
-// TestAddressesInsideLeaveThroughTheDeviceAlone has another route lead to one, as the default route does while
-// the interface is down.
+// TestAddressesInsideLeaveThroughTheDeviceAlone checks that packets for underlay IP addresses leave the host
+// only through the WireGuard device. The test adds another route to such an address, which is the effect that
+// the default route has while the device is down.
 func TestAddressesInsideLeaveThroughTheDeviceAlone(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2, testbed.WithoutEngines())
@@ -271,7 +273,8 @@ func TestAddressesInsideLeaveThroughTheDeviceAlone(t *testing.T) {
 	}))
 	defer out.Close()
 	for _, to := range []string{"198.19.0.9", router.IP.String()} {
-		_, _ = out.WriteTo([]byte(to), &net.UDPAddr{IP: net.ParseIP(to), Port: 4789}) // a drop is an error
+		// ignore the error that is returned when the firewall drops the packet
+		_, _ = out.WriteTo([]byte(to), &net.UDPAddr{IP: net.ParseIP(to), Port: 4789})
 	}
 	check(t, in.SetDeadline(time.Now().Add(patience)))
 	got := make([]byte, 64)
@@ -280,7 +283,8 @@ func TestAddressesInsideLeaveThroughTheDeviceAlone(t *testing.T) {
 	}
 }
 
-// TestThePortIsTaken runs alone: a process that another test forks keeps a closed socket open until its exec.
+// TestThePortIsTaken does not run in parallel with other tests, because a process that another test forks
+// keeps a closed socket open until the process calls exec.
 func TestThePortIsTaken(t *testing.T) {
 	n := nodes(t, testbed.Start(t, 1, testbed.WithoutEngines()).Host(0))[0]
 	var other net.PacketConn

@@ -17,11 +17,11 @@ const (
 	ipv6    = "/proc/sys/net/ipv6"
 )
 
-// CheckSupport tests what a device needs in a temporary network namespace, and returns what
-// is missing.
+// CheckSupport tests the kernel features that a WireGuard device needs in a temporary network namespace. The
+// error describes what is missing.
 func CheckSupport() error {
 	if _, err := os.Stat(ipv6); err != nil {
-		return errors.New("the kernel has no IPv6 (ipv6.disable=1 at its start?), which encrypted networks use between nodes")
+		return errors.New("the kernel has no IPv6 support (was it booted with ipv6.disable=1?), which encrypted networks use between nodes")
 	}
 	return netkit.InNewNetNS(func() error {
 		attrs := netlink.NewLinkAttrs()
@@ -45,7 +45,7 @@ func tryTun() error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the kernel has no WireGuard, and %s cannot stand in for it: %w", tunPath, err)
+		return fmt.Errorf("the kernel has no WireGuard, and %s cannot be used instead: %w", tunPath, err)
 	}
 	return nil
 }

@@ -1,16 +1,14 @@
 package wireguard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -18,6 +16,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"shoal/cluster/lib/helper"
 	"shoal/network/netkit"
 )
 
@@ -26,27 +25,27 @@ type Device struct {
 	name   string
 	helper []string
 	told   map[Key]netip.AddrPort
-	// control stays open: the kernel searches for a module whenever a program asks whether
-	// it has WireGuard.
+	// control is kept open, because the kernel searches for a module every time a program asks whether it
+	// supports WireGuard.
 	control *wgctrl.Client
 }
 
-// New returns a device. Set and Remove must not run concurrently. helper is for kernels
-// without WireGuard: a command that calls Serve with the device's name, which is appended
-// to it.
+// New returns a Device. Set and Remove must not be called concurrently. helper is the command that is used on
+// kernels without WireGuard. The device's name is appended to the command, which must call Serve with that
+// name.
 func New(name string, helper ...string) *Device {
 	return &Device{name: name, helper: helper, told: map[Key]netip.AddrPort{}}
 }
 
-// startTime bounds the start of the helper.
+// startTime is the timeout for the userspace WireGuard helper process to start.
 const startTime = 5 * time.Second
 
-// Set creates or changes the device, and returns its index. On a running device, the
-// private key changes last: the caller changes the address that it sends from right after.
+// Set creates or updates the WireGuard device and returns its interface index. On a running device, it
+// changes the private key last, because the caller changes the tunnel's source address right afterwards.
 func (d *Device) Set(c Config) (index int, err error) {
 	if d.control == nil {
 		if d.control, err = wgctrl.New(); err != nil {
-			return 0, fmt.Errorf("control WireGuard: %w", err)
+			return 0, fmt.Errorf("open the WireGuard control interface: %w", err)
 		}
 	}
 	wg := d.control
@@ -63,7 +62,8 @@ func (d *Device) Set(c Config) (index int, err error) {
 	if link.Attrs().Flags&net.FlagUp != 0 {
 		return index, errors.Join(d.tune(link, c), d.configure(wg, have, c))
 	}
-	if err := d.configure(wg, have, c); err != nil { // first: this sets the port that the device opens
+	// Configure the device before bringing it up, because the configuration sets the port that it opens.
+	if err := d.configure(wg, have, c); err != nil {
 		return 0, err
 	}
 	if err := d.tune(link, c); err != nil {
@@ -73,14 +73,14 @@ func (d *Device) Set(c Config) (index int, err error) {
 	return index, nil
 }
 
-// startHandshakes makes a new device contact all peers at once. Peers may have a session
-// with its predecessor, under the same key, and would send in vain for fifteen seconds.
+// startHandshakes makes a new device contact all peers immediately. Peers may still have a session with the
+// previous device under the same key, and their packets would be lost for fifteen seconds.
 func startHandshakes(index int, peers []Peer) {
 	for _, p := range peers {
-		// By index: interface names are cached for a while.
+		// Use the interface index as the zone, because Go caches interface names for a while.
 		to := &net.UDPAddr{IP: Address(p.Key).AsSlice(), Port: discard, Zone: strconv.Itoa(index)}
 		if c, err := net.DialUDP("udp6", nil, to); err == nil {
-			_, _ = c.Write([]byte{0}) // it may be lost, like any packet
+			_, _ = c.Write([]byte{0}) // Ignore errors: this packet may be lost like any other.
 			_ = c.Close()
 		}
 	}
@@ -102,8 +102,8 @@ func (d *Device) configure(wg *wgctrl.Client, have *wgtypes.Device, c Config) er
 	return nil
 }
 
-// find returns the device, or nil if there is none. For an interface of that name that is
-// no WireGuard device, it returns only the link.
+// find returns the interface and the WireGuard device, or nil if they do not exist. If an interface with that
+// name exists but is not a WireGuard device, it returns only the interface.
 func (d *Device) find(wg *wgctrl.Client) (netlink.Link, *wgtypes.Device, error) {
 	link, err := netlink.LinkByName(d.name)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
@@ -122,7 +122,7 @@ func (d *Device) find(wg *wgctrl.Client) (netlink.Link, *wgtypes.Device, error) 
 	return link, have, nil
 }
 
-// make creates the device, and replaces an interface of the same name.
+// make creates the WireGuard device and replaces any existing interface with the same name.
 func (d *Device) make(wg *wgctrl.Client, instead netlink.Link, c Config) (netlink.Link, *wgtypes.Device, error) {
 	if instead != nil {
 		if err := remove(instead); err != nil {
@@ -137,54 +137,38 @@ func (d *Device) make(wg *wgctrl.Client, instead netlink.Link, c Config) (netlin
 		err = d.start(wg, c)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("make %s: %w", d.name, err)
+		return nil, nil, fmt.Errorf("create interface %s: %w", d.name, err)
 	}
 	link, have, err := d.find(wg)
 	if err == nil && have == nil {
-		err = fmt.Errorf("%s is gone as soon as it was made", d.name)
+		err = fmt.Errorf("%s disappeared right after it was created", d.name)
 	}
 	return link, have, err
 }
 
-// start starts the helper and waits until it serves.
+// start starts the userspace WireGuard helper process and waits until its device is available.
 func (d *Device) start(wg *wgctrl.Client, c Config) error {
 	if len(d.helper) == 0 {
 		return errors.New("the kernel has no WireGuard")
 	}
-	if err := free(c.Port); err != nil { // the helper itself could only log it
+	if err := checkPortFree(c.Port); err != nil { // Check the port here, because the helper process could only log the error.
 		return err
 	}
-	cmd := exec.Command(d.helper[0], append(slices.Clone(d.helper[1:]), d.name)...)
-	cmd.Stderr = os.Stderr
-	cmd.Dir = "/"
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it must outlive the daemon
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("serve WireGuard in a process of its own: %w", err)
+	process, err := helper.Start(helper.Command{Args: append(slices.Clone(d.helper), d.name)})
+	if err != nil {
+		return fmt.Errorf("start the userspace WireGuard process: %w", err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }() // it may outlive us
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(startTime)
-	for {
-		if _, have, err := d.find(wg); err != nil || have != nil {
-			return err
-		}
-		select {
-		case <-tick.C:
-		case err := <-ended:
-			return fmt.Errorf("the process that serves WireGuard ended at once (%v): it has said why in the log", err)
-		case <-late:
-			return errors.Join(fmt.Errorf("the process that serves WireGuard was not ready within %s", startTime), cmd.Process.Kill())
-		}
-	}
+	return process.AwaitReady(context.Background(), "the process that serves WireGuard", startTime, func() (bool, error) {
+		_, have, err := d.find(wg)
+		return have != nil, err
+	})
 }
 
-// free returns an error if the port is in use.
-func free(port uint16) error {
+// checkPortFree returns an error if the port is in use.
+func checkPortFree(port uint16) error {
 	c, err := net.ListenPacket("udp4", netip.AddrPortFrom(netip.IPv4Unspecified(), port).String())
 	if err != nil {
-		return fmt.Errorf("UDP port %d, which encrypted networks need: %w", port, err)
+		return fmt.Errorf("open UDP port %d, which encrypted networks need: %w", port, err)
 	}
 	return c.Close()
 }
@@ -198,7 +182,7 @@ func (d *Device) tune(link netlink.Link, c Config) error {
 	}
 	v6 := []string{"net", "ipv6", "conf", d.name}
 	err := errors.Join(
-		netkit.Sysctl("0", append(v6, "disable_ipv6")...), // also if it is off by default
+		netkit.Sysctl("0", append(v6, "disable_ipv6")...), // Enable IPv6 even if the host disables it by default.
 		netkit.Sysctl("1", append(v6, "addr_gen_mode")...),
 		netkit.Sysctl("0", append(v6, "accept_ra")...),
 		netkit.Sysctl("0", append(v6, "forwarding")...),
@@ -214,7 +198,7 @@ func (d *Device) tune(link netlink.Link, c Config) error {
 	return d.setAddresses(link, c.Own)
 }
 
-// setAddresses makes the device's addresses those of the node's keys.
+// setAddresses sets the device's IP addresses to the addresses that are derived from the node's public keys.
 func (d *Device) setAddresses(link netlink.Link, own []Key) error {
 	missing := map[netip.Addr]bool{}
 	for _, k := range own {
@@ -235,7 +219,7 @@ func (d *Device) setAddresses(link netlink.Link, own []Key) error {
 		}
 	}
 	for a := range missing {
-		// No other node can have it: skip the detection of duplicates and its delay.
+		// No other node can have this address, so skip duplicate address detection and its delay.
 		addr := &netlink.Addr{IPNet: netkit.IPNet(netip.PrefixFrom(a, 64)), Flags: unix.IFA_F_NODAD}
 		if err := netlink.AddrReplace(link, addr); err != nil {
 			return fmt.Errorf("address %s of %s: %w", a, d.name, err)
@@ -244,8 +228,8 @@ func (d *Device) setAddresses(link netlink.Link, own []Key) error {
 	return nil
 }
 
-// Private returns the key of an existing device, such as one that a previous daemon
-// created; zero if there is none.
+// Private returns the private key of an existing device, such as a device that a previous daemon created. It
+// returns the zero key if the device does not exist.
 func (d *Device) Private() (Key, error) {
 	have, err := d.State()
 	if err != nil || have == nil {
@@ -254,22 +238,22 @@ func (d *Device) Private() (Key, error) {
 	return have.PrivateKey, nil
 }
 
-// State returns the device as it is; nil if there is none.
+// State returns the current state of the WireGuard device, or nil if the device does not exist.
 func (d *Device) State() (*wgtypes.Device, error) {
 	wg, err := wgctrl.New()
 	if err != nil {
-		return nil, fmt.Errorf("control WireGuard: %w", err)
+		return nil, fmt.Errorf("open the WireGuard control interface: %w", err)
 	}
 	defer wg.Close()
 	_, have, err := d.find(wg)
 	return have, err
 }
 
-// Remove removes the device, which ends the process that serves it.
+// Remove removes the WireGuard device. If a userspace helper process runs the device, that process exits.
 func (d *Device) Remove() error {
 	clear(d.told)
 	if d.control != nil {
-		_ = d.control.Close() // there is nothing left to control
+		_ = d.control.Close() // The device is being removed, so the control client is no longer needed.
 		d.control = nil
 	}
 	link, err := netlink.LinkByName(d.name)

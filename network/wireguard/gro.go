@@ -5,35 +5,36 @@ import (
 	"encoding/binary"
 )
 
-// mergedPacket is consecutive packets of one connection that the kernel gets as one.
+// mergedPacket is a run of consecutive packets of one TCP connection that is passed to the kernel as a single packet.
 type mergedPacket struct {
 	layout
-	first, last int    // packets; coalescer.next links them
+	first, last int    // indexes of the first and last packet; coalescer.next links the packets in between
 	count       int    // number of packets
-	connection  []byte // addresses and ports; nil unless it is TCP
-	data        int    // offset of the data in each packet
-	size        int    // data bytes of each packet but the last
-	length      int    // of the merged packet
-	seq         uint32 // next sequence number
-	flags       byte   // of the last packet
-	closed      bool   // no more packets can follow
+	connection  []byte // the addresses and ports that identify the connection; nil unless the packet is TCP
+	data        int    // offset of the TCP payload in each packet
+	size        int    // payload size of each packet except the last
+	length      int    // total length of the merged packet
+	seq         uint32 // the next expected TCP sequence number
+	flags       byte   // TCP flags of the last packet
+	closed      bool   // no more packets can be appended
 }
 
-// coalescer merges packets, and reuses its memory.
+// coalescer merges consecutive TCP packets (receive offload) and reuses its memory between calls.
 type coalescer struct {
 	runs []mergedPacket
 	next []int
 }
 
 const (
-	// most bounds the packets in one: a call takes 1024 buffers.
-	most = 128
-	// largest is the maximum of a header's 16-bit length field.
-	largest = 1<<16 - 1
+	// maxMergedPackets is the maximum number of packets that are merged into one packet. A writev call accepts at most
+	// 1024 buffers.
+	maxMergedPackets = 128
+	// maxMergedLength is the maximum size of a merged packet, which is limited by the 16-bit length field of the IP header.
+	maxMergedLength = 1<<16 - 1
 )
 
-// plan returns how to merge packets for the kernel. The packets of a connection stay in
-// order.
+// plan decides which packets to merge before they are passed to the kernel. The packets of each connection
+// stay in order.
 func (m *coalescer) plan(packets [][]byte) []mergedPacket {
 	m.runs, m.next = m.runs[:0], m.next[:0]
 	for i, p := range packets {
@@ -41,7 +42,7 @@ func (m *coalescer) plan(packets [][]byte) []mergedPacket {
 		r := mergedPacket{first: i, last: i, count: 1, length: len(p), closed: true}
 		if l, data, ok := parse(p); ok {
 			tcp := l.tcp()
-			r.layout, r.connection = l, p[tcp-8:tcp+4] // addresses and ports
+			r.layout, r.connection = l, p[tcp-8:tcp+4] // The IP addresses and TCP ports are adjacent in the packet.
 			if l.mergeable(p, data) {
 				r.data, r.size, r.flags = data, len(p)-data, p[tcp+13]
 				r.seq = binary.BigEndian.Uint32(p[tcp+4:]) + uint32(r.size)
@@ -58,15 +59,15 @@ func (m *coalescer) plan(packets [][]byte) []mergedPacket {
 	return m.runs
 }
 
-// mergeable reports whether a packet can be merged. Merging loses the IPv4 ID, which only
-// fragments need, so the packet must not allow fragmentation.
+// mergeable reports whether a packet can be merged with others. The packet must have the don't-fragment flag,
+// because merging discards the IPv4 ID, which only fragments need.
 func (l layout) mergeable(p []byte, data int) bool {
 	return data < len(p) && p[l.tcp()+13]&^flagPSH == flagACK &&
 		binary.BigEndian.Uint16(p[l.ip+6:]) == dontFragment && l.intact(p)
 }
 
-// latest returns the last merged packet of a connection, which a new packet must not
-// overtake.
+// latest returns the most recent merged packet of a connection. A new packet may be appended only to that
+// one, so that packets are not reordered.
 func (m *coalescer) latest(connection []byte) *mergedPacket {
 	for i := len(m.runs) - 1; i >= 0; i-- {
 		if r := &m.runs[i]; bytes.Equal(r.connection, connection) {
@@ -76,19 +77,19 @@ func (m *coalescer) latest(connection []byte) *mergedPacket {
 	return nil
 }
 
-// takes reports whether a packet continues the merged one, under the headers of its first.
+// takes reports whether a packet directly continues the merged packet and has the same headers as its first packet.
 func (r *mergedPacket) takes(first, p []byte, next mergedPacket) bool {
 	ip, tcp := r.ip, r.tcp()
-	return !r.closed && r.count < most && next.layout == r.layout && next.data == r.data && next.size <= r.size &&
-		r.length+next.size+len(options) <= largest &&
+	return !r.closed && r.count < maxMergedPackets && next.layout == r.layout && next.data == r.data && next.size <= r.size &&
+		r.length+next.size+len(options) <= maxMergedLength &&
 		binary.BigEndian.Uint32(p[tcp+4:]) == r.seq &&
 		(!r.tunnelled() || sameIP(first, p) &&
-			same(first, p, r.udp, r.udp+4) && // skips UDP's length and checksum
+			same(first, p, r.udp, r.udp+4) && // The next comparison skips the UDP length and checksum.
 			same(first, p, r.udp+8, ip)) &&
 		sameIP(first[ip:], p[ip:]) &&
-		same(first, p, tcp, tcp+4) && // the sequence number
-		same(first, p, tcp+8, tcp+13) && // the flags, which mergeable has checked
-		same(first, p, tcp+14, tcp+atTCPSum) && // TCP's checksum
+		same(first, p, tcp, tcp+4) && // The next comparison skips the TCP sequence number.
+		same(first, p, tcp+8, tcp+13) && // The next comparison skips the TCP flags, which mergeable has checked.
+		same(first, p, tcp+14, tcp+atTCPSum) && // The next comparison skips the TCP checksum.
 		same(first, p, tcp+18, r.data)
 }
 
@@ -109,14 +110,14 @@ func (r *mergedPacket) add(next mergedPacket) {
 	r.count++
 }
 
-// options are IPv6 options for the receiver without a meaning (RFC 4727's type for
-// experiments; padding may not be so long). They move the UDP header back: the kernel
-// assumes an Ethernet header, which a tun device does not have, and refuses a tunnelled
-// packet whose UDP header would then begin too early.
+// options is an IPv6 destination options header that has no effect. It uses the experimental option type from
+// RFC 4727, because a padding option must not be this long. Its purpose is to move the UDP header further
+// back: the kernel assumes an Ethernet header, which a tun device does not have, and rejects a tunneled
+// packet whose UDP header would then start too early.
 const options = "\x11\x01\x1e\x0c" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 
-// mostHeaders is the maximum length of what header writes.
-const mostHeaders = tunnelHeader + ipv6Header + len(options) + tunnelHeaders + ipv4Header + 60
+// maxHeaderBytes is the maximum number of bytes that mergedPacket.header writes.
+const maxHeaderBytes = tunnelHeader + ipv6Header + len(options) + tunnelHeaders + ipv4Header + 60
 
 // header writes the headers of the merged packet into to, and returns them.
 func (r *mergedPacket) header(to, first []byte) []byte {
@@ -133,7 +134,7 @@ func (r *mergedPacket) header(to, first []byte) []byte {
 		if r.udp == ipv6Header {
 			p[6] = protoDestination
 			copy(p[r.udp:], options)
-		} else { // an empty list of options does the same
+		} else { // For IPv4, pad the header with an empty list of IP options. Like the IPv6 destination options header, this padding moves the UDP header further back in the packet.
 			p[0] += byte(more / 4)
 			clear(p[r.udp:l.udp])
 		}

@@ -17,7 +17,7 @@ func TestMerge(t *testing.T) {
 	first, second, third := at(100, 50).bytes(), at(150, 50).bytes(), at(200, 50).bytes()
 	for name, c := range map[string]struct {
 		packets [][]byte
-		want    [][]int // packets of each run
+		want    [][]int // indexes of the packets in each merged group
 	}{
 		"nothing":                   {},
 		"one":                       {[][]byte{first}, [][]int{{0}}},
@@ -60,7 +60,7 @@ func TestMerge(t *testing.T) {
 		t.Run(name, func(t *testing.T) { wantRuns(t, c.packets, c.want) })
 	}
 
-	// Packets that differ, or are damaged, are not merged.
+	// Packets whose headers differ, and corrupted packets, are not merged.
 	for name, change := range map[string]func(b []byte){
 		"traffic class":          func(b []byte) { b[1] |= 0x10 },
 		"hops":                   func(b []byte) { b[7]-- },
@@ -101,7 +101,7 @@ func TestMerge(t *testing.T) {
 func wantRuns(t *testing.T, packets [][]byte, want [][]int) {
 	t.Helper()
 	var m coalescer
-	for range 2 { // the second run reuses the memory
+	for range 2 { // The second iteration reuses the coalescer's memory.
 		runs := m.plan(packets)
 		var got [][]int
 		for _, r := range runs {
@@ -117,20 +117,21 @@ func wantRuns(t *testing.T, packets [][]byte, want [][]int) {
 	}
 }
 
-// TestMergeIsLimited plans more packets than one call takes.
+// TestMergeIsLimited checks that the coalescer starts a new group when there are more packets than can be
+// merged into one.
 func TestMergeIsLimited(t *testing.T) {
 	var packets [][]byte
-	for i := range most + 1 {
+	for i := range maxMergedPackets + 1 {
 		packets = append(packets, packet{seq: uint32(i * 10), data: content(10), flags: flagACK}.bytes())
 	}
 	var m coalescer
-	if runs := m.plan(packets); len(runs) != 2 || runs[0].count != most {
+	if runs := m.plan(packets); len(runs) != 2 || runs[0].count != maxMergedPackets {
 		t.Errorf("%d runs, the first of %d", len(runs), runs[0].count)
 	}
 }
 
-// TestMergeAndSplit merges packets as for the kernel, and segments the result as if the
-// kernel had passed it on: the output must equal the input.
+// TestMergeAndSplit merges packets as if sending them to the kernel, and then segments the result as if it
+// came from the kernel. The output packets must equal the input packets.
 func TestMergeAndSplit(t *testing.T) {
 	data := content(4321)
 	var packets [][]byte
@@ -146,7 +147,7 @@ func TestMergeAndSplit(t *testing.T) {
 	if len(runs) != 1 {
 		t.Fatalf("%d runs", len(runs))
 	}
-	ahead := runs[0].header(make([]byte, mostHeaders), packets[0])
+	ahead := runs[0].header(make([]byte, maxHeaderBytes), packets[0])
 	whole := slices.Clone(ahead[tunnelHeader:])
 	for _, p := range packets {
 		whole = append(whole, p[runs[0].data:]...)
@@ -157,7 +158,7 @@ func TestMergeAndSplit(t *testing.T) {
 	if got := int(whole[4])<<8 + int(whole[5]); got != len(whole)-atUDP {
 		t.Errorf("IPv6 says %d bytes, and there are %d", got, len(whole)-atUDP)
 	}
-	// Without the options, it is as the kernel would pass it.
+	// With the IPv6 options removed, the packet has the form in which the kernel would deliver it.
 	h := virtio(ahead[:tunnelHeader])
 	if h.udp() != atUDP+len(options) || h.ip() != atIP+len(options) || h.sumFrom() != atTCP+len(options) {
 		t.Errorf("headers at %d, %d and %d", h.udp(), h.ip(), h.sumFrom())

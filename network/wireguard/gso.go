@@ -6,14 +6,14 @@ import (
 	"golang.zx2c4.com/wireguard/device"
 )
 
-// gsoPacket is a large TCP packet, in a tunnel or not, which the kernel leaves to us to segment,
-// and the progress of that.
+// gsoPacket is a large TCP packet, tunneled or not, that the kernel has left for this process to segment. It
+// also tracks the progress of the segmentation.
 type gsoPacket struct {
 	whole              []byte
-	udp, ip, tcp, data int  // offsets; udp and ip are zero without a tunnel
-	size               int  // data bytes of each segment but the last
-	sums               bool // the tunnel's packets have UDP checksums
-	at, count          int  // offset of the next segment's data, and number of finished segments
+	udp, ip, tcp, data int  // header and payload offsets; udp and ip are zero if the packet is not tunneled
+	size               int  // payload size of each segment except the last
+	sums               bool // the outer tunnel packets have UDP checksums
+	at, count          int  // offset of the next segment's payload, and the number of segments written so far
 }
 
 func newGSOPacket(h virtio, p []byte) (s gsoPacket, ok bool) {
@@ -70,8 +70,8 @@ func (s *gsoPacket) next(to []byte) (length int) {
 	setSum(tcp[atTCPSum:], sum(ahead, tcp))
 
 	if s.sums {
-		// With its checksum, the TCP segment adds up to the complement of its pseudo
-		// header's sum: its data need not be added again.
+		// A TCP segment with a correct checksum sums to the complement of its pseudo header's sum, so its
+		// payload does not need to be summed again for the UDP checksum.
 		p[s.udp+6], p[s.udp+7] = 0, 0
 		of := sum(pseudo(p, protoUDP, length-s.udp), p[s.udp:s.tcp])
 		setUDPSum(p[s.udp+6:], add(of, uint64(^fold(ahead))))

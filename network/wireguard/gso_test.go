@@ -8,7 +8,8 @@ import (
 
 const timestamps = "\x01\x01\x08\x0a\x00\x00\x00\x01\x00\x00\x00\x02"
 
-// large returns a packet as the kernel passes it, with its header.
+// large returns a packet that still needs segmentation (GSO) and its virtio header, as the kernel delivers
+// them to a TUN device.
 func large(k packet, size int) (virtio, []byte) {
 	b := k.bytes()
 	binary.LittleEndian.PutUint16(b[atTCP+16:], fold(pseudo(b[atIP:], protoTCP, len(b)-atTCP)))
@@ -107,8 +108,8 @@ func TestNotSplit(t *testing.T) {
 	}
 }
 
-// TestComplete completes the checksum of a packet that is not large, which the kernel
-// leaves to us.
+// TestComplete checks that the partial checksum of an unsegmented packet is completed. The kernel leaves that
+// work to the reader of the TUN device.
 func TestComplete(t *testing.T) {
 	want := packet{data: content(77), flags: flagACK}.bytes()
 	h, p := large(packet{data: content(77), flags: flagACK}, 100)

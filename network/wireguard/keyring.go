@@ -9,16 +9,16 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Key is a private or a public key.
+// Key is a WireGuard private or public key.
 type Key = wgtypes.Key
 
-// Address returns a node's address inside the tunnel under a public key. It is link-local,
-// thus valid on the device only: packets that come in by another interface cannot be
-// addressed to it. As each key has its own address, WireGuard's check of senders passes
-// while a node rotates its keys.
+// Address returns the IP address inside the WireGuard tunnel that belongs to a public key. The address is
+// link-local, so it is valid only on the WireGuard device, and packets that arrive on another interface
+// cannot reach it. Each key has its own address, so WireGuard's source address check keeps passing while a
+// node rotates its keys.
 func Address(public Key) netip.Addr {
 	sum := sha256.Sum256(public[:])
 	a := [16]byte{0xfe, 0x80}
@@ -26,43 +26,45 @@ func Address(public Key) netip.Addr {
 	return netip.AddrFrom16(a)
 }
 
-// Rotation defines when a node changes its key.
+// Rotation defines the timing of a node's WireGuard key rotation.
 type Rotation struct {
 	// Period is how long a key is used.
 	Period time.Duration
-	// Settle is how long other nodes have to learn the next key, once the managers know it.
+	// Settle is how long a node waits for other nodes to learn its next key, after the managers have received
+	// the key.
 	Settle time.Duration
-	// Patience bounds the wait for nodes that are DOWN, which would not know the next key,
-	// and for other nodes' rotations.
+	// Patience is the maximum time to wait for nodes that are DOWN, which would not learn the next key, and
+	// for other nodes to finish their own rotations.
 	Patience time.Duration
-	// Linger is how long others may still send under the last key. WireGuard itself drops a
-	// session after three minutes without a renewal.
+	// Linger is how long the previous key stays valid, because other nodes may still be using it. WireGuard
+	// itself drops a session after three minutes without a new handshake.
 	Linger time.Duration
 }
 
-// Daily is the rotation that nodes use. WireGuard itself renews session keys every two
-// minutes: these keys only identify nodes.
+// Daily is the key rotation schedule that nodes use. These keys only identify nodes. WireGuard itself
+// replaces the session keys every two minutes.
 var Daily = Rotation{Period: 24 * time.Hour, Settle: 10 * time.Second, Patience: time.Hour, Linger: 4 * time.Minute}
 
-// Facts are the conditions of a rotation.
+// Facts is the cluster state that determines the next step of a key rotation.
 type Facts struct {
 	Now time.Time
-	// Known is what the managers have sent to all nodes about this one, and Since when they
-	// learned the key in use.
+	// Known holds this node's keys as the managers have distributed them to all nodes. Since is when the
+	// managers learned the key that is in use.
 	Known api.WireGuard
 	Since time.Time
-	// Older requests a new key if the present one is from before.
+	// Older is a cutoff time. If the node's current WireGuard key dates from before this time, the key must
+	// be rotated.
 	Older time.Time
 	// AllUp reports whether no other node is DOWN.
 	AllUp bool
-	// Wait reports whether another node must rotate before this one. If two rotated at
-	// once, each would contact the other under the key that it just gave up.
+	// Wait is true if another node must rotate its key before this node does. If two nodes rotated at the
+	// same time, each would contact the other with the key that the other has just given up.
 	Wait bool
 }
 
-// Keyring holds a node's private keys. They are in memory and in the device: a host that
-// restarts gets a new one, and other nodes learn it with the news that it is back. Only a node
-// in a WireGuard network between nodes saves the key in use: see NodeKeys.Keep.
+// Keyring holds a node's WireGuard private keys. The keys exist only in memory and in the device. A host that
+// reboots gets a new key, which other nodes learn when they are told that the host is back. Only a node in a
+// WireGuard network between nodes saves its current key; see NodeKeys.Keep.
 //
 // Its methods are safe for concurrent use.
 type Keyring struct {
@@ -70,25 +72,25 @@ type Keyring struct {
 
 	mu    sync.Mutex
 	used  Key
-	next  Key       // unless zero, to be used next
-	last  Key       // unless zero, used before
-	since time.Time // when the current step began
+	next  Key       // the key to use next; zero if there is none
+	last  Key       // the previous key; zero if there is none
+	since time.Time // when the current rotation step began
 }
 
-// NewKeyring starts with the key that the device has already, or with a new one if used is
-// zero.
+// NewKeyring returns a Keyring that starts with used, the key that the device already has. If used is zero,
+// it generates a new key.
 func NewKeyring(r Rotation, used Key) (*Keyring, error) {
 	if used == (Key{}) {
 		var err error
 		if used, err = wgtypes.GeneratePrivateKey(); err != nil {
-			return nil, fmt.Errorf("make a key: %w", err)
+			return nil, fmt.Errorf("generate a WireGuard key: %w", err)
 		}
 	}
 	return &Keyring{rotation: r, used: used}, nil
 }
 
-// Keys returns the private key in use, and the public keys that others may know this node
-// by, the used one first.
+// Keys returns the private key that is in use, and this node's public keys that other nodes may know,
+// starting with the key that is in use.
 func (r *Keyring) Keys() (used Key, own []Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,7 +103,7 @@ func (r *Keyring) Keys() (used Key, own []Key) {
 	return r.used, own
 }
 
-// Public returns the keys that others should know.
+// Public returns the public keys that other nodes should know.
 func (r *Keyring) Public() api.WireGuard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -119,9 +121,9 @@ func named(private Key) string {
 	return private.PublicKey().String()
 }
 
-// Step performs the next step of a rotation if it is due: create and publish the next key,
-// use it once all others had time to learn it, and forget the last one when others no
-// longer send under it. It reports whether anything changed.
+// Step performs the next step of a key rotation if it is due, and reports whether anything changed. The steps
+// are: generate and publish the next key, switch to it once all other nodes have had time to learn it, and
+// discard the previous key once other nodes no longer use it.
 func (r *Keyring) Step(f Facts) (changed bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -139,7 +141,7 @@ func (r *Keyring) Step(f Facts) (changed bool, err error) {
 		}
 		next, err := wgtypes.GeneratePrivateKey()
 		if err != nil {
-			return false, fmt.Errorf("make a key: %w", err)
+			return false, fmt.Errorf("generate a WireGuard key: %w", err)
 		}
 		r.next, r.since = next, time.Time{}
 		return true, nil

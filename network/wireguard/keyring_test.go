@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 var (
@@ -22,7 +22,7 @@ func newRing(t interface{ Fatal(...any) }) *Keyring {
 	return r
 }
 
-// step calls Step once and returns the resulting keys.
+// step calls Keyring.Step once and returns the resulting public keys.
 func step(t interface{ Fatal(...any) }, r *Keyring, f Facts) api.WireGuard {
 	before := r.Public()
 	changed, err := r.Step(f)
@@ -103,8 +103,8 @@ func TestWhoIsDownIsWaitedForSoLong(t *testing.T) {
 	}
 }
 
-// TestOthersAlwaysKnowTheKey varies time, managers and nodes at random: a node must not use
-// a key that the managers have not published.
+// TestOthersAlwaysKnowTheKey randomly varies the time and the state of managers and nodes. It checks that a
+// node never uses a WireGuard key that the managers have not published.
 func TestOthersAlwaysKnowTheKey(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newRing(t)
@@ -127,7 +127,8 @@ func TestOthersAlwaysKnowTheKey(t *testing.T) {
 	})
 }
 
-// TestKeysBelongTogether reads the keys while they change.
+// TestKeysBelongTogether reads the WireGuard keys during key rotation, and checks that the private key always
+// matches the public key.
 func TestKeysBelongTogether(t *testing.T) {
 	r := newRing(t)
 	done := make(chan struct{})
@@ -135,7 +136,7 @@ func TestKeysBelongTogether(t *testing.T) {
 		defer close(done)
 		for range 200 {
 			now := t0
-			for range 5 { // announced, told, used, forgotten
+			for range 5 { // Step through a key rotation: announce the new key, publish it, use it, and discard the old key.
 				now = now.Add(2 * test.Patience)
 				_, _ = r.Step(Facts{Now: now, Since: t0.Add(-100 * test.Period), Known: r.Public(), AllUp: true})
 			}

@@ -5,17 +5,20 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// NodeKeys opens a node's Keyring when it is first needed, with the key of an existing
-// device. A host that cannot encrypt networks has none, unless Keep was called.
+// NodeKeys creates a node's Keyring on first use, starting with the key of an existing WireGuard device. A
+// host that cannot encrypt networks has no Keyring, unless Keep was called.
 type NodeKeys struct {
 	open func() (*Keyring, error)
 
-	mu   sync.Mutex
-	kept *Keyring  // replaces that of open
-	keep func(Key) // nil without kept
+	mu sync.Mutex
+	// kept is the key ring of a node whose WireGuard key is saved persistently. The Keep method sets it, and
+	// it then overrides the key ring that is otherwise created on first use.
+	kept *Keyring
+	// keep saves the WireGuard private key that is in use. It is nil unless the node's key has been made persistent.
+	keep func(Key)
 }
 
 // NewNodeKeys returns the keys for a device.
@@ -37,9 +40,10 @@ func NewNodeKeys(device *Device, log *zap.Logger) *NodeKeys {
 	})}
 }
 
-// Keep is for a node that needs its key to reach the managers at all. From now on, it has the saved one,
-// or if that is zero the present or a new one. keep gets that private key, and every later one before
-// Public reports it as used. It must not call k.
+// Keep makes the node's WireGuard key persistent, for a node that cannot reach the managers without its key.
+// From now on, the node uses the previously saved key in the parameter "saved". If that parameter is zero,
+// the node uses its current key or a new key. The keep callback is called to save that private key, and also
+// each later key before Public reports the key as in use. The callback must not call methods of NodeKeys.
 func (k *NodeKeys) Keep(saved Key, keep func(private Key)) (err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -55,7 +59,8 @@ func (k *NodeKeys) Keep(saved Key, keep func(private Key)) (err error) {
 	return nil
 }
 
-// ring returns the Keyring, nil if there is none, and why networks cannot be encrypted.
+// ring returns the Keyring, or nil if there is none. The error explains why networks cannot be encrypted on
+// this node.
 func (k *NodeKeys) ring() (*Keyring, error) {
 	ring, err := k.open()
 	if k.kept != nil {
@@ -64,7 +69,8 @@ func (k *NodeKeys) ring() (*Keyring, error) {
 	return ring, err
 }
 
-// Keys returns the node's private key, zero if it cannot encrypt networks, and its public keys.
+// Keys returns the node's private key and its public keys. The private key is zero if the node cannot encrypt
+// networks.
 func (k *NodeKeys) Keys() (used Key, own []Key) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -75,7 +81,8 @@ func (k *NodeKeys) Keys() (used Key, own []Key) {
 	return ring.Keys()
 }
 
-// Public returns what others need to know: the keys, and why networks cannot be encrypted.
+// Public returns what other nodes need to know: this node's public keys and, if applicable, the reason why it
+// cannot encrypt networks.
 func (k *NodeKeys) Public() (w api.WireGuard) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -89,11 +96,11 @@ func (k *NodeKeys) Public() (w api.WireGuard) {
 	return w
 }
 
-// Step performs the Keyring's next step, if there is a Keyring.
+// Step performs the next step of the key rotation, if the node has a Keyring.
 func (k *NodeKeys) Step(f Facts) (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	ring, _ := k.ring() // the error is already logged
+	ring, _ := k.ring() // The error has already been logged.
 	if ring == nil {
 		return false, nil
 	}

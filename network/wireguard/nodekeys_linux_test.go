@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestKeptKeys: a host that cannot encrypt networks still has and rotates the key of the network between nodes.
+// TestKeptKeys checks that a host that does not support encrypted overlay networks still has and rotates its
+// key for the WireGuard network between nodes.
 func TestKeptKeys(t *testing.T) {
 	k := &NodeKeys{open: func() (*Keyring, error) { return nil, errors.New("no IPv6") }}
 	if w := k.Public(); w.Key != "" {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The offsets of the headers in the tunnel of encrypted networks.
+// Byte offsets of the headers in a packet inside the tunnel of an encrypted network.
 const (
 	atUDP    = ipv6Header
 	atVXLAN  = atUDP + 8
@@ -23,7 +23,7 @@ func taken(p []byte) bool {
 	return ok && l.intact(p)
 }
 
-// packet is TCP in a tunnel, as sent between nodes.
+// packet describes a TCP packet inside a VXLAN tunnel, as nodes send it to each other.
 type packet struct {
 	seq     uint32
 	data    []byte
@@ -33,7 +33,7 @@ type packet struct {
 	id      uint16
 }
 
-// bytes returns the packet with checksums that were calculated the slow way.
+// bytes returns the encoded packet, with checksums from the simple reference implementation.
 func (k packet) bytes() []byte {
 	b := make([]byte, leastTCP+len(k.options)+len(k.data))
 	put := func(at, n int) { binary.BigEndian.PutUint16(b[at:], uint16(n)) }
@@ -62,7 +62,7 @@ func (k packet) bytes() []byte {
 	return b
 }
 
-// resum sets the checksums, innermost first.
+// resum recalculates all checksums of a packet, starting with the innermost header.
 func resum(b []byte) {
 	put := func(at int, sum uint16) { binary.BigEndian.PutUint16(b[at:], sum) }
 	put(atIP+10, 0)
@@ -79,7 +79,7 @@ func resum(b []byte) {
 
 func word(n int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(n)) }
 
-// slowSum is RFC 1071's sum, word by word.
+// slowSum calculates the Internet checksum sum of RFC 1071, one 16-bit word at a time.
 func slowSum(parts ...[]byte) uint16 {
 	b := slices.Concat(parts...)
 	if len(b)%2 == 1 {
@@ -101,11 +101,11 @@ func content(n int) []byte {
 
 func TestSum(t *testing.T) {
 	for _, b := range [][]byte{nil, {1}, {0xff}, {1, 2}, bytes.Repeat([]byte{0xff}, 40), content(7), content(31), content(32), content(1400), content(65535)} {
-		if got, want := fold(sum(0, b)), turned(int(slowSum(b))); uint64(got) != want {
+		if got, want := fold(sum(0, b)), byteSwapped(int(slowSum(b))); uint64(got) != want {
 			t.Errorf("%d bytes: %#x, not %#x", len(b), got, want)
 		}
 	}
-	if got := fold(add(1<<64-1, 1<<64-1)); got != right {
+	if got := fold(add(1<<64-1, 1<<64-1)); got != validChecksum {
 		t.Errorf("carry lost: %#x", got)
 	}
 }
@@ -118,7 +118,7 @@ func TestIntact(t *testing.T) {
 	for at := range whole {
 		b := slices.Clone(whole)
 		b[at] ^= 0x20
-		// The rest of IPv6's header has no checksum, and is compared.
+		// No checksum covers the first bytes of the IPv6 header. They are compared between packets instead.
 		if taken(b) && at > 4 && at != 7 {
 			t.Errorf("damaged at %d, and nobody sees", at)
 		}

@@ -8,24 +8,25 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// Config is the desired configuration of the device.
+// Config is the desired configuration of the WireGuard device.
 type Config struct {
 	Private Key
-	Own     []Key  // public keys that others may know this node by, Private's first
-	Port    uint16 // UDP, the same on every node
+	Own     []Key  // this node's public keys that other nodes may know, starting with the public key for Private
+	Port    uint16 // the UDP port, which is the same on every node
 	MTU     int
-	Peers   []Peer // one per key
+	Peers   []Peer // one peer for each key of each other node
 }
 
-// Peer is another node under one of its keys.
+// Peer is a WireGuard peer: one public key of another node, with that node's endpoint.
 type Peer struct {
 	Key      Key
 	Endpoint netip.AddrPort
 }
 
-// plan returns what has to change on a device, and whether anything does. Sessions of
-// unchanged peers continue. told has the endpoints that the device was last given: if it
-// has another one since, it learned that from the node itself, which may be behind NAT.
+// plan returns the changes that bring a WireGuard device to the desired configuration, and reports whether
+// there are any. Sessions with unchanged peers are not interrupted. told holds the endpoints that were last
+// configured. If the device now has a different endpoint for a peer, it learned that endpoint from the peer
+// itself, which may be behind NAT, so the endpoint is kept.
 func plan(have *wgtypes.Device, want Config, told map[Key]netip.AddrPort) (wgtypes.Config, bool) {
 	var c wgtypes.Config
 	changed := false

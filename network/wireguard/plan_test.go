@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// apply returns the device after a configuration.
+// apply returns the state of a WireGuard device after the configuration c has been applied to it.
 func apply(have wgtypes.Device, c wgtypes.Config) wgtypes.Device {
 	if c.PrivateKey != nil {
 		have.PrivateKey = *c.PrivateKey
@@ -43,8 +43,8 @@ func apply(have wgtypes.Device, c wgtypes.Config) wgtypes.Device {
 	return have
 }
 
-// TestPlan changes a device from any state to any other, after which nothing must be left
-// to change.
+// TestPlan reconfigures a WireGuard device from a random state to another random state, and checks that no
+// further changes are planned afterwards.
 func TestPlan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		have := wgtypes.Device{}
@@ -79,8 +79,8 @@ func TestPlan(t *testing.T) {
 	})
 }
 
-// TestRoamingIsLeftAlone: a node behind NAT keeps the endpoint that its packets come from,
-// until the managers report another.
+// TestRoamingIsLeftAlone checks that a WireGuard peer behind NAT keeps the endpoint that its packets come
+// from, until the managers report a different endpoint.
 func TestRoamingIsLeftAlone(t *testing.T) {
 	said, seen := netip.MustParseAddrPort("10.0.0.1:4790"), netip.MustParseAddrPort("10.0.0.9:1234")
 	k := Key{1}

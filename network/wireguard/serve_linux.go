@@ -11,17 +11,17 @@ import (
 	"golang.zx2c4.com/wireguard/ipc"
 )
 
-// firstMTU is the device's until Set changes it.
+// firstMTU is the initial MTU of the device, until Set changes it.
 const firstMTU = 1420
 
-// Serve runs a WireGuard device in this process until the device is removed or ctx ends. It
-// is configured over the socket of WireGuard's own tools, which thus show it like any other
-// device.
+// Serve runs a userspace WireGuard device in this process until the device is removed or ctx is canceled. The
+// device is configured over the standard WireGuard control socket, so WireGuard's own tools show it like any
+// other device.
 func Serve(ctx context.Context, name string, complain func(format string, args ...any)) error {
-	// This process outlives its parent, and the reader of its log.
+	// This process outlives its parent and the process that reads its log output.
 	signal.Ignore(unix.SIGPIPE)
-	// First: only one process can open the socket, so this fails if another serves the
-	// device.
+	// Open the control socket first. Only one process can open it, so this fails if another process is
+	// already running the device.
 	file, err := ipc.UAPIOpen(name)
 	if err != nil {
 		return fmt.Errorf("open the control socket of %s: %w", name, err)
@@ -29,12 +29,13 @@ func Serve(ctx context.Context, name string, complain func(format string, args .
 	defer file.Close()
 	dev, err := createTun(name, firstMTU, largePackets)
 	if err != nil {
-		return fmt.Errorf("make %s: %w", name, err)
+		return fmt.Errorf("create interface %s: %w", name, err)
 	}
 	wg := device.NewDevice(dev, NewBind(), &device.Logger{
 		Verbosef: device.DiscardLogf,
 		Errorf: func(format string, args ...any) {
-			if _, err := net.InterfaceByName(name); err == nil { // its removal is the normal end
+			// Do not log errors after the interface has been removed, which is the normal way to stop.
+			if _, err := net.InterfaceByName(name); err == nil {
 				complain(format, args...)
 			}
 		},
@@ -59,7 +60,7 @@ func Serve(ctx context.Context, name string, complain func(format string, args .
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-wg.Wait(): // the interface was removed
+	case <-wg.Wait(): // The interface was removed.
 		return nil
 	case err := <-failed:
 		return fmt.Errorf("control socket of %s: %w", name, err)

@@ -13,38 +13,37 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 )
 
-// largePackets are the offloads with which the kernel sends and accepts a large packet in a
-// tunnel in one piece: TUN_F_UDP_TUNNEL_GSO and _CSUM, which came with Linux 6.17, and
-// those that they require.
+// largePackets are the tun offload flags that let the kernel send and receive a large tunneled packet without
+// segmenting it. They are TUN_F_UDP_TUNNEL_GSO and TUN_F_UDP_TUNNEL_GSO_CSUM, which were added in Linux 6.17,
+// and the flags that those two require.
 const largePackets = unix.TUN_F_CSUM | unix.TUN_F_TSO4 | 0x80 | 0x100
 
-// few is how many packets one Read takes that are not large. Each peer has a queue of a
-// thousand batches, with a buffer of 64 KB for each packet: if packets arrive faster than
-// they are encrypted, memory grows with the length of a batch.
-const few = 8
+// maxPacketsPerRead is the maximum number of ordinary, non-GSO packets that one Read returns. Each peer has a queue of a
+// thousand batches, with a 64 KB buffer per packet. If packets arrive faster than they can be encrypted,
+// memory use grows with the batch size.
+const maxPacketsPerRead = 8
 
-// tunDevice is a tun device that reads and writes many packets per call. With one packet
-// per batch, most of the work would be the overhead of a batch, such as waking the
-// goroutines that encrypt and send.
+// tunDevice is a tun device that reads and writes many packets per call. With one packet per batch, most of
+// the work would be per-batch overhead, such as waking the goroutines that encrypt and send.
 type tunDevice struct {
-	tun.Device // for everything but packets
+	tun.Device // handles everything except reading and writing packets
 	raw        syscall.RawConn
-	header     int // bytes of virtio in front of each packet
+	header     int // size of the virtio header in front of each packet
 
-	// For Read, which one goroutine calls.
+	// These fields are used by Read, which only one goroutine calls.
 	in   []byte
-	rest gsoPacket // of the last large packet
+	rest gsoPacket // the remaining segments of the last large packet
 
-	// For Write, which the goroutines of all peers call.
+	// These fields are used by Write, which the goroutines of all peers call.
 	writing sync.Mutex
 	merger  coalescer
 	packets [][]byte
-	ahead   [mostHeaders]byte
+	ahead   [maxHeaderBytes]byte
 	pieces  []unix.Iovec
 }
 
-// OpenTun creates a tun device that stays when this process ends, or takes over such a device. Its addresses and
-// routes stay, too, and so do the connections that use them.
+// OpenTun creates a persistent tun device, or takes over an existing persistent device. The device survives
+// the exit of this process, together with its addresses, its routes and the connections that use them.
 func OpenTun(name string, mtu int) (tun.Device, error) {
 	dev, err := createTun(name, mtu, largePackets)
 	if err != nil {
@@ -56,7 +55,7 @@ func OpenTun(name string, mtu int) (tun.Device, error) {
 	return dev, nil
 }
 
-// createTun creates a device, without offloads if the kernel lacks them.
+// createTun creates a tun device. It disables offloads if the kernel does not support them.
 func createTun(name string, mtu, offloads int) (tun.Device, error) {
 	fd, err := unix.Open(tunPath, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -65,21 +64,23 @@ func createTun(name string, mtu, offloads int) (tun.Device, error) {
 	if err := attach(fd, name); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
-	// Not earlier: the runtime cannot poll the file before it is attached.
+	// Create the os.File only now, because the Go runtime cannot poll the descriptor before it is attached to
+	// an interface.
 	file := os.NewFile(uintptr(fd), tunPath)
 	d := &tunDevice{in: make([]byte, tunnelHeader+1<<16)}
 	if d.raw, err = file.SyscallConn(); err == nil {
 		d.Device, err = tun.CreateTUNFromFile(file, mtu)
 	}
 	if err == nil {
-		// After the library, which sets offloads for its own Read.
+		// Set the offloads after the library has initialized the device, because the library sets different
+		// offloads for its own Read.
 		err = d.control(func(fd int) (err error) {
 			d.header, err = offload(fd, offloads)
 			return err
 		})
 	}
 	if err != nil {
-		return nil, errors.Join(err, file.Close()) // which removes the interface
+		return nil, errors.Join(err, file.Close()) // Closing the tun device's file also removes the network interface.
 	}
 	return d, nil
 }
@@ -100,8 +101,8 @@ func attach(fd int, name string) error {
 	return nil
 }
 
-// offload sets offloads, or none if the kernel lacks one of them, and returns the length of
-// the resulting header.
+// offload enables the given tun offloads, or disables all offloads if the kernel lacks any of them. It
+// returns the length of the resulting virtio header.
 func offload(fd, offloads int) (header int, err error) {
 	if offloads != 0 &&
 		unix.IoctlSetPointerInt(fd, unix.TUNSETVNETLE, 1) == nil &&
@@ -110,7 +111,7 @@ func offload(fd, offloads int) (header int, err error) {
 		return tunnelHeader, nil
 	}
 	if err := unix.IoctlSetPointerInt(fd, unix.TUNSETVNETHDRSZ, plainHeader); err != nil {
-		return 0, fmt.Errorf("set the length of headers: %w", err)
+		return 0, fmt.Errorf("set the virtio header length: %w", err)
 	}
 	if err := unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, 0); err != nil {
 		return 0, fmt.Errorf("set offloads: %w", err)
@@ -120,8 +121,8 @@ func offload(fd, offloads int) (header int, err error) {
 
 func (d *tunDevice) BatchSize() int { return conn.IdealBatchSize }
 
-// Read waits for a packet and takes what else is there: all segments of a large packet, or
-// a few others.
+// Read waits for a packet and also returns the packets that are already available: all segments of a large
+// packet, or a few ordinary packets.
 func (d *tunDevice) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
 	closed := d.raw.Read(func(fd uintptr) bool {
 		for n < len(bufs) {
@@ -130,7 +131,7 @@ func (d *tunDevice) Read(bufs [][]byte, sizes []int, offset int) (n int, err err
 				n++
 				continue
 			}
-			if n >= few {
+			if n >= maxPacketsPerRead {
 				break
 			}
 			var length int
@@ -146,16 +147,16 @@ func (d *tunDevice) Read(bufs [][]byte, sizes []int, offset int) (n int, err err
 	})
 	switch {
 	case n > 0:
-		return n, nil // the error will occur again
-	case closed != nil || errors.Is(err, unix.EBADFD): // closed by us, or the interface was removed
+		return n, nil // Return the packets now. Any error will occur again on the next call.
+	case closed != nil || errors.Is(err, unix.EBADFD): // This process closed the device, or the interface was removed.
 		return 0, os.ErrClosed
 	default:
 		return 0, err
 	}
 }
 
-// received returns a packet that was read, or leaves a large one in rest. It drops what it
-// cannot handle: an error would end the device.
+// received returns the packet that was just read, or stores a large packet in d.rest for segmentation. It
+// drops packets that it cannot handle, because returning an error would shut down the device.
 func (d *tunDevice) received(length int) (packet []byte) {
 	if length <= d.header {
 		return nil
@@ -172,7 +173,7 @@ func (d *tunDevice) received(length int) (packet []byte) {
 	return nil
 }
 
-// Write passes packets to the kernel, consecutive ones merged if the kernel supports that.
+// Write passes packets to the kernel. It merges consecutive packets of a connection if the kernel supports that.
 func (d *tunDevice) Write(bufs [][]byte, offset int) (int, error) {
 	d.writing.Lock()
 	defer d.writing.Unlock()
@@ -217,7 +218,7 @@ func appendPiece(pieces []unix.Iovec, b []byte) []unix.Iovec {
 	return append(pieces, piece)
 }
 
-// write writes the pieces as one packet.
+// write writes the buffers in d.pieces as one packet.
 func (d *tunDevice) write() (err error) {
 	closed := d.raw.Write(func(fd uintptr) bool {
 		_, err = ignoringEINTR(func() (int, error) {

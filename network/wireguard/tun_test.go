@@ -22,14 +22,14 @@ import (
 
 const deviceMTU = 1420
 
-// end is a host with a device, and a tunnel over it.
+// end is one end of a test connection: a network namespace with a TUN device and a tunnel over that device.
 type end struct {
 	*nettest.NS
 	t      *testing.T
 	device *tunDevice
 }
 
-// layouts are commands that give end $n the address 10.9.0.$n; the other one is $m.
+// layouts holds shell commands that give host number $n the IP address 10.9.0.$n. $m is the number of the other host.
 var layouts = map[string]string{
 	"over IPv6": `ip -6 addr add fe80::$n/64 dev wg nodad
 		ip link add v type vxlan id 7 dstport 4789 local fe80::$n remote fe80::$m dev wg
@@ -54,7 +54,7 @@ func newEnd(t *testing.T, layout string, offloads, n int) *end {
 		return err
 	})
 	t.Cleanup(func() { _ = e.device.Close() })
-	go func() { // the library waits for a reader
+	go func() { // The WireGuard library blocks until the device's events are read.
 		for range e.device.Events() {
 		}
 	}()
@@ -72,8 +72,8 @@ func (e *end) sh(script string) {
 	})
 }
 
-// mean returns the mean length of the packets that the kernel sent to the device, and
-// received from it.
+// mean returns the mean length of the packets that the kernel sent to the TUN device, and of the packets that
+// the kernel received from the device.
 func (e *end) mean() (sent, received uint64) {
 	e.t.Helper()
 	e.Must(func() error {
@@ -87,7 +87,7 @@ func (e *end) mean() (sent, received uint64) {
 	return sent, received
 }
 
-// carry passes packets from one device to another until one is closed, as WireGuard does.
+// carry forwards packets from one TUN device to another, as WireGuard does, until a device is closed.
 func carry(from, to *tunDevice) error {
 	bufs, sizes := make([][]byte, from.BatchSize()), make([]int, from.BatchSize())
 	for i := range bufs {
@@ -103,11 +103,11 @@ func carry(from, to *tunDevice) error {
 		for i := range n {
 			out = append(out, bufs[i][:offset+sizes[i]])
 		}
-		_, _ = to.Write(out, offset) // it fails while the other end comes or goes
+		_, _ = to.Write(out, offset) // The write fails while the other device is starting or closing.
 	}
 }
 
-// TestTunCarries connects two kernels through devices, with and without large packets.
+// TestTunCarries connects two network namespaces through TUN devices, with and without segmentation offload.
 func TestTunCarries(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("network namespaces need root")
@@ -148,7 +148,7 @@ func TestTunCarries(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = conn.SetDeadline(time.Now().Add(time.Minute)) // do not hang on a failure
+			_ = conn.SetDeadline(time.Now().Add(time.Minute)) // The deadline keeps a failing test from hanging.
 			if got, err := io.ReadAll(conn); err != nil || !bytes.Equal(got, data) {
 				t.Errorf("%d bytes of %d arrive, or others: %v", len(got), len(data), err)
 			}
@@ -159,7 +159,8 @@ func TestTunCarries(t *testing.T) {
 			if (sent > deviceMTU) != fromLarge {
 				t.Errorf("packets have %d bytes on the way out, and the kernel has them large: %t", sent, fromLarge)
 			}
-			// How many small packets arrive together is chance.
+			// Only check this if the sender uses large packets, because the number of small packets that
+			// arrive together is random.
 			if received > deviceMTU != toLarge && fromLarge {
 				t.Errorf("packets have %d bytes on the way in, and the kernel has them large: %t", received, toLarge)
 			}

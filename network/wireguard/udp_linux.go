@@ -8,20 +8,22 @@ import (
 	"golang.zx2c4.com/wireguard/conn"
 )
 
-// udpSocket is wireguard-go's socket, made fit for both IP versions at once. That one reuses the memory of
-// destination addresses, and after an IPv4 address it fills in only four bytes of an IPv6 address: the packet
-// goes to a stranger. So each version sends through a value of its own, and both have the same sockets.
+// udpSocket wraps wireguard-go's UDP socket so that it works with both IP versions at once. The original
+// reuses the memory for destination addresses, and after an IPv4 address it fills in only four bytes of an
+// IPv6 address, so the packet goes to the wrong host. udpSocket therefore sends each IP version through a
+// separate value, and both values share the same sockets.
 //
-// wireguard-go watches routes only for its own type. With this one, packets to a peer keep their interface
-// after a route has changed, until one of that peer arrives by another, or a handshake is repeated.
+// wireguard-go watches for route changes only with its own socket type. With udpSocket, packets to a peer
+// keep using the old interface after a route change, until a packet from that peer arrives on another
+// interface or a handshake is repeated.
 type udpSocket struct {
-	conn.Bind                                // never opened: for the methods that need no socket
-	open      atomic.Pointer[bindsByVersion] // nil unless it is open
+	conn.Bind                                // never opened; provides the methods that need no socket
+	open      atomic.Pointer[bindsByVersion] // nil while the socket is not open
 }
 
 type bindsByVersion struct{ four, six conn.Bind }
 
-// NewBind returns the UDP socket of a device.
+// NewBind returns a UDP socket for a userspace WireGuard device.
 func NewBind() conn.Bind { return &udpSocket{Bind: conn.NewStdNetBind()} }
 
 func (u *udpSocket) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
@@ -30,7 +32,7 @@ func (u *udpSocket) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	// It may be copied now: its lock is free, and its pools have not been used.
+	// Copying the value is safe at this point, because its lock is not held and its pools have not been used.
 	six := conn.NewStdNetBind()
 	reflect.ValueOf(six).Elem().Set(reflect.ValueOf(four).Elem())
 	u.open.Store(&bindsByVersion{four, six})

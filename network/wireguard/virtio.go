@@ -2,9 +2,9 @@ package wireguard
 
 import "encoding/binary"
 
-// virtio is the header that the kernel and we put in front of each packet (struct
-// virtio_net_hdr_v1_hash_tunnel, little-endian). If the kernel does not support tunnels in
-// it, it has only the first ten bytes, all zero.
+// virtio is the header in front of each packet on the tun device (struct virtio_net_hdr_v1_hash_tunnel,
+// little-endian). If the kernel does not support tunnel offloads, the header has only the first ten bytes,
+// which are all zero.
 type virtio []byte
 
 const (
@@ -17,8 +17,8 @@ const (
 	sumsTunnel = 8 // VIRTIO_NET_HDR_F_UDP_TUNNEL_CSUM: the tunnel's packets have UDP checksums
 
 	gsoTCP      = 0x01          // VIRTIO_NET_HDR_GSO_TCPV4
-	gsoOverIPv4 = gsoTCP | 0x20 // with _UDP_TUNNEL_IPV4
-	gsoOverIPv6 = gsoTCP | 0x40 // with _UDP_TUNNEL_IPV6
+	gsoOverIPv4 = gsoTCP | 0x20 // combined with VIRTIO_NET_HDR_GSO_UDP_TUNNEL_IPV4
+	gsoOverIPv6 = gsoTCP | 0x40 // combined with VIRTIO_NET_HDR_GSO_UDP_TUNNEL_IPV6
 )
 
 func (h virtio) flags() byte    { return h[0] }
@@ -29,8 +29,9 @@ func (h virtio) sumOffset() int { return int(binary.LittleEndian.Uint16(h[8:])) 
 func (h virtio) udp() int       { return int(binary.LittleEndian.Uint16(h[20:])) }
 func (h virtio) ip() int        { return int(binary.LittleEndian.Uint16(h[22:])) }
 
-// setLarge describes a packet that has its data at an offset, and is to be sent as packets with size bytes
-// of data each.
+// setLarge fills in the virtio header for a large packet that stands for several TCP segments (segmentation
+// offload). The parameter "data" is the offset of the payload, and "size" is the number of payload bytes in
+// each segment.
 func (h virtio) setLarge(p []byte, l layout, data, size int) {
 	clear(h)
 	if h[0], h[1] = needsSum, gsoOf(p, l); l.hasUDPSum(p) {
@@ -57,8 +58,8 @@ func gsoOf(p []byte, l layout) byte {
 // atTCPSum is the offset of the checksum in TCP's header.
 const atTCPSum = 16
 
-// complete writes the checksum if the kernel left that to us. The field then contains the
-// sum of the pseudo header.
+// complete computes a packet's checksum if the kernel has left it incomplete. In that case, the checksum
+// field contains the sum of the pseudo header.
 func (h virtio) complete(p []byte) (ok bool) {
 	if h.flags()&needsSum == 0 {
 		return true

@@ -1,4 +1,5 @@
-// Package admission applies policies to the images and specs of services, and keeps what is known of images.
+// Package admission checks the images and specs of services against the cluster's policies, and stores the
+// signature and scan results of images.
 package admission
 
 import (
@@ -9,32 +10,33 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/policy"
+	"shoal/service/control"
+	"shoal/service/policy"
 	"shoal/service/specs"
 )
 
-// Decision is what policies say of a request. It is found out before the transaction,
-// because registries and scanners take their time.
+// Decision is the result of checking a request against the policies. It is computed before the store
+// transaction, because registries and scanners can be slow.
 type Decision struct {
 	checked bool
 	by      policiesState
-	stack   api.Stack // as it was when the policies were chosen
-	// problems are those of policies that only warn. They replace what was known of the
-	// service's new images, its spec or both.
+	stack   api.Stack // the service's stack as it was when the applicable policies were selected
+	// problems are the violations of policies that only warn. They replace the previously recorded problems
+	// for the service's new images, its spec, or both.
 	problems []api.PolicyProblem
-	kept     []string // images that were not checked again
+	kept     []string // the unchanged images, which were not checked again
 	newSpec  bool
-	learned  map[string]*api.Verdict // what the cluster did not know yet of the images, by digest
-	images   []string                // all of them, with the digests that were checked; nil if they stay as they are
+	learned  map[string]*api.Verdict // new signature and scan results for the images, keyed by digest
+	// all images of the service, pinned to the digests that were checked; nil if the images need no change
+	images []string
 }
 
-// policiesState changes with each policy that is set or removed.
+// policiesState is a fingerprint of the cluster's policies. It changes whenever a policy is set or removed.
 type policiesState struct {
 	count int
-	last  uint64 // version
+	last  uint64 // the highest version of any policy
 }
 
 func stateOfPolicies(v *store.View) (s policiesState) {
@@ -45,15 +47,23 @@ func stateOfPolicies(v *store.View) (s policiesState) {
 	return s
 }
 
-// Admit returns an error if a policy refuses what is new in a spec. Only new images and a
-// changed spec are checked, so that restarts, scaling and rollbacks work whatever has become
-// of registry, scanner and policies. If an image was looked up, the spec gets its digest, or
-// nodes could pull another one. old is nil for a new service; sent has the image as the
-// client named it.
-func Admit(ctx context.Context, c *control.Control, v *store.View, old *api.Service, spec *swarm.ServiceSpec, sent *swarm.ContainerSpec, auth string) (Decision, error) {
+// Admit returns an error if a policy rejects the changes in a service spec. It checks only new images and a
+// changed spec, so that restarts, scaling and rollbacks keep working even if the registry or scanner is
+// unavailable or the policies have changed. If an image was looked up, Admit pins it to its digest in the
+// spec, so that nodes cannot pull a different image. old is nil for a new service. sent contains the image
+// name as the client sent it.
+func Admit(
+	ctx context.Context,
+	c *control.Control,
+	v *store.View,
+	old *api.Service,
+	spec *swarm.ServiceSpec,
+	sent *swarm.ContainerSpec,
+	auth string,
+) (Decision, error) {
 	a := Decision{checked: true, by: stateOfPolicies(v)}
 	if a.by.count == 0 || spec.TaskTemplate.ContainerSpec == nil || sent == nil {
-		a.newSpec = true // no policy refuses it
+		a.newSpec = true // No policy applies, so the spec is accepted.
 		return a, nil
 	}
 	_, rebuilt := specs.CutRebuilt(sent.Image)
@@ -67,7 +77,7 @@ func Admit(ctx context.Context, c *control.Control, v *store.View, old *api.Serv
 			a.kept = append(a.kept, s.Image)
 		}
 	}
-	e := examination{c: c, view: v, logins: LoginsFor(v, old, spec, auth)}
+	e := policyCheck{c: c, view: v, logins: LoginsFor(v, old, spec, auth)}
 	problems := e.examine(c.LimitImages(ctx, spec, c.GuardsImages(v, old, spec)), policies, subjects)
 	if text := refusal(problems); text != "" {
 		return a, errdefs.ErrPermissionDenied.WithMessage(text)
@@ -83,12 +93,13 @@ func Admit(ctx context.Context, c *control.Control, v *store.View, old *api.Serv
 	return a, nil
 }
 
-// Unchecked returns the decision on a spec in a cluster without policies. known is false if there are some.
+// Unchecked returns the admission decision for any spec in a cluster that has no policies. known is false if
+// the cluster has policies.
 func Unchecked(v *store.View) (a Decision, known bool) {
 	return Decision{checked: true, by: stateOfPolicies(v), newSpec: true}, v.Policies.Len() == 0
 }
 
-// Pin gives a spec the images that were checked.
+// Pin sets a spec's images to the exact images that were checked.
 func (a Decision) Pin(spec *swarm.ServiceSpec) {
 	if c := spec.TaskTemplate.ContainerSpec; len(a.images) > 0 {
 		c.Image = a.images[0]
@@ -96,14 +107,14 @@ func (a Decision) Pin(spec *swarm.ServiceSpec) {
 	}
 }
 
-// Record stores the result with the service.
+// Record stores the admission result with the service. It fails if the policies have changed since the check.
 func (a Decision) Record(tx *store.Tx, s *api.Service) error {
 	if !a.checked {
-		s.Problems = nil // they were of another spec
+		s.Problems = nil // The recorded problems belong to the previous spec.
 		return nil
 	}
 	if stateOfPolicies(&tx.View) != a.by || tx.Stack(a.stack.Name) != a.stack {
-		return errdefs.ErrConflict.WithMessage("the cluster's policies changed while the service was checked: try again")
+		return errdefs.ErrConflict.WithMessage("the cluster's policies changed while the service was being checked: try again")
 	}
 	s.Problems = slices.DeleteFunc(slices.Clone(s.Problems), func(p api.PolicyProblem) bool {
 		if p.Rule == policy.RuleRequire {
@@ -120,9 +131,9 @@ func (a Decision) Record(tx *store.Tx, s *api.Service) error {
 	return nil
 }
 
-// LoginsFor returns the credentials for each image in the order in which nodes try them. Requests are
-// checked before it is known whether the caller may make them, so it matters that each is used only
-// at the registry that it was given for.
+// LoginsFor returns a function that lists the registry credentials for an image, in the order in which nodes
+// try them. Requests are checked before the caller is authorized, so each credential must be used only for
+// the registry that it was given for.
 func LoginsFor(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth string) func(image string) []string {
 	given := Credentials(v, old, spec, auth)
 	return func(image string) []string {
@@ -130,7 +141,7 @@ func LoginsFor(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth st
 	}
 }
 
-// refusal returns the text for a user whose request is refused; "" if it is not.
+// refusal returns the error message for a request that a policy rejects, or "" if no policy rejects it.
 func refusal(problems []api.PolicyProblem) string {
 	var lines []string
 	for _, p := range problems {
@@ -141,8 +152,8 @@ func refusal(problems []api.PolicyProblem) string {
 	return strings.Join(lines, "\n")
 }
 
-// Warnings returns what policies that only warn have against a service, as long as
-// there are these policies.
+// Warnings returns the messages for a service's violations of warn-only policies. It omits policies that no
+// longer exist.
 func Warnings(v *store.View, problems []api.PolicyProblem) (out []string) {
 	for _, p := range problems {
 		if _, ok := v.Policies.One(store.ByName, p.Policy); ok {

@@ -5,20 +5,22 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/policy"
+	"shoal/service/policy"
 )
 
-// AdmitBuild returns an error if a policy would refuse the image of a build whatever is in it. A build runs
-// code on a node, so it must not start where its result may not run.
+// AdmitBuild returns an error if a policy would reject the image of a build regardless of its content. A
+// build runs code on a node, so it must not start if its resulting image would not be allowed to run.
 func AdmitBuild(v *store.View, stack, image string) error {
 	s := policy.Subject{Stack: v.Stack(stack), Image: image, NewImage: true}
 	var problems []api.PolicyProblem
 	for _, p := range policiesNamed(v, "") {
 		if policy.Covers(&p.Spec, s) {
 			problems = append(problems, policy.CheckSpec(p, s)...)
-			problems = append(problems, policy.CheckImage(p, s, policy.Facts{NoDigest: fmt.Errorf("images of %s are built on the nodes, and are in no registry", api.BuildRegistry)})...)
+			problems = append(
+				problems,
+				policy.CheckImage(p, s, policy.Facts{NoDigest: fmt.Errorf("images of %s are built on the nodes, and are in no registry", api.BuildRegistry)})...)
 		}
 	}
 	if text := refusal(problems); text != "" {

@@ -1,7 +1,8 @@
 package admission
 
-// What tests from outside need.
+// These variables export unexported names to the external test package.
 var (
-	UnusedVerdicts = unusedVerdicts
-	VerdictAge     = verdictAge
+	UnusedVerdicts     = unusedVerdicts
+	VerdictAge         = verdictAge
+	HandleImageVolumes = handleImageVolumes
 )

@@ -8,38 +8,39 @@ import (
 	"strings"
 	"time"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/outbound"
-	"shoal/internal/policy"
-	"shoal/internal/policy/cosign"
+	"shoal/service/control"
+	"shoal/service/policy"
+	"shoal/service/policy/cosign"
 	"shoal/service/specs"
 )
 
-// Users wait for these.
+// These timeouts are short because users wait for registry and scanner requests.
 const (
 	registryTime = 10 * time.Second
 	scannerTime  = time.Minute
 )
 
-// examination applies policies to services, and asks only what the cluster does not know.
-type examination struct {
+// policyCheck checks services against policies. It queries registries and scanners only for results that the
+// cluster has not stored yet.
+type policyCheck struct {
 	c      *control.Control
 	view   *store.View
 	logins func(image string) []string
 
-	digests map[string]string       // by image, where they were needed
-	learned map[string]*api.Verdict // by digest: what is known now and was not before
+	digests map[string]string       // the digests that were resolved, keyed by image
+	learned map[string]*api.Verdict // new signature and scan results, keyed by digest
 }
 
-// examine returns what policies have against a service. Network requests are the last
-// resort: nothing is asked of a registry if an image may not run because of its name.
-func (e *examination) examine(ctx context.Context, policies []*api.Policy, subjects []policy.Subject) (out []api.PolicyProblem) {
+// examine returns a service's policy violations. It avoids network requests where possible: it does not
+// contact any registry if an image is already rejected because of its name.
+func (e *policyCheck) examine(ctx context.Context, policies []*api.Policy, subjects []policy.Subject) (out []api.PolicyProblem) {
 	open := make([][]*api.Policy, len(subjects))
 	for i, s := range subjects {
 		if i > 0 && slices.ContainsFunc(subjects[:i], func(o policy.Subject) bool { return o.NewImage && o.Image == s.Image }) {
-			continue // mounted twice
+			continue // The same image appears twice and has already been checked.
 		}
 		for _, p := range policies {
 			if !policy.Covers(&p.Spec, s) {
@@ -66,7 +67,7 @@ func (e *examination) examine(ctx context.Context, policies []*api.Policy, subje
 	return out
 }
 
-func (e *examination) gather(ctx context.Context, policies []*api.Policy, image string) policy.Facts {
+func (e *policyCheck) gather(ctx context.Context, policies []*api.Policy, image string) policy.Facts {
 	f := policy.Facts{Signed: map[string]error{}, Reports: map[string]policy.Report{}}
 	digest, err := e.digestOf(ctx, image)
 	if err != nil {
@@ -92,24 +93,24 @@ func (e *examination) gather(ctx context.Context, policies []*api.Policy, image 
 	return f
 }
 
-func (e *examination) digestOf(ctx context.Context, image string) (string, error) {
+func (e *policyCheck) digestOf(ctx context.Context, image string) (string, error) {
 	if _, digest, ok := strings.Cut(image, "@"); ok {
 		return digest, nil
 	}
 	if policy.ImageName(image) == "" {
-		return "", errors.New("it is the ID of an image on a node: give its name in a registry")
+		return "", errors.New("the image is given by its local ID on a node: specify its name in a registry instead")
 	}
 	if e.c.Facts == nil {
-		return "", errors.New("this manager cannot ask registries")
+		return "", errors.New("this manager cannot query registries")
 	}
 	ctx, cancel := context.WithTimeout(ctx, registryTime)
 	defer cancel()
 	return e.c.Facts.Digest(ctx, image, e.logins(image))
 }
 
-// signed finds out who has signed the image. What was found once stays true; what was not
-// may be there now.
-func (e *examination) signed(ctx context.Context, policies []*api.Policy, image string, known *api.Verdict, out map[string]error) {
+// signed verifies the image's signatures for each policy that requires signers. A successful verification is
+// cached. A failed verification is repeated, because the image may have been signed since.
+func (e *policyCheck) signed(ctx context.Context, policies []*api.Policy, image string, known *api.Verdict, out map[string]error) {
 	var found []cosign.Signature
 	var failed error
 	asked := false
@@ -137,17 +138,18 @@ func (e *examination) signed(ctx context.Context, policies []*api.Policy, image 
 	}
 }
 
-func (e *examination) signatures(ctx context.Context, image, digest string) ([]cosign.Signature, error) {
+func (e *policyCheck) signatures(ctx context.Context, image, digest string) ([]cosign.Signature, error) {
 	if e.c.Facts == nil {
-		return nil, errors.New("this manager cannot ask registries")
+		return nil, errors.New("this manager cannot query registries")
 	}
 	ctx, cancel := context.WithTimeout(ctx, registryTime)
 	defer cancel()
 	return e.c.Facts.Signatures(ctx, image, digest, e.logins(image))
 }
 
-// reports finds out what scanners say. A report that a policy accepts is not asked for again.
-func (e *examination) reports(ctx context.Context, policies []*api.Policy, image string, known *api.Verdict, out map[string]policy.Report) {
+// reports gets the vulnerability scan reports for an image. It does not scan again if the stored report
+// satisfies the policies.
+func (e *policyCheck) reports(ctx context.Context, policies []*api.Policy, image string, known *api.Verdict, out map[string]policy.Report) {
 	for _, p := range policies {
 		at := p.Spec.Scanner
 		if _, done := out[at]; done || p.Spec.MaxSeverity == "" {
@@ -171,10 +173,10 @@ func (e *examination) reports(ctx context.Context, policies []*api.Policy, image
 	}
 }
 
-func (e *examination) scan(ctx context.Context, at, image, digest string) (*api.ScanReport, error) {
+func (e *policyCheck) scan(ctx context.Context, at, image, digest string) (*api.ScanReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, scannerTime)
 	defer cancel()
-	// The scanner pulls the image, and may run on this node.
+	// Check the registry's address first, because the scanner pulls the image and may be running on this node.
 	if err := outbound.CheckImage(ctx, outbound.RegistryLimit(ctx, api.ImageHost(image)), image); err != nil {
 		return nil, err
 	}

@@ -7,41 +7,42 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
-// NodeImages is what the nodes have of the image in a requested service.
+// NodeImages describes which builds of a requested service's image the nodes have locally.
 type NodeImages struct {
-	Found   []api.NodeImage // nil if the nodes were not asked
-	Rebuilt bool            // the client wants the image that the name refers to at present
+	Found   []api.NodeImage // nil if the nodes were not queried
+	Rebuilt bool            // the client wants the image that the name currently refers to
 }
 
-// FindImages asks the nodes about the image of a spec, if the service will get new
-// tasks. r is the service's current revision; nil for a new service.
+// FindImages queries the nodes for their local copies of a spec's image, if the service will get new tasks. r
+// is the service's current revision, or nil for a new service.
 func FindImages(ctx context.Context, c *control.Control, r *api.Revision, image string, spec *swarm.ServiceSpec) NodeImages {
 	_, rebuilt := specs.CutRebuilt(image)
 	out := NodeImages{Rebuilt: rebuilt}
-	if name, ids := question(c, r, rebuilt, spec); name != "" {
+	if name, ids := imageQuery(c, r, rebuilt, spec); name != "" {
 		out.Found = c.Images.NodeImages(ctx, name, ids)
 	}
 	return out
 }
 
-// KnownImages returns what FindImages would, if no node has to be asked for it.
+// KnownImages returns which builds of a service's image the nodes have, as FindImages does, but only if that
+// can be determined without querying any node. The result "known" is false if nodes would have to be queried.
 func KnownImages(c *control.Control, r *api.Revision, image string, spec *swarm.ServiceSpec) (out NodeImages, known bool) {
 	_, rebuilt := specs.CutRebuilt(image)
 	out.Rebuilt, known = rebuilt, true
-	if name, ids := question(c, r, rebuilt, spec); name != "" {
+	if name, ids := imageQuery(c, r, rebuilt, spec); name != "" {
 		out.Found, known = c.Images.KnownImages(name, ids)
 	}
 	return out, known
 }
 
-// question returns the image that the nodes are to be asked about, and the IDs that it had; no name if
-// their answer does not matter.
-func question(c *control.Control, r *api.Revision, rebuilt bool, spec *swarm.ServiceSpec) (name string, ids []string) {
+// imageQuery returns the image name that the nodes must be queried for, and the image IDs that the name had in
+// the current revision. name is "" if the nodes do not need to be queried.
+func imageQuery(c *control.Control, r *api.Revision, rebuilt bool, spec *swarm.ServiceSpec) (name string, ids []string) {
 	if r != nil {
 		if !rebuilt && specs.SameButPlacement(&r.Spec, spec) {
 			return "", nil
@@ -51,7 +52,8 @@ func question(c *control.Control, r *api.Revision, rebuilt bool, spec *swarm.Ser
 	return askable(c, specs.ImageOf(spec)), ids
 }
 
-// askable returns the name of an image if nodes can be asked about it.
+// askable returns the image name if the nodes can be queried for it, and "" otherwise, for example if it is
+// pinned to a digest.
 func askable(c *control.Control, name string) string {
 	if c.Images == nil || strings.Contains(name, "@") {
 		return ""
@@ -66,8 +68,7 @@ func nodeImages(ctx context.Context, c *control.Control, name string, ids []stri
 	return c.Images.NodeImages(ctx, name, ids)
 }
 
-// ImageNodes returns the names of the nodes that have an image, in order. known is false if no node has
-// answered.
+// ImageNodes returns the sorted hostnames of the nodes that have an image. known is false if no node responded.
 func ImageNodes(ctx context.Context, c *control.Control, image string) (names []string, known bool) {
 	found, v := nodeImages(ctx, c, specs.ImageName(image), nil), c.View()
 	for _, n := range found {
@@ -79,9 +80,9 @@ func ImageNodes(ctx context.Context, c *control.Control, image string) (names []
 	return names, len(found) > 0
 }
 
-// RebuiltImage returns a digest for an image without a registry digest, if the nodes
-// have a newer build of it than a service that uses it, or if no service uses it yet;
-// otherwise "". Without a digest, clients warn that nodes may run different images.
+// RebuiltImage returns a placeholder digest for an image that has no registry digest. It does so if the nodes
+// have a newer build of the image than a service that uses it, or if no service uses the image yet. Otherwise
+// it returns "". Without a digest, clients warn that nodes may run different images.
 func RebuiltImage(ctx context.Context, c *control.Control, image string) string {
 	name, v := specs.ImageName(image), c.View()
 	var users []*api.Revision

@@ -8,15 +8,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
 	"shoal/service/admission"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// engines are the images of fake nodes: names to IDs, and when each ID was built.
+// engines simulates the local images of nodes. It maps image names to IDs for each node, and records when
+// each image was built.
 type engines struct {
 	names []map[string]string
 	built map[string]time.Time
@@ -39,8 +40,8 @@ func (e *engines) NodeImages(_ context.Context, name string, ids []string) (out 
 
 func (*engines) KnownImages(string, []string) ([]api.NodeImage, bool) { return nil, false }
 
-// TestRebuiltImage: an image that no registry has is rebuilt under the same name. A
-// deployment updates the service to it; scaling and a second deployment do not.
+// TestRebuiltImage tests an image that is in no registry and is rebuilt under the same name. A deployment
+// updates the service to the rebuilt image. Scaling and a repeated deployment do not change the image.
 func TestRebuiltImage(t *testing.T) {
 	w := controltest.New(t)
 	e := &engines{names: []map[string]string{{"web:v1": "sha256:a"}}, built: map[string]time.Time{"sha256:a": time.Now()}}
@@ -51,8 +52,8 @@ func TestRebuiltImage(t *testing.T) {
 	scale := func(n uint64) func(*swarm.ServiceSpec) {
 		return func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
 	}
-	// deploy does what clients do: request a digest, and send it with the spec if there
-	// is one.
+	// deploy acts like a client: it asks for the image's digest and, if there is one, includes the digest in
+	// the service spec.
 	deploy := func(id string, more func(*swarm.ServiceSpec)) *api.Service {
 		name := "web:v1"
 		if digest := admission.RebuiltImage(t.Context(), w.Control, name); digest != "" {
@@ -103,7 +104,7 @@ func TestRebuiltImage(t *testing.T) {
 	runs("forced after another build", w.Change(first.ID, force), "sha256:c")
 }
 
-// TestPinnedImage: nodes are not asked about an image given by digest or ID.
+// TestPinnedImage checks that nodes are not queried about an image that is specified by digest or ID.
 func TestPinnedImage(t *testing.T) {
 	w := controltest.New(t)
 	e := &engines{}
@@ -117,7 +118,7 @@ func TestPinnedImage(t *testing.T) {
 	}
 }
 
-// TestImageNodes: a client learns which nodes have an image before it deploys a service.
+// TestImageNodes checks that a client can find out which nodes have an image before it deploys a service.
 func TestImageNodes(t *testing.T) {
 	w := controltest.New(t)
 	if _, known := admission.ImageNodes(t.Context(), w.Control, "app"); known {

@@ -11,16 +11,17 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
 	"shoal/service/admission"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
 func mountedOf(s *api.Service) []string { return api.MountedImages(s.Spec.TaskTemplate.ContainerSpec) }
 
-// TestMountedImagesNeedTheSameRegistry: a command from a mounted image is one from another registry.
+// TestMountedImagesNeedTheSameRegistry checks that a registry policy also applies to mounted images.
+// Otherwise a service could mount an image from a forbidden registry and run a command from it.
 func TestMountedImagesNeedTheSameRegistry(t *testing.T) {
 	w, f := controltest.NewPolicyWorld(t)
 	w.Policy("ours", api.PolicySpec{Registries: []string{"ghcr.io/acme"}})
@@ -48,8 +49,8 @@ func TestMountedImagesNeedTheSameRegistry(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, refused)
 }
 
-// TestMountedImagesAreLookedInto: signatures and findings count, the service gets the digest that was
-// checked, and what is known is stored.
+// TestMountedImagesAreLookedInto checks that signature and vulnerability policies apply to mounted images,
+// that the service is pinned to the digest that was checked, and that the results are stored.
 func TestMountedImagesAreLookedInto(t *testing.T) {
 	w, f := controltest.NewPolicyWorld(t)
 	old := w.Create(controltest.Spec("old", controltest.Image("acme/web:1"), controltest.MountImage("acme/tool:1234")))
@@ -58,7 +59,7 @@ func TestMountedImagesAreLookedInto(t *testing.T) {
 	f.Signed[web] = true
 	both := controltest.Spec("web", controltest.Image("acme/web:1"), controltest.MountImage("acme/tool:1234"), controltest.MountImage("acme/tool:1234"))
 	_, err := serviceapi.Create(t.Context(), w.Control, both, "")
-	controltest.WantError(t, err, errdefs.IsPermissionDenied, "policy signed refuses image acme/tool:1234 (--signed-by): it has no signature")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "policy signed refuses image acme/tool:1234 (--signed-by): the image has no signature")
 	if n := strings.Count(err.Error(), "policy signed"); n != 1 {
 		t.Errorf("%d messages about one image: %v", n, err)
 	}
@@ -80,8 +81,8 @@ func TestMountedImagesAreLookedInto(t *testing.T) {
 		t.Errorf("what is known of images in use would be removed: %+v", unused[0])
 	}
 
-	// What was checked is not asked for again, whatever the registry does, and neither is what ran before
-	// the policy.
+	// The registry is not queried again for images that were already checked or that ran before the policy
+	// existed, so a registry outage has no effect on them.
 	f.Away, f.Asked = errors.New("registry away"), nil
 	revision := s.Revision
 	if s = w.Change(s.ID, func(s *swarm.ServiceSpec) { *s = specs.Copy(both) }); !slices.Equal(mountedOf(s), []string{pinned, pinned}) || s.Revision != revision {
@@ -94,11 +95,11 @@ func TestMountedImagesAreLookedInto(t *testing.T) {
 	next := specs.Copy(s.Spec)
 	controltest.MountImage("acme/other:12")(&next)
 	err = serviceapi.Update(t.Context(), w.Control, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: next})
-	controltest.WantError(t, err, errdefs.IsPermissionDenied, "policy signed refuses image acme/other:12 (--signed-by): it cannot be checked: registry away")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "policy signed refuses image acme/other:12 (--signed-by): the image cannot be checked: registry away")
 }
 
-// TestWarningsOfMountedImages: each image has warnings of its own, until it is replaced. Conditions are
-// about the container's image.
+// TestWarningsOfMountedImages checks that each mounted image has its own policy warnings, which remain until
+// the image is replaced. Policy conditions only apply to the container's main image.
 func TestWarningsOfMountedImages(t *testing.T) {
 	w, f := controltest.NewPolicyWorld(t)
 	f.Found = []api.Finding{{ID: "CVE-1", Severity: api.SeverityCritical}}

@@ -1,13 +1,13 @@
 package admission
 
 import (
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 	"shoal/service/releases"
 )
 
-// NeededImages returns which of a node's images are needed, by ID: those of every stored revision,
-// so that services can roll back without a pull.
+// NeededImages returns the IDs of those images on a node that the cluster still needs. This includes the
+// images of every stored revision, so that services can roll back without pulling.
 func NeededImages(c *control.Control, of []api.LocalImage) []string {
 	var needs api.ImageNeeds
 	for r := range c.View().Revisions.All() {

@@ -12,17 +12,18 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/policy"
-	"shoal/internal/policy/report"
+	"shoal/service/control"
+	"shoal/service/policy"
+	"shoal/service/policy/report"
 )
 
-// maxPolicies limits how much each new image is checked for.
+// maxPolicies is the maximum number of policies in a cluster. It limits the work of checking each new image.
 const maxPolicies = 100
 
-// SetPolicy stores or replaces a policy. It concerns what is new from then on.
+// SetPolicy creates or replaces a policy. The policy applies only to later changes, not to services that are
+// already running.
 func SetPolicy(ctx context.Context, c *control.Control, name string, spec api.PolicySpec) error {
 	if err := policy.Validate(name, &spec); err != nil {
 		return control.Invalid("policy %s: %v", name, err)
@@ -50,7 +51,7 @@ func RemovePolicy(ctx context.Context, c *control.Control, name string) error {
 	})
 }
 
-// Policies returns all policies by name.
+// Policies returns all policies, sorted by name.
 func Policies(c *control.Control) []api.PolicySummary {
 	out := []api.PolicySummary{}
 	for p := range c.View().Policies.All() {
@@ -77,11 +78,11 @@ func summary(p *api.Policy) api.PolicySummary {
 	return s
 }
 
-// TestsAtOnce limits the images that are looked at together.
+// TestsAtOnce is the maximum number of images that TestPolicies checks concurrently.
 const TestsAtOnce = 4
 
-// TestPolicies returns what the policies have against the services as they are, and stores
-// nothing. name limits it to one policy; "" for all.
+// TestPolicies returns the policy violations of the existing services, without storing anything. If name is
+// not "", it tests only the policy with that name.
 func TestPolicies(ctx context.Context, c *control.Control, name string) ([]api.PolicyProblem, error) {
 	v := c.View()
 	if name != "" {
@@ -101,7 +102,7 @@ func TestPolicies(ctx context.Context, c *control.Control, name string) ([]api.P
 	g.SetLimit(TestsAtOnce)
 	for _, services := range byImage {
 		g.Go(func() error {
-			e := examination{c: c, view: v}
+			e := policyCheck{c: c, view: v}
 			for _, s := range services {
 				e.logins = LoginsFor(v, s, &s.Spec, "")
 				limited := c.LimitImages(ctx, &s.Spec, s.Requester.HasGuardedImages())
@@ -125,8 +126,8 @@ func TestPolicies(ctx context.Context, c *control.Control, name string) ([]api.P
 	return out, nil
 }
 
-// AddReport stores what a scanner found in an image, in any format that package report
-// knows, and returns the image's digest. auth is the X-Registry-Auth header; "" for none.
+// AddReport stores a vulnerability scan report for an image and returns the image's digest. The report may be
+// in any format that package report supports. auth is the X-Registry-Auth header, or "" if there is none.
 func AddReport(ctx context.Context, c *control.Control, image, auth string, text []byte) (string, error) {
 	r, err := report.Read(text)
 	if err != nil {
@@ -137,10 +138,12 @@ func AddReport(ctx context.Context, c *control.Control, image, auth string, text
 	if policy.ImageName(image) == "" {
 		return "", control.Invalid("image %q: must be the name of an image in a registry", image)
 	}
-	e := examination{c: c, view: v, logins: func(image string) []string { return v.RegistryAuths(image, auth) }}
+	e := policyCheck{c: c, view: v, logins: func(image string) []string { return v.RegistryAuths(image, auth) }}
 	digest, err := e.digestOf(c.LimitImage(ctx, image), image)
 	if err != nil {
-		return "", errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("the digest of %s is unknown: %v; or give the image as NAME@DIGEST", strings.ToValidUTF8(image, "?"), err))
+		return "", errdefs.ErrFailedPrecondition.WithMessage(
+			fmt.Sprintf("the digest of %s is unknown: %v; or give the image as NAME@DIGEST", strings.ToValidUTF8(image, "?"), err),
+		)
 	}
 	return digest, c.Update(ctx, func(tx *store.Tx) error {
 		if err := putVerdict(tx, &api.Verdict{Digest: digest, Report: r}); err != nil {

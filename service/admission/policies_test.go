@@ -10,10 +10,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
 	"shoal/service/admission"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -27,18 +27,18 @@ func TestSignedImages(t *testing.T) {
 	}
 	w.Policy("signed", api.PolicySpec{Signers: api.Signers{Keys: []string{f.Public(t)}}})
 
-	// What runs already is left alone, whatever the registry does.
+	// A service that is already running is not checked again, so a registry outage does not affect it.
 	running = w.Change(running.ID, func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(3)) })
 	w.Change(running.ID, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
 	if len(f.Asked) > 0 {
 		t.Errorf("scaling and restarting asked for %v", f.Asked)
 	}
 	_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("web", controltest.Image("acme/web:v1")), "")
-	controltest.WantError(t, err, errdefs.IsPermissionDenied, "policy signed refuses image acme/web:v1 (--signed-by): it cannot be checked: registry away")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "policy signed refuses image acme/web:v1 (--signed-by): the image cannot be checked: registry away")
 
 	f.Away = nil
 	_, err = serviceapi.Create(t.Context(), w.Control, controltest.Spec("web", controltest.Image("acme/web:v1")), "")
-	controltest.WantError(t, err, errdefs.IsPermissionDenied, "it has no signature; sign it")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "the image has no signature; sign it")
 
 	first, second := controltest.DigestFor("acme/web:v1"), controltest.DigestFor("acme/web:v22")
 	f.Signed[first], f.Signed[second] = true, true
@@ -48,13 +48,14 @@ func TestSignedImages(t *testing.T) {
 	}
 	web = w.Change(web.ID, controltest.Image("acme/web:v22"))
 
-	// What was checked once is known, also for other services and without the registry.
+	// The result of an image check is cached. It also applies to other services, and while the registry is
+	// unavailable.
 	f.Away, f.Asked = errors.New("registry away"), nil
 	if err := serviceapi.Update(t.Context(), w.Control, web.ID, serviceapi.UpdateRequest{Version: web.Version, Rollback: true}); err != nil {
 		t.Error(err)
 	}
 	w.Create(controltest.Spec("other", controltest.Image("acme/web:v22@"+second)))
-	w.Change(web.ID, controltest.Image("acme/web:v1")) // deployed again without its digest
+	w.Change(web.ID, controltest.Image("acme/web:v1")) // Redeploy the image without its digest.
 	if len(f.Asked) > 0 {
 		t.Errorf("known images were asked for: %v", f.Asked)
 	}
@@ -168,7 +169,8 @@ func TestPoliciesChangeMeanwhile(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsConflict, "try again")
 }
 
-// TestRollbackIntoAnotherStack: a revision that ran in another stack was checked by other policies.
+// TestRollbackIntoAnotherStack checks that a rollback applies the current stack's policies to a revision that
+// ran in another stack, where different policies applied.
 func TestRollbackIntoAnotherStack(t *testing.T) {
 	w, _ := controltest.NewPolicyWorld(t)
 	w.Policy("ours", api.PolicySpec{Registries: []string{"ghcr.io"}, Stacks: []string{"prod"}})

@@ -9,13 +9,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// Credentials returns the credentials by registry that a service can use once it has a spec. old is nil
-// for a new service. auth is the client's X-Registry-Auth header; "" for none.
+// Credentials returns the registry credentials that a service can use after it gets the given spec, keyed by
+// registry. old is nil for a new service. auth is the client's X-Registry-Auth header, or "" if there is
+// none.
 func Credentials(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth string) map[string]secret.Value {
 	known := map[string]secret.Value{}
 	for _, s := range relatives(v, old, spec) {
@@ -34,24 +35,26 @@ func Credentials(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth 
 	return known
 }
 
-// relatives returns the services whose credentials a service may use, since no client can read them
-// to send them again. The last ones take precedence.
+// relatives returns the services whose stored registry credentials a service may reuse. Reuse is needed
+// because clients cannot read stored credentials in order to send them again. Later entries take precedence.
 func relatives(v *store.View, old *api.Service, spec *swarm.ServiceSpec) (out []*api.Service) {
-	if old == nil { // a new version beside a service uses those of the present one
+	if old == nil { // A new canary uses the credentials of its stable service.
 		if stable, ok := v.Services.One(store.ByName, spec.Labels[api.CanaryOfLabel]); ok {
 			out = append(out, stable)
 		}
 		return out
 	}
-	if !slices.Equal(api.ImagesOf(spec), api.ImagesOf(&old.Spec)) { // it may take over those of its new version
+	// A service whose images change may take over the credentials of its canary.
+	if !slices.Equal(api.ImagesOf(spec), api.ImagesOf(&old.Spec)) {
 		out = slices.AppendSeq(out, v.Services.By(store.ByCanary, old.Spec.Name))
 	}
 	return append(out, old)
 }
 
-// givenFor returns the registry that credentials were given for: that of the first image, unless they
-// name the server of another one. Docker's clients and shoal's name it; with a rollback, shoal's sends
-// the login for the image that is to be replaced. Others name no server, or any.
+// givenFor returns the registry that credentials are meant for. This is the first image's registry, unless
+// the credentials name the registry of another of the images. The Docker and shoal clients name the registry.
+// For a rollback, the shoal client sends the login for the image that is being replaced. Other clients name
+// no registry or an arbitrary one.
 func givenFor(auth string, images []string) string {
 	var hosts []string
 	for _, image := range images {

@@ -8,14 +8,15 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// login returns an X-Registry-Auth header. Docker's clients name the server as in their file.
+// login returns an X-Registry-Auth header value. Docker clients send the server name as it appears in their
+// config file.
 func login(t *testing.T, user, server string) string {
 	t.Helper()
 	auth, err := registry.EncodeAuthConfig(registry.AuthConfig{Username: user, Password: "p", ServerAddress: server})
@@ -32,8 +33,8 @@ func wantAuths(w *controltest.World, what, id, present string, all map[string]st
 	}
 }
 
-// TestLoginsStayWithTheirRegistry: an update to an image of another registry does not give it the
-// stored credentials, and a rollback has them again.
+// TestLoginsStayWithTheirRegistry checks that updating a service to an image in another registry does not
+// send the stored credentials to that registry, and that the credentials are used again after a rollback.
 func TestLoginsStayWithTheirRegistry(t *testing.T) {
 	w := controltest.New(t)
 	const private, other, third = "private.example.com", "evil.example.net", "third.example.org"
@@ -64,8 +65,8 @@ func TestLoginsStayWithTheirRegistry(t *testing.T) {
 	wantAuths(w, "two registries later", id, "", nil)
 }
 
-// TestLoginNamesItsServer: clients look up the login for the image in their spec, and name its server.
-// With a rollback, that is not the image that the service gets.
+// TestLoginNamesItsServer checks that registry credentials are stored for the server that they name. Clients
+// send the credentials for the image in their spec, but in a rollback the service gets a different image.
 func TestLoginNamesItsServer(t *testing.T) {
 	w := controltest.New(t)
 	hub, private := login(t, "ann", "https://index.docker.io/v1/"), login(t, "bob", "https://private.example.com/v2/")
@@ -114,7 +115,8 @@ func TestLoginNamesItsServer(t *testing.T) {
 	}
 }
 
-// TestLoginsOfMountedImages: they may come from another registry than the container's image.
+// TestLoginsOfMountedImages checks credentials for mounted images, which may come from a different registry
+// than the container's image.
 func TestLoginsOfMountedImages(t *testing.T) {
 	w := controltest.New(t)
 	auth := login(t, "ann", "tools.example.com")
@@ -125,7 +127,8 @@ func TestLoginsOfMountedImages(t *testing.T) {
 	wantAuths(w, "for the mounted image", id, "", map[string]string{"tools.example.com": auth})
 }
 
-// TestLoginsOfEarlierReleases: these stored one login, for the image in the spec.
+// TestLoginsOfEarlierReleases checks services stored by earlier shoal releases, which kept only one set of
+// registry credentials, for the image in the spec.
 func TestLoginsOfEarlierReleases(t *testing.T) {
 	w := controltest.New(t)
 	const auth = "eyJ1c2VybmFtZSI6ImFubiJ9"
@@ -140,8 +143,9 @@ func TestLoginsOfEarlierReleases(t *testing.T) {
 	wantAuths(w, "rolled back", s.ID, auth, map[string]string{"private.example.com": auth})
 }
 
-// TestLoginsOfNewVersions: a new version beside a service uses its credentials, and the service
-// those of the new version when it takes over the image, but each only for its registry.
+// TestLoginsOfNewVersions checks that a canary uses the registry credentials of its stable service, and that
+// the service gets the canary's credentials on promotion. Credentials are only ever used for their own
+// registry.
 func TestLoginsOfNewVersions(t *testing.T) {
 	w := controltest.New(t)
 	old, newer := login(t, "ann", ""), login(t, "bob", "")

@@ -6,16 +6,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/policy"
 	"shoal/service"
+	"shoal/service/policy"
 	"shoal/service/specs"
 )
 
-// policySubjects returns what policies look at in a service: one subject for each image, because a
-// command can come from any of them. The first one is the container's own image, and has the spec:
-// conditions are about both.
+// policySubjects returns the inputs (subjects) on which admission policies are evaluated for a service. There
+// is one subject per image, because a container can run programs from any of its images. The first subject is
+// the container's main image. That subject also represents the service spec, because policy conditions refer
+// to both the image and the spec.
 func policySubjects(v *store.View, spec *swarm.ServiceSpec) (out []policy.Subject) {
 	stack, clients := v.Stack(service.StackOf(v, spec.Labels)), api.Stack{}
 	if stable, ok := v.Services.One(store.ByName, spec.Labels[api.CanaryOfLabel]); ok {
@@ -27,15 +28,15 @@ func policySubjects(v *store.View, spec *swarm.ServiceSpec) (out []policy.Subjec
 	return out
 }
 
-// markNew marks what is new in the subjects of a spec that replaces another one. A client that sends
-// the name of an image without the digest that it was checked with wants no other image, so the spec
-// gets the digest again.
+// markNew marks which images and whether the spec have changed compared to the old spec. If a client sends an
+// image name without the digest that the image was checked with, it is not asking for a different image, so
+// markNew restores that digest in the spec.
 func markNew(v *store.View, policies []*api.Policy, old, spec *swarm.ServiceSpec, subjects []policy.Subject, rebuilt bool) {
 	had := api.ImagesOf(old)
-	moved := subjects[0].Stack.Name != service.StackOf(v, old.Labels) // where other policies may apply
+	moved := subjects[0].Stack.Name != service.StackOf(v, old.Labels) // Different policies may apply in another stack.
 	for i := range subjects {
 		s, earlier, rebuilt := &subjects[i], had[:1], rebuilt
-		if i > 0 { // only the container's own image is ever rebuilt
+		if i > 0 { // Only the container's main image can be rebuilt, not mounted images.
 			earlier, rebuilt = had[1:], false
 		}
 		if !rebuilt && slices.ContainsFunc(policies, func(p *api.Policy) bool { return policy.Covers(&p.Spec, *s) && policy.NeedsFacts(&p.Spec) }) {
@@ -47,7 +48,7 @@ func markNew(v *store.View, policies []*api.Policy, old, spec *swarm.ServiceSpec
 	subjects[0].NewSpec = !specs.SameButScale(old, spec)
 }
 
-// setImages gives a spec the images of its subjects.
+// setImages copies the images from the policy subjects back into the spec.
 func setImages(spec *swarm.ServiceSpec, subjects []policy.Subject) {
 	var mounted []string
 	for _, s := range subjects[1:] {
@@ -57,7 +58,7 @@ func setImages(spec *swarm.ServiceSpec, subjects []policy.Subject) {
 	api.SetMountedImages(spec.TaskTemplate.ContainerSpec, mounted)
 }
 
-// policiesNamed returns a policy, or all for "", by name.
+// policiesNamed returns the policy with the given name, or all policies if name is "", sorted by name.
 func policiesNamed(v *store.View, name string) (out []*api.Policy) {
 	for p := range v.Policies.All() {
 		if name == "" || p.Name == name {

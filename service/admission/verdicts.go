@@ -9,16 +9,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// verdictAge is how long what is known of an image is kept without a service that uses it.
-// Reports may be sent long before the image is deployed.
+// verdictAge is how long the signature and scan results of an image are kept if no service uses the image.
+// Scan reports may be uploaded long before the image is deployed.
 const verdictAge = 30 * 24 * time.Hour
 
-// putVerdict adds to what is known of an image.
+// putVerdict merges new signature and scan results into the stored results for an image.
 func putVerdict(tx *store.Tx, learned *api.Verdict) error {
 	v := &api.Verdict{Meta: api.Meta{ID: api.NewID()}, Digest: learned.Digest}
 	if known, ok := tx.Verdicts.One(store.ByName, learned.Digest); ok {
@@ -35,8 +35,8 @@ func putVerdict(tx *store.Tx, learned *api.Verdict) error {
 	return tx.Put(v)
 }
 
-// CollectVerdicts removes what is known of images that no service uses, and none can return
-// to. It runs on the leader until ctx ends.
+// CollectVerdicts removes the signature and scan results of images that no service uses or can roll back to.
+// It runs on the leader until ctx is canceled.
 func CollectVerdicts(ctx context.Context, c *control.Control) error {
 	return c.Store.RunOnChange(ctx, func() time.Duration {
 		old, wait := unusedVerdicts(c.View(), c.Now())
@@ -53,15 +53,15 @@ func CollectVerdicts(ctx context.Context, c *control.Control) error {
 			return nil
 		})
 		if err != nil && ctx.Err() == nil {
-			c.Log.Warn("cannot remove what is known of unused images; retrying", zap.Error(err))
+			c.Log.Warn("cannot remove the signature and scan results of unused images; retrying", zap.Error(err))
 			return CollectRetry
 		}
 		return wait
 	}, api.KindVerdict)
 }
 
-// unusedVerdicts returns what to remove, and when to look again; 0 means after the next
-// change.
+// unusedVerdicts returns the stored image results that should be removed, and the delay until the next check.
+// A delay of 0 means that no check is needed until the next change.
 func unusedVerdicts(v *store.View, now time.Time) (old []*api.Verdict, wait time.Duration) {
 	if v.Verdicts.Len() == 0 {
 		return nil, 0
@@ -88,13 +88,13 @@ func unusedVerdicts(v *store.View, now time.Time) (old []*api.Verdict, wait time
 		case !used[verdict.Digest]:
 			wait = shorter(wait, verdictAge-age)
 		default:
-			wait = shorter(wait, 24*time.Hour) // services change without waking this
+			wait = shorter(wait, 24*time.Hour) // Check daily, because changes to services do not trigger this collection.
 		}
 	}
 	return old, wait
 }
 
-// shorter returns the shorter of two waits; 0 is none.
+// shorter returns the shorter of two delays. A first delay of 0 means that none has been set.
 func shorter(a, b time.Duration) time.Duration {
 	if a == 0 {
 		return b
@@ -102,5 +102,5 @@ func shorter(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// CollectRetry is the pause after a failure.
+// CollectRetry is the delay before a failed garbage collection is retried.
 const CollectRetry = 10 * time.Second

@@ -5,20 +5,20 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Keep returns a spec with the number of replicas that its service gets, if the spec was
-// written without regard to the present number: by a stack file, or before a rollback. The
-// number in it is only the first one: a service that has been scaled keeps its own. had is
-// nil if the service does not exist yet. Other specs are returned unchanged.
+// Keep adjusts the replica count of an autoscaled service's spec that was written without regard to the
+// current count, such as a spec from a stack file or a rollback. The count in such a spec is only the initial
+// count, so a service that is already autoscaled keeps its current count. had is nil if the service does not
+// exist yet. Specs without autoscaling are returned unchanged.
 func Keep(next swarm.ServiceSpec, had *swarm.ServiceSpec, now time.Time) swarm.ServiceSpec {
 	s, err := Parse(next.Labels)
 	if m := next.Mode; err != nil || s == nil || m.Global != nil || m.GlobalJob != nil || m.ReplicatedJob != nil {
 		return next
 	}
 	r, _ := s.Range(now)
-	n := max(r.Min, 1) // a new service shows whether it works, even if it may sleep later
+	n := max(r.Min, 1) // Start a new service with at least one task to show whether it works, even if it may scale to zero later.
 	given := next.Mode.Replicated != nil && next.Mode.Replicated.Replicas != nil
 	if given {
 		n = api.Replicas(next.Mode)

@@ -8,53 +8,54 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// warmUp is how long a task must have run for its figures to count. Before that it
-	// may use much to start, or little because it has few connections yet.
+	// warmUp is how long a task must have been running before its metrics count. Until then, its usage may be
+	// high because it is starting, or low because it has few connections yet.
 	warmUp = 20 * time.Second
-	// firstWork is how long a new task must have run for its figures to support that of the
-	// others: nodes send, every 2 s, the CPU of the last four.
+	// firstWork is how long a new task must have been running before its metrics can add to the load of the
+	// other tasks. Every 2 seconds, nodes send the CPU usage of the last 4 seconds.
 	firstWork = 6 * time.Second
-	// maxAge is the age up to which figures count. Nodes send them every 2 s; after a change of
-	// leader they need some seconds to find the next one.
+	// maxAge is the maximum age of metrics that the autoscaler uses. Nodes send metrics every 2 seconds, but
+	// after a leader change they need a few seconds to find the new leader.
 	maxAge = 15 * time.Second
-	// tolerance is how far the load may exceed the target before replicas are added.
+	// tolerance is the fraction by which the load may exceed the target before replicas are added.
 	tolerance = 0.05
-	// maxRefill is how full replicas may be, as a share of the target, after others were
-	// removed. The distance to the target keeps load that hovers there from removing and
-	// adding replicas by turns.
+	// maxRefill is the highest load that the remaining replicas may have after scaling down, as a fraction of
+	// the target. The margin prevents flapping when the load hovers around the target.
 	maxRefill = 0.8
-	// saturated is the share from which on tasks seem to use all that they can get. How
-	// much more they need does not show.
+	// saturated is the utilization at which tasks are considered to be using all the resources that they can
+	// get. At that level, the metrics do not show how much more they need.
 	saturated = 0.95
 )
 
-// Task is a running task with its figures.
+// Task is a running task with its resource usage metrics.
 type Task struct {
-	Since     time.Time // when it began to run
+	Since     time.Time // when the task started running
 	Resources *swarm.ResourceRequirements
-	Usage     api.TaskUsage // At is zero if there are no figures
-	Silent    bool          // it accepts connections on none of its ports yet
+	Usage     api.TaskUsage // Usage.At is zero if the task has no metrics
+	Silent    bool          // the task does not accept connections on any of its ports yet
 }
 
-// load is one figure that the autoscaler follows, over all tasks whose figures count.
+// load is one metric that the autoscaler tracks, summed over all tasks whose metrics count.
 type load struct {
 	name   string
-	target float64 // for each task
+	target float64 // the target value per task
 	total  float64
 	tasks  int
-	// newTotal and newTasks are those of tasks that have just begun to serve. Each has at most the
-	// average of the others: what exceeds that may be its start.
+	// newTotal and newTasks are the total load and the number of the tasks that have only just started
+	// serving. Each such task contributes at most the average of the other tasks, because any excess may be
+	// caused by its startup.
 	newTotal float64
 	newTasks int
-	of       string // what the percentages refer to; "" if the figure is a number
-	limited  bool   // tasks cannot use more than 100 %
+	of       string // what the percentages are relative to; "" if the metric is an absolute number
+	limited  bool   // tasks cannot use more than 100%
 }
 
-// loads returns the figures that the settings name, of tasks that count and of new ones.
+// loads returns the load for each metric that the settings have a target for. tasks are the tasks whose
+// metrics count, and fresh are the tasks that have just started.
 func (s *Settings) loads(tasks, fresh []Task) (all []load) {
 	follow := func(name string, target float64, of func(Task) (share float64, of string, limited bool)) {
 		if target == 0 {
@@ -77,14 +78,14 @@ func (s *Settings) loads(tasks, fresh []Task) (all []load) {
 	return all
 }
 
-// cpuShare returns what a task uses of its limit, else of its reservation, else of one core:
-// many programs cannot use a second one.
+// cpuShare returns a task's CPU usage as a fraction of its limit. Without a limit, it uses the reservation,
+// and without that one core, because many programs cannot use a second core.
 func cpuShare(t Task) (share float64, of string, limited bool) {
 	limits, reserved := resources(t.Resources)
 	switch {
 	case limits.NanoCPUs > 0:
 		cores := float64(limits.NanoCPUs) / 1e9
-		// More than the limit is an error of measurement, which must not add a replica.
+		// Usage above the limit is a measurement error and must not cause scaling up.
 		return min(t.Usage.CPU/cores, 1), fmt.Sprintf("the limit of %g cores", cores), true
 	case reserved.NanoCPUs > 0:
 		cores := float64(reserved.NanoCPUs) / 1e9
@@ -93,8 +94,8 @@ func cpuShare(t Task) (share float64, of string, limited bool) {
 	return t.Usage.CPU, "one core", true
 }
 
-// memoryShare returns what a task uses of its limit, else of its reservation, else of its
-// node's memory.
+// memoryShare returns a task's memory usage as a fraction of its limit. Without a limit, it uses the
+// reservation, and without that the node's memory.
 func memoryShare(t Task) (share float64, of string, limited bool) {
 	limits, reserved := resources(t.Resources)
 	base, of := float64(t.Usage.MemoryLimit), "the node's memory"
@@ -118,13 +119,14 @@ func resources(r *swarm.ResourceRequirements) (limits swarm.Limit, reserved swar
 	return limits, reserved
 }
 
-// more returns how many replicas the load needs; 0 if n are enough. New tasks can only add to
-// what the others show.
+// more returns how many replicas the load needs, or 0 if the current n replicas are enough. The metrics of
+// new tasks can only raise the result, never lower it.
 func (l load) more(n int) int {
 	return max(l.needs(n, l.total, l.tasks), l.needs(n, l.total+l.newTotal, l.tasks+l.newTasks))
 }
 
-// needs is more for so many tasks that have a load in all.
+// needs returns how many replicas are needed if the given number of tasks has the given total load, or 0 if n
+// replicas are enough.
 func (l load) needs(n int, total float64, tasks int) int {
 	want := 0
 	if total > float64(n)*l.target*(1+tolerance) {
@@ -136,15 +138,15 @@ func (l load) needs(n int, total float64, tasks int) int {
 	return want
 }
 
-// fewer returns how many replicas would do after a reduction from n. Tasks whose figures do
-// not count are taken to be busy.
+// fewer returns how many replicas would be enough if the service scaled down from n. Tasks whose metrics do
+// not count are assumed to be at the target load.
 func (l load) fewer(n int) int {
 	busy := float64(max(0, n-l.tasks)) * l.target
 	return atMost(l.total+busy, l.target*maxRefill)
 }
 
-// whyNotFewer says why n replicas are not too many: the load itself, the distance to the target,
-// or tasks whose figures do not count.
+// whyNotFewer explains why the service cannot scale down from n replicas. The reason is the load itself, the
+// safety margin below the target, or tasks whose metrics do not count yet.
 func whyNotFewer(loads []load, n int) string {
 	needed, calm, counted := 0, 0, 0
 	for _, l := range loads {
@@ -152,14 +154,14 @@ func whyNotFewer(loads []load, n int) string {
 	}
 	switch {
 	case needed >= n:
-		return "the load needs as many"
+		return "the load needs this many replicas"
 	case calm >= n:
-		return "with fewer, the load would be close to the target"
+		return "with fewer replicas, the load would be close to the target"
 	}
-	return fmt.Sprintf("fewer may do, but %d of %d tasks do not count yet, and are taken to be busy", n-counted, n)
+	return fmt.Sprintf("fewer replicas may be enough, but %d of %d tasks have no usable metrics yet and are assumed to be busy", n-counted, n)
 }
 
-// atMost returns how many replicas are needed so that each has at most the given load.
+// atMost returns how many replicas are needed so that each replica has at most the given load.
 func atMost(total, each float64) int {
 	const rounding = 1e-9
 	return int(min(math.Ceil(total/each-rounding), api.MaxTasks))

@@ -6,19 +6,19 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestWhyNotFewer checks that a reason says what the decision was based on.
+// TestWhyNotFewer checks that the autoscaler's reason for not scaling down states what the decision was based on.
 func TestWhyNotFewer(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
-		cpu  []float64 // of tasks that count
+		cpu  []float64 // CPU usage of the tasks whose metrics are taken into account
 		want string
 	}{
-		{[]float64{0.6, 0.6}, "the load needs as many"},
-		{[]float64{0.3, 0.3}, "with fewer, the load would be close to the target"},
-		{[]float64{0.02}, "fewer may do, but 1 of 2 tasks do not count yet, and are taken to be busy"},
+		{[]float64{0.6, 0.6}, "the load needs this many replicas"},
+		{[]float64{0.3, 0.3}, "with fewer replicas, the load would be close to the target"},
+		{[]float64{0.02}, "fewer replicas may be enough, but 1 of 2 tasks have no usable metrics yet and are assumed to be busy"},
 	} {
 		s, err := Parse(labelsOf("=1-5"))
 		if err != nil {
@@ -34,8 +34,8 @@ func TestWhyNotFewer(t *testing.T) {
 	}
 }
 
-// TestNoTaskExceedsItsLimit has figures a little above the limit, as periods of the kernel and samples do not
-// begin together.
+// TestNoTaskExceedsItsLimit tests CPU metrics slightly above the task's limit. Such values occur because the
+// kernel's CPU quota periods are not aligned with the sampling intervals.
 func TestNoTaskExceedsItsLimit(t *testing.T) {
 	now := time.Now()
 	for _, cpu := range []float64{0.098, 0.1, 0.102, 0.11} {

@@ -8,48 +8,53 @@ import (
 )
 
 const (
-	// maxGap is the longest pause between two decisions that still count as one period.
+	// maxGap is the longest interval between two autoscaling decisions that still counts as continuous observation.
 	maxGap = time.Minute
-	// regretFactor multiplies the cooldown after a reduction proved to be wrong.
-	regretFactor = 12
+	// revertedCooldownFactor multiplies the scale-down cooldown after a scale-down had to be reverted.
+	revertedCooldownFactor = 12
 )
 
-// Input is what a decision depends on, besides the earlier ones.
+// Input holds the data that an autoscaling decision depends on, apart from earlier decisions.
 type Input struct {
 	Now      time.Time
-	Replicas int    // the present number
-	Tasks    []Task // those that run
-	Unplaced int    // tasks that wait for a node
-	Starting int    // tasks that a node prepares or starts, and whose slot has not failed before
-	// Scaled is when the autoscaler last changed the number; zero if it never did.
+	Replicas int    // the current number of replicas
+	Tasks    []Task // the running tasks
+	Unplaced int    // number of tasks that are waiting to be scheduled on a node
+	Starting int    // number of tasks that are being prepared or started, in slots that have not failed before
+	// Scaled is when the autoscaler last changed the number of replicas. It is zero if the autoscaler never has.
 	Scaled time.Time
-	// Sleepless is why there must be a replica although nobody uses it; "" if there need not.
+	// Sleepless is the reason why the service must not scale to zero even when it is unused. It is "" if the
+	// service may scale to zero.
 	Sleepless string
-	// Most is how many replicas the quota of the service's stack allows, and Quota says why;
-	// "" if there is no such limit.
+	// Most is the maximum number of replicas that the quota of the service's stack allows, and Quota
+	// describes that limit. Quota is "" if no quota applies.
 	Most  int
 	Quota string
 }
 
-// Decision is a number of replicas with its reason.
+// Decision is the number of replicas that the autoscaler chose, with the reason.
 type Decision struct {
-	Replicas int // the present number if nothing is to change
+	Replicas int // equals the current number if no scaling is needed
 	Range    Range
 	Why      string
 	Sees     []string
 }
 
-// Policy decides for one service. It remembers only what a reduction depends on, so a new
-// one, as after a change of leader, does no more than wait longer with the next.
+// Policy makes the autoscaling decisions for one service. It only keeps the history that scaling down depends
+// on. A new Policy, for example after a leader change, therefore only delays the next scale-down.
 type Policy struct {
-	at       time.Time // of the last decision
-	replicas int       // at that time
-	calm     time.Time // since then fewer replicas would do
-	most     int       // as many as would have done at any time since then
-	reduced  time.Time // the last reduction
-	regret   time.Time // when replicas were added soon after one
-	settled  int       // tasks that had run for longer than warmUp at that time
-	absent   time.Time // since then no such task has ended
+	at       time.Time // time of the last decision
+	replicas int       // number of replicas at the last decision
+	calm     time.Time // since when fewer replicas would have been enough
+	// most is the highest number of replicas that was needed at any time since the service first could have
+	// run with fewer replicas (the time in calm).
+	most    int
+	reduced time.Time // time of the last scale-down
+	regret  time.Time // when the service last had to scale up soon after a scale-down
+	settled int       // number of tasks that had been running for longer than warmUp at the last decision
+	// absent is the time from which the replicas that are not running now count as unused. No task that had
+	// finished warming up has exited since that time.
+	absent time.Time
 }
 
 // Decide returns how many replicas the service should have.
@@ -58,17 +63,19 @@ func (p *Policy) Decide(s *Settings, in Input) Decision {
 	p.observe(in, len(in.Tasks)-starting)
 	r, label := s.Range(in.Now)
 	d := Decision{Replicas: in.Replicas, Range: r}
-	end := fmt.Sprintf("the range ends at %d", r.Max)
-	if most := max(in.Replicas, in.Most); in.Quota != "" && most < r.Max { // a quota removes none
+	end := fmt.Sprintf("the maximum of the range is %d", r.Max)
+	// A quota limits scaling up but never removes existing replicas.
+	if most := max(in.Replicas, in.Most); in.Quota != "" && most < r.Max {
 		r, end = Range{min(r.Min, most), most}, in.Quota
 		if in.Replicas == most && most < d.Range.Min {
 			p.restart(in.Now)
-			d.Why = fmt.Sprintf("the range begins with %d (%s), and %s", d.Range.Min, label, end)
+			d.Why = fmt.Sprintf("the minimum of the range is %d (%s), but %s", d.Range.Min, label, end)
 			return d
 		}
 	}
 	if in.Replicas == 0 && r.Min == 0 {
-		if d.Why = "asleep: the next connection starts a task"; in.Sleepless != "" {
+		d.Why = "scaled to zero: the next connection starts a task"
+		if in.Sleepless != "" {
 			d.Replicas, d.Why = 1, in.Sleepless
 		}
 		return d
@@ -93,7 +100,8 @@ func (p *Policy) Decide(s *Settings, in Input) Decision {
 	}
 	if r.Min == 0 {
 		sleep, why := s.idle(in, counted, in.Now.Sub(p.absent))
-		if d.Sees = append(d.Sees, why); sleep {
+		d.Sees = append(d.Sees, why)
+		if sleep {
 			d.Replicas, d.Why = 0, why
 			return d
 		}
@@ -102,54 +110,54 @@ func (p *Policy) Decide(s *Settings, in Input) Decision {
 	switch {
 	case len(counted) == 0:
 		p.restart(in.Now)
-		d.Why = "holding: no task has figures that count"
+		d.Why = "holding: no task has usable metrics"
 	case more > in.Replicas && in.Replicas == r.Max:
 		p.restart(in.Now)
-		d.Why = fmt.Sprintf("the load needs %d replicas (%s), and %s", more, busiest, end)
+		d.Why = fmt.Sprintf("the load needs %d replicas (%s), but %s", more, busiest, end)
 	case more > in.Replicas && in.Unplaced > 0:
 		p.restart(in.Now)
-		d.Why = fmt.Sprintf("holding: the load needs %d replicas (%s), but %d already wait for a node", more, busiest, in.Unplaced)
+		d.Why = fmt.Sprintf("holding: the load needs %d replicas (%s), but %d tasks are already waiting for a node", more, busiest, in.Unplaced)
 	case more > in.Replicas:
 		d.Replicas, d.Why = min(more, r.Max), busiest.String()
-		if in.Now.Sub(p.reduced) < regretFactor*s.Cooldown {
+		if in.Now.Sub(p.reduced) < revertedCooldownFactor*s.Cooldown {
 			p.regret = in.Now
 		}
 	case fewer >= in.Replicas:
 		p.restart(in.Now)
 		d.Why = whyNotFewer(loads, in.Replicas)
 	case in.Replicas == r.Min && d.Range.Min == 0:
-		d.Why = "one is enough while it is in use"
+		d.Why = "one replica is enough while the service is in use"
 	case in.Replicas == r.Min:
-		d.Why = fmt.Sprintf("fewer would do, and the range begins with %d", r.Min)
+		d.Why = fmt.Sprintf("fewer replicas would be enough, but the minimum of the range is %d", r.Min)
 	case starting > 0:
-		d.Why = "fewer may do: it shows once all tasks have started"
+		d.Why = "fewer replicas may be enough: waiting until all tasks have started"
 	default:
 		p.reduce(s, in, fewer, &d)
 	}
 	return d
 }
 
-// idle reports whether the service has been unused for long enough to remove all replicas,
-// and says for how long. absent is for how long replicas that do not run now have not run, or only
-// crashed: nobody can have used them in that time.
+// idle reports whether the service has been unused for long enough to scale to zero, and returns an
+// explanation. absent is how long the replicas that are not running now have been down or only crashing. No
+// client can have used them during that time.
 func (s *Settings) idle(in Input, counted []Task, absent time.Duration) (sleep bool, why string) {
 	switch {
 	case in.Sleepless != "":
-		return false, "awake even if nobody uses it: " + in.Sleepless
+		return false, "not scaled to zero even if unused: " + in.Sleepless
 	case len(in.Tasks) == 0:
 		patience := s.Idle
-		if in.Starting > 0 { // a short idle time must not end each slow start
+		if in.Starting > 0 { // A short idle timeout must not abort every slow task start.
 			patience = max(patience, defaultIdle)
 		}
 		why = "no task kept running in the last " + absent.Round(time.Second).String()
 		if absent < patience {
-			return false, why + ", sleeps after " + patience.String()
+			return false, why + ", scales to zero after " + patience.String()
 		}
 		return true, why + ": see 'shoal service ps'"
 	case slices.ContainsFunc(in.Tasks, func(t Task) bool { return t.Silent && in.Now.Sub(t.Since) < defaultIdle }):
-		return false, "awake: a task does not accept connections yet"
+		return false, "not scaled to zero: a task does not accept connections yet"
 	case len(counted) < len(in.Tasks), len(counted) < in.Replicas && absent < s.Idle:
-		return false, "awake: it is not known for how long nobody has used it"
+		return false, "not scaled to zero: it is unknown how long the service has been unused"
 	}
 	idle := counted[0].Usage.Idle
 	for _, t := range counted {
@@ -160,14 +168,14 @@ func (s *Settings) idle(in Input, counted []Task, absent time.Duration) (sleep b
 	case idle == 0:
 		return false, "in use"
 	case idle < s.Idle:
-		return false, why + ", sleeps after " + s.Idle.String()
+		return false, why + ", scales to zero after " + s.Idle.String()
 	}
 	return true, why
 }
 
-// observe prepares for a decision. If the number of replicas was changed since the last one,
-// by this policy or by a user, the load has to say anew that fewer would do. If the clock was
-// set back, no earlier time means anything.
+// observe updates the history before a decision. If the autoscaler or a user has changed the number of
+// replicas since the last decision, the scale-down cooldown starts again. If the clock was set back, all
+// recorded times are discarded.
 func (p *Policy) observe(in Input, settled int) {
 	gap := in.Now.Sub(p.at)
 	if gap < 0 {
@@ -180,7 +188,8 @@ func (p *Policy) observe(in Input, settled int) {
 	if anew || settled < p.settled {
 		p.absent = in.Now
 	}
-	if in.Scaled.After(p.absent) && !in.Scaled.After(in.Now) { // a client may wake a service between two decisions
+	// A client's connection may scale the service up from zero between two decisions.
+	if in.Scaled.After(p.absent) && !in.Scaled.After(in.Now) {
 		p.absent = in.Scaled
 	}
 	p.at, p.replicas, p.settled = in.Now, in.Replicas, settled
@@ -188,30 +197,31 @@ func (p *Policy) observe(in Input, settled int) {
 
 func (p *Policy) restart(now time.Time) { p.calm, p.most = now, 0 }
 
-// reduce removes replicas once fewer have been enough for the cooldown: as many as could be
-// spared at all times, and at most half of them. If the last reduction had to be taken back,
-// it waits longer.
+// reduce scales the service down once fewer replicas have been enough for the whole cooldown. It removes only
+// the replicas that were unneeded at all times during that period, and at most half of all replicas. If the
+// last scale-down had to be reverted, it waits longer.
 func (p *Policy) reduce(s *Settings, in Input, fewer int, d *Decision) {
 	p.most = max(p.most, fewer)
 	n := max(p.most, (in.Replicas+1)/2, d.Range.Min, 1)
 	due := p.calm.Add(s.Cooldown)
-	if patient := p.regret.Add(regretFactor * s.Cooldown); patient.After(due) {
+	if patient := p.regret.Add(revertedCooldownFactor * s.Cooldown); patient.After(due) {
 		due = patient
 	}
 	if wait := due.Sub(in.Now); wait > 0 {
-		d.Why = fmt.Sprintf("%d would do: reduced in %s if it stays so", n, wait.Round(time.Second))
+		d.Why = fmt.Sprintf("%d replicas would be enough: scaling down in %s if the load stays low", n, wait.Round(time.Second))
 		return
 	}
 	p.reduced = in.Now
-	d.Replicas, d.Why = n, fmt.Sprintf("%d were enough for %s", n, in.Now.Sub(p.calm).Round(time.Second))
+	d.Replicas, d.Why = n, fmt.Sprintf("%d replicas were enough for %s", n, in.Now.Sub(p.calm).Round(time.Second))
 }
 
-// count returns the tasks whose figures count, and the new ones whose figures show work. It also
-// returns the number of those that have just started, and says why figures do not count.
+// count returns the tasks whose metrics count, and the new tasks whose metrics already reflect real work. It
+// also returns the number of tasks that are still warming up, and an explanation of why some metrics do not
+// count.
 func count(in Input) (counted, fresh []Task, starting int, why []string) {
 	silent := 0
 	for _, t := range in.Tasks {
-		age := in.Now.Sub(t.Since) // negative if the clock was set back: then it is unknown
+		age := in.Now.Sub(t.Since) // The age is negative if the clock was set back. It is then treated as unknown.
 		switch {
 		case age >= 0 && age < warmUp:
 			if starting++; age >= firstWork && t.Usage.At.After(t.Since) {
@@ -228,13 +238,13 @@ func count(in Input) (counted, fresh []Task, starting int, why []string) {
 		parts = append(parts, fmt.Sprintf("%d started less than %s ago", starting, warmUp))
 	}
 	if silent > 0 {
-		parts = append(parts, fmt.Sprintf("%d without figures in the last %s", silent, maxAge))
+		parts = append(parts, fmt.Sprintf("%d without metrics in the last %s", silent, maxAge))
 	}
 	if n := in.Replicas - len(in.Tasks); n > 0 {
 		parts = append(parts, fmt.Sprintf("%d not running", n))
 	}
 	if len(parts) > 0 {
-		why = []string{fmt.Sprintf("%d of %d tasks count: %s", len(counted), max(in.Replicas, len(in.Tasks)), strings.Join(parts, ", "))}
+		why = []string{fmt.Sprintf("%d of %d tasks have usable metrics: %s", len(counted), max(in.Replicas, len(in.Tasks)), strings.Join(parts, ", "))}
 	}
 	return counted, fresh, starting, why
 }

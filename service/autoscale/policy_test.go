@@ -11,24 +11,24 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// simulation is a service in simulated time. Its load is in cores, and is spread evenly over
-// the tasks that run.
+// simulation models an autoscaled service in simulated time. The load is measured in CPU cores and is spread
+// evenly over the running tasks.
 type simulation struct {
 	policy   Policy
 	settings *Settings
 	now      time.Time
 	replicas int
-	limit    float64                         // of each task, in cores; 0 for none
-	load     func(at time.Duration) float64  // in cores
-	peak     func(age time.Duration) float64 // what a task uses besides, by its age
-	silent   func(at time.Duration) bool     // no figures arrive
-	quota    int                             // as many replicas are allowed; 0 for any
+	limit    float64                         // CPU limit of each task, in cores; 0 means no limit
+	load     func(at time.Duration) float64  // total load on the service, in cores
+	peak     func(age time.Duration) float64 // additional CPU usage of a task, as a function of the task's age
+	silent   func(at time.Duration) bool     // whether metrics are missing at the given time
+	quota    int                             // maximum number of replicas that the quota allows; 0 means unlimited
 
-	passed time.Duration   // however the clock was set
-	starts []time.Duration // of the tasks
+	passed time.Duration   // elapsed simulated time, unaffected by clock jumps
+	starts []time.Duration // start time of each task
 	tasks  []Task
 	steps  []step
 	last   Decision
@@ -40,7 +40,7 @@ type step struct {
 	why      string
 }
 
-const startTime = 2 * time.Second // from the decision until a task runs
+const startTime = 2 * time.Second // time from the scaling decision until a new task runs
 
 func simulate(t *testing.T, labels string, replicas int, load func(time.Duration) float64) *simulation {
 	t.Helper()
@@ -61,7 +61,7 @@ func parsed(t *testing.T, labels string) *Settings {
 	return s
 }
 
-// labelsOf reads NAME=VALUE, separated by |; NAME is without shoal.autoscale.
+// labelsOf parses labels given as NAME=VALUE pairs separated by "|". Each NAME omits the prefix "shoal.autoscale".
 func labelsOf(text string) map[string]string {
 	labels := map[string]string{"team": "a"}
 	for _, l := range strings.Split(text, "|") {
@@ -73,7 +73,7 @@ func labelsOf(text string) map[string]string {
 	return labels
 }
 
-// run lets a number of seconds pass. Figures arrive every 2 s.
+// run advances the simulation by d, in steps of one second. Metrics arrive every 2 seconds.
 func (s *simulation) run(d time.Duration) {
 	for end := s.passed + d; s.passed < end; s.now, s.passed = s.now.Add(time.Second), s.passed+time.Second {
 		at, running := s.passed, 0
@@ -114,7 +114,7 @@ func (s *simulation) scale(n int) {
 	s.tasks, s.starts = s.tasks[:n], s.starts[:n]
 }
 
-// reversals counts how often the direction of the steps changed.
+// reversals counts how often the autoscaler switched between scaling up and scaling down.
 func (s *simulation) reversals() (n int) {
 	for i := 1; i < len(s.steps); i++ {
 		if (s.steps[i].to > s.steps[i].from) != (s.steps[i-1].to > s.steps[i-1].from) {
@@ -136,8 +136,8 @@ func constant(cores float64) func(time.Duration) float64 {
 	return func(time.Duration) float64 { return cores }
 }
 
-// TestBurst checks that a burst gets all replicas that it needs with the first figures that
-// show it, and that they go slowly afterwards.
+// TestBurst checks that the autoscaler adds all needed replicas as soon as the first metrics show a load
+// burst, and removes them gradually afterwards.
 func TestBurst(t *testing.T) {
 	const begins, ends = 62 * time.Second, 10 * time.Minute
 	s := simulate(t, "=2-20", 2, func(at time.Duration) float64 {
@@ -158,8 +158,8 @@ func TestBurst(t *testing.T) {
 	}
 }
 
-// TestRamp checks that growing load always has enough replicas, but for the time that it
-// takes to see it and to start one.
+// TestRamp checks that a steadily growing load always has enough replicas, apart from the time needed to
+// measure the load and start a replica.
 func TestRamp(t *testing.T) {
 	load := func(at time.Duration) float64 { return 1 + 15*min(1, at.Minutes()/10) }
 	s := simulate(t, "=1-40", 2, load)
@@ -174,8 +174,8 @@ func TestRamp(t *testing.T) {
 	}
 }
 
-// TestSaturated checks that tasks at their limit, which hides how much more they need, are
-// doubled until they no longer are.
+// TestSaturated checks that the replica count doubles until the tasks are no longer at their CPU limit. While
+// tasks are at the limit, their real demand cannot be measured.
 func TestSaturated(t *testing.T) {
 	s := simulate(t, "=1-20", 1, constant(2.4))
 	s.limit = 0.5
@@ -185,8 +185,8 @@ func TestSaturated(t *testing.T) {
 	}
 }
 
-// TestQuickGrowth checks how soon tasks at their limit become as many as the load needs, although
-// each of them is busy while it starts.
+// TestQuickGrowth checks how quickly a service whose tasks are at their CPU limit reaches the needed replica
+// count, even though each new task uses extra CPU while it starts.
 func TestQuickGrowth(t *testing.T) {
 	const begins = 62 * time.Second
 	s := simulate(t, "=1-20", 1, func(at time.Duration) float64 {
@@ -212,8 +212,8 @@ func TestQuickGrowth(t *testing.T) {
 	}
 }
 
-// TestHovering checks that an hour of load round the threshold reverses the direction at most
-// once, whether it changes quickly, slowly or at random.
+// TestHovering checks that during an hour of load close to the scaling threshold, the autoscaler changes
+// direction at most once, whether the load varies quickly, slowly or randomly.
 func TestHovering(t *testing.T) {
 	for _, replicas := range []int{1, 2, 3, 10} {
 		threshold := float64(replicas) * defaultCPU
@@ -240,7 +240,7 @@ func TestHovering(t *testing.T) {
 	}
 }
 
-// TestRegret checks that load which comes back after each reduction keeps its replicas from
+// TestRegret checks that if the load returns after every scale-down, the autoscaler stops scaling down from
 // the second time on.
 func TestRegret(t *testing.T) {
 	s := simulate(t, "=1-10", 6, func(at time.Duration) float64 {
@@ -255,8 +255,8 @@ func TestRegret(t *testing.T) {
 	}
 }
 
-// TestStart checks that tasks which have just started neither count as idle nor add further
-// ones with what they use to start.
+// TestStart checks that newly started tasks do not count as idle, and that their CPU usage during startup
+// does not cause further scale-up.
 func TestStart(t *testing.T) {
 	s := simulate(t, "=1-50|.cooldown=5s", 2, constant(2.8))
 	s.peak = func(age time.Duration) float64 {
@@ -271,8 +271,8 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// TestSlowFirstStart checks that a service does not fall asleep again while its first task starts,
-// which has no connection yet.
+// TestSlowFirstStart checks that a service is not scaled back to zero while its first task is still starting
+// and therefore has no connections yet.
 func TestSlowFirstStart(t *testing.T) {
 	var p Policy
 	s, woken := parsed(t, "=0-3"), time.Unix(1e9, 0)
@@ -288,12 +288,13 @@ func TestSlowFirstStart(t *testing.T) {
 	}
 }
 
-// TestNoFigures checks that missing figures change nothing, and that it is said.
+// TestNoFigures checks that the autoscaler changes nothing while metrics are missing, and reports that they
+// are missing.
 func TestNoFigures(t *testing.T) {
 	s := simulate(t, "=1-10", 4, constant(0.1))
 	s.silent = func(at time.Duration) bool { return at > 4*time.Minute && at < 20*time.Minute }
 	s.run(20 * time.Minute)
-	if len(s.steps) > 0 || !strings.Contains(s.last.Why, "no task has figures") || !strings.Contains(strings.Join(s.last.Sees, ""), "4 without figures") {
+	if len(s.steps) > 0 || !strings.Contains(s.last.Why, "no task has usable metrics") || !strings.Contains(strings.Join(s.last.Sees, ""), "4 without metrics") {
 		t.Errorf("%+v%s", s.last, s)
 	}
 	s.run(defaultCooldown - 5*time.Second)
@@ -306,7 +307,7 @@ func TestNoFigures(t *testing.T) {
 	}
 }
 
-// TestSomeFigures checks that tasks without figures count as busy, not as idle.
+// TestSomeFigures checks that tasks without metrics count as busy, not as idle.
 func TestSomeFigures(t *testing.T) {
 	var p Policy
 	s, now := parsed(t, "=1-10"), time.Unix(1e9, 0)
@@ -319,7 +320,7 @@ func TestSomeFigures(t *testing.T) {
 	}
 }
 
-// TestManual checks that a number which a user sets is kept until the load says otherwise.
+// TestManual checks that the autoscaler keeps a manually set replica count until the load requires a change.
 func TestManual(t *testing.T) {
 	s := simulate(t, "=1-10", 3, constant(0.5))
 	s.run(defaultCooldown - time.Second)
@@ -340,8 +341,8 @@ func TestManual(t *testing.T) {
 	}
 }
 
-// TestClockJumps checks that a clock which jumps, in any direction, neither reduces early nor
-// stops the scaler.
+// TestClockJumps checks that a clock jump in either direction neither causes an early scale-down nor stops
+// the autoscaler.
 func TestClockJumps(t *testing.T) {
 	for _, jump := range []time.Duration{time.Hour, -time.Hour, 48 * time.Hour, -48 * time.Hour} {
 		s := simulate(t, "=1-10", 4, constant(0.1))
@@ -363,7 +364,8 @@ func TestClockJumps(t *testing.T) {
 	}
 }
 
-// TestHighestWins checks several figures, what percentages refer to, and tasks without a node.
+// TestHighestWins checks that the metric that needs the most replicas decides. It also checks which base
+// value percentage targets refer to, and how unscheduled tasks are handled.
 func TestHighestWins(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	task := Task{
@@ -390,8 +392,8 @@ func TestHighestWins(t *testing.T) {
 		{"=1-20|.memory=100%", reserved, 0, 6, "memory 300% of the reservation of 100MiB"},
 		{"=1-20|.memory=20%|.connections=100|.cpu=20%", nil, 0, 5, "250 connections for each task, target 100"},
 		{"=1-4|.connections=100", nil, 0, 4, "250 connections"},
-		{"=1-2|.connections=100", nil, 0, 2, "needs 5 replicas (250 connections for each task, target 100), and the range ends at 2"},
-		{"=1-20|.connections=100", nil, 1, 2, "1 already wait for a node"},
+		{"=1-2|.connections=100", nil, 0, 2, "needs 5 replicas (250 connections for each task, target 100), but the maximum of the range is 2"},
+		{"=1-20|.connections=100", nil, 1, 2, "1 tasks are already waiting for a node"},
 		{"=3-20", nil, 0, 3, "range shoal.autoscale=3-20"},
 		{"=2-20|.schedule=4-6", nil, 0, 4, "range shoal.autoscale.schedule: 4-6"},
 	} {
@@ -402,19 +404,19 @@ func TestHighestWins(t *testing.T) {
 	}
 }
 
-// TestQuota: replicas grow up to the quota, a quota removes none, and they are reduced as
-// without one.
+// TestQuota checks that the autoscaler adds replicas only up to the quota, that a quota never removes
+// replicas, and that scale-down works as it does without a quota.
 func TestQuota(t *testing.T) {
 	load := 7.0
 	s := simulate(t, "=2-20", 2, func(time.Duration) float64 { return load })
 	s.quota = 5
 	s.run(time.Minute)
-	if want := "and the quota allows 5"; s.replicas != 5 || !strings.Contains(s.last.Why, want) {
+	if want := "but the quota allows 5"; s.replicas != 5 || !strings.Contains(s.last.Why, want) {
 		t.Fatalf("%d replicas, want 5 and %q: %s%s", s.replicas, want, s.last.Why, s)
 	}
 	s.quota = 3
 	s.run(10 * time.Minute)
-	if want := "and the quota allows 3"; s.replicas != 5 || !strings.Contains(s.last.Why, want) {
+	if want := "but the quota allows 3"; s.replicas != 5 || !strings.Contains(s.last.Why, want) {
 		t.Fatalf("%d replicas, want 5 and %q: %s%s", s.replicas, want, s.last.Why, s)
 	}
 	load = 0.1
@@ -430,13 +432,13 @@ func TestQuota(t *testing.T) {
 	s = simulate(t, "=4-20", 1, constant(0.1))
 	s.quota = 3
 	s.run(time.Minute)
-	if want := "the range begins with 4 (shoal.autoscale=4-20), and the quota allows 3"; s.replicas != 3 || s.last.Why != want {
+	if want := "the minimum of the range is 4 (shoal.autoscale=4-20), but the quota allows 3"; s.replicas != 3 || s.last.Why != want {
 		t.Errorf("%d replicas, want 3 and %q: %s", s.replicas, want, s.last.Why)
 	}
 }
 
-// TestSleepless: users learn why a service cannot sleep, also while it is in use, or if its
-// node sends no figures, as older ones do.
+// TestSleepless checks that users are told why a service cannot scale to zero. The reason must also be shown
+// while the service is in use, and if its node sends no metrics, as older nodes do.
 func TestSleepless(t *testing.T) {
 	now := time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC)
 	for name, tasks := range map[string][]Task{
@@ -451,8 +453,8 @@ func TestSleepless(t *testing.T) {
 	}
 }
 
-// TestReplicasThatNeverRun checks that a replica which cannot start does not keep one awake that
-// nobody uses, and that one which has just ended does.
+// TestReplicasThatNeverRun checks that a replica that cannot start does not prevent an unused service from
+// scaling to zero, but that a replica that has just exited does delay it.
 func TestReplicasThatNeverRun(t *testing.T) {
 	s, now := parsed(t, "=0-5"), time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC)
 	since := now.Add(-time.Hour)
@@ -467,7 +469,7 @@ func TestReplicasThatNeverRun(t *testing.T) {
 		}
 		return -1
 	}
-	for _, running := range []int{2, 1, 0} { // one ends each time
+	for _, running := range []int{2, 1, 0} { // One more task exits in each iteration.
 		if got := sleepsAfter(running); got != defaultIdle {
 			t.Errorf("%d of 3 run: asleep after %s, want %s", running, got, defaultIdle)
 		}

@@ -10,23 +10,23 @@ import (
 	_ "time/tzdata" // the host may have no time zones, and managers must agree
 )
 
-// schedule sets other ranges at certain times. It follows the clock on the wall: when
-// clocks change, 08:00 stays 08:00.
+// schedule sets different replica ranges at certain times of the week. It uses wall-clock time, so 08:00
+// stays 08:00 when daylight saving time changes.
 type schedule struct {
 	zone    *time.Location
-	entries []entry // the first that applies counts
+	entries []entry // the first matching entry wins
 }
 
 type entry struct {
 	text     string
-	days     [7]bool // by time.Weekday
-	from, to int     // minutes since midnight; to is the next day if it is not after from
+	days     [7]bool // indexed by time.Weekday
+	from, to int     // minutes since midnight; if to is not after from, it refers to the next day
 	replicas Range
 }
 
 const day = 24 * 60
 
-// at returns the entry that applies at a time; nil if there is none.
+// at returns the schedule entry that applies at the given time, or nil if none does.
 func (s schedule) at(now time.Time) *entry {
 	if s.zone == nil {
 		return nil
@@ -46,13 +46,14 @@ func (s schedule) at(now time.Time) *entry {
 
 const scheduleExample = "such as Europe/Berlin Mon-Fri 08:00-19:00 5-10; 2-4"
 
-// parseSchedule reads "[ZONE] [DAYS] [HOURS] RANGE; [DAYS] [HOURS] RANGE; ...".
+// parseSchedule parses an autoscaling schedule in the format "[ZONE] [DAYS] [HOURS] RANGE; [DAYS] [HOURS]
+// RANGE; ...".
 func parseSchedule(v string) (schedule, error) {
 	s := schedule{zone: time.UTC}
 	for i, text := range strings.Split(v, ";") {
 		fields := strings.Fields(text)
 		if len(fields) == 0 {
-			return s, fmt.Errorf("entry %d is empty; a schedule is a list of times with a range, %s", i+1, scheduleExample)
+			return s, fmt.Errorf("entry %d is empty; a schedule is a list of times, each with a range of replicas, %s", i+1, scheduleExample)
 		}
 		if i == 0 && len(fields) > 1 && isZone(fields[0]) {
 			zone, err := time.LoadLocation(fields[0])
@@ -62,7 +63,12 @@ func parseSchedule(v string) (schedule, error) {
 			s.zone, fields = zone, fields[1:]
 		}
 		if n := len(s.entries); n > 0 && s.entries[n-1].always() {
-			return s, fmt.Errorf("%q never applies, because %q before it always does: put that last, %s", strings.Join(fields, " "), s.entries[n-1].text, scheduleExample)
+			return s, fmt.Errorf(
+				"%q never applies, because the earlier entry %q always applies: put that entry last, %s",
+				strings.Join(fields, " "),
+				s.entries[n-1].text,
+				scheduleExample,
+			)
 		}
 		e, err := parseEntry(fields)
 		if err != nil {
@@ -107,12 +113,12 @@ func parseEntry(fields []string) (entry, error) {
 		times = times[1:]
 	}
 	if len(times) > 0 {
-		return e, fmt.Errorf("%q is one word too many in %q: an entry has days, hours and a range, %s", times[0], e.text, scheduleExample)
+		return e, fmt.Errorf("%q is one word too many in %q: an entry consists of days, hours and a range of replicas, %s", times[0], e.text, scheduleExample)
 	}
 	return e, nil
 }
 
-// parseDays reads days and ranges of days, such as Mon-Wed,Sat.
+// parseDays parses a list of weekdays and weekday ranges, such as Mon-Wed,Sat.
 func parseDays(v string) (days [7]bool, err error) {
 	names := []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 	for _, part := range strings.Split(strings.ToLower(v), ",") {
@@ -122,7 +128,7 @@ func parseDays(v string) (days [7]bool, err error) {
 		}
 		from, to := slices.Index(names, first), slices.Index(names, last)
 		if from < 0 || to < 0 {
-			return days, fmt.Errorf("%q must be days, such as Mon-Fri or Sat,Sun; the time zone stands only in front of all entries", v)
+			return days, fmt.Errorf("%q must be days, such as Mon-Fri or Sat,Sun; a time zone is only allowed before the first entry", v)
 		}
 		for d := from; ; d = (d + 1) % 7 {
 			days[d] = true
@@ -142,7 +148,8 @@ func parseHours(v string) (from, to int, err error) {
 	case err1 != nil || err2 != nil || from == day:
 		return 0, 0, fmt.Errorf("%q must be hours, such as 08:00-19:00", v)
 	case from == to:
-		return 0, 0, fmt.Errorf("%q ends as it begins: leave the hours out for the whole day, or give others, such as 08:00-19:00", v)
+		return 0, 0, fmt.Errorf("%q starts and ends at the same time: omit the hours to mean the whole day, or give different "+
+			"times, such as 08:00-19:00", v)
 	}
 	return from, to, nil
 }

@@ -1,5 +1,5 @@
-// Package autoscale decides how many replicas a service should have. It is pure: labels,
-// figures and the time go in, and a number with its reason comes out.
+// Package autoscale decides how many replicas a service should have. It has no side effects: it takes a
+// service's labels, its metrics and the current time, and returns a replica count with the reason.
 package autoscale
 
 import (
@@ -13,35 +13,36 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/nearest"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/nearest"
+	"shoal/cluster/lib/parse"
 )
 
 const (
-	// defaultCPU applies if no label names a figure to follow.
+	// defaultCPU is the target CPU utilization that applies if no label sets a target for any metric.
 	defaultCPU = 0.7
-	// defaultCooldown is the same as that of the Kubernetes autoscaler.
+	// defaultCooldown is the default delay before scaling down. It is the same as in the Kubernetes autoscaler.
 	defaultCooldown = 5 * time.Minute
 	defaultIdle     = 15 * time.Minute
 )
 
-// Settings are the parsed labels of a service.
+// Settings holds the autoscaling settings that are parsed from a service's labels.
 type Settings struct {
-	// CPU and Memory are the shares that each task should use; 0 if they do not matter.
+	// CPU and Memory are the target utilization per task, as fractions. 0 means that the metric is ignored.
 	CPU, Memory float64
-	// Connections is how many each task should have open; 0 if they do not matter.
+	// Connections is the target number of open connections per task. 0 means that the metric is ignored.
 	Connections float64
-	// Cooldown is how long fewer replicas must be enough before some are removed.
+	// Cooldown is how long fewer replicas must have been enough before the service is scaled down.
 	Cooldown time.Duration
-	// Idle is how long no client must have been connected before all are removed, if the
-	// range allows that.
+	// Idle is how long the service must have had no client connections before it is scaled to zero, if its
+	// range allows zero replicas.
 	Idle time.Duration
 
 	always   Range
 	schedule schedule
 }
 
-// Range limits the number of replicas. Both ends are included.
+// Range is the minimum and maximum number of replicas, both inclusive.
 type Range struct{ Min, Max int }
 
 func (r Range) String() string { return fmt.Sprintf("%d-%d", r.Min, r.Max) }
@@ -49,7 +50,7 @@ func (r Range) String() string { return fmt.Sprintf("%d-%d", r.Min, r.Max) }
 // Clamp returns the number in the range that is closest to n.
 func (r Range) Clamp(n int) int { return min(max(n, r.Min), r.Max) }
 
-// Range returns the range in force at a time, and the label that sets it, with its value.
+// Range returns the replica range that applies at the given time, and the label and value that set it.
 func (s *Settings) Range(now time.Time) (r Range, label string) {
 	if e := s.schedule.at(now); e != nil {
 		return e.replicas, api.AutoscaleScheduleLabel + ": " + e.text
@@ -66,8 +67,8 @@ func (s *Settings) Most() int {
 	return most
 }
 
-// Parse reads the autoscaler's settings among the labels of a service. It returns nil if
-// there are none.
+// Parse parses the autoscaling settings from a service's labels. It returns nil if the service has no
+// autoscaling labels.
 func Parse(labels map[string]string) (*Settings, error) {
 	var given []string
 	for label := range labels {
@@ -87,9 +88,9 @@ func Parse(labels map[string]string) (*Settings, error) {
 		api.AutoscaleScheduleLabel:    func(v string) (err error) { s.schedule, err = parseSchedule(v); return err },
 		api.AutoscaleCooldownLabel:    func(v string) (err error) { s.Cooldown, err = parseCooldown(v); return err },
 		api.IdleLabel:                 func(v string) (err error) { s.Idle, err = parseIdle(v); return err },
-		api.WakeExceptLabel:           func(string) error { return nil }, // part of api.Settings
+		api.WakeExceptLabel:           func(string) error { return nil }, // This label is parsed as part of api.Settings.
 	}
-	slices.Sort(given) // the same error each time
+	slices.Sort(given) // Sort the labels so that the error is deterministic.
 	for _, label := range given {
 		parse, ok := parsers[label]
 		if !ok {
@@ -102,7 +103,7 @@ func Parse(labels map[string]string) (*Settings, error) {
 	if given[0] != api.AutoscaleLabel {
 		return nil, fmt.Errorf("label %s has no effect without %s, which sets the range of replicas, such as %[2]s=2-10", given[0], api.AutoscaleLabel)
 	}
-	if last := given[len(given)-1]; !s.MaySleep() && (last == api.IdleLabel || last == api.WakeExceptLabel) {
+	if last := given[len(given)-1]; !s.MayScaleToZero() && (last == api.IdleLabel || last == api.WakeExceptLabel) {
 		return nil, fmt.Errorf("label %s has no effect unless the range of replicas begins with 0, such as %s=0-%d", last, api.AutoscaleLabel, s.always.Max)
 	}
 	if s.CPU+s.Memory+s.Connections == 0 {
@@ -111,11 +112,11 @@ func Parse(labels map[string]string) (*Settings, error) {
 	return s, nil
 }
 
-// MaySleep reports whether the service may have no replicas at some time.
-func (s *Settings) MaySleep() bool { return s.SleepLabel() != "" }
+// MayScaleToZero reports whether the service is allowed to scale to zero at any time.
+func (s *Settings) MayScaleToZero() bool { return s.ScaleToZeroLabel() != "" }
 
-// SleepLabel returns the label that allows the service to have no replicas; "" if none does.
-func (s *Settings) SleepLabel() string {
+// ScaleToZeroLabel returns the label that allows the service to scale to zero, or "" if no label does.
+func (s *Settings) ScaleToZeroLabel() string {
 	switch {
 	case s.always.Min == 0:
 		return api.AutoscaleLabel
@@ -125,10 +126,11 @@ func (s *Settings) SleepLabel() string {
 	return ""
 }
 
-// Check returns an error if such tasks can never exceed a target.
+// Check returns an error if tasks with the given spec could never exceed one of the autoscaling targets.
 func (s *Settings) Check(t *swarm.TaskSpec) error {
 	if s.Connections > 0 && slices.ContainsFunc(t.Networks, onHost) {
-		return fmt.Errorf("label %s=%.0f: tasks on network host have no connections of their own, as they share those of their node: follow %s or %s, or use another network",
+		return fmt.Errorf("label %s=%.0f: tasks on network host have no connections of their own, because they share the node's "+
+			"network: scale on %s or %s instead, or use another network",
 			api.AutoscaleConnectionsLabel, s.Connections, api.AutoscaleCPULabel, api.AutoscaleMemoryLabel)
 	}
 	limits, reserved := resources(t.Resources)
@@ -138,12 +140,17 @@ func (s *Settings) Check(t *swarm.TaskSpec) error {
 		limited bool
 		base    string
 	}{
-		{api.AutoscaleCPULabel, s.CPU, limits.NanoCPUs > 0, "the limit of its CPU"},
-		{api.AutoscaleMemoryLabel, s.Memory, limits.MemoryBytes > 0, "the limit of its memory"},
+		{api.AutoscaleCPULabel, s.CPU, limits.NanoCPUs > 0, "its CPU limit"},
+		{api.AutoscaleMemoryLabel, s.Memory, limits.MemoryBytes > 0, "its memory limit"},
 		{api.AutoscaleMemoryLabel, s.Memory, reserved.MemoryBytes == 0, "its node's memory"},
 	} {
 		if target.share > 1 && target.limited {
-			return fmt.Errorf("label %s=%.0f%%: a task cannot use more than 100%% of %s; a target is, for example, 80%%", target.label, 100*target.share, target.base)
+			return fmt.Errorf(
+				"label %s=%.0f%%: a task cannot use more than 100%% of %s; choose a lower target, such as 80%%",
+				target.label,
+				100*target.share,
+				target.base,
+			)
 		}
 	}
 	return nil
@@ -158,7 +165,7 @@ func unknown(label string, known []string) error {
 	if near := nearest.Word(label, known); near != "" {
 		return fmt.Errorf("label %s: no such setting; did you mean %s?", label, near)
 	}
-	return fmt.Errorf("label %s: no such setting; there are %s", label, strings.Join(known, ", "))
+	return fmt.Errorf("label %s: no such setting; the valid settings are %s", label, strings.Join(known, ", "))
 }
 
 func parseRange(v string) (r Range, err error) {
@@ -169,16 +176,18 @@ func parseRange(v string) (r Range, err error) {
 	case err1 != nil || err2 != nil:
 		return r, fmt.Errorf("%q must be a range of replicas, such as 2-10", v)
 	case from > to:
-		return r, fmt.Errorf("the lower end %d is above the upper end %d; a range is, for example, %[2]d-%[1]d", from, to)
+		return r, fmt.Errorf("the lower end %d is above the upper end %d; write the range as %[2]d-%[1]d", from, to)
 	case to == 0:
-		return r, fmt.Errorf("the range must end with at least 1, such as 0-1: then the next connection starts a task; 'shoal service stop' stops a service for good")
+		return r, fmt.Errorf("the upper end of the range must be at least 1, such as 0-1, so that the next connection starts a " +
+			"task; to stop a service permanently, use 'shoal service stop'")
 	case to > api.MaxTasks:
-		return r, fmt.Errorf("the upper end %d is too high: a service has at most %d tasks; a range is, for example, 2-10", to, api.MaxTasks)
+		return r, fmt.Errorf("the upper end %d is too high: a service has at most %d tasks; use a range such as 2-10", to, api.MaxTasks)
 	}
 	return Range{int(from), int(to)}, nil
 }
 
-// maxPercent allows for tasks that use several times their reservation.
+// maxPercent is the highest allowed utilization target. It is above 100 because tasks can use several times
+// their reservation.
 const maxPercent = 1000
 
 func parsePercent(v string) (float64, error) {
@@ -199,7 +208,7 @@ func parseConnections(v string) (float64, error) {
 }
 
 func parseIdle(v string) (time.Duration, error) {
-	d, err := time.ParseDuration(v)
+	d, err := parse.Duration(v)
 	if err != nil || d < 10*time.Second || d > 30*24*time.Hour {
 		return 0, errors.New("must be a duration from 10s to 720h, such as 15m")
 	}
@@ -207,7 +216,7 @@ func parseIdle(v string) (time.Duration, error) {
 }
 
 func parseCooldown(v string) (time.Duration, error) {
-	d, err := time.ParseDuration(v)
+	d, err := parse.Duration(v)
 	if err != nil || d < time.Second || d > 24*time.Hour {
 		return 0, errors.New("must be a duration from 1s to 24h, such as 10m")
 	}

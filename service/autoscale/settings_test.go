@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestWake: a service that may lose its last replica is one that a connection wakes.
+// TestWake checks that wake-on-connection is enabled exactly for services that can scale to zero replicas.
 func TestWake(t *testing.T) {
 	for labels, want := range map[string]bool{
 		"=0-5": true, "=00-5": true, "=1-5": false, "=10-50": false,
@@ -21,7 +21,7 @@ func TestWake(t *testing.T) {
 	} {
 		s := &api.Service{}
 		s.Spec.Labels, s.Spec.Mode.Replicated = labelsOf(labels), &swarm.ReplicatedService{}
-		if sleeps, wakes := parsed(t, labels).MaySleep(), s.Wake() != nil; sleeps != want || wakes != want {
+		if sleeps, wakes := parsed(t, labels).MayScaleToZero(), s.Wake() != nil; sleeps != want || wakes != want {
 			t.Errorf("%s: may sleep %t, can be woken %t, want %t", labels, sleeps, wakes, want)
 		}
 	}
@@ -43,8 +43,8 @@ func TestParse(t *testing.T) {
 		{"=2-", "such as 2-10"},
 		{"=-1-5", "such as 2-10"},
 		{"=two-ten", "such as 2-10"},
-		{"=0-0", "the range must end with at least 1, such as 0-1"},
-		{"=10-2", "the lower end 10 is above the upper end 2; a range is, for example, 2-10"},
+		{"=0-0", "the upper end of the range must be at least 1, such as 0-1"},
+		{"=10-2", "the lower end 10 is above the upper end 2; write the range as 2-10"},
 		{"=1-4000000", "at most 1000000 tasks"},
 		{"=2-10|.cpu=60", "label shoal.autoscale.cpu=60: must be a percentage from 1% to 1000%, such as 60%"},
 		{"=2-10|.cpu=0%", "such as 60%"},
@@ -54,23 +54,23 @@ func TestParse(t *testing.T) {
 		{"=2-10|.cooldown=5", "such as 10m"},
 		{"=2-10|.cooldown=0s", "such as 10m"},
 		{"=2-10|.cpus=60%", "label shoal.autoscale.cpus: no such setting; did you mean shoal.autoscale.cpu?"},
-		{"=2-10|.requests=60", "there are shoal.autoscale, shoal.autoscale.connections"},
+		{"=2-10|.requests=60", "the valid settings are shoal.autoscale, shoal.autoscale.connections"},
 		{".cpu=60%", "has no effect without shoal.autoscale, which sets the range of replicas, such as shoal.autoscale=2-10"},
 		{"=2-10|.schedule=", "entry 1 is empty"},
 		{"=2-10|.schedule=2-4;", "entry 2 is empty"},
 		{"=1-100000000000", "the upper end 100000000000 is too high: a service has at most 1000000 tasks"},
 		{"=2-10|.schedule=Mon-Fri", "must be a range of replicas"},
-		{"=2-10|.schedule=Mon-Fri 0-0", "'shoal service stop' stops a service for good"},
+		{"=2-10|.schedule=Mon-Fri 0-0", "to stop a service permanently, use 'shoal service stop'"},
 		{"=2-10|.schedule=Mnday 2-4", `"Mnday" is neither a time zone nor a list of days, such as Europe/Berlin Mon-Fri`},
 		{"=2-10|.schedule=Local Mon 2-4", `"Local" is neither`},
 		{"=2-10|.schedule=Europe/Brelin Mon 2-4", `"Europe/Brelin" is neither a time zone`},
-		{"=2-10|.schedule=Mon 2-4; Europe/Berlin Tue 2-4", "the time zone stands only in front of all entries"},
+		{"=2-10|.schedule=Mon 2-4; Europe/Berlin Tue 2-4", "a time zone is only allowed before the first entry"},
 		{"=2-10|.schedule=Mon 08:00-19:00 Tue 2-4", `"Tue" is one word too many`},
 		{"=2-10|.schedule=Mon 8-19 2-4", `"8-19" must be hours`},
 		{"=2-10|.schedule=Mon 08:00-25:00 2-4", `"08:00-25:00" must be hours, such as 08:00-19:00`},
 		{"=2-10|.schedule=08:00 2-4", `must be hours`},
-		{"=2-10|.schedule=08:00-08:00 2-4", "leave the hours out"},
-		{"=2-10|.schedule=2-4; Mon 5-10", `"Mon 5-10" never applies, because "2-4" before it always does`},
+		{"=2-10|.schedule=08:00-08:00 2-4", "omit the hours"},
+		{"=2-10|.schedule=2-4; Mon 5-10", `"Mon 5-10" never applies, because the earlier entry "2-4" always applies`},
 	} {
 		s, err := Parse(labelsOf(test.labels))
 		if err == nil || !strings.Contains(err.Error(), test.says) {
@@ -98,29 +98,30 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestSchedule checks which range applies, also overnight and when clocks change. In Berlin
-// that was on 29 March and 25 October 2026.
+// TestSchedule checks which replica range an autoscaling schedule selects, including overnight periods and
+// daylight saving time changes. In Berlin, the clocks change on 29 March and 25 October 2026.
 func TestSchedule(t *testing.T) {
 	const office = "Europe/Berlin Mon-Fri 08:00-19:00 5-10; Sat,Sun 22:00-02:30 3-3; 2-4"
 	for _, test := range []struct{ schedule, at, want string }{
-		{office, "2026-03-27T06:59:59Z", "2-4"}, // Friday, 07:59 in winter
+		{office, "2026-03-27T06:59:59Z", "2-4"}, // Friday, 07:59 standard time
 		{office, "2026-03-27T07:00:00Z", "5-10"},
 		{office, "2026-03-27T17:59:59Z", "5-10"},
 		{office, "2026-03-27T18:00:00Z", "2-4"},
-		{office, "2026-03-30T05:59:59Z", "2-4"}, // Monday, 07:59 in summer
+		{office, "2026-03-30T05:59:59Z", "2-4"}, // Monday, 07:59 daylight saving time
 		{office, "2026-03-30T06:00:00Z", "5-10"},
 		{office, "2026-03-28T20:59:59Z", "2-4"},
 		{office, "2026-03-28T21:00:00Z", "3-3"}, // Saturday, 22:00
-		{office, "2026-03-29T00:59:59Z", "3-3"}, // Sunday, 01:59; the next minute is 03:00
+		{office, "2026-03-29T00:59:59Z", "3-3"}, // Sunday, 01:59; the clock then jumps to 03:00
 		{office, "2026-03-29T01:00:00Z", "2-4"},
-		{office, "2026-10-25T00:29:59Z", "3-3"}, // Sunday, 02:29 for the first time
+		{office, "2026-10-25T00:29:59Z", "3-3"}, // Sunday, 02:29, before the clock is set back
 		{office, "2026-10-25T00:30:00Z", "2-4"},
-		{office, "2026-10-25T01:00:00Z", "3-3"}, // 02:00 for the second time
+		{office, "2026-10-25T01:00:00Z", "3-3"}, // Sunday, 02:00, after the clock was set back
 		{office, "2026-10-25T01:30:00Z", "2-4"},
-		{office, "2026-10-26T01:00:00Z", "3-3"}, // Monday, 02:00: Sunday's night
+		{office, "2026-10-26T01:00:00Z", "3-3"}, // Monday, 02:00, still within the period that began on Sunday night
 		{office, "2026-10-27T01:00:00Z", "2-4"},
-		{"sat-mon 1-2", "2026-03-30T23:59:00Z", "1-2"}, // without a zone: UTC
-		{"sat-mon 1-2", "2026-03-31T00:00:00Z", "7-8"}, // nothing applies: the label's own range
+		{"sat-mon 1-2", "2026-03-30T23:59:00Z", "1-2"}, // A schedule without a time zone uses UTC.
+		// No schedule entry matches, so the range in the shoal.autoscale label applies.
+		{"sat-mon 1-2", "2026-03-31T00:00:00Z", "7-8"},
 		{"20:00-24:00 1-2", "2026-03-31T23:59:00Z", "1-2"},
 		{"20:00-24:00 1-2", "2026-03-31T00:00:00Z", "7-8"},
 	} {

@@ -1,5 +1,6 @@
-// Package buildapi has the operations of the API on builds: who may build, for which platforms, and on
-// which node. They store nothing; an image becomes part of the cluster with the service that runs it.
+// Package buildapi implements the build operations of the cluster API. It decides who may build, for which
+// platforms, and on which node. The operations store nothing: a built image becomes part of the cluster state
+// only through the service that runs it.
 package buildapi
 
 import (
@@ -9,17 +10,18 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/secret"
 	"shoal/service"
 	"shoal/service/admission"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
-// Allowed returns the check whether a caller may build for a service: if they may deploy it.
+// Allowed returns the access check for building a service's image. A caller may build the image if they may
+// deploy the service.
 func Allowed(s api.BuildSubject) control.AccessCheck {
 	return func(c *control.Control) error {
 		verb := access.Create
@@ -30,7 +32,7 @@ func Allowed(s api.BuildSubject) control.AccessCheck {
 	}
 }
 
-// existing returns the service of a build; nil if its stack has none of this name.
+// existing returns the service that a build is for, or nil if the build's stack has no service with that name.
 func existing(v *store.View, s api.BuildSubject) *api.Service {
 	if found, ok := v.Services.One(store.ByName, s.Service); ok && service.StackOf(v, found.Spec.Labels) == s.Stack {
 		return found
@@ -41,17 +43,21 @@ func existing(v *store.View, s api.BuildSubject) *api.Service {
 func validate(c *control.Control, s api.BuildSubject) error {
 	switch {
 	case len(s.Service) > control.MaxNameLen || !control.ServiceName.MatchString(s.Service):
-		return control.Invalid("service %q: a name has at most %d letters, digits, - and _, and begins and ends with a letter or digit", s.Service, control.MaxNameLen)
+		return control.Invalid(
+			"service %q: a name has at most %d letters, digits, - and _, and begins and ends with a letter or digit",
+			s.Service,
+			control.MaxNameLen,
+		)
 	case s.Stack == "" || !strings.HasPrefix(s.Service, s.Stack+"_"):
-		return control.Invalid("service %s is not named after stack %q", s.Service, s.Stack)
+		return control.Invalid("service %s does not have the name prefix of stack %q", s.Service, s.Stack)
 	case c.Builders == nil:
 		return control.Unsupported("builds are")
 	}
 	return nil
 }
 
-// Plan returns for which platforms a service has to be built, and what there is of its present image. It
-// fails if no node could build it.
+// Plan returns the platforms that a service's image must be built for, and information about its current
+// image. It fails if no node could build the image.
 func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan api.BuildPlan, err error) {
 	if err := validate(c, q.BuildSubject); err != nil {
 		return plan, err
@@ -59,6 +65,7 @@ func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan ap
 	if err := c.May(access.Read, access.Services, q.Service, q.Stack); err != nil {
 		return plan, err
 	}
+	plan.SupportsBases = true
 	v := c.View()
 	nodes, err := buildersOf(v, q.Constraints)
 	if err != nil {
@@ -73,11 +80,11 @@ func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan ap
 	return plan, nil
 }
 
-// describeImage adds what is known of a service's present build to a plan.
+// describeImage adds information about a service's currently deployed build to a build plan.
 func describeImage(ctx context.Context, c *control.Control, v *store.View, subject api.BuildSubject, s *api.Service, plan *api.BuildPlan) {
 	image := specs.ImageOf(&s.Spec)
 	r, ok := v.Revisions.Get(s.Revision)
-	// With a digest, the engine decides which image runs, and not the revision.
+	// If the image has a digest, the digest determines which image runs, not the image IDs in the revision.
 	if !ok || c.Images == nil || !api.IsBuilt(image) || strings.Contains(image, "@") {
 		return
 	}
@@ -87,13 +94,14 @@ func describeImage(ctx context.Context, c *control.Control, v *store.View, subje
 	if proven {
 		plan.Inputs, plan.Receipts = record.Hash(), record.Receipts
 	}
-	// Clients of earlier releases store no receipts, and trust the label if Held is set. That is safe only if everybody
-	// who can write the label has all rights.
+	// Clients of earlier releases do not store the leader's signed proof of a build (the build receipt). They
+	// trust the service's build label if the plan says that the nodes have the image (Held). That is safe
+	// only if everyone who can write the label has the admin role.
 	onlyAdministrators := v.Tokens.Len() == 0 && len(c.Issuers()) == 0
 	plan.Held = (proven || onlyAdministrators) && held(v, c.Images.NodeImages(ctx, image, plan.IDs), plan.Platforms)
 }
 
-// held reports whether a node of each platform has one of the images that were asked for.
+// held reports whether, for each platform, some node of that platform has one of the requested images.
 func held(v *store.View, found []api.NodeImage, platforms []string) bool {
 	return !slices.ContainsFunc(platforms, func(platform string) bool {
 		return !slices.ContainsFunc(found, func(image api.NodeImage) bool {
@@ -103,8 +111,8 @@ func held(v *store.View, found []api.NodeImage, platforms []string) bool {
 	})
 }
 
-// Start checks a request, and starts its build. It returns the name of the node, and the stream with all
-// frames after the request.
+// Start validates a build request and starts the build on a node. It returns the node's name and the stream
+// that carries all further messages of the build.
 func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node string, stream *Stream, err error) {
 	if err := validate(c, r.BuildSubject); err != nil {
 		return "", nil, err
@@ -126,7 +134,7 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 	r.Limit = limitOf(c, v, &r, nodeID)
 	node = control.NodeName(v, nodeID)
 	r.Logins = withClusterLogins(v, r.Logins)
-	conn, err := c.Builders.Build(ctx, nodeID)
+	conn, err := openBuild(ctx, c, nodeID, r.Bases)
 	if err == nil {
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		defer stop()
@@ -140,8 +148,8 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 	return node, newStream(conn, &r, signerOf(v, r.BuildSubject)), nil
 }
 
-// withClusterLogins returns the credentials for the registries that a build names: the client's, or else
-// the cluster's, with which every service may pull, too.
+// withClusterLogins returns the credentials for the registries that a build uses. It prefers the client's
+// credentials and falls back to the cluster's stored credentials, which every service may also use to pull.
 func withClusterLogins(v *store.View, given map[string]secret.Value) map[string]secret.Value {
 	logins := map[string]secret.Value{}
 	for host, auth := range given {

@@ -13,16 +13,18 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/service/buildapi"
+	"shoal/service/control/controltest"
 )
 
-// nodes answer if they are in uses, and keep what they are sent.
+// nodes simulates the cluster's nodes. A node responds only if it is listed in uses. The data sent to the
+// nodes is recorded.
 type nodes struct {
 	bytes.Buffer
 	uses, connects map[string]time.Time
+	permitted      string // the node that may download images, and these images
 }
 
 func (n *nodes) ContextUses(_ context.Context, _, _ string, ids []string) map[string]time.Time {
@@ -33,6 +35,11 @@ func (n *nodes) ContextUses(_ context.Context, _, _ string, ids []string) map[st
 		}
 	}
 	return out
+}
+
+func (n *nodes) PermitImages(nodeID string, images []api.ImageCopy) func() {
+	n.permitted = fmt.Sprint(nodeID, images)
+	return func() { n.permitted = "" }
 }
 
 func (n *nodes) Build(context.Context, string) (io.ReadWriteCloser, error) { return n, nil }
@@ -74,7 +81,7 @@ func TestPlatforms(t *testing.T) {
 		{nil, nil, "[linux/amd64 linux/arm64] [] <nil>"},
 		{[]string{"node.role==manager"}, nil, "[linux/amd64] [] <nil>"},
 		{nil, []string{"linux/arm64/v8", "linux/s390x"}, "[linux/arm64/v8] [linux/s390x] <nil>"},
-		{nil, []string{"linux/s390x"}, "[] [] no node for this service has platform linux/s390x: they have linux/amd64, linux/arm64"},
+		{nil, []string{"linux/s390x"}, "[] [] no node for this service has platform linux/s390x: the nodes have linux/amd64, linux/arm64"},
 		{[]string{"node.hostname==old"}, nil, "[] [] no node can build: node old runs an older version of shoal: upgrade it"},
 		{[]string{"node.hostname==paused"}, nil, "[] [] no node can build: no active node meets the service's constraints: node.hostname==paused"},
 	} {
@@ -99,7 +106,8 @@ func whichNodeBuilds(t *testing.T) {
 	builds("a", r)
 	fake.uses["manager"], fake.uses["paused"] = time.Unix(1, 0), time.Unix(2, 0)
 	builds("manager", r)
-	fake.connects = map[string]time.Time{"manager": time.Now().Add(2 * time.Second)} // as after a change of leader
+	// The node is still reconnecting, as it would be after a leader change.
+	fake.connects = map[string]time.Time{"manager": time.Now().Add(2 * time.Second)}
 	builds("manager", r)
 	builds("a", request("shop", "node.role==worker"))
 	delete(fake.uses, "manager")
@@ -108,7 +116,7 @@ func whichNodeBuilds(t *testing.T) {
 	builds("pi", r)
 	delete(fake.uses, "pi")
 	_, _, err := buildapi.Start(t.Context(), w.Control, r)
-	controltest.WantError(t, err, errdefs.IsUnavailable, "linux/arm64 answers")
+	controltest.WantError(t, err, errdefs.IsUnavailable, "linux/arm64 responds")
 }
 
 func TestRefusedBuilds(t *testing.T) {
@@ -127,7 +135,7 @@ func TestRefusedBuilds(t *testing.T) {
 	refused(request("blog"), errdefs.IsPermissionDenied, "may not")
 	r := request("shop")
 	r.Service = "blog_web"
-	refused(r, errdefs.IsInvalidArgument, "not named after stack")
+	refused(r, errdefs.IsInvalidArgument, "does not have the name prefix of stack")
 	r = request("shop")
 	r.Tag = "x,nginx:1.25"
 	refused(r, errdefs.IsInvalidArgument, "hexadecimal")

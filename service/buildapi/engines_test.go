@@ -8,17 +8,18 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
 	"shoal/service/buildapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 )
 
-// engines are nodes that build whatever they are asked to. An image's ID is its Dockerfile, followed by its platform.
+// engines simulates nodes on which every build succeeds. The ID of a built image is its Dockerfile followed
+// by its platform.
 type engines struct {
 	*nodes
 	images []engineImage
-	older  bool // they are of an earlier release, and do not say what they built from
+	older  bool // the nodes run an earlier release and do not report the inputs of a build
 }
 
 type engineImage struct{ node, name, id, platform string }
@@ -53,7 +54,7 @@ func (e *engines) NodeImages(_ context.Context, name string, ids []string) (foun
 
 func (e *engines) KnownImages(string, []string) ([]api.NodeImage, bool) { return nil, false }
 
-// engineBuild answers the request with a line of progress and the result.
+// engineBuild is a simulated build that responds with one progress line and then the result.
 type engineBuild struct {
 	*engines
 	node   string
@@ -86,7 +87,7 @@ func readJSONFrame(from io.Reader, into any) error {
 	return json.Unmarshal(payload, into)
 }
 
-// build runs a build to its end, and returns the name of the image and the result.
+// build runs an image build to completion, and returns the image name and the result.
 func build(t *testing.T, c *control.Control, r api.BuildRequest) (image string, result api.BuildResult) {
 	t.Helper()
 	_, stream, err := buildapi.Start(t.Context(), c, r)

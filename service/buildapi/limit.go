@@ -4,13 +4,13 @@ import (
 	"maps"
 	"slices"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// limitOf returns what the node has to enforce in a caller's build; nil for nothing.
+// limitOf returns the restrictions that the node must enforce during a caller's build, or nil if there are none.
 func limitOf(c *control.Control, v *store.View, r *api.BuildRequest, nodeID string) *api.BuildLimit {
 	limit := &api.BuildLimit{
 		Outbound: c.RegistryLimit(nodeID, r.Stack, slices.Sorted(maps.Keys(r.Logins))...),
@@ -22,7 +22,8 @@ func limitOf(c *control.Control, v *store.View, r *api.BuildRequest, nodeID stri
 	return limit
 }
 
-// usableStacks returns the stacks whose built images the caller may use in a build for a stack; nil for all.
+// usableStacks returns the stacks whose built images the caller may use in a build for the given stack. nil
+// means all stacks.
 func usableStacks(c *control.Control, v *store.View, stack string) []string {
 	if c.Grant().Scope(stack) == nil {
 		return nil
@@ -32,7 +33,8 @@ func usableStacks(c *control.Control, v *store.View, stack string) []string {
 		stacks[name] = true
 	}
 	for other := range v.Services.Keys(store.ByStack) {
-		// Nodes check only the stack of an image, so the privilege for a single service's images is not enough.
+		// Nodes check only which stack an image belongs to, so permission to use a single service's images is
+		// not enough.
 		allImages := access.UseImage(api.BuildDirectory(other) + "/*")
 		isAllowed := c.Grant().May(access.Update, access.Services, other) || c.Grant().For(access.Services, stack).Allows(allImages)
 		if other != "" && isAllowed {

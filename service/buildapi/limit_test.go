@@ -4,10 +4,10 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 )
 
 func TestLimitOf(t *testing.T) {

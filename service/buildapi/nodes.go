@@ -10,15 +10,16 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/service/control"
 	"shoal/service/scheduler"
 )
 
-// buildersOf returns the nodes that may build a service: those that may get its tasks, so that its
-// source and secrets go nowhere else. They need not be ready: a new leader does not know that yet.
+// buildersOf returns the nodes that may build a service's image. These are the nodes that may run its tasks,
+// so that its source code and secrets reach no other node. The nodes need not be ready, because a new leader
+// does not know their state yet.
 func buildersOf(v *store.View, constraints []string) ([]*api.Node, error) {
 	parsed, err := scheduler.ParseConstraints(constraints)
 	if err != nil {
@@ -56,8 +57,9 @@ func runs(n *api.Node, platform string) bool {
 
 func ready(n *api.Node) bool { return n.Status.State == swarm.NodeStateReady && !n.NoEngine }
 
-// platforms returns those to build for. Nothing is emulated: an image for a platform that no node has could
-// not run either. One whose nodes are all down is left out, if there are others.
+// platforms returns the platforms to build for, and the requested platforms that are skipped. Builds never
+// use emulation, because an image for a platform that no node has could not run anyway. A platform whose
+// nodes are all down is skipped if other nodes are up.
 func platforms(nodes []*api.Node, wanted []string) (build, skipped []string, err error) {
 	if up := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return n.Status.State == swarm.NodeStateDown }); len(up) > 0 {
 		nodes = up
@@ -75,17 +77,18 @@ func platforms(nodes []*api.Node, wanted []string) (build, skipped []string, err
 		switch {
 		case i < 0:
 			skipped = append(skipped, platform)
-		case !slices.ContainsFunc(build, func(other string) bool { return runs(nodes[i], other) }): // nodes do not tell their variant
+		// Nodes do not report their CPU variant, so build only once per OS and architecture.
+		case !slices.ContainsFunc(build, func(other string) bool { return runs(nodes[i], other) }):
 			build = append(build, platform)
 		}
 	}
 	if len(build) == 0 {
-		return nil, nil, control.Invalid("no node for this service has platform %s: they have %s", strings.Join(wanted, " or "), strings.Join(have, ", "))
+		return nil, nil, control.Invalid("no node for this service has platform %s: the nodes have %s", strings.Join(wanted, " or "), strings.Join(have, ", "))
 	}
 	return build, skipped, nil
 }
 
-// choose returns the node for a build.
+// choose selects the node that runs a build.
 func choose(ctx context.Context, c *control.Control, v *store.View, r *api.BuildRequest) (nodeID string, err error) {
 	nodes, err := buildersOf(v, r.Constraints)
 	if err != nil {
@@ -97,6 +100,13 @@ func choose(ctx context.Context, c *control.Control, v *store.View, r *api.Build
 	if nodes, err = keepTag(ctx, c, v, r, nodes); err != nil {
 		return "", err
 	}
+	holders, err := resolveBases(ctx, c, v, r)
+	if err != nil {
+		return "", err
+	}
+	if nodes, err = providingBases(v, r, nodes, holders); err != nil {
+		return "", err
+	}
 	var ids []string
 	for _, n := range nodes {
 		if ready(n) {
@@ -106,14 +116,15 @@ func choose(ctx context.Context, c *control.Control, v *store.View, r *api.Build
 	if n := best(nodes, contextUses(ctx, c, r, ids)); n != nil {
 		return n.ID, nil
 	}
-	return "", errdefs.ErrUnavailable.WithMessage("no node for this service with platform " + r.Platform + " answers")
+	return "", errdefs.ErrUnavailable.WithMessage("no node for this service with platform " + r.Platform + " responds")
 }
 
-// reconnectTime is how long nodes take to find a new leader.
+// reconnectTime is how long nodes need to connect to a new leader.
 const reconnectTime = 3 * time.Second
 
-// contextUses asks nodes when they last built from a context. As long as none has, it waits for those that do
-// not answer: after a change of leader, the one with all the files may still be connecting.
+// contextUses asks nodes when they last built from a build context. If no responding node has used the
+// context, it waits briefly for the other nodes, because after a leader change the node that has the files
+// cached may still be connecting.
 func contextUses(ctx context.Context, c *control.Control, r *api.BuildRequest, nodeIDs []string) (uses map[string]time.Time) {
 	if len(nodeIDs) == 0 {
 		return nil
@@ -127,8 +138,9 @@ func contextUses(ctx context.Context, c *control.Control, r *api.BuildRequest, n
 	return uses
 }
 
-// best returns one of the nodes that answered: the one that built from the context last, which has its files
-// and layers; else a worker, as managers must keep up with raft; else the largest.
+// best selects a build node among the nodes that responded. It prefers the node that most recently built from
+// the same context, because that node has the files and layers cached. Next it prefers workers, because
+// managers must keep up with raft. Then it prefers the node with the most resources.
 func best(nodes []*api.Node, uses map[string]time.Time) *api.Node {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { _, answered := uses[n.ID]; return !answered })
 	if len(nodes) == 0 {

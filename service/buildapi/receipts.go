@@ -7,37 +7,41 @@ import (
 	"encoding/json"
 	"slices"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// receiptContext keeps the signatures of receipts apart from other uses of the key.
+// receiptContext separates the signatures of build receipts from other uses of the same key.
 const receiptContext = "shoal build receipt"
 
-// signer makes and verifies the receipts for the builds of one service.
+// signer creates and verifies the build receipts of one service.
 type signer struct {
 	key     []byte
 	subject api.BuildSubject
 }
 
-// signerOf uses the key of the cluster's CA, which all managers have and no caller can read. After a rotation of the CA,
-// each service is built once more.
+// signerOf returns a signer that uses the key of the cluster's certificate authority (CA), which all managers
+// have and no API caller can read. After a CA rotation, old receipts are invalid, so each service is built
+// one more time.
 func signerOf(v *store.View, subject api.BuildSubject) signer {
 	return signer{key: v.Cluster().RootCA.Key.Reveal(), subject: subject}
 }
 
-// receipt confirms that a node built an image from some inputs. Without inputs, it has no signature.
+// receipt returns a signed statement that a node built an image from the given inputs. If inputs is empty,
+// the receipt has no signature.
 func (s signer) receipt(inputs, platform, id string) api.BuildReceipt {
 	r := api.BuildReceipt{Platform: platform, ID: id}
 	if inputs != "" {
 		mac := hmac.New(sha256.New, s.key)
-		_ = json.NewEncoder(mac).Encode([]string{receiptContext, s.subject.Stack, s.subject.Service, inputs, platform, id}) // texts always encode
+		// Encoding strings never fails.
+		_ = json.NewEncoder(mac).Encode([]string{receiptContext, s.subject.Stack, s.subject.Service, inputs, platform, id})
 		r.Signature = hex.EncodeToString(mac.Sum(nil)[:16])
 	}
 	return r
 }
 
-// proves reports whether a record shows that all of some images were built from its inputs, with one for each platform.
+// proves reports whether a build record has valid receipts showing that all the given image IDs were built
+// from its inputs, with one image for each platform.
 func (s signer) proves(record api.BuildRecord, ids, platforms []string) bool {
 	if len(ids) == 0 || record.Hash() == "" || record.Unlisted(ids) != "" {
 		return false

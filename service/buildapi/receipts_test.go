@@ -7,13 +7,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
 	"shoal/service/buildapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 )
 
-// built is a build of service shop_web for both platforms of the cluster.
+// built is the result of building the service shop_web for both platforms of the test cluster.
 type built struct {
 	image  string
 	record api.BuildRecord
@@ -33,7 +33,7 @@ func buildBoth(t *testing.T, c *control.Control, dockerfile string) (b built) {
 	return b
 }
 
-// deploy puts a build into a spec.
+// deploy makes a service spec use the built image and its build record.
 func (b built) deploy(s *swarm.ServiceSpec) {
 	controltest.InStack("shop", api.BuildInputsLabel, b.record.String())(s)
 	controltest.Image(b.image)(s)
@@ -106,7 +106,8 @@ func TestLabelDoesNotDecideReuse(t *testing.T) {
 	}
 }
 
-// Clients of earlier releases store no receipts, and nodes of earlier releases do not say what they built from.
+// Clients of earlier releases do not store build receipts, and nodes of earlier releases do not report the
+// inputs of a build.
 func TestReuseWithoutProof(t *testing.T) {
 	w, e := clusterWithEngines(t)
 	e.older = true
@@ -120,7 +121,7 @@ func TestReuseWithoutProof(t *testing.T) {
 	}
 }
 
-// A service keeps the name of its image if a build from other files gives the same IDs.
+// A service keeps its image name if a build from different files produces the same image IDs.
 func TestReceiptsCountForAnEarlierName(t *testing.T) {
 	w, _ := clusterWithEngines(t)
 	shop := w.LimitedTo("shop")
@@ -147,7 +148,7 @@ func TestDeploymentGetsOnlyTheImagesThatItBuilt(t *testing.T) {
 	e.images = append(e.images, engineImage{node: "manager", name: b.image, id: "other", platform: "linux/amd64/v2"})
 	controltest.WantError(t, w.ChangeAs(w.Control, id, b.deploy), errdefs.IsFailedPrecondition, "has the ID other on a node")
 
-	// The record says nothing about another image.
+	// A build record does not constrain an image other than the one that it describes.
 	next := buildBoth(t, w.Control, "next")
 	next.record = b.record
 	w.Change(id, next.deploy)

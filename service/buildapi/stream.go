@@ -6,18 +6,19 @@ import (
 	"fmt"
 	"io"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Stream has the frames of a build that follow its request. It adds what the leader knows to the node's result.
+// Stream carries the messages of an image build that follow the build request. It adds the image tag and the
+// leader's signed proof of the build (the receipt) to the result that the node sends.
 type Stream struct {
 	io.ReadWriteCloser
-	// Image is the name that the build gets.
+	// Image is the name of the image that the build produces.
 	Image string
 
 	request *api.BuildRequest
 	signer  signer
-	unread  bytes.Buffer // the rest of the node's last frame
+	unread  bytes.Buffer // the unread part of the node's last frame
 }
 
 func newStream(node io.ReadWriteCloser, r *api.BuildRequest, by signer) *Stream {

@@ -8,14 +8,15 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service/admission"
+	"shoal/service/control"
 )
 
-// setTag chooses the tag of a build, or checks the one that the client sent: for a further platform, or because the
-// client is of an earlier release. A name that a service or a release refers to is taken, even if no node has it.
+// setTag generates the image tag for a build, or validates the tag that the client sent. A client sends a tag
+// when it builds for an additional platform, or when it runs an earlier shoal release. An image name that a
+// service or a stack release refers to counts as taken, even if no node has that image.
 func setTag(c *control.Control, r *api.BuildRequest) error {
 	if r.NewTag {
 		r.Tag = api.NewBuildTag()
@@ -30,8 +31,9 @@ func setTag(c *control.Control, r *api.BuildRequest) error {
 	return nil
 }
 
-// keepTag returns the nodes that can build without giving one name to two images of a platform. If a node already has
-// the name, only that node knows whether the request repeats a build whose result the client did not get.
+// keepTag returns the nodes that can run the build without giving the same name to two images of one
+// platform. If a node already has an image with that name, only that node can tell whether the request
+// repeats a build whose result the client never received.
 func keepTag(ctx context.Context, c *control.Control, v *store.View, r *api.BuildRequest, nodes []*api.Node) ([]*api.Node, error) {
 	if r.NewTag || c.Images == nil {
 		return nodes, nil

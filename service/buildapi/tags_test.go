@@ -9,9 +9,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
 	"shoal/service/buildapi"
+	"shoal/service/control/controltest"
 	"shoal/service/releases"
 )
 
@@ -29,7 +29,7 @@ func TestLeaderChoosesTheTag(t *testing.T) {
 	}
 }
 
-// No node has these images, so no node could refuse the builds.
+// No node has these images, so the manager itself must reject a build whose tag is in use.
 func TestTagInUseIsRefused(t *testing.T) {
 	w, _ := clusterWithEngines(t)
 	r := request("shop")
@@ -68,7 +68,8 @@ func TestTagOnAnotherNode(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsConflict, "already exists on node manager")
 }
 
-// A node of an earlier release moves a tag if a leader of an earlier release asks it to.
+// A node that runs an earlier release moves an image tag if a leader that runs an earlier release requests
+// it. The service must keep the image that it was built with.
 func TestServiceKeepsItsBuildIfTheTagMoves(t *testing.T) {
 	w, e := clusterWithEngines(t)
 	image, result := build(t, w.Control, request("shop"))
@@ -80,7 +81,8 @@ func TestServiceKeepsItsBuildIfTheTagMoves(t *testing.T) {
 	}
 }
 
-// movedTag has another image under each name, beside the images that were asked for.
+// movedTag simulates a node on which every tag points to a different image. The node still has the requested
+// image IDs.
 type movedTag struct{ *engines }
 
 func (movedTag) NodeImages(_ context.Context, _ string, ids []string) []api.NodeImage {

@@ -1,9 +1,9 @@
-// Package cron reads schedules in the syntax of cron, and finds the times that they
-// mean, in any time zone. It has no clock: callers pass the time.
+// Package cron parses cron schedules and computes their run times in any time zone. It never reads the clock:
+// callers pass in the time.
 //
-// Daylight saving time: a schedule that names hours, such as a daily one, runs once in
-// an hour that the clock shows twice, and at the end of one that the clock skips. A
-// schedule for every hour follows the time that really passes.
+// Daylight saving time is handled as follows. A schedule with specific hours, such as a daily schedule, runs
+// only once in an hour that repeats, and runs at the end of an hour that is skipped. A schedule that matches
+// every hour follows elapsed time.
 package cron
 
 import (
@@ -11,36 +11,39 @@ import (
 	"strings"
 	"time"
 	_ "time/tzdata" // hosts may lack the zone files; 450 kB
+
+	"shoal/cluster/lib/parse"
 )
 
-// Schedule is a set of times. In its fields, bit n is set if the value n matches.
+// Schedule is a parsed cron schedule. In each bit field, bit n is set if the value n matches.
 type Schedule struct {
 	second, minute, hour, day, month, weekday uint64
-	// eitherDay is set if both day fields restrict the days: one of them has to match.
+	// eitherDay is true if both the day-of-month and the day-of-week field are restricted. A day then matches
+	// if either field matches.
 	eitherDay bool
-	every     time.Duration // of @every; 0 for schedules with fields
+	every     time.Duration // the interval of an @every schedule; 0 for schedules with fields
 	zone      *time.Location
 }
 
-// Parse reads five fields, six with seconds first, or a name such as @daily. The zone is
-// for schedules that do not begin with CRON_TZ=; "" is UTC.
-func Parse(text, zone string) (*Schedule, error) { return parse(text, zone, false) }
+// Parse parses a cron schedule: five fields, six fields with seconds first, or a name such as @daily. zone is
+// the time zone for schedules that do not start with CRON_TZ=. An empty zone means UTC.
+func Parse(text, zone string) (*Schedule, error) { return parseSchedule(text, zone, false) }
 
-// ParseRobfig reads a schedule that was written for the Go package robfig/cron, version 3, as
-// swarm-cronjob uses it. It accepts all that Parse does, and what only that package
-// understands. Where both differ, it means what it means there.
-func ParseRobfig(text, zone string) (*Schedule, error) { return parse(text, zone, true) }
+// ParseRobfig parses a schedule that was written for version 3 of the Go package robfig/cron, which
+// swarm-cronjob uses. It accepts everything that Parse accepts, plus syntax that only robfig/cron
+// understands. Where the two differ, it uses the meaning of robfig/cron.
+func ParseRobfig(text, zone string) (*Schedule, error) { return parseSchedule(text, zone, true) }
 
-func parse(text, zone string, robfig bool) (*Schedule, error) {
+func parseSchedule(text, zone string, robfig bool) (*Schedule, error) {
 	fields := strings.Fields(text)
 	if len(fields) > 0 {
 		key, name, ok := strings.Cut(fields[0], "=")
 		if ok && (key == "CRON_TZ" || key == "TZ") {
 			fields = fields[1:]
 			switch {
-			case robfig && name == "Local": // the package's own default
+			case robfig && name == "Local": // Local is the default of robfig/cron, so treat it as if no zone were given.
 			case zone != "":
-				return nil, fmt.Errorf("the time zone is given twice, as %s and as %s: leave one out", name, zone)
+				return nil, fmt.Errorf("the time zone is given twice, as %s and as %s: remove one of them", name, zone)
 			case name == "" && !robfig:
 				return nil, fmt.Errorf("%s= has no time zone: write %s=Europe/Berlin", key, key)
 			default:
@@ -63,7 +66,8 @@ func parse(text, zone string, robfig bool) (*Schedule, error) {
 		fields = append([]string{"0"}, fields...)
 	case 6:
 	default:
-		return nil, fmt.Errorf("it has %d fields: a schedule has five (minute, hour, day of month, month, day of week), as in \"30 3 * * mon-fri\", or six with the second first", len(fields))
+		return nil, fmt.Errorf("the schedule has %d fields: it needs five (minute, hour, day of month, month, day of week), as "+
+			"in \"30 3 * * mon-fri\", or six with seconds first", len(fields))
 	}
 	if err := s.read(fields, robfig); err != nil {
 		return nil, err
@@ -71,28 +75,29 @@ func parse(text, zone string, robfig bool) (*Schedule, error) {
 	return s, nil
 }
 
-// Zone returns a time zone by its name; "" is UTC.
+// Zone returns the time zone with the given name. An empty name means UTC.
 func Zone(name string) (*time.Location, error) {
 	if name == "" {
 		return time.UTC, nil
 	}
 	zone, err := time.LoadLocation(name)
-	if err != nil || name == "Local" { // each manager has its own local time
+	if err != nil || name == "Local" { // Reject Local, because each manager may have a different local time zone.
 		return nil, fmt.Errorf("time zone %q is not known: use a name such as Europe/Berlin or UTC", name)
 	}
 	return zone, nil
 }
 
-// named reads a schedule that begins with @. It returns the fields that the name stands
-// for, or sets s.every.
+// named parses a schedule that starts with @. It returns the fields that the name stands for, or sets s.every
+// for @every.
 func (s *Schedule) named(fields []string, robfig bool) ([]string, error) {
 	if fields[0] == "@every" && len(fields) == 2 {
-		d, err := time.ParseDuration(fields[1])
+		d, err := parse.Duration(fields[1])
 		if robfig {
+			d, err = parse.BasicDuration(fields[1]) // swarm-cronjob has no unit for days.
 			d = max(d, time.Second)
 		}
 		if err != nil || d < time.Second {
-			return nil, fmt.Errorf("@every %s is not a time of at least a second, as in \"@every 1h30m\"", fields[1])
+			return nil, fmt.Errorf("@every %s is not a duration of at least a second, as in \"@every 1h30m\"", fields[1])
 		}
 		s.every = d.Truncate(time.Second)
 		return nil, nil

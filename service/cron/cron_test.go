@@ -9,7 +9,7 @@ import (
 
 const layout = "2006-01-02 15:04:05 MST"
 
-// times returns the first times of a schedule.
+// times returns the next count activation times of a cron schedule after the given time.
 func times(t *testing.T, s *Schedule, after string, count int) string {
 	t.Helper()
 	at, err := time.Parse(layout, after)
@@ -41,12 +41,12 @@ func TestNext(t *testing.T) {
 		{"@monthly", "2026-12-20 00:00:00 UTC", "2027-01-01 00:00:00 UTC"},
 		{"@every 90m", "2026-12-20 00:00:00 UTC", "2026-12-20 01:30:00 UTC, 2026-12-20 03:00:00 UTC"},
 		{"CRON_TZ=Asia/Tokyo 0 6 * * *", "2026-01-01 00:00:00 UTC", "2026-01-02 06:00:00 JST"},
-		// The clock skips the hour from 2 to 3.
+		// Daylight saving time begins, and the clock skips the hour from 02:00 to 03:00.
 		{"TZ=Europe/Berlin 30 2 * * *", "2026-03-28 12:00:00 UTC", "2026-03-29 03:00:00 CEST, 2026-03-30 02:30:00 CEST"},
 		{"TZ=Europe/Berlin */20 2,3 * * *", "2026-03-28 12:00:00 UTC", "2026-03-29 03:00:00 CEST, 2026-03-29 03:20:00 CEST"},
 		{"TZ=Europe/Berlin 30 * * * *", "2026-03-29 00:00:00 UTC", "2026-03-29 01:30:00 CET, 2026-03-29 03:30:00 CEST"},
 		{"TZ=America/Sao_Paulo @daily", "2018-11-03 12:00:00 UTC", "2018-11-04 01:00:00 -02, 2018-11-05 00:00:00 -02"},
-		// The clock shows the hour from 2 to 3 twice.
+		// Daylight saving time ends, and the hour from 02:00 to 03:00 occurs twice.
 		{"TZ=Europe/Berlin 30 2 * * *", "2026-10-24 12:00:00 UTC", "2026-10-25 02:30:00 CEST, 2026-10-26 02:30:00 CET"},
 		{"TZ=Europe/Berlin 0 2,3 * * *", "2026-10-24 12:00:00 UTC", "2026-10-25 02:00:00 CEST, 2026-10-25 03:00:00 CET"},
 		{"TZ=Europe/Berlin 30 * * * *", "2026-10-25 00:00:00 UTC", "2026-10-25 02:30:00 CEST, 2026-10-25 02:30:00 CET, 2026-10-25 03:30:00 CET"},
@@ -65,8 +65,8 @@ func TestNext(t *testing.T) {
 
 func TestParseRefuses(t *testing.T) {
 	for _, tt := range []struct{ schedule, zone, want string }{
-		{"", "", "it has 0 fields"},
-		{"5 * * *", "", "it has 4 fields: a schedule has five"},
+		{"", "", "the schedule has 0 fields"},
+		{"5 * * *", "", "the schedule has 4 fields: it needs five"},
 		{"60 * * * *", "", `minute "60": "60" must be 0 to 59, as in "*/15"`},
 		{"0 25-26 * * *", "", `hour "25-26": "25" must be 0 to 23`},
 		{"0 22-2 * * *", "", "write two ranges"},
@@ -75,8 +75,8 @@ func TestParseRefuses(t *testing.T) {
 		{"0 0 * * 8", "", `day of week "8": "8" must be 0 to 7, or sun to sat`},
 		{"0 0 * * mon-fry", "", `day of week "mon-fry": "fry" must be sun to sat, or 0 to 7, as in "mon-fri"`},
 		{"0 0 * * ,", "", "day of week"},
-		{"*/0 * * * *", "", `the step "0" must be a number from 1`},
-		{"*/90 * * * *", "", `minute "*/90": the step 90 is longer than the 60 values: write @every 90m instead of the schedule, or a shorter step, as in "*/15"`},
+		{"*/0 * * * *", "", `the step "0" must be a number of at least 1`},
+		{"*/90 * * * *", "", `minute "*/90": the step 90 is larger than the field's 60 values: write @every 90m instead of the schedule, or use a smaller step, as in "*/15"`},
 		{"0 0-20/300 * * *", "", "@every 300h"},
 		{"0 0 */45 * *", "", "the step 45 is longer than the 31 values, as in"},
 		{"? * * * *", "", "minute"},
@@ -96,7 +96,8 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// TestLast compares Last with one step after another, around both changes of the clock.
+// TestLast compares the result of Last with stepping through the schedule one activation at a time, around
+// both daylight saving time changes.
 func TestLast(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	pick := func(of ...string) string { return of[r.IntN(len(of))] }

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// field describes one field of a schedule.
+// field describes one field of a cron schedule.
 type field struct {
 	name     string
-	min, max int // of *
+	min, max int // the range that * stands for
 	names    []string
 	example  string
-	robfig   bool // it has the syntax of robfig/cron
+	robfig   bool // parse the field with the syntax of robfig/cron
 }
 
-// sunday is the other number of Sunday, which is 0 as well.
+// sunday is the alternative number for Sunday, which is also 0.
 const sunday = 7
 
 func (s *Schedule) read(texts []string, robfig bool) error {
@@ -45,9 +45,9 @@ func (s *Schedule) read(texts []string, robfig bool) error {
 	return nil
 }
 
-// read returns the values of a list such as 1,5-9,20-30/5, and whether it restricts the days.
-// In cron, a list that begins with * does not, not even */2. In robfig/cron, one without a
-// plain * does.
+// read parses a list such as 1,5-9,20-30/5 into a bit set, and reports whether the field counts as
+// restricting the days. In standard cron, a list that starts with * is not restricting, not even */2. In
+// robfig/cron, every list without a plain * is restricting.
 func (f field) read(text string) (bits uint64, restricts bool, err error) {
 	restricts = f.robfig || !strings.ContainsAny(text[:1], "*?")
 	for part := range strings.SplitSeq(text, ",") {
@@ -58,12 +58,12 @@ func (f field) read(text string) (bits uint64, restricts bool, err error) {
 		step := uint64(1)
 		if stepped {
 			if step, err = f.number(by, 31); err != nil || step == 0 {
-				return 0, false, fmt.Errorf("the step %q must be a number from 1", by)
+				return 0, false, fmt.Errorf("the step %q must be a number of at least 1", by)
 			}
 			if values := f.max - f.min + 1; step > uint64(values) && !f.robfig {
 				return 0, false, f.tooFar(int(step), values)
 			}
-			step = min(step, 60) // more reaches no second value either
+			step = min(step, 60) // Any step of 60 or more matches only the first value.
 		}
 		first, last, err := f.span(span, stepped)
 		if err != nil {
@@ -79,15 +79,15 @@ func (f field) read(text string) (bits uint64, restricts bool, err error) {
 	return bits, restricts, nil
 }
 
-// isAll reports whether a part stands for all values.
+// isAll reports whether a part of a field is a wildcard for all values.
 func (f field) isAll(span string) bool {
 	if f.robfig {
-		span, _, _ = strings.Cut(span, "-") // what follows * is not read there
+		span, _, _ = strings.Cut(span, "-") // robfig/cron ignores a range end after *.
 	}
 	return span == "*" || span == "?" && (f.robfig || strings.HasPrefix(f.name, "day"))
 }
 
-// number parses a number without a sign, which robfig/cron accepts.
+// number parses an unsigned number. In robfig/cron mode, it also accepts a leading plus sign.
 func (f field) number(text string, bits int) (uint64, error) {
 	if f.robfig {
 		text = strings.TrimPrefix(text, "+")
@@ -95,14 +95,20 @@ func (f field) number(text string, bits int) (uint64, error) {
 	return strconv.ParseUint(text, 10, bits)
 }
 
-// tooFar is the error for a step that would only ever reach its first value: the count
-// begins anew with each minute, hour, day or month.
+// tooFar returns the error for a step that is so large that it would only ever match the first value, because
+// counting restarts with each minute, hour, day or month.
 func (f field) tooFar(step, values int) error {
 	every := map[string]string{"second": "s", "minute": "m", "hour": "h"}[f.name]
 	if every == "" {
 		return fmt.Errorf("the step %d is longer than the %d values", step, values)
 	}
-	return fmt.Errorf("the step %d is longer than the %d values: write @every %d%s instead of the schedule, or a shorter step", step, values, step, every)
+	return fmt.Errorf(
+		"the step %d is larger than the field's %d values: write @every %d%s instead of the schedule, or use a smaller step",
+		step,
+		values,
+		step,
+		every,
+	)
 }
 
 func (f field) span(text string, stepped bool) (first, last int, err error) {
@@ -119,12 +125,12 @@ func (f field) span(text string, stepped bool) (first, last int, err error) {
 			return 0, 0, err
 		}
 		if last == 0 && first > 0 && f.max < sunday {
-			last = sunday // fri-sun
+			last = sunday // Sunday at the end of a range, as in fri-sun, means day 7.
 		}
 		if last < first {
 			return 0, 0, fmt.Errorf("%s ends before it begins: write two ranges, with a comma between them", text)
 		}
-	case stepped: // 5/10 is 5-59/10
+	case stepped: // 5/10 means 5-59/10.
 		last = max(first, f.max)
 	default:
 		last = first

@@ -3,26 +3,27 @@ package cron
 import "time"
 
 const (
-	// searchYears is more than the longest time between two 29 February on the same day
-	// of the week, which is 40 years.
+	// searchYears is how far ahead to search for the next run time. It exceeds 40 years, which is the longest
+	// gap between two February 29 dates on the same day of the week.
 	searchYears = 50
-	// everyHour are the bits of an hour field that names none.
+	// everyHour is the bit set of an hour field that matches all hours.
 	everyHour = 1<<24 - 1
 )
 
-// Next returns the first time of the schedule after another; zero if there is none.
+// Next returns the first scheduled time after the given time, or the zero time if there is none.
 func (s *Schedule) Next(after time.Time) time.Time {
 	if s.every > 0 {
 		return after.Add(s.every).UTC().Truncate(time.Second)
 	}
 	at := after.UTC().Truncate(time.Second).Add(time.Second)
-	// Between two changes of the zone's offset, the clock on the wall runs like UTC.
+	// Search one period of constant UTC offset at a time, because within such a period wall-clock time
+	// advances like UTC.
 	for {
 		start, end := at.In(s.zone).ZoneBounds()
 		from := s.wall(at)
 		if !start.IsZero() && s.hour != everyHour {
 			if shown := s.wall(start.Add(-time.Second)).Add(time.Second); from.Before(shown) {
-				from = shown // the clock was set back, and has shown these times already
+				from = shown // The clock was set back, so skip the wall-clock times that have already occurred.
 			}
 		}
 		found := s.match(from)
@@ -34,14 +35,14 @@ func (s *Schedule) Next(after time.Time) time.Time {
 		case end.IsZero() || due.Before(end):
 			return due
 		case s.hour != everyHour && found.Before(s.wall(end)):
-			return end.UTC() // the clock skips it
+			return end.UTC() // The scheduled time is skipped by a clock change, so run at the moment of the change.
 		}
 		at = end.UTC()
 	}
 }
 
-// Last returns the last time of the schedule after one time and up to another; zero if
-// there is none.
+// Last returns the latest scheduled time that is later than after and not later than until, or the zero time
+// if there is none.
 func (s *Schedule) Last(after, until time.Time) time.Time {
 	first := s.Next(after)
 	if first.IsZero() || first.After(until) {
@@ -61,16 +62,16 @@ func (s *Schedule) Last(after, until time.Time) time.Time {
 	return s.Next(after)
 }
 
-// In returns a time in the schedule's zone.
+// In converts a time to the schedule's time zone.
 func (s *Schedule) In(t time.Time) time.Time { return t.In(s.zone) }
 
-// wall returns what the zone's clock shows, as a time in UTC.
+// wall returns the wall-clock time in the schedule's zone, represented as a time in UTC.
 func (s *Schedule) wall(at time.Time) time.Time {
 	_, offset := at.In(s.zone).Zone()
 	return at.UTC().Add(time.Duration(offset) * time.Second)
 }
 
-// match returns the first matching time of the clock on the wall; zero if there is none.
+// match returns the first wall-clock time at or after t that matches the schedule, or the zero time if there is none.
 func (s *Schedule) match(t time.Time) time.Time {
 	for limit := t.Year() + searchYears; t.Year() <= limit; {
 		switch {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRobfig has schedules that mean something else to robfig/cron 3.0.1, or only something to
-// it, and the times that it returns.
+// TestRobfig tests schedules that robfig/cron 3.0.1 interprets differently from shoal, or that only
+// robfig/cron accepts. The expected times are those that robfig/cron returns.
 func TestRobfig(t *testing.T) {
 	const after = "2026-01-01 00:00:00 UTC" // a Thursday
 	for _, tt := range []struct{ schedule, want, own string }{
@@ -24,7 +24,7 @@ func TestRobfig(t *testing.T) {
 		{"TZ= 0 3 * * *", "2026-01-01 03:00:00 UTC", "error: has no time zone"},
 		{"CRON_TZ=Local 0 3 * * *", "2026-01-01 03:00:00 UTC", "error: is not known"},
 		{", * * * *", "error: minute", "error: minute"},
-		{"* * * * * * *", "error: it has 7 fields", "error: it has 7 fields"},
+		{"* * * * * * *", "error: the schedule has 7 fields", "error: the schedule has 7 fields"},
 	} {
 		for i, want := range []string{tt.want, tt.own} {
 			s, err := []func(text, zone string) (*Schedule, error){ParseRobfig, Parse}[i](tt.schedule, "")
@@ -48,7 +48,8 @@ func TestRobfig(t *testing.T) {
 	}
 }
 
-// TestRobfigToo: what was accepted on the add-on's label goes on working.
+// TestRobfigToo checks that ParseRobfig also accepts shoal's own cron syntax, so that schedules that shoal
+// previously accepted in the swarm-cronjob label keep working.
 func TestRobfigToo(t *testing.T) {
 	for _, text := range []string{"0 0 * * 7", "0 0 * * fri-sun", "@Daily", "@every  90m", "TZ=Europe/Berlin 0 3 * * *"} {
 		if _, err := ParseRobfig(text, ""); err != nil {

@@ -1,6 +1,6 @@
 package fileapi
 
-// What tests from outside need.
+// These variables export unexported names to the external test package.
 var (
 	CollectOnce = collectOnce
 	FileData    = fileData

@@ -6,20 +6,19 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service/admission"
+	"shoal/service/control"
 	"shoal/service/releases"
 )
 
-// orphanAge is how long a chunk may exist without its file. Writing a file takes
-// seconds, and only the leader writes.
+// orphanAge is how long a data chunk may exist without its secret or config before it is removed. Writing a
+// secret or config takes only seconds, and only the leader writes.
 const orphanAge = 10 * time.Minute
 
-// CollectFiles removes unused data: versions of secrets and configs that no spec, revision or
-// release refers to, and chunks whose file was never written. It runs on the leader
-// until ctx ends.
+// CollectFiles garbage-collects old versions of secrets and configs that no spec, revision or release refers
+// to, and data chunks whose secret or config was never written. It runs on the leader until ctx is canceled.
 func CollectFiles(ctx context.Context, c *control.Control) error {
 	return c.Store.RunOnChange(ctx, func() (again time.Duration) {
 		wait, err := collectOnce(ctx, c)
@@ -31,11 +30,12 @@ func CollectFiles(ctx context.Context, c *control.Control) error {
 	}, api.KindService, api.KindRevision, api.KindSecret, api.KindConfig, api.KindChunk)
 }
 
-// collectOnce runs once. It returns when to run again; 0 means after the next change.
+// collectOnce runs one garbage collection of secrets and configs. It returns the delay until the next run, or
+// 0 if no run is needed until the next change.
 func collectOnce(ctx context.Context, c *control.Control) (wait time.Duration, err error) {
 	now := c.Now()
 	if files, pieces, _ := unused(c.View(), now); len(files)+len(pieces) > 0 {
-		c.References.Lock() // a rollback may be about to refer to one of them
+		c.References.Lock() // Take the lock, because a rollback may be about to refer to one of these versions.
 		defer c.References.Unlock()
 		err = c.Store.Update(ctx, func(tx *store.Tx) error {
 			files, pieces, _ := unused(&tx.View, now)
@@ -56,8 +56,8 @@ func collectOnce(ctx context.Context, c *control.Control) (wait time.Duration, e
 	return wait, err
 }
 
-// unused returns the files and chunks to remove, and when to check again for chunks
-// that are still too young.
+// unused returns the old versions of secrets and configs and the orphaned chunks that should be removed. wait
+// is the delay until chunks that are still too new should be checked again.
 func unused(v *store.View, now time.Time) (files []*api.File, pieces []*api.Chunk, wait time.Duration) {
 	var retired []*api.File
 	for _, t := range []*store.Table[*api.File]{&v.Secrets, &v.Configs} {
@@ -89,8 +89,8 @@ func unused(v *store.View, now time.Time) (files []*api.File, pieces []*api.Chun
 	return files, pieces, wait
 }
 
-// references returns the IDs of all files that a service uses, or used in a spec that
-// it or its stack may be rolled back to.
+// references returns the IDs of all secrets and configs that a service uses now, or that it would use after a
+// rollback of the service or its stack.
 func references(v *store.View) map[string]bool {
 	used := map[string]bool{}
 	note := func(secrets, configs []string) {

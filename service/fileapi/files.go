@@ -1,4 +1,4 @@
-// Package fileapi has the operations of the cluster's API on secrets and configs.
+// Package fileapi implements the secret and config operations of the cluster API.
 package fileapi
 
 import (
@@ -13,15 +13,15 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// Secrets and configs are stored in the same way: a name, labels, and data that never
-// changes. They only differ in what clients may see.
+// Secrets and configs are stored in the same way, as a "file" with a name, labels and immutable data. They
+// differ only in what clients are allowed to see.
 
 // CreateSecret stores a new secret and returns its ID.
 func CreateSecret(ctx context.Context, c *control.Control, spec swarm.SecretSpec) (string, error) {
@@ -43,27 +43,27 @@ func CreateFile(ctx context.Context, c *control.Control, kind api.Kind, spec swa
 	}
 	free := func(v *store.View) error {
 		if _, taken := v.Files(kind).One(store.ByName, spec.Name); taken {
-			// Clients recognize this text, including the prefix.
+			// Clients match on this text, including the rpc prefix, so it must not change.
 			return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("rpc error: code = AlreadyExists desc = %s %s already exists", kind, spec.Name))
 		}
 		return nil
 	}
 	if err := free(c.View()); err != nil {
-		return "", err // before any data is written
+		return "", err // Fail early, before any data is written.
 	}
 	f := serviceapi.NewFile(kind, spec)
 	err := putFile(ctx, c, f, spec.Data, func(tx *store.Tx) error { return free(&tx.View) })
 	return f.ID, err
 }
 
-// putFile writes a file with its data. Chunks that do not fit into one transaction are
-// written first: they have no effect until the last transaction writes the file, the
-// last chunk and the changes of last.
+// putFile writes a secret or config with its data. Chunks that do not fit into one transaction are written
+// first. They have no effect until the final transaction, which writes the file, its last chunk and the
+// changes that the function last makes.
 func putFile(ctx context.Context, c *control.Control, f *api.File, data []byte, last func(tx *store.Tx) error) (err error) {
 	pieces := f.Split(data)
 	defer func() {
 		if err != nil && len(pieces) > 1 && !errdefs.IsUnknown(err) {
-			dropPieces(ctx, c, f)
+			dropChunks(ctx, c, f)
 		}
 	}()
 	ahead, end := pieces[:len(pieces)-1], pieces[len(pieces)-1]
@@ -91,18 +91,18 @@ func putFile(ctx context.Context, c *control.Control, f *api.File, data []byte, 
 	})
 }
 
-// dropTime limits the time for removing the data of a file that could not be written.
+// dropTime is the timeout for removing the chunks of a secret or config that could not be written.
 const dropTime = 5 * time.Second
 
-// dropPieces removes the chunks of a file that could not be written. CollectFiles
-// removes those that remain after a failure.
-func dropPieces(ctx context.Context, c *control.Control, f *api.File) {
+// dropChunks removes the chunks of a secret or config that could not be written. If that fails, CollectFiles
+// removes the remaining chunks later.
+func dropChunks(ctx context.Context, c *control.Control, f *api.File) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropTime)
 	defer cancel()
-	_ = c.Store.Update(ctx, func(tx *store.Tx) error { return deletePieces(tx, f) })
+	_ = c.Store.Update(ctx, func(tx *store.Tx) error { return deleteChunks(tx, f) })
 }
 
-func deletePieces(tx *store.Tx, f *api.File) error {
+func deleteChunks(tx *store.Tx, f *api.File) error {
 	for _, id := range f.Pieces {
 		if err := tx.Delete(api.KindChunk, id); err != nil {
 			return err
@@ -112,15 +112,15 @@ func deletePieces(tx *store.Tx, f *api.File) error {
 }
 
 func deleteFile(tx *store.Tx, f *api.File) error {
-	if err := deletePieces(tx, f); err != nil {
+	if err := deleteChunks(tx, f); err != nil {
 		return err
 	}
 	return tx.Delete(f.Of, f.ID)
 }
 
-// Update implements Docker's update of a secret or config, which may only change
-// labels. Docker rejects new data; here it creates a new version, as in Replace, so
-// that Docker's own client can deploy a stack with changed files.
+// Update implements Docker's update of a secret or config. Docker allows only label changes and rejects new
+// data. shoal instead creates a new version, as Replace does, so that Docker's own client can deploy a stack
+// with changed secrets or configs.
 func Update(ctx context.Context, c *control.Control, kind api.Kind, ref string, version uint64, spec swarm.ConfigSpec) error {
 	v := c.Visible()
 	old, err := findFile(v, kind, ref)
@@ -136,7 +136,7 @@ func Update(ctx context.Context, c *control.Control, kind api.Kind, ref string, 
 	other := spec.Data != nil && !bytes.Equal(spec.Data, data)
 	switch {
 	case other && spec.Templating == nil:
-		spec.Templating = &swarm.Driver{} // the client sent a complete spec, without a driver
+		spec.Templating = &swarm.Driver{} // The client sent a complete spec without a template driver, so remove the driver.
 	case !other && spec.Templating != nil && !specs.Same(spec.Templating, old.Spec.Templating):
 		spec.Data, other = data, true
 	}
@@ -152,7 +152,7 @@ func Update(ctx context.Context, c *control.Control, kind api.Kind, ref string, 
 	return err
 }
 
-// relabelFile replaces a file's labels, if the file has not changed since it was read.
+// relabelFile replaces the labels of a secret or config, unless it has changed since it was read.
 func relabelFile(ctx context.Context, c *control.Control, old *api.File, labels map[string]string) error {
 	if err := serviceapi.ValidateFileLabels(labels); err != nil {
 		return err
@@ -166,18 +166,19 @@ func relabelFile(ctx context.Context, c *control.Control, old *api.File, labels 
 			return control.ErrOutOfSequence
 		}
 		f := api.Clone(now)
-		if f.Spec.Labels = labels; f.Spec.Labels == nil {
+		f.Spec.Labels = labels
+		if f.Spec.Labels == nil {
 			f.Spec.Labels = map[string]string{}
 		}
 		return tx.Put(f)
 	})
 }
 
-// Remove removes a secret or config with all its versions, or a single version. It
-// fails if a service uses it. As in Swarm, a service may still have an older spec that
-// uses it: a rollback to that fails and names the missing file.
+// Remove removes a secret or config with all its versions, or a single old version. It fails if a service
+// uses it. As in Swarm, a service's previous spec may still refer to it. A rollback to that spec then fails
+// with an error that names the missing secret or config.
 func Remove(ctx context.Context, c *control.Control, kind api.Kind, ref string) error {
-	c.References.Lock() // no request may add a reference until it is removed
+	c.References.Lock() // No request may add a reference to the secret or config while it is being removed.
 	defer c.References.Unlock()
 	return c.Update(ctx, func(tx *store.Tx) error {
 		f, err := findFile(c.Sees(&tx.View), kind, ref)
@@ -204,7 +205,7 @@ func Remove(ctx context.Context, c *control.Control, kind api.Kind, ref string) 
 	})
 }
 
-// usersOf returns the names of the services whose spec uses one of the files.
+// usersOf returns the names of the services whose spec uses any of the given secrets or configs.
 func usersOf(v *store.View, files []*api.File) []string {
 	ids := map[string]bool{}
 	for _, f := range files {
@@ -245,7 +246,7 @@ func Spec(c *control.Control, kind api.Kind, ref string) (swarm.ConfigSpec, erro
 	return f.Spec, nil
 }
 
-// GetConfig returns a config, as GetSecret does, but with its data.
+// GetConfig returns a config, including its data, by ID, name, NAME@VERSION or ID prefix.
 func GetConfig(c *control.Control, ref string) (ConfigFile, error) {
 	v := c.Visible()
 	f, err := findFile(v, api.KindConfig, ref)
@@ -255,9 +256,9 @@ func GetConfig(c *control.Control, ref string) (ConfigFile, error) {
 	return dockerConfig(v, f), nil
 }
 
-// Secrets returns the secrets that match the filters, and with retired also old
-// versions. Docker's clients must not see those: they remove each secret that is listed
-// for a stack, and the versions are removed with their secret.
+// Secrets returns the secrets that match the filters. If retired is true, it includes old versions. Docker's
+// clients must not see old versions, because they remove each secret that is listed for a stack, and old
+// versions are already removed together with their secret.
 func Secrets(c *control.Control, f filters.Args, retired bool) ([]Secret, error) {
 	files, err := listFiles(c.Visible(), api.KindSecret, f, retired, "names")
 	out := []Secret{}
@@ -267,7 +268,7 @@ func Secrets(c *control.Control, f filters.Args, retired bool) ([]Secret, error)
 	return out, err
 }
 
-// Configs returns configs, as Secrets does.
+// Configs returns the configs that match the filters. If retired is true, it includes old versions.
 func Configs(c *control.Control, f filters.Args, retired bool) ([]ConfigFile, error) {
 	v := c.Visible()
 	files, err := listFiles(v, api.KindConfig, f, retired)
@@ -287,7 +288,8 @@ func listFiles(v *store.View, kind api.Kind, f filters.Args, retired bool, more 
 		if control.IsSystemFile(o) {
 			continue
 		}
-		if (retired || !o.Retired) && control.AnyPrefix(f, "name", shownName(o)) && control.AnyPrefix(f, "id", o.ID) && control.AllLabels(f, "label", o.Spec.Labels) &&
+		if (retired || !o.Retired) && control.AnyPrefix(f, "name", shownName(o)) && control.AnyPrefix(f, "id", o.ID) &&
+			control.AllLabels(f, "label", o.Spec.Labels) &&
 			control.AnyValue(f, "names", func(n string) bool { return n == shownName(o) }) {
 			out = append(out, o)
 		}

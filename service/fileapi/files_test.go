@@ -11,10 +11,10 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 )
@@ -23,8 +23,8 @@ func secretSpec(name string, data []byte) swarm.SecretSpec {
 	return swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}, Data: data}
 }
 
-// TestSizeOfFiles: Swarm's limits apply, although the largest files do not fit into one
-// raft entry.
+// TestSizeOfFiles checks that Swarm's size limits for secrets and configs apply, even though the largest
+// allowed files do not fit into one raft entry.
 func TestSizeOfFiles(t *testing.T) {
 	w := controltest.New(t)
 	large := bytes.Repeat([]byte("0123456789"), 100<<10)
@@ -62,8 +62,8 @@ func TestSizeOfFiles(t *testing.T) {
 	}
 }
 
-// TestHalfWrittenFile: the data of a file that could not be written is removed, at once
-// or by CollectFiles.
+// TestHalfWrittenFile checks that the partial data of a secret or config that could not be stored is removed,
+// either immediately or by CollectFiles.
 func TestHalfWrittenFile(t *testing.T) {
 	w := controltest.New(t)
 	f := serviceapi.NewFile(api.KindConfig, controltest.Config("c", nil))

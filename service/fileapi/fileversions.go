@@ -13,65 +13,59 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service/admission"
+	"shoal/service/control"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// A secret or config never changes, neither in Docker's API nor here: the revision of a
-// task thus shows what it was started with, and can be restored. To change one means to
-// create another file with the same name, the next version, and to make services refer
-// to it. For them this is an ordinary update, which follows their update settings and
-// can be rolled back. The previous version is retired, and kept as long as something
-// refers to it.
+// Secrets and configs are immutable, both in Docker's API and in shoal. A task's revision therefore records
+// exactly what the task was started with, and can be restored. Changing a secret or config means creating a
+// new version with the same name and pointing services at it. For the services, this is an ordinary update,
+// which follows their update settings and can be rolled back. The previous version is marked as retired and
+// is kept as long as something refers to it.
 
-// Replacement is the result of Replace.
-type Replacement struct {
-	ID       string
-	Version  uint64
-	Services []string // names of the services that were moved to the new version
-}
-
-// Movers are the services that start to use a new version at once.
+// Movers selects which services are switched to a new version of a secret or config immediately.
 type Movers int
 
 const (
-	// MoveAll moves all services that use any version of the file.
+	// MoveAll switches all services that use any version of the secret or config.
 	MoveAll Movers = iota
-	// MoveOthers excludes the services of the file's own stack: its deployment is about
-	// to update them, and so updates them only once.
+	// MoveOthers skips the services in the stack that the secret or config belongs to. That stack's
+	// deployment is about to update them, so this way they are updated only once.
 	MoveOthers
 )
 
-// Replace gives a secret or config new data, and moves the services that use any
-// version of it. Labels and template driver are kept if spec leaves them out. Unchanged
-// data creates no version, but services with an older version are still moved, so that
-// an interrupted call can be repeated.
-func Replace(ctx context.Context, c *control.Control, kind api.Kind, ref string, spec swarm.ConfigSpec, movers Movers) (Replacement, error) {
+// Replace creates a new version of a secret or config with new data, and switches all services that use any
+// version of it to the new version. The labels and the template driver are kept if spec omits them. If the
+// data is unchanged, no new version is created, but services that use an older version are still switched, so
+// that an interrupted call can be repeated.
+func Replace(
+	ctx context.Context, c *control.Control, kind api.Kind, ref string, spec swarm.ConfigSpec, movers Movers,
+) (endpoint.Replacement, error) {
 	old, err := findFile(c.Visible(), kind, ref)
 	if err != nil {
-		return Replacement{}, err
+		return endpoint.Replacement{}, err
 	}
 	return replaceFile(ctx, c, old, spec, movers)
 }
 
-// WouldReplace returns what Replace would do. An empty ID means that it would
-// create a new version, used by the returned services. It reveals nothing else about
-// the data.
-func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.ConfigSpec) (Replacement, error) {
+// WouldReplace is a dry run of Replace. An empty ID in the result means that Replace would create a new
+// version, which the returned services would use. It reveals nothing else about the data.
+func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.ConfigSpec) (endpoint.Replacement, error) {
 	v := c.View()
 	old, err := findFile(c.Visible(), kind, ref)
 	if err != nil {
-		return Replacement{}, err
+		return endpoint.Replacement{}, err
 	}
 	if err := completeFile(old, &spec); err != nil {
-		return Replacement{}, err
+		return endpoint.Replacement{}, err
 	}
 	if !newData(v, old, &spec) {
-		return Replacement{ID: old.ID, Version: old.Number}, nil
+		return endpoint.Replacement{ID: old.ID, Version: old.Number}, nil
 	}
 	all := slices.Collect(v.Files(kind).By(store.ByVersion, old.Spec.Name))
 	next := &api.File{Of: kind, Spec: spec}
@@ -79,14 +73,15 @@ func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.Conf
 		s, ok := v.Services.One(store.ByName, name)
 		return ok && !inScope(v, s, next)
 	})
-	newest := slices.MaxFunc(all, func(a, b *api.File) int { return cmp.Compare(a.Number, b.Number) }) // not old, after a rollback
-	return Replacement{Version: newest.Number + 1, Services: users}, nil
+	// After a rollback, the current version is not the version with the highest number.
+	newest := slices.MaxFunc(all, func(a, b *api.File) int { return cmp.Compare(a.Number, b.Number) })
+	return endpoint.Replacement{Version: newest.Number + 1, Services: users}, nil
 }
 
-// completeFile fills in what a spec leaves out, and validates it.
+// completeFile fills in the fields that a spec omits from the existing secret or config, and validates the result.
 func completeFile(old *api.File, spec *swarm.ConfigSpec) error {
 	if old.Retired {
-		return control.Invalid("%s %s is an old version: name the newest, %s", old.Of, shownName(old), old.Spec.Name)
+		return control.Invalid("%s %s is an old version: specify the newest version, %s", old.Of, shownName(old), old.Spec.Name)
 	}
 	spec.Name = old.Spec.Name
 	if spec.Labels == nil {
@@ -96,7 +91,7 @@ func completeFile(old *api.File, spec *swarm.ConfigSpec) error {
 	case t == nil:
 		spec.Templating = old.Spec.Templating
 	case t.Name == "":
-		spec.Templating = nil // the client removed the driver
+		spec.Templating = nil // The client removed the template driver.
 	}
 	return serviceapi.ValidateFile(old.Of, spec)
 }
@@ -105,15 +100,17 @@ func newData(v *store.View, old *api.File, spec *swarm.ConfigSpec) bool {
 	return !bytes.Equal(fileData(v, old), spec.Data) || !specs.Same(spec.Templating, old.Spec.Templating)
 }
 
-// replaceFile replaces a file, if it has not changed since it was read.
-func replaceFile(ctx context.Context, c *control.Control, old *api.File, spec swarm.ConfigSpec, movers Movers) (Replacement, error) {
+// replaceFile creates a new version of a secret or config, unless it has changed since it was read.
+func replaceFile(
+	ctx context.Context, c *control.Control, old *api.File, spec swarm.ConfigSpec, movers Movers,
+) (endpoint.Replacement, error) {
 	kind := old.Of
 	if err := completeFile(old, &spec); err != nil {
-		return Replacement{}, err
+		return endpoint.Replacement{}, err
 	}
 	m := move{to: old, movers: movers, now: c.Now()}
 
-	c.References.RLock() // the new version must not be removed before services use it
+	c.References.RLock() // The new version must not be removed before the services have been switched to it.
 	defer c.References.RUnlock()
 	var err error
 	var moved []string
@@ -140,20 +137,21 @@ func replaceFile(ctx context.Context, c *control.Control, old *api.File, spec sw
 	}
 	slices.Sort(moved)
 	if err != nil && m.to != old && len(moved) > 0 {
-		return Replacement{}, fmt.Errorf("%s %s has a new version, but not all services use it yet, repeat this to move them: %w", kind, spec.Name, err)
+		return endpoint.Replacement{}, fmt.Errorf("%s %s has a new version, but not all services use it yet; "+
+			"repeat the command to update the remaining services: %w", kind, spec.Name, err)
 	}
-	return Replacement{ID: m.to.ID, Version: m.to.Number, Services: moved}, err
+	return endpoint.Replacement{ID: m.to.ID, Version: m.to.Number, Services: moved}, err
 }
 
-// move makes services use a version of a file.
+// move switches services to a specific version of a secret or config.
 type move struct {
 	to     *api.File
 	movers Movers
 	now    time.Time
 }
 
-// begin retires the old version and moves as many services as fit into the same
-// transaction: usually all of them.
+// begin marks the old version as retired and switches as many services as fit into the same transaction,
+// which is usually all of them.
 func (m move) begin(tx *store.Tx, old *api.File) (moved []string, err error) {
 	was, ok := tx.Files(old.Of).Get(old.ID)
 	if !ok || was.Version != old.Version {
@@ -168,13 +166,13 @@ func (m move) begin(tx *store.Tx, old *api.File) (moved []string, err error) {
 	return moved, err
 }
 
-// moveBudget limits how much of a transaction the moved services may fill.
+// moveBudget is the maximum number of bytes that the updated services may take up in one transaction.
 const moveBudget = store.MaxTxn - 64<<10
 
 func base64Size(n int) int { return (n + 2) / 3 * 4 }
 
-// users moves services from other versions to the file, until the budget is spent; more
-// reports whether some are left.
+// users switches services from other versions of the secret or config to the target version, until the size
+// budget is used up. more reports whether any services remain.
 func (m move) users(tx *store.Tx, budget int) (moved []string, more bool, err error) {
 	ids := control.OtherVersions(&tx.View, m.to)
 	stay := ""
@@ -188,14 +186,16 @@ func (m move) users(tx *store.Tx, budget int) (moved []string, more bool, err er
 		n := api.Clone(s)
 		n.Spec = specs.Copy(s.Spec)
 		control.Repoint(n.Spec.TaskTemplate.ContainerSpec, m.to, ids)
-		n.Previous, n.PreviousRevision, n.UpdateStatus, n.Unchanged = &s.Spec, s.Revision, nil, false
+		n.Previous, n.PreviousRevision, n.Unchanged = &s.Spec, s.Revision, false
+		n.ClearUpdate()
 		n.PreviousRequester = s.Requester
 		n.JobStatus = specs.NextRun(s, m.now)
 		raw, err := json.Marshal(&n.Spec)
 		if err != nil {
 			return nil, false, err
 		}
-		// A service is stored with two specs, and its revision with one.
+		// Count the spec three times: the service stores its current and previous spec, and its revision
+		// stores a third copy.
 		if budget -= 3*len(raw) + 8<<10; budget < 0 {
 			return moved, true, nil
 		}
@@ -207,8 +207,8 @@ func (m move) users(tx *store.Tx, budget int) (moved []string, more bool, err er
 	return moved, false, nil
 }
 
-// inScope reports whether a service may use new data of a secret or config that it uses already: its
-// name may belong to another stack by now, which brings data of its own.
+// inScope reports whether a service may get the new data of a secret or config that it already uses. The
+// check is needed because the name may now belong to another stack, whose data the service must not receive.
 func inScope(v *store.View, s *api.Service, f *api.File) bool {
 	stack := f.Spec.Labels[api.StackLabel]
 	if s.Scope().Owns(stack) || s.Scope().Allows(string(f.Of), f.Spec.Name) {
@@ -216,7 +216,7 @@ func inScope(v *store.View, s *api.Service, f *api.File) bool {
 	}
 	for old := range v.Files(f.Of).By(store.ByVersion, f.Spec.Name) {
 		if old.Spec.Labels[api.StackLabel] == stack && usesVersion(&s.Spec, f.Of, map[string]bool{old.ID: true}) {
-			return true // somebody allowed it the data of that stack
+			return true // The service has already been allowed to use that stack's data.
 		}
 	}
 	return false

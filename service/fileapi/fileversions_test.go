@@ -10,11 +10,12 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
@@ -45,7 +46,7 @@ func mustCreate(w *controltest.World, kind api.Kind, name, data string) {
 	}
 }
 
-func mustReplace(w *controltest.World, name, data string) fileapi.Replacement {
+func mustReplace(w *controltest.World, name, data string) endpoint.Replacement {
 	w.T.Helper()
 	r, err := fileapi.Replace(w.T.Context(), w.Control, api.KindSecret, name, swarm.ConfigSpec{Data: []byte(data)}, fileapi.MoveAll)
 	if err != nil {
@@ -54,8 +55,8 @@ func mustReplace(w *controltest.World, name, data string) fileapi.Replacement {
 	return r
 }
 
-// TestVersions: changing a secret updates exactly the services that use it; a rollback
-// restores the old version.
+// TestVersions checks that changing a secret updates exactly the services that use the secret, and that a
+// rollback restores the old version.
 func TestVersions(t *testing.T) {
 	w := controltest.New(t)
 	mustCreate(w, api.KindSecret, "key", "one")
@@ -133,7 +134,7 @@ func TestVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The orchestrator removes the revisions of removed services.
+	// Delete the revisions of removed services, as the orchestrator would.
 	if err := w.Store.Update(t.Context(), func(tx *store.Tx) error {
 		for r := range tx.View.Revisions.All() {
 			if _, ok := tx.Services.Get(r.ServiceID); !ok {
@@ -157,9 +158,8 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestDeployedByDocker: Docker's own client changes the data of a stack's secret.
-// Services outside the stack, which its deployment will not update, get the new version
-// at once.
+// TestDeployedByDocker tests the Docker CLI changing the data of a stack's secret. Services outside the
+// stack, which the stack deployment will not update, must get the new version immediately.
 func TestDeployedByDocker(t *testing.T) {
 	w := controltest.New(t)
 	stack := map[string]string{api.StackLabel: "st"}
@@ -198,7 +198,7 @@ func TestDeployedByDocker(t *testing.T) {
 	if err != nil || old.Spec.Name != "st_key@1" {
 		t.Fatalf("the version before: %+v, %v", old, err)
 	}
-	if err := update(id, "three"); err == nil || err.Error() != "secret st_key@1 is an old version: name the newest, st_key" {
+	if err := update(id, "three"); err == nil || err.Error() != "secret st_key@1 is an old version: specify the newest version, st_key" {
 		t.Errorf("an old version: %v", err)
 	}
 	err = fileapi.Update(t.Context(), w.Control, api.KindSecret, now.ID, now.Version.Index-1, serviceapi.SecretSpec(swarm.SecretSpec{Annotations: now.Spec.Annotations, Data: []byte("x")}))
@@ -207,7 +207,8 @@ func TestDeployedByDocker(t *testing.T) {
 	}
 }
 
-// TestRollbackToRemovedSecret: the error names the missing secret.
+// TestRollbackToRemovedSecret checks that a rollback to a removed version of a secret fails with an error
+// that names the secret.
 func TestRollbackToRemovedSecret(t *testing.T) {
 	w := controltest.New(t)
 	mustCreate(w, api.KindSecret, "key", "one")
@@ -221,7 +222,7 @@ func TestRollbackToRemovedSecret(t *testing.T) {
 	}
 }
 
-// TestManyUsers: more services use a secret than fit into one transaction.
+// TestManyUsers replaces a secret that is used by more services than one transaction can update.
 func TestManyUsers(t *testing.T) {
 	w := controltest.New(t)
 	mustCreate(w, api.KindSecret, "key", "one")
@@ -248,8 +249,9 @@ func TestSecretOfANewService(t *testing.T) {
 	}
 }
 
-// TestReplacedForLimitedCallers: services get new data of secrets that their caller may use, whatever
-// allowed that: an administrator who made the service, or a rule for secrets alone.
+// TestReplacedForLimitedCallers checks that services last changed by a user with limited permissions still
+// get the new data of their secrets. Access to the secret may have been granted by the administrator who
+// created the service, or by a rule that only covers secrets.
 func TestReplacedForLimitedCallers(t *testing.T) {
 	w := controltest.New(t)
 	mustCreate(w, api.KindSecret, "key", "one")

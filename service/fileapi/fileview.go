@@ -7,27 +7,28 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// Secret is Docker's object, plus the version if there were others.
+// Secret is Docker's secret object, extended with version information if the secret has had more than one version.
 type Secret struct {
 	swarm.Secret
 	Shoal *FileVersion `json:",omitempty"`
 }
 
-// ConfigFile is Docker's object, plus the version if there were others.
+// ConfigFile is Docker's config object, extended with version information if the config has had more than one
+// version.
 type ConfigFile struct {
 	swarm.Config
 	Shoal *FileVersion `json:",omitempty"`
 }
 
-// FileVersion is a file's version among those of the same name.
+// FileVersion identifies one version among the secrets or configs with the same name.
 type FileVersion struct {
 	Version uint64
-	Retired bool // a newer version has the name
+	Retired bool // another version has replaced this version
 }
 
 func dockerSecret(f *api.File) Secret {
@@ -57,8 +58,8 @@ func fileVersion(f *api.File) *FileVersion {
 	return &FileVersion{Version: f.Number, Retired: f.Retired}
 }
 
-// shownName returns the name that clients see. Old versions get another one, as clients
-// expect names to be unique.
+// shownName returns the name of a secret or config as clients see it. Old versions are shown as NAME@VERSION,
+// because clients expect names to be unique.
 func shownName(f *api.File) string {
 	if f.Retired {
 		return fmt.Sprintf("%s@%d", f.Spec.Name, f.Number)
@@ -67,11 +68,14 @@ func shownName(f *api.File) string {
 }
 
 func fileData(v *store.View, f *api.File) []byte {
-	data, _ := f.Join(v.Chunks.Get) // a file is written with its last chunk, and removed with all
+	// No chunk can be missing: a secret or config is written together with its last chunk and removed
+	// together with all its chunks.
+	data, _ := f.Join(v.Chunks.Get)
 	return data
 }
 
-// findFile also accepts NAME@2 for a version, whether or not it is retired.
+// findFile looks up a secret or config by ID, name or ID prefix. It also accepts NAME@2 for a specific
+// version, whether current or old.
 func findFile(v *store.View, kind api.Kind, ref string) (*api.File, error) {
 	t := v.Files(kind)
 	f, err := control.Find(t, kind, ref, func(yield func(*api.File) bool) {

@@ -3,13 +3,14 @@ package fileapi
 import (
 	"context"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// Reinstate makes an old version of a secret or config the current one again. Like a deployment, it moves the services
-// of other stacks to it, and leaves those of its own to the caller. It can be repeated.
+// Reinstate makes an old version of a secret or config the current version again. Like a deployment, it
+// switches the services of other stacks to that version and leaves the services of its own stack to the
+// caller. It is safe to repeat.
 func Reinstate(ctx context.Context, c *control.Control, kind api.Kind, id string) error {
 	c.References.RLock()
 	defer c.References.RUnlock()

@@ -9,11 +9,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/gitapi"
 )
 
@@ -99,7 +99,7 @@ func TestJobDeploysOneCommit(t *testing.T) {
 		w.set(func() { w.fetches, w.err = 0, errors.New("must not be asked") })
 		w.push("b")
 		w.after(time.Hour)
-		if s := w.status(); w.fetches > 0 || s.Problem != "" || !s.Settled(s.Asked) {
+		if s := w.status(); w.fetches > 0 || s.Problem != "" || !s.CheckFinished(s.Asked) {
 			t.Errorf("%d more fetches: %+v", w.fetches, s)
 		}
 	})
@@ -114,7 +114,7 @@ func TestStoredStackOfAJobKeepsDeploying(t *testing.T) {
 		w.after(time.Minute, "b")
 
 		job := w.LogIn("repo:acme/shop", nil)
-		w.follow(job) // its pipeline repeats the command in each run
+		w.follow(job) // The CI pipeline repeats the same command in every run.
 		w.after(time.Minute, "b")
 		otherURL, otherRef := shop, shop
 		otherURL.URL += "2"

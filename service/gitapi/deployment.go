@@ -11,38 +11,43 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/git"
-	"shoal/internal/notify"
-	"shoal/internal/secret"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/secret"
+	"shoal/service/git"
 )
 
 const (
-	// maxOutput is how much of a deployment's output is kept, and outputEvery how often it is stored meanwhile.
+	// maxOutput is how many bytes of a git deployment's output are kept. outputEvery is how often the output
+	// is saved while the deployment runs.
 	maxOutput   = 16 << 10
 	outputEvery = time.Second
 	maxReason   = 500
-	// buildTime is what a deployment gets in addition to the time for its services to converge.
+	maxProblem  = 2000
+	// buildTime is the time that a git deployment is allowed for builds, in addition to the time for its
+	// services to converge.
 	buildTime = 2 * time.Hour
 )
 
-// Why a deployment is ended early.
+// These errors are the reasons why a git deployment is canceled.
 var (
-	errReplaced = errors.New("a later deployment has taken its place")
-	errStopped  = errors.New("this manager does not follow the repository any more")
+	errReplaced = errors.New("a later deployment has replaced this deployment")
+	errStopped  = errors.New("this manager no longer deploys from the repository")
 )
 
-// deployment is that of one commit. Methods that end it accept nil.
+// deployment is the deployment of one git commit. The methods that stop it can be called on a nil pointer.
 type deployment struct {
 	*follower
 	dir     string
 	job     api.GitJob
 	as      access.Caller
-	token   secret.Value // for the commit's status
+	token   secret.Value // the token for setting the commit status on the git server
 	record  api.GitDeployment
-	guarded bool   // see api.GitFetch
-	refused string // see api.GitCommit
+	guarded bool // guarded is true if connections to the git server must not go to node-local IP addresses; see api.GitFetch.
+	// refused is the reason why the commit can never be deployed, for example that it is too large; see
+	// api.GitCommit.
+	refused string
 
 	out    tail
 	cancel context.CancelCauseFunc
@@ -88,17 +93,35 @@ func (d *deployment) begin(ctx context.Context) {
 		switch {
 		case errors.Is(context.Cause(work), errReplaced):
 			d.report(ctx, git.Canceled, errReplaced.Error())
-		case work.Err() == nil: // otherwise, the next leader deploys it again
+		// If the deployment was interrupted, no result is stored, and the next leader deploys the commit again.
+		case work.Err() == nil:
 			d.finish(ctx, result)
+		// No leader will finish this commit, and GitLab would keep its pipeline running forever.
+		case d.isUnfollowed():
+			d.report(context.WithoutCancel(ctx), git.Canceled, "the stack no longer deploys from this repository")
 		}
 	}()
 }
 
-// deploy carries out the job, and stores its output meanwhile.
+func (d *deployment) isUnfollowed() bool {
+	_, follows := d.Control.View().GitStacks.Get(d.id)
+	return !follows
+}
+
+// cancelAbandonedStatus ends the pending status of another commit, whose deployment an earlier leader has not finished.
+func (d *deployment) cancelAbandonedStatus(ctx context.Context, last *api.GitDeployment, running bool) {
+	if running || last == nil || last.State != api.GitDeploying || last.Rebuild || last.Commit == d.job.Commit {
+		return
+	}
+	_ = d.reportFor(ctx, last.Commit, git.Canceled, errReplaced.Error()) // A failure shows in the status of the new commit.
+}
+
+// deploy runs the deployment job and periodically saves its output.
 func (d *deployment) deploy(ctx context.Context) api.GitResult {
 	if d.refused != "" {
-		return api.GitResult{ExitCode: 1, Error: d.refused + ". This commit is not tried again: push another"}
+		return api.GitResult{ExitCode: 1, Error: d.refused + ". This commit will not be tried again: push another commit"}
 	}
+	d.warnOfUnfetched()
 	var meanwhile sync.WaitGroup
 	defer meanwhile.Wait()
 	meanwhile.Go(func() { d.report(ctx, git.Pending, string(api.GitDeploying)) })
@@ -110,35 +133,42 @@ func (d *deployment) deploy(ctx context.Context) api.GitResult {
 			d.edit(ctx, func(now *api.GitDeployment) { now.Output, now.Skipped = output, skipped })
 		}
 	})
+	meanwhile.Go(d.listenForContexts(ctx))
 	return d.Deploy(ctx, d.dir, d.job, d.as, &d.out)
 }
 
-// finish stores the result, and tells the repository's server.
+// finish stores the deployment's result and reports it to the git server as the commit status.
 func (d *deployment) finish(ctx context.Context, result api.GitResult) {
 	ended := outcome(d.record, result, d.Control.Now().UTC())
 	if result.Error != "" {
 		_, _ = d.out.Write([]byte(result.Error + "\n"))
 	}
 	ended.Output, ended.Skipped = d.out.read()
-	d.change(ctx, func(g *api.GitStack) bool {
-		if g.Last = &ended; ended.State == api.GitDeployed {
+	stored := d.change(ctx, func(g *api.GitStack) bool {
+		g.Last = &ended
+		if ended.State == api.GitDeployed {
 			g.Live = withoutOutput(&ended)
+			g.LostImages = nil // The leader queries the nodes again and records any images that are still lost.
 		}
 		return true
 	})
-	d.log.Info("a commit's deployment has ended", zap.Stringer("result", &ended))
+	if !stored && !d.isUnfollowed() {
+		return // The next leader deploys the commit again.
+	}
+	d.log.Info("finished deploying a commit", zap.Stringer("result", &ended))
 	state, text := git.Success, string(ended.State)
 	if ended.State != api.GitDeployed {
 		state, text = git.Failure, text+": "+ended.Reason
 	}
-	if err := d.report(ctx, state, text); err != nil {
+	// The status must be set even if the stack is being removed.
+	if err := d.report(context.WithoutCancel(ctx), state, text); err != nil {
 		d.edit(ctx, func(now *api.GitDeployment) { now.Unreported = err.Error() })
 	}
 }
 
-// outcome returns a deployment with its result.
+// outcome returns a copy of a deployment record with the result filled in.
 func outcome(d api.GitDeployment, result api.GitResult, now time.Time) api.GitDeployment {
-	reason, _, _ := strings.Cut(result.Error, "\n") // further lines may be the log of a task
+	reason, _, _ := strings.Cut(result.Error, "\n") // Keep only the first line, because further lines may contain a task's log.
 	d.EndedAt, d.ExitCode, d.Reason = now, result.ExitCode, strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
 	switch {
 	case result.ExitCode == 0:
@@ -160,19 +190,25 @@ func (d *deployment) edit(ctx context.Context, edit func(*api.GitDeployment)) {
 	})
 }
 
-// reportTimeout bounds how long a server that hangs delays the next deployment.
+// reportTimeout is the timeout for setting a commit status. It limits how long an unresponsive git server can
+// delay the next deployment.
 const reportTimeout = 5 * time.Second
 
 func (d *deployment) report(ctx context.Context, state git.State, text string) error {
+	return d.reportFor(ctx, d.job.Commit, state, text)
+}
+
+func (d *deployment) reportFor(ctx context.Context, commit string, state git.State, text string) error {
 	if d.token.IsZero() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	return d.SetStatus(ctx, d.job.URL, d.token.Reveal(), d.guarded, git.Status{Commit: d.job.Commit, Context: "shoal/" + d.job.Stack, State: state, Description: text})
+	status := git.Status{Commit: commit, Context: "shoal/" + d.job.Stack, State: state, Description: text, API: d.job.StatusURL}
+	return d.SetStatus(ctx, d.job.URL, d.token.Reveal(), d.guarded, status)
 }
 
-// tail keeps the last lines of what is written.
+// tail is a writer that keeps only the last lines of its input.
 type tail struct {
 	mu      sync.Mutex
 	text    string
@@ -195,7 +231,8 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// read returns whole lines, in as many bytes as were written: clients continue at a position.
+// read returns the complete lines that are buffered, and the number of bytes that were dropped before them.
+// It replaces invalid UTF-8 without changing the length, because clients resume reading at a byte offset.
 func (t *tail) read() (text string, skipped int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,78 +5,92 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/git"
-	"shoal/internal/notify"
-	"shoal/internal/secret"
+	"shoal/service/control"
+	"shoal/service/git"
+	"shoal/service/serviceapi"
 )
 
 const (
-	// Every is how often a repository is looked at unasked.
+	// Every is the interval at which a git repository is polled for new commits.
 	Every    = time.Minute
 	maxPause = 30 * time.Minute
-	// fetchTimeout bounds the download of a commit, and maxFetches how many are under way at once.
+	// fetchTimeout is the timeout for downloading a commit. maxFetches is the maximum number of concurrent downloads.
 	fetchTimeout = 10 * time.Minute
 	maxFetches   = 8
-	// Files is the name of the folder with a commit's files, in the directory that Deploy gets.
+	// Files is the name of the subdirectory that contains a commit's files, inside the directory that is
+	// passed to Deploy.
 	Files = "repository"
 )
 
-// Leader deploys the commits of all stacks that follow a repository.
+// Leader deploys new commits for all stacks that deploy from git.
 type Leader struct {
 	Control *control.Control
-	// Dir is where commits are while they are deployed.
+	// Dir is the directory in which commits are checked out while they are being deployed.
 	Dir   string
 	Every time.Duration
-	// Deploy carries out a job with the rights of a caller, and writes its output. It returns soon after ctx ends.
+	// Deploy runs a deployment job with the permissions of a caller and writes its output to out. It returns
+	// soon after ctx is canceled.
 	Deploy func(ctx context.Context, dir string, job api.GitJob, as access.Caller, out io.Writer) api.GitResult
-	// SetStatus is git.SetStatus.
+	// Listen opens a Unix socket in the directory that is passed to Deploy. Without it, builds cannot use other
+	// repositories as their contexts.
+	Listen func(dir, name string) (net.Listener, error)
+	// SetStatus reports a commit's deployment status to the git server. Its signature is that of git.SetStatus.
 	SetStatus func(ctx context.Context, address, token string, guarded bool, s git.Status) error
+	// Registries returns a client that asks registries for new images. If it is nil, webhooks do not look for new images.
+	Registries func() serviceapi.Registries
 }
 
-// Run runs while this manager leads.
+// Run polls the repositories and deploys new commits for as long as this manager is the leader.
 func (l Leader) Run(ctx context.Context) error {
-	if err := os.RemoveAll(l.Dir); err != nil { // left by a daemon that was killed
-		l.Control.Log.Warn("cannot remove old commits", zap.Error(err))
+	if err := os.RemoveAll(l.Dir); err != nil { // Remove checkouts that a killed daemon left behind.
+		l.Control.Log.Warn("cannot remove old git checkouts", zap.Error(err))
 	}
-	var running sync.WaitGroup
+	var running reconcile.Workers[string]
 	defer running.Wait()
 	followers, fetches := map[string]*follower{}, make(chan struct{}, maxFetches)
 	return l.Control.Store.RunOnChange(ctx, func() time.Duration {
 		stacks := &l.Control.View().GitStacks
-		for id, f := range followers {
+		for id := range followers {
 			if _, ok := stacks.Get(id); !ok {
-				f.stop()
+				running.Stop(id)
 				delete(followers, id)
 			}
 		}
 		for g := range stacks.All() {
 			f := followers[g.ID]
 			if f == nil {
-				until, stop := context.WithCancel(ctx)
-				f = &follower{Leader: l, id: g.ID, log: l.Control.Log.With(zap.String("stack", g.Stack)), asked: notify.NewChan(), fetches: fetches, stop: stop}
+				log := l.Control.Log.With(zap.String("stack", g.Stack))
+				f = &follower{Leader: l, id: g.ID, log: log, asked: notify.NewChan(), fetches: fetches}
 				followers[g.ID] = f
 				ended := make(chan struct{})
 				l.Control.Followers.Store(g.ID, ended)
-				running.Go(func() {
+				running.Start(ctx, g.ID, func(ctx context.Context) {
 					defer close(ended)
 					defer l.Control.Followers.CompareAndDelete(g.ID, ended)
-					f.run(until)
+					f.run(ctx)
 				})
 			}
-			if g.Asked > f.told && !g.Settled(g.Asked) {
+			if g.Asked > f.told && (!g.CheckFinished(g.Asked) || g.PendingRecheck != 0) {
 				f.told = g.Asked
+				f.asked.Notify()
+			}
+			if !slices.Equal(f.lost, g.LostImages) {
+				f.lost = g.LostImages
 				f.asked.Notify()
 			}
 		}
@@ -84,52 +98,83 @@ func (l Leader) Run(ctx context.Context) error {
 	}, api.KindGitStack)
 }
 
-// follower follows the repository of one stack.
+// follower polls the git repository of one stack and deploys its new commits.
 type follower struct {
 	Leader
-	id      string
-	log     *zap.Logger
-	asked   notify.Chan
-	told    uint64 // the last request that asked was notified of
+	id    string
+	log   *zap.Logger
+	asked notify.Chan
+	// told is the number of the last request to poll the repository immediately for which this poller was woken.
+	told uint64
+	// lost is the list of images that no node has anymore, as of the last time that this poller was woken
+	// because of such images.
+	lost    []api.LostImage
 	fetches chan struct{}
-	stop    context.CancelFunc
 
-	last *deployment // the last that this leader began
+	last *deployment // the last deployment that this leader started
 }
 
 func (f *follower) run(ctx context.Context) {
 	defer func() { f.last.end(errStopped) }()
-	next := time.NewTimer(rand.N(f.Every)) // a new leader does not ask for all repositories at once
+	// Use a random initial delay, so that a new leader does not poll all repositories at once.
+	next := time.NewTimer(rand.N(f.Every))
 	defer next.Stop()
+	var awaited <-chan struct{} // awaited is closed at the end of the deployment that a recheck waits for.
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-f.asked:
+		case <-awaited:
 		case <-next.C:
 		}
 		pause, began := f.Every, time.Now()
-		running := f.last.running() // first: a deployment stores its result before it ends
-		if g, ok := f.Control.View().GitStacks.Get(f.id); ok && !f.look(ctx, g, deployed(g, running)) {
-			pause = min(max(pause, 10*time.Since(began)), maxPause) // a download that fails each time must not go on all day
+		// Check this before reading the store, because a deployment stores its result before it stops running.
+		before, running := f.last, f.last.running()
+		f.forgetRefusedRebuild(ctx)
+		v := f.Control.View()
+		if g, ok := v.GitStacks.Get(f.id); ok && !f.poll(ctx, g, deployed(v, g, running, f.Control.Now()), running) {
+			// Back off, so that a download that always fails does not run all day.
+			pause = min(max(pause, 10*time.Since(began)), maxPause)
+		}
+		awaited = nil
+		if g, ok := f.Control.View().GitStacks.Get(f.id); ok && g.PendingRecheck != 0 && (running || f.last != before) {
+			awaited = f.last.ended
 		}
 		next.Reset(pause)
 	}
 }
 
-// deployed returns the commit that needs no deployment; "" if any does. One that has failed is not tried again, but
-// one that an earlier leader has not finished is.
-func deployed(g *api.GitStack, running bool) string {
-	if g.Last == nil || g.Last.Given != g.Given || g.Last.State == api.GitDeploying && !running {
+// deployed returns the commit that does not need to be deployed again, or "" if any commit should be
+// deployed. A commit whose deployment failed is not retried. A commit is deployed again if an earlier leader
+// did not finish it, or if one of its images was lost.
+func deployed(v *store.View, g *api.GitStack, running bool, now time.Time) string {
+	if g.Last == nil || g.Last.Given != g.Given || g.Last.State == api.GitDeploying && !running || needsRebuild(v, g, now) {
 		return ""
 	}
 	return g.Last.Commit
 }
 
-// look fetches the ref's commit and begins to deploy it, unless it is have. That ends the deployment of an earlier
-// one, which may never converge. It reports whether the repository could be read.
-func (f *follower) look(ctx context.Context, g *api.GitStack, have string) bool {
-	d, err := f.fetch(ctx, g, have)
+// poll fetches the commit that the ref points to and starts to deploy it, unless that commit is have. This
+// cancels the deployment of an earlier commit, which might never converge. poll reports whether the
+// repository could be read. running is true if a deployment is in progress.
+func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, running bool) bool {
+	d, err := f.fetch(ctx, g, have, nil)
+	recheck, recheckProblem := recheckOf(g), ""
+	// A failed poll ends a new call, but not a call that has been waiting for a deployment.
+	if recheck != 0 && d == nil && have != "" && !running && (err == nil || g.PendingRecheck != 0) {
+		var again *repeat
+		if again, recheckProblem = f.recheck(ctx, g, recheck); again != nil {
+			if d, err = f.fetch(ctx, g, "", again); err != nil {
+				recheckProblem = fmt.Sprintf("repository %s: %v", g.URL, err)
+			}
+		}
+	}
+	// A deployment may miss an image that is pushed while it runs, or leave out an image that was rolled back. So a
+	// recheck is finished only when it has found no reason to deploy.
+	if d == nil && !running {
+		recheck = 0
+	}
 	if ctx.Err() != nil {
 		d.discard()
 		return false
@@ -137,18 +182,25 @@ func (f *follower) look(ctx context.Context, g *api.GitStack, have string) bool 
 	problem := ""
 	if err != nil {
 		if problem = err.Error(); problem != g.Problem {
-			f.log.Warn("cannot read a stack's repository", zap.Error(err))
+			f.log.Warn("cannot read a stack's git repository", zap.Error(err))
 		}
 	}
 	if d != nil {
 		f.last.end(errReplaced)
+		d.cancelAbandonedStatus(ctx, g.Last, running)
 	}
 	outdated := false
 	stored := f.change(ctx, func(now *api.GitStack) bool {
-		if outdated = now.Given != g.Given; outdated || d == nil && now.Looked == g.Asked && now.Problem == problem {
+		outdated = now.Given != g.Given
+		unchanged := d == nil && now.Looked == g.Asked && now.Problem == problem && now.PendingRecheck == recheck
+		if outdated || unchanged {
 			return false
 		}
-		if now.Looked, now.Problem = g.Asked, problem; d != nil {
+		now.Looked, now.Problem, now.PendingRecheck = g.Asked, problem, recheck
+		if d != nil || g.Asked > g.Looked || g.PendingRecheck != 0 {
+			now.RecheckProblem = recheckProblem
+		}
+		if d != nil {
 			now.Last = api.Clone(&d.record)
 		}
 		return true
@@ -162,14 +214,15 @@ func (f *follower) look(ctx context.Context, g *api.GitStack, have string) bool 
 	return true
 }
 
-// fetch returns the deployment of a new commit; nil if there is none.
-func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*deployment, error) {
+// fetch downloads the ref's commit and prepares its deployment. It returns nil if there is no new commit.
+// again is set if a recheck has decided to deploy the last commit again.
+func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string, again *repeat) (*deployment, error) {
 	by, err := f.Control.For(g.Requester)
 	if err != nil {
-		return nil, fmt.Errorf("%w; then give \"shoal stack deploy --git\" again", err)
+		return nil, fmt.Errorf("%w; then run \"shoal stack deploy --git\" again", err)
 	}
 	if g.Pinned() && strings.EqualFold(g.Ref, have) {
-		return nil, nil // there can be no news, so the server does not get the credentials again
+		return nil, nil // A pinned commit cannot change, so do not send the credentials to the git server again.
 	}
 	given, err := secretsOf(by, &g.GitSpec)
 	if err != nil {
@@ -194,12 +247,23 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string) (*de
 	}
 	d.refused = found.Refused
 	d.job = api.GitJob{GitSpec: g.GitSpec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys))}
-	d.record = api.GitDeployment{Given: g.Given, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC()}
+	d.record = api.GitDeployment{
+		Given: g.Given, Asked: g.Asked, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC(),
+	}
+	d.setUnfetched(found.Unfetched, g.Live)
+	switch {
+	case found.Refused != "":
+		d.record.Retries = maxRetries // Downloading this commit again cannot succeed.
+	case again != nil && found.Hash == g.Last.Commit:
+		d.record.Retries, d.record.NewImages = again.retries, again.newImages
+	case repeatsDeployedCommit(g, found.Hash):
+		d.markAsRebuild()
+	}
 	return d, nil
 }
 
-// change stores what edit makes of the stack, unless it reports that nothing changes. It tries until ctx ends, and
-// reports whether it has succeeded.
+// change applies edit to the stack's git state and stores the result, unless edit returns false. It retries
+// until ctx is canceled, and reports whether it succeeded.
 func (f *follower) change(ctx context.Context, edit func(*api.GitStack) bool) bool {
 	for {
 		exists := false
@@ -219,6 +283,6 @@ func (f *follower) change(ctx context.Context, edit func(*api.GitStack) bool) bo
 		if !notify.Sleep(ctx, time.Second) {
 			return false
 		}
-		f.log.Warn("cannot store the state of a stack that follows a repository", zap.Error(err))
+		f.log.Warn("cannot store the state of a stack that deploys from git", zap.Error(err))
 	}
 }

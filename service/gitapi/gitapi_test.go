@@ -15,19 +15,21 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
-	"shoal/internal/git"
-	"shoal/internal/notify"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
+	"shoal/service/git"
 	"shoal/service/gitapi"
+	"shoal/service/serviceapi"
 )
 
-// world has a repository. A commit takes ten seconds to deploy; one that begins with "bad" is refused.
+// world is a test cluster with a simulated git repository. Deploying a commit takes ten seconds, and a commit
+// whose name begins with "bad" is rejected.
 type world struct {
 	*controltest.World
 	depose func()
@@ -38,8 +40,13 @@ type world struct {
 	fetches  int
 	events   []string
 	statuses []string
-	guarded  []bool // of each connection
+	guarded  []bool // for each outgoing connection, whether its destination was restricted
 	hanging  int
+	// unfetched is what each download lacks, and job is the last deployment that has begun.
+	unfetched []api.GitUnfetched
+	job       api.GitJob
+
+	registry registry
 }
 
 var shop = api.GitSpec{Stack: "shop", URL: "https://git.example.com/shop", Credentials: "shop_git", Set: []string{"password=s3cret"}}
@@ -65,6 +72,7 @@ func (w *world) lead() {
 	ctx, cancel := context.WithCancel(w.T.Context())
 	var done sync.WaitGroup
 	l := gitapi.Leader{Control: w.Control, Dir: w.T.TempDir(), Every: gitapi.Every, Deploy: w.deploy}
+	l.Registries = func() serviceapi.Registries { return &w.registry }
 	l.SetStatus = func(_ context.Context, _, token string, guarded bool, s git.Status) error {
 		w.set(func() {
 			w.guarded = append(w.guarded, guarded)
@@ -95,6 +103,7 @@ func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit,
 	}
 	w.set(func() { w.guarded = append(w.guarded, f.Guarded) })
 	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
+	w.set(func() { found.Unfetched = w.unfetched })
 	if found.Hash == "huge" && f.Dir != "" && f.Have != found.Hash {
 		w.set(func() { w.events = append(w.events, "huge downloaded") })
 		found.Refused = "too many files"
@@ -103,6 +112,7 @@ func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit,
 }
 
 func (w *world) deploy(ctx context.Context, _ string, job api.GitJob, as access.Caller, out io.Writer) api.GitResult {
+	w.set(func() { w.job = job })
 	if strings.HasPrefix(job.Commit, "bad") {
 		w.set(func() { w.events = append(w.events, job.Commit) })
 		return api.GitResult{ExitCode: 1, Error: "compose.yml:3: wrong\nthe log of a task"}
@@ -135,7 +145,7 @@ func (w *world) status() api.GitStatus {
 	return s
 }
 
-// push also does what a hook does.
+// push moves the branch to a commit and triggers a check for new commits, as a webhook would.
 func (w *world) push(commit string) {
 	w.set(func() { w.head = commit })
 	if err := w.Store.Update(w.T.Context(), func(tx *store.Tx) error {
@@ -147,7 +157,7 @@ func (w *world) push(commit string) {
 	synctest.Wait()
 }
 
-// after lets time pass, and checks the deployments that have ended meanwhile.
+// after advances the time by d, and checks which deployments finished during that time.
 func (w *world) after(d time.Duration, want ...string) {
 	w.T.Helper()
 	time.Sleep(d)
@@ -182,9 +192,9 @@ func TestEachCommitIsDeployedOnce(t *testing.T) {
 		if last := w.statuses[len(w.statuses)-1]; last != "t0ken bad failure refused: compose.yml:3: wrong" {
 			t.Errorf("status: %s", last)
 		}
-		w.follow(w.Control) // asks for it again
+		w.follow(w.Control) // Repeating the command requests a new attempt to deploy the commit.
 		w.after(time.Second, "bad")
-		w.push("a") // the branch moves back
+		w.push("a") // The branch is reset to the earlier commit.
 		w.after(11*time.Second, "a")
 	})
 }
@@ -199,7 +209,7 @@ func TestCommitPastTheLimitsIsDownloadedOnce(t *testing.T) {
 		w.depose()
 		w.lead()
 		w.after(time.Hour)
-		const want = "refused: too many files. This commit is not tried again: push another"
+		const want = "refused: too many files. This commit will not be tried again: push another commit"
 		if s := w.status(); s.Last.String() != "commit huge: "+want || s.Problem != "" || s.Live.Commit != "a" {
 			t.Errorf("got %s, problem %q, live %s", s.Last, s.Problem, s.Live)
 		}
@@ -234,7 +244,7 @@ func TestTheLastPushWins(t *testing.T) {
 		w.push("b")
 		w.push("c")
 		w.after(time.Hour, "a interrupted", "b interrupted", "c")
-		if s := w.status(); s.Live.Commit != "c" || !s.Settled(s.Asked) || !slices.Contains(w.statuses, "t0ken b error a later deployment has taken its place") {
+		if s := w.status(); s.Live.Commit != "c" || !s.CheckFinished(s.Asked) || !slices.Contains(w.statuses, "t0ken b error a later deployment has replaced this deployment") {
 			t.Errorf("got %+v, with statuses %q", s, w.statuses)
 		}
 	})
@@ -280,16 +290,20 @@ func TestUnfollow(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.follow(w.Control)
 		w.after(time.Second)
-		controltest.WantError(t, gitapi.Unfollow(t.Context(), w.LimitedTo("blog"), "shop"), errdefs.IsNotFound, "follows no repository")
+		controltest.WantError(t, gitapi.Unfollow(t.Context(), w.LimitedTo("blog"), "shop"), errdefs.IsNotFound, "does not deploy from a git repository")
 		if err := gitapi.Unfollow(t.Context(), w.Control, "shop"); err != nil {
 			t.Fatal(err)
 		}
 		w.set(func() { w.head = "b" })
 		w.after(time.Hour, "a interrupted")
+		if last := w.statuses[len(w.statuses)-1]; !strings.HasPrefix(last, "t0ken a error ") {
+			t.Errorf("the commit's status stays %q", last)
+		}
 	})
 }
 
-// TestUnfollowWaits: what a deployment creates in its last moments would outlast "stack rm".
+// TestUnfollowWaits checks that Unfollow waits for a running git deployment to stop. Otherwise, objects that
+// the deployment creates at the last moment would survive "stack rm".
 func TestUnfollowWaits(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set(func() { w.head = "stubborn" })
@@ -310,7 +324,7 @@ func TestRights(t *testing.T) {
 			"--age-secret: secret":      func(s *api.GitSpec) { s.AgeKeys = "blog_git" },
 			"may not update":            func(s *api.GitSpec) { s.Stack = "blog" },
 			"--path a/../..":            func(s *api.GitSpec) { s.Path = "a/../.." },
-			"--git: the address must":   func(s *api.GitSpec) { s.URL = "/var/lib/shoal" },
+			"--git: the URL must":       func(s *api.GitSpec) { s.URL = "/var/lib/shoal" },
 			"--git-host-key abc":        func(s *api.GitSpec) { s.HostKey = "abc" },
 		} {
 			spec := shop
@@ -344,7 +358,8 @@ func TestOnlyAdministratorsReachTheLeaderItself(t *testing.T) {
 			w.follow(w.WithToken(api.TokenRequest{Role: role}))
 			w.after(11*time.Second, "a")
 			w.set(func() {
-				if len(w.guarded) < 4 || slices.Contains(w.guarded, !want) { // the question, the download and two statuses
+				// Expect four connections: the check for new commits, the download, and two commit status updates.
+				if len(w.guarded) < 4 || slices.Contains(w.guarded, !want) {
 					t.Errorf("role %s: guarded: %v", role, w.guarded)
 				}
 			})
@@ -392,7 +407,7 @@ func TestConcurrentRequestsAreBounded(t *testing.T) {
 		hang(ci, 2)
 		hang(w.Control, 8)
 		requests.Wait()
-		w.follow(ci) // the places are free again
+		w.follow(ci) // The slots for concurrent requests are free again.
 	})
 }
 
@@ -400,7 +415,7 @@ func TestOlderManager(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		old := &api.Node{Meta: api.Meta{ID: "old"}, Features: []api.Feature{"packs"}}
 		w.Put(old)
-		w.follow(w.Control) // a worker does not count
+		w.follow(w.Control) // A worker that runs an older version does not block git deployments.
 		old, _ = w.View().Nodes.Get("old")
 		old = api.Clone(old)
 		old.Spec.Role = swarm.NodeRoleManager

@@ -1,4 +1,5 @@
-// Package gitapi has the stacks that follow a repository: the operations of the API on them, and the leader's work.
+// Package gitapi implements stacks that deploy from a git repository (GitOps): their API operations, and the
+// polling and deployment on the leader.
 package gitapi
 
 import (
@@ -14,27 +15,29 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/git"
-	"shoal/internal/secret"
+	"shoal/service/control"
+	"shoal/service/git"
 	"shoal/service/releaseapi"
+	"shoal/service/serviceapi"
 )
 
 const (
 	maxStacks  = 500
 	maxSpec    = 64 << 10
 	maxTimeout = 24 * time.Hour
-	// resolveTimeout bounds the question which commit a ref is at, and the wait for its turn.
+	// resolveTimeout is the timeout for resolving a git ref to a commit, and separately for waiting until the
+	// lookup may start.
 	resolveTimeout = 30 * time.Second
 )
 
-// Follow has a stack follow a repository, and deploys its present commit. If the repository cannot be read, nothing
-// changes.
+// Follow configures a stack to deploy from a git repository, and triggers the deployment of the current
+// commit. If the repository cannot be read, nothing is changed.
 func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitStatus, error) {
-	if err := cmp.Or(validate(&spec), c.May(access.Update, access.Services, "", spec.Stack), mayFollow(c.View(), spec.Stack)); err != nil {
+	if err := cmp.Or(validate(&spec), c.May(access.Update, access.Services, "", spec.Stack), mayFollow(c.View(), &spec)); err != nil {
 		return api.GitStatus{}, err
 	}
 	if err := mayKeepRights(c, c.View(), &spec); err != nil {
@@ -58,18 +61,20 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 		if old, ok := tx.GitStacks.One(store.ByName, spec.Stack); ok {
 			g = api.Clone(old)
 		}
-		// Spec and requester change together, so that nobody's choices run with the rights of somebody else.
+		// Change the git deployment settings and the user whose permissions they run with in the same step,
+		// so that one user's settings never run with another user's permissions.
 		g.GitSpec, g.Requester, g.Problem = spec, c.Requester(), ""
 		g.Given++
-		g.Asked++
+		addRequest(g, true)
 		stored = *g
-		return cmp.Or(mayFollow(&tx.View, spec.Stack), tx.Put(g))
+		return cmp.Or(mayFollow(&tx.View, &spec), tx.Put(g))
 	})
-	return status(c.View(), &stored), err
+	return status(c, c.Visible(), &stored), err
 }
 
-// mayKeepRights returns an error if a CI job would leave its rights to future commits. It may deploy one commit, and
-// repeat the command for a repository and ref that have its rights already.
+// mayKeepRights returns an error if a CI job tries to set up a git deployment in which future commits would
+// be deployed with the job's permissions. A CI job may deploy one specific commit, and may repeat the command
+// for a repository and ref that are already deployed with its permissions.
 func mayKeepRights(c *control.Control, v *store.View, spec *api.GitSpec) error {
 	if spec.Pinned() {
 		return nil
@@ -86,7 +91,8 @@ func sameLogin(a, b *api.Requester) bool {
 	return a != nil && b != nil && a.Means == b.Means && a.Issuer == b.Issuer && a.ID == b.ID
 }
 
-// resolve asks the repository which commit the ref is at, once it is the caller's turn.
+// resolve queries the git repository for the commit that the ref points to. It first waits until the caller
+// may start a lookup.
 func resolve(ctx context.Context, c *control.Control, s *api.GitSpec, credentials []byte) (api.GitCommit, error) {
 	waiting, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
@@ -97,27 +103,35 @@ func resolve(ctx context.Context, c *control.Control, s *api.GitSpec, credential
 	defer end()
 	asking, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	found, err := c.Repositories.Fetch(asking, api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: secret.NewBytes(credentials), Guarded: c.IsGuarded(s.Stack)})
+	found, err := c.Repositories.Fetch(
+		asking,
+		api.GitFetch{URL: s.URL, Ref: s.Ref, HostKey: s.HostKey, Credentials: secret.NewBytes(credentials), Guarded: c.IsGuarded(s.Stack)},
+	)
 	if err != nil {
 		return found, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("repository %s: %v", s.URL, err))
 	}
 	return found, nil
 }
 
-func mayFollow(v *store.View, stack string) error {
+func mayFollow(v *store.View, spec *api.GitSpec) error {
+	stack := spec.Stack
 	if _, is := v.StackPreviews.One(store.ByName, stack); is {
-		return control.Invalid("stack %s is a preview, which cannot follow a repository: deploy it with --preview", stack)
+		return control.Invalid("stack %s is a preview, which cannot deploy from a git repository: deploy it with --preview", stack)
 	}
 	if _, follows := v.GitStacks.One(store.ByName, stack); !follows && v.GitStacks.Len() >= maxStacks {
-		return control.Invalid("%d stacks can follow a repository: end that for one with \"shoal stack unfollow\"", maxStacks)
+		return control.Invalid("at most %d stacks can deploy from a git repository: "+
+			"remove one of them from git deployment with \"shoal stack unfollow\"", maxStacks)
 	}
-	return control.StacksKnown(v, "stacks that follow a repository")
+	return cmp.Or(control.StacksKnown(v, "stacks that deploy from git"), control.GitSpecKnown(v, spec))
 }
 
-// validate checks a spec, and cleans its path.
+// validate checks a git deployment spec and normalizes its path.
 func validate(s *api.GitSpec) error {
 	if err := git.CheckURL(s.URL); err != nil {
-		return control.Invalid("--git: the address %v", err)
+		return control.Invalid("--git: the URL %v", err)
+	}
+	if err := git.CheckStatusURL(s.StatusURL); s.StatusURL != "" && err != nil {
+		return control.Invalid("--git-status-url: the URL %v", err)
 	}
 	given := s.Path
 	s.Path = path.Clean(strings.TrimLeft(strings.ReplaceAll(s.Path, `\`, "/"), "/"))
@@ -128,7 +142,7 @@ func validate(s *api.GitSpec) error {
 	case !control.ServiceName.MatchString(s.Stack):
 		return control.BadName(s.Stack)
 	case len(text) > maxSpec:
-		return control.Invalid("the flags have more than %d KiB: put variables into a file of the repository, and name it with --env-file", maxSpec>>10)
+		return control.Invalid("the flags are larger than %d KiB: put variables into a file in the repository, and pass it with --env-file", maxSpec>>10)
 	case !fs.ValidPath(s.Path):
 		return control.Invalid("--path %s: must be a folder within the repository", given)
 	case slices.Contains(s.Files, "-"):
@@ -136,18 +150,18 @@ func validate(s *api.GitSpec) error {
 	case s.HostKey != "" && (!strings.HasPrefix(s.HostKey, "SHA256:") || len(s.HostKey) != len("SHA256:")+43):
 		return control.Invalid("--git-host-key %s: must be a fingerprint as \"ssh-keygen -l\" prints it: SHA256: and 43 characters", s.HostKey)
 	case s.Timeout < 0 || s.Timeout > maxTimeout:
-		return control.Invalid("--timeout %s: with --git, it can be %s at most", s.Timeout, maxTimeout)
+		return control.Invalid("--timeout %s: with --git, the timeout can be at most %s", s.Timeout, maxTimeout)
 	}
 	return nil
 }
 
-// secrets are the data of those that a spec names.
+// secrets holds the data of the secrets that a git deployment spec refers to.
 type secrets struct {
 	credentials, ageKeys []byte
-	statusToken          string // "" if there is none
+	statusToken          string // the token for setting commit statuses; "" if there is none
 }
 
-// secretsOf reads the secrets of a spec, if the caller may use them.
+// secretsOf reads the secrets that a git deployment spec refers to. It fails if the caller may not use them.
 func secretsOf(c *control.Control, s *api.GitSpec) (out secrets, err error) {
 	read := func(flag, name string) (data []byte) {
 		if name != "" && err == nil {
@@ -166,7 +180,8 @@ func secretsOf(c *control.Control, s *api.GitSpec) (out secrets, err error) {
 			err = control.Invalid("--git-status-secret %s: %v", s.StatusToken, err)
 		}
 	default:
-		_, out.statusToken, _ = git.Token(out.credentials) // an SSH key is none
+		// Use the git credentials as the status token if they are a token. An SSH key yields no token.
+		_, out.statusToken, _ = git.Token(out.credentials)
 	}
 	return out, err
 }
@@ -175,11 +190,12 @@ func find(v *store.View, stack string) (*api.GitStack, error) {
 	if g, ok := v.GitStacks.One(store.ByName, stack); ok {
 		return g, nil
 	}
-	return nil, errdefs.ErrNotFound.WithMessage("stack " + stack + " follows no repository")
+	return nil, errdefs.ErrNotFound.WithMessage("stack " + stack + " does not deploy from a git repository")
 }
 
-// Unfollow ends the following, and a deployment that is under way. The stack stays as it is. It returns when that
-// deployment has ended, so that "stack rm" finds all that it has created.
+// Unfollow stops a stack from deploying from git and cancels any deployment in progress. The stack itself is
+// unchanged. Unfollow returns only after that deployment has stopped, so that "stack rm" finds everything
+// that the deployment created.
 func Unfollow(ctx context.Context, c *control.Control, stack string) error {
 	var id string
 	err := c.Update(ctx, func(tx *store.Tx) error {
@@ -202,37 +218,43 @@ func Unfollow(ctx context.Context, c *control.Control, stack string) error {
 	}
 }
 
-// Inspect returns how a stack follows its repository.
+// Inspect returns the git deployment settings and status of a stack.
 func Inspect(c *control.Control, stack string) (api.GitStatus, error) {
-	g, err := find(c.Visible(), stack)
+	visible := c.Visible()
+	g, err := find(visible, stack)
 	if err != nil {
 		return api.GitStatus{}, err
 	}
-	return status(c.View(), g), nil
+	return status(c, visible, g), nil
 }
 
-// List returns the stacks that follow a repository, without the output of their deployments.
+// List returns the stacks that deploy from git, without the output of their deployments.
 func List(c *control.Control) []api.GitStatus {
-	all := []api.GitStatus{}
-	for g := range c.Visible().GitStacks.All() {
-		s := status(c.View(), g)
+	visible, all := c.Visible(), []api.GitStatus{}
+	for g := range visible.GitStacks.All() {
+		s := status(c, visible, g)
 		s.Last = withoutOutput(s.Last)
 		all = append(all, s)
 	}
 	return all
 }
 
-func status(v *store.View, g *api.GitStack) api.GitStatus {
-	s := api.GitStatus{GitStack: *g}
-	s.Env, s.Set = names(g.Env), names(g.Set) // a value may be that of a secret
+// status describes a git stack. visible is the part of the cluster that the caller may read.
+func status(c *control.Control, visible *store.View, g *api.GitStack) api.GitStatus {
+	v, s := c.View(), api.GitStatus{GitStack: *g}
+	s.Env, s.Set = names(g.Env), names(g.Set) // Return only the variable names, because the values may be secret.
 	if r := g.Requester; r != nil {
 		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
 	}
 	s.Drift = Drift(v, g)
+	s.MissingImages = MissingImages(v, g)
+	s.Problems = serviceapi.Problems(c, v, slices.Collect(visible.Services.By(store.ByStack, g.Stack)))
+	s.LostImages = nil
 	return s
 }
 
-// Drift returns the services that are not as the last good commit left them; none during a deployment.
+// Drift returns the services that have been changed since the last successfully deployed commit. It returns
+// nothing while a deployment is in progress.
 func Drift(v *store.View, g *api.GitStack) []string {
 	if g.Live == nil || g.Last.State == api.GitDeploying {
 		return nil
@@ -257,9 +279,23 @@ func withoutOutput(d *api.GitDeployment) *api.GitDeployment {
 	return d
 }
 
-// Ask has the leader look at a stack's repository at once.
+// Ask makes the leader poll a stack's git repository immediately. If there is no new commit, the leader looks for new
+// images, and retries a failed commit.
 func Ask(tx *store.Tx, g *api.GitStack) error {
 	g = api.Clone(g)
-	g.Asked++
+	addRequest(g, false)
 	return tx.Put(g)
+}
+
+// AskToPoll makes the leader poll a stack's git repository immediately, and do nothing else.
+func AskToPoll(tx *store.Tx, g *api.GitStack) error {
+	g = api.Clone(g)
+	addRequest(g, true)
+	return tx.Put(g)
+}
+
+func addRequest(g *api.GitStack, pollOnly bool) {
+	recheckWaits := g.Asked > g.Looked && !g.PollOnly
+	g.PollOnly = pollOnly && !recheckWaits
+	g.Asked++
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/hookapi"
 )
 
@@ -24,14 +24,14 @@ func (w *world) must(err error) {
 	}
 }
 
-// setRole defines the role "ci", for the services of one stack.
+// setRole defines the role "ci", which allows the given verbs on the services of one stack.
 func (w *world) setRole(stack string, verbs ...string) {
 	w.T.Helper()
 	role := api.Role{Name: "ci", Rules: []api.Rule{{Verbs: verbs, Kinds: []string{"service"}, Stacks: []string{stack}}}}
 	w.must(clusterapi.SetRole(w.T.Context(), w.Control, role))
 }
 
-// putGitStack stores that an administrator deploys stack shop from git.
+// putGitStack stores a git deployment of the stack "shop" that was set up by an administrator.
 func (w *world) putGitStack() {
 	last := &api.GitDeployment{Commit: "c0ffee", State: api.GitDeployed}
 	w.Put(&api.GitStack{Meta: api.Meta{ID: "g"}, GitSpec: api.GitSpec{Stack: "shop"}, Looked: 100, Last: last})
@@ -97,7 +97,8 @@ func TestAccessEndsWhileACallWaits(t *testing.T) {
 	})
 }
 
-// A call makes the leader look earlier than it would. It changes neither what is deployed nor with whose rights.
+// Calling the webhook only makes the leader check the git repository sooner. The call changes neither what is
+// deployed nor whose permissions the deployment uses.
 func TestHookOfAnotherCallersGitStack(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.putGitStack()
@@ -135,13 +136,14 @@ func TestNames(t *testing.T) {
 		named(shop, api.HookSpec{Service: w.named("shop_worker").ID}, "shop_worker")
 		named(shop, api.HookSpec{Name: "shop_git_hub", Stack: "shop"}, "shop_git_hub")
 		_, err := hookapi.Create(t.Context(), shop, api.HookSpec{Stack: "shop"})
-		controltest.WantError(t, err, errdefs.IsAlreadyExists, "hook shop exists already")
+		controltest.WantError(t, err, errdefs.IsAlreadyExists, "webhook shop already exists")
 
 		controltest.MustCreate(t, shop, controltest.Spec("blog", controltest.InStack("shop")))
 		named(shop, api.HookSpec{Service: "blog"}, "shop_blog")
 		named(w.LimitedTo("blog"), api.HookSpec{Stack: "blog"}, "blog")
 
-		// A webhook that is older than a stack keeps its name and works, and does not block the stack of that name.
+		// A webhook that existed before a stack with the same name keeps its name and still works. It does
+		// not prevent that stack from creating its own webhook.
 		w.Put(&api.Hook{Meta: api.Meta{ID: "old"}, HookSpec: api.HookSpec{Name: "wiki", Stack: "shop", Service: "shop_web"}, Requester: shop.Requester()})
 		w.ends("old", api.HookSucceeded, "")
 		w.Create(controltest.Spec("wiki_web", controltest.InStack("wiki")))

@@ -1,19 +1,21 @@
 package hookapi
 
 import (
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/control"
 )
 
-// creatorOf returns the Control of a webhook's creator. It fails unless the creator may now both update what the webhook
-// is for, and read all that an answer can show.
+// creatorOf returns a Control that acts as the webhook's creator. It fails unless the creator is currently
+// allowed both to update the webhook's service or stack and to read everything that the webhook's response
+// can reveal.
 func creatorOf(c *control.Control, h *api.Hook) (*control.Control, error) {
 	by, err := c.For(h.Requester)
 	if err != nil {
 		return nil, err
 	}
-	// May would add an entry to the audit log for a log-only role, each time that a waiting call checks its result.
+	// Skip the permission checks for a role that only logs denied requests and still allows them. Each check
+	// would add an audit log entry whenever a waiting webhook call polls for its result.
 	if g := by.Grant(); g != nil && g.LogOnly {
 		return by, nil
 	}
@@ -25,7 +27,7 @@ func creatorOf(c *control.Control, h *api.Hook) (*control.Control, error) {
 	return by, nil
 }
 
-// Acknowledge returns the answer to a call that does not wait for its result.
+// Acknowledge returns the response to a webhook call that does not wait for its result.
 func Acknowledge(c *control.Control, h *api.Hook) api.HookResult {
 	if _, err := creatorOf(c, h); err != nil {
 		return api.HookResult{State: api.HookFailed, Error: err.Error()}

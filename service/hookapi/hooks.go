@@ -1,4 +1,5 @@
-// Package hookapi has the hooks: the operations of the API on them, who may call one, and what a call does.
+// Package hookapi implements webhooks: the API operations that manage them, the authentication of calls, and
+// the updates that a call triggers.
 package hookapi
 
 import (
@@ -12,21 +13,22 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/secret"
+	"shoal/service/control"
 )
 
 const maxHooks = 1000
 
-// Create stores a hook, and returns it with its secret. Without a name, it is called after what it updates.
+// Create stores a new webhook and returns it together with its secret. If the spec has no name, the webhook
+// is named after the service or stack that it updates.
 func Create(ctx context.Context, c *control.Control, spec api.HookSpec) (api.HookSummary, error) {
 	if (spec.Service == "") == (spec.Stack == "") {
-		return api.HookSummary{}, control.Invalid("a hook is for one service or one stack: give --service or --stack")
+		return api.HookSummary{}, control.Invalid("a webhook updates one service or one stack: use --service or --stack")
 	}
-	if err := c.MayOutliveLogin("create a hook", `Create it as a person, or with a token from "shoal token create"`); err != nil {
+	if err := c.MayOutliveLogin("create a webhook", `Create it as a person, or with a token from "shoal token create"`); err != nil {
 		return api.HookSummary{}, err
 	}
 	h := api.Hook{Meta: api.Meta{ID: api.NewID()}, Secret: secret.New(newSecret()), Requester: c.Requester()}
@@ -50,19 +52,19 @@ func Create(ctx context.Context, c *control.Control, spec api.HookSpec) (api.Hoo
 	return made, err
 }
 
-// newSecret returns one in the form of Standard Webhooks, which GitLab asks for. It has no character that changes
-// its meaning in a URL.
+// newSecret generates a webhook secret in the Standard Webhooks format, which GitLab requires. The secret
+// contains no characters that have a special meaning in a URL.
 func newSecret() string {
 	for {
 		var key [32]byte
-		_, _ = rand.Read(key[:]) // never fails
+		_, _ = rand.Read(key[:]) // rand.Read never fails.
 		if text := base64.StdEncoding.EncodeToString(key[:]); !strings.ContainsAny(text, "+/") {
 			return secretPrefix + text
 		}
 	}
 }
 
-// resolve checks that what a hook is for exists, and sets the stack of its service.
+// resolve checks that the webhook's service or stack exists. For a service, it also fills in the service's stack.
 func resolve(v *store.View, spec api.HookSpec) (api.HookSpec, error) {
 	if spec.Service == "" {
 		if _, follows := v.GitStacks.One(store.ByName, spec.Stack); !follows && len(servicesOf(v, &spec)) == 0 {
@@ -75,13 +77,14 @@ func resolve(v *store.View, spec api.HookSpec) (api.HookSpec, error) {
 		return spec, err
 	}
 	if api.IsBuilt(s.Spec.TaskTemplate.ContainerSpec.Image) {
-		return spec, control.Invalid("service %s is built on a node, and no registry has its image: deploy its stack with --git, and create the hook with --stack", s.Spec.Name)
+		return spec, control.Invalid("the image of service %s is built on a node and is not in a registry: "+
+			"deploy its stack with --git, and create the webhook with --stack", s.Spec.Name)
 	}
 	spec.Service, spec.Stack = s.Spec.Name, s.Spec.Labels[api.StackLabel]
 	return spec, nil
 }
 
-// servicesOf returns the services that a hook is for, by name.
+// servicesOf returns the services that a webhook updates, sorted by name.
 func servicesOf(v *store.View, h *api.HookSpec) []*api.Service {
 	if h.Service == "" {
 		return slices.SortedFunc(v.Services.By(store.ByStack, h.Stack), func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
@@ -100,20 +103,21 @@ func mayAdd(c *control.Control, v *store.View, spec *api.HookSpec) error {
 	case !control.ServiceName.MatchString(name):
 		return control.BadName(name)
 	}
-	// This comes first, so that the error does not reveal which webhooks other stacks have.
+	// Check the permission before the name, so that the error does not reveal which webhooks other stacks have.
 	if err := c.MayNameHook(v, name, spec.Stack); err != nil {
 		return err
 	}
 	switch _, taken := v.Hooks.One(store.ByName, name); {
 	case taken:
-		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("hook %s exists already: give this one another --name, or remove that first", name))
+		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("webhook %s already exists: choose another --name, or remove the "+
+			"existing webhook first", name))
 	case v.Hooks.Len() >= maxHooks:
-		return control.Invalid("a swarm can have %d hooks: remove one first", maxHooks)
+		return control.Invalid("a swarm can have at most %d webhooks: remove one first", maxHooks)
 	}
 	return control.StacksKnown(v, "hooks")
 }
 
-// Remove removes a hook.
+// Remove removes a webhook.
 func Remove(ctx context.Context, c *control.Control, name string) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
 		h, ok := c.Sees(&tx.View).Hooks.One(store.ByName, name)
@@ -124,7 +128,7 @@ func Remove(ctx context.Context, c *control.Control, name string) error {
 	})
 }
 
-// List returns the hooks by name, without their secrets.
+// List returns the webhooks sorted by name, without their secrets.
 func List(c *control.Control) []api.HookSummary {
 	v, all := c.Visible(), []api.HookSummary{}
 	for h := range v.Hooks.All() {

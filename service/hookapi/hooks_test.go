@@ -12,15 +12,15 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/hookapi"
 	"shoal/service/serviceapi"
 )
 
-// world has a registry, in which every tag has one digest: a letter, 64 times.
+// world is a test cluster with a fake registry. All tags have the same digest, which is one letter repeated 64 times.
 type world struct {
 	*controltest.World
 	depose func()
@@ -115,7 +115,7 @@ func (w *world) runs(name, letter string) {
 
 func (w *world) updateIs(name string, state swarm.UpdateState) {
 	s := api.Clone(w.named(name))
-	s.UpdateStatus = &swarm.UpdateStatus{State: state, Message: string(state)}
+	s.SetUpdate(&swarm.UpdateStatus{State: state, Message: string(state)}, api.Reason{})
 	w.Put(s)
 }
 
@@ -128,8 +128,8 @@ func TestThousandCallsOneUpdate(t *testing.T) {
 		for range 1000 {
 			w.call(id)
 			time.Sleep(60 * time.Millisecond)
-			// A round may begin at this very instant. Let it finish: a call that conflicts with it is tried again,
-			// and the refused attempt would count as a write.
+			// The webhook may start processing calls at this exact moment, so wait for that to finish. A
+			// conflicting call would be retried, and its failed attempt would be counted as a write.
 			synctest.Wait()
 		}
 		time.Sleep(time.Minute)
@@ -145,7 +145,8 @@ func TestThousandCallsOneUpdate(t *testing.T) {
 		if most := int(time.Minute/hookapi.Pause) + 1; rounds > most || w.asked != rounds {
 			t.Errorf("%d rounds asked the registry %d times, want at most %d rounds that ask once each", rounds, w.asked, most)
 		}
-		// A round stores that it was asked for, that it began, and that it is done.
+		// Each round of webhook processing makes three writes: when it is requested, when it starts, and when
+		// it finishes.
 		if got, want := int(w.View().Index-index), 3*rounds+len(updates); got != want {
 			t.Errorf("%d writes in %d rounds, want %d", got, rounds, want)
 		}
@@ -161,11 +162,12 @@ func TestResults(t *testing.T) {
 			t.Errorf("images: %v", got)
 		}
 		w.updateIs("shop_web", swarm.UpdateStateUpdating)
-		w.ends(id, api.HookTimedOut, "goes on")
+		w.ends(id, api.HookTimedOut, "continues in the background")
 		w.updateIs("shop_web", swarm.UpdateStatePaused)
 		w.ends(id, api.HookFailed, "service shop_web: paused")
 
-		w.updateIs("shop_web", swarm.UpdateStateUpdating) // the last push wins, also if the tag moves back
+		// The most recent push takes effect, even if it moves the tag back to an earlier image.
+		w.updateIs("shop_web", swarm.UpdateStateUpdating)
 		w.push("a", nil)
 		w.ends(id, api.HookSucceeded, "")
 		w.runs("shop_web", "a")
@@ -179,7 +181,7 @@ func TestResults(t *testing.T) {
 		w.updateIs("shop_web", swarm.UpdateStateRollbackCompleted)
 		w.ends(id, api.HookFailed, "is not tried again")
 		w.runs("shop_web", "a")
-		w.push("a", nil) // what runs is what the tag says
+		w.push("a", nil) // The tag now points to the image that is already running.
 		w.ends(id, api.HookSucceeded, "")
 
 		w.push("d", errors.New("registry away"))
@@ -191,13 +193,15 @@ func TestResults(t *testing.T) {
 	})
 }
 
-// The update may be that of shoal.follow, of another hook, or of a leader that was lost before its round had ended.
+// A webhook waits for a service update that is already in progress. That update may have been started by
+// shoal.follow, by another webhook, or by a previous leader that failed before it finished processing the
+// call.
 func TestWaitsForAnUpdateThatHasBegun(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.push("b", nil)
 		w.ends(w.create(w.Control, api.HookSpec{Stack: "shop"}), api.HookSucceeded, "")
 		w.updateIs("shop_web", swarm.UpdateStateUpdating)
-		w.ends(w.create(w.Control, api.HookSpec{Service: "shop_web"}), api.HookTimedOut, "goes on")
+		w.ends(w.create(w.Control, api.HookSpec{Service: "shop_web"}), api.HookTimedOut, "continues in the background")
 		w.updateIs("shop_web", swarm.UpdateStatePaused)
 		w.ends(w.create(w.Control, api.HookSpec{Name: "late", Service: "shop_web"}), api.HookFailed, "service shop_web: paused")
 	})
@@ -227,7 +231,7 @@ func TestLookThatFailsDuringADeployment(t *testing.T) {
 		}
 		g, _ := w.View().GitStacks.Get("g")
 		g = api.Clone(g)
-		g.Looked++ // that of the next call fails, too
+		g.Looked++ // The repository check for the next webhook call fails too.
 		w.Put(g)
 		w.ends(id, api.HookFailed, "connection refused")
 	})

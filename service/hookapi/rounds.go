@@ -5,83 +5,106 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/service/control"
 	"shoal/service/gitapi"
 	"shoal/service/serviceapi"
 )
 
-// Calls are served in rounds, and all that come before a round begins share it. So however often a hook is called,
-// its registry or repository is asked once in Pause, and no call is lost.
+// Webhook calls are processed in rounds, and all calls that arrive before a round starts share that round.
+// However often a webhook is called, its registry or repository is therefore queried at most once per Pause,
+// and no call is lost.
 
 const (
-	// Pause is the time between two rounds of a hook.
+	// Pause is the minimum time between two rounds of the same webhook.
 	Pause      = 3 * time.Second
 	maxProblem = 2000
 )
 
-// Call stores that a hook was called, and returns the round that serves the call.
+// Call records that a webhook was called, and returns the number of the round that will process the call.
 func Call(ctx context.Context, c *control.Control, id string) (round uint64, err error) {
+	return recordCall(ctx, c, id, true)
+}
+
+// CallForPush is Call for a git server's push event. For a stack that is deployed from git, such a call only looks for
+// a new commit: a push to another branch must not update images or repeat a failed deployment.
+func CallForPush(ctx context.Context, c *control.Control, id string) (round uint64, err error) {
+	return recordCall(ctx, c, id, false)
+}
+
+// IsPushEvent reports whether a webhook call is a git server's event for a pushed branch or tag, or its connection test.
+func IsPushEvent(h http.Header) bool {
+	// Gitea and Forgejo send GitHub's header, too. Bitbucket uses X-Event-Key.
+	return slices.Contains([]string{"push", "create", "delete", "ping"}, h.Get("X-GitHub-Event")) ||
+		slices.Contains([]string{"Push Hook", "Tag Push Hook"}, h.Get("X-Gitlab-Event")) ||
+		slices.Contains([]string{"repo:push", "repo:refs_changed", "diagnostics:ping"}, h.Get("X-Event-Key"))
+}
+
+func recordCall(ctx context.Context, c *control.Control, id string, recheck bool) (round uint64, err error) {
 	err = c.Store.Update(ctx, func(tx *store.Tx) error {
 		h, ok := tx.Hooks.Get(id)
 		if !ok {
 			return control.NotFound(api.KindHook, id)
 		}
-		if round = h.Begun + 1; h.Asked == round {
+		if round = h.Begun + 1; h.Asked == round && (!recheck || h.Recheck == round) {
 			return nil
 		}
 		h = api.Clone(h)
 		h.Asked, h.CalledAt = round, c.Now().UTC()
+		if recheck {
+			h.Recheck = round
+		}
 		return tx.Put(h)
 	})
 	return round, err
 }
 
-// Leader serves the calls of all hooks.
+// Leader processes the calls of all webhooks.
 type Leader struct {
 	Control    *control.Control
 	Registries serviceapi.Registries
 	Pause      time.Duration
 }
 
-// Run runs while this manager leads. It also serves the calls that an earlier leader has left.
+// Run processes webhook calls for as long as this manager is the leader. This includes calls that an earlier
+// leader left unprocessed.
 func (l Leader) Run(ctx context.Context) error {
-	var rounds sync.WaitGroup
+	var rounds reconcile.Workers[string] // The workers that process webhook calls are keyed by webhook ID.
 	defer rounds.Wait()
-	var busy sync.Map // IDs of hooks
 	return l.Control.Store.RunOnChange(ctx, func() (again time.Duration) {
 		for h := range l.Control.View().Hooks.All() {
 			if h.Done == h.Asked {
 				continue
 			}
-			if _, is := busy.LoadOrStore(h.ID, true); is {
-				again = l.Pause / 10
-				continue
-			}
-			rounds.Go(func() {
-				defer busy.Delete(h.ID)
+			started := rounds.Start(ctx, h.ID, func(ctx context.Context) {
 				err := l.round(ctx, h.ID)
 				if err != nil && ctx.Err() == nil {
-					l.Control.Log.Warn("cannot serve the call of a hook", zap.String("hook", h.Name), zap.Error(err))
+					l.Control.Log.Warn("cannot process a webhook call", zap.String("hook", h.Name), zap.Error(err))
 				}
 				notify.Sleep(ctx, l.pauseAfter(err))
 			})
-			again = l.Pause // in case the round stores nothing
+			if started {
+				again = l.Pause // Check again later, in case the round stores nothing and so triggers no change event.
+			} else {
+				again = l.Pause / 10
+			}
 		}
 		return again
 	}, api.KindHook)
 }
 
-// pauseAfter leaves a registry alone that says it is asked too often.
+// pauseAfter returns the delay before a webhook's next round. It backs off if the registry has reported a rate limit.
 func (l Leader) pauseAfter(err error) time.Duration {
 	if busy := interface{ RetryAfter() time.Duration }(nil); errors.As(err, &busy) {
 		return min(max(busy.RetryAfter(), time.Minute), 15*time.Minute)
@@ -98,12 +121,16 @@ func (l Leader) round(ctx context.Context, id string) error {
 		return err
 	}
 	by, problem := creatorOf(l.Control, h)
-	if problem == nil { // once for each round, the audit log gets what a log-only role would refuse
+	if problem == nil { // For a log-only role, this check writes what would be denied to the audit log, once per round.
 		problem = by.May(access.Update, access.Services, h.Service, h.Stack)
 	}
 	given := h.Given
 	if problem == nil && repositoryOf(l.Control.View(), h) == nil {
 		given, problem = l.refresh(ctx, by, h)
+	}
+	ask := gitapi.AskToPoll
+	if h.Recheck > h.Done {
+		ask = gitapi.Ask
 	}
 	_, err = l.change(ctx, id, func(tx *store.Tx, h *api.Hook) error {
 		h.Done, h.Given, h.Problem = h.Begun, given, ""
@@ -111,14 +138,14 @@ func (l Leader) round(ctx context.Context, id string) error {
 			text := strings.ReplaceAll(problem.Error(), "\n", "; ")
 			h.Problem = strings.ToValidUTF8(text[:min(len(text), maxProblem)], "")
 		} else if g := repositoryOf(&tx.View, h); g != nil {
-			return gitapi.Ask(tx, g)
+			return ask(tx, g)
 		}
 		return nil
 	})
 	return errors.Join(problem, err)
 }
 
-// repositoryOf returns the stack whose repository a hook is for; nil if it is for images.
+// repositoryOf returns the git stack that a webhook triggers, or nil if the webhook updates images instead.
 func repositoryOf(v *store.View, h *api.Hook) *api.GitStack {
 	if h.Service != "" {
 		return nil
@@ -127,11 +154,12 @@ func repositoryOf(v *store.View, h *api.Hook) *api.GitStack {
 	return g
 }
 
-// refreshTries is how often a service is tried that others change at the same time.
+// refreshTries is the maximum number of attempts to update a service that is being changed concurrently.
 const refreshTries = 10
 
-// refresh gives a hook's services their newest images, and returns its next Given. In a stack, it passes over those
-// that no registry can have news for.
+// refresh updates a webhook's services to their newest images. It returns the image that the webhook has last
+// set on each service, to be stored in Hook.Given. For a stack, it skips services whose image cannot have a
+// newer version in a registry.
 func (l Leader) refresh(ctx context.Context, by *control.Control, h *api.Hook) (given map[string]string, problems error) {
 	services := servicesOf(by.Visible(), &h.HookSpec)
 	switch {
@@ -158,7 +186,7 @@ func (l Leader) refresh(ctx context.Context, by *control.Control, h *api.Hook) (
 		case image == "":
 			image = cmp.Or(updatedTo(by.View(), s.ID), h.Given[s.ID])
 		default:
-			l.Control.Log.Info("a hook updates a service", zap.String("hook", h.Name), zap.String("service", s.Spec.Name), zap.String("image", image))
+			l.Control.Log.Info("a webhook updates a service", zap.String("hook", h.Name), zap.String("service", s.Spec.Name), zap.String("image", image))
 		}
 		if image != "" {
 			given[s.ID] = image
@@ -167,8 +195,9 @@ func (l Leader) refresh(ctx context.Context, by *control.Control, h *api.Hook) (
 	return given, problems
 }
 
-// updatedTo returns the image that a service has from its last update, if that was no rollback. It counts as given:
-// shoal.follow, another hook or the leader before may have been first.
+// updatedTo returns the image that a service's last update changed it to, or "" if that update was a rollback
+// or kept the image. This image counts as deployed by the webhook, because shoal.follow, another webhook or
+// the previous leader may have made the same update first.
 func updatedTo(v *store.View, id string) string {
 	s, ok := v.Services.Get(id)
 	if !ok || s.Previous == nil || s.UpdateStatus != nil && strings.HasPrefix(string(s.UpdateStatus.State), "rollback_") {

@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash"
@@ -17,30 +16,27 @@ import (
 
 const (
 	secretPrefix = "whsec_"
-	// maxAge is how far the time in a signature may be from this node's.
+	// maxAge is the maximum difference between a webhook signature's timestamp and this node's clock.
 	maxAge = 5 * time.Minute
 )
 
-// Verify returns an error unless a request is from somebody who knows a secret. A signature decides if there is one.
-// The body is only hashed: a call says no more than "look now", so a repeated one does no harm.
+// Verify returns an error unless a webhook request proves that the sender knows the secret. If the request
+// has a signature, only the signature is checked. The body is hashed but never parsed. A call only means
+// "check for updates now", so a replayed call is harmless.
 func Verify(r *http.Request, secret string, now time.Time) error {
-	if signatures := r.Header.Values("Webhook-Signature"); len(signatures) > 0 { // GitLab's signing token
+	// GitLab sends this header when it uses a signing token.
+	if signatures := r.Header.Values("Webhook-Signature"); len(signatures) > 0 {
 		return verifyStandard(r, strings.Join(signatures, " "), secret, now)
 	}
-	for _, name := range []string{"X-Hub-Signature-256", "X-Gitea-Signature", "X-Forgejo-Signature"} {
-		// Gitea sends the headers without a value if it has no secret.
-		if signature := strings.TrimPrefix(r.Header.Get(name), "sha256="); signature != "" {
-			sum, err := sumOf(hmac.New(sha256.New, []byte(secret)), r.Body)
-			if err == nil && !same(hex.EncodeToString(sum), strings.ToLower(signature)) {
-				err = wrong(name)
-			}
-			return err
-		}
+	if header, signature := signatureOf(r.Header); signature != "" {
+		return verifySignature(r, header, signature, secret)
 	}
 	for _, shown := range [][2]string{
 		{"X-Gitlab-Token", r.Header.Get("X-Gitlab-Token")},
-		{"Authorization", strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")}, // Harbor sends it as it was typed
-		{"?token=", r.URL.Query().Get("token")},                                         // Docker Hub can do no more
+		// Harbor sends the header exactly as the user entered it, so the Bearer prefix is optional.
+		{"Authorization", strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")},
+		// Docker Hub can only pass a token in the URL.
+		{"?token=", r.URL.Query().Get("token")},
 	} {
 		switch token := strings.TrimSpace(shown[1]); {
 		case token == "":
@@ -50,10 +46,13 @@ func Verify(r *http.Request, secret string, now time.Time) error {
 			return wrong(shown[0])
 		}
 	}
-	return errors.New(`the call has no signature and no secret: give the sender the secret that "shoal hook create" has printed`)
+	if _, signature, _ := strings.Cut(r.Header.Get("X-Hub-Signature"), "="); signature != "" {
+		return errors.New("the signature in X-Hub-Signature does not use SHA-256: configure the sender to use it, or to send the secret as a token")
+	}
+	return errors.New(`the webhook call has no signature and no secret: configure the sender with the secret that "shoal hook create" printed`)
 }
 
-// verifyStandard checks a signature of Standard Webhooks.
+// verifyStandard checks a signature in the Standard Webhooks format.
 func verifyStandard(r *http.Request, signatures, secret string, now time.Time) error {
 	stamp := r.Header.Get("Webhook-Timestamp")
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
@@ -69,7 +68,8 @@ func verifyStandard(r *http.Request, signatures, secret string, now time.Time) e
 			continue
 		}
 		if seconds, err := strconv.ParseInt(stamp, 10, 64); err != nil || now.Sub(time.Unix(seconds, 0)).Abs() > maxAge {
-			return fmt.Errorf("the call was signed more than %.0f minutes from now: is a clock wrong?", maxAge.Minutes())
+			return fmt.Errorf("the timestamp of the webhook signature differs from the current time by more than %.0f minutes: "+
+				"check the clocks", maxAge.Minutes())
 		}
 		return nil
 	}
@@ -78,7 +78,7 @@ func verifyStandard(r *http.Request, signatures, secret string, now time.Time) e
 
 func sumOf(h hash.Hash, body io.Reader) ([]byte, error) {
 	if _, err := io.Copy(h, body); err != nil {
-		return nil, fmt.Errorf("read the call: %w", err)
+		return nil, fmt.Errorf("read the body of the webhook call: %w", err)
 	}
 	return h.Sum(nil), nil
 }

@@ -1,5 +1,5 @@
-// Package quota decides whether a stack may use more. It is pure: limits and figures go in,
-// a reason comes out.
+// Package quota decides whether a stack may use more resources. Its functions have no side effects: they take
+// limits and current usage, and return the reason for a refusal.
 package quota
 
 import (
@@ -12,11 +12,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
 )
 
-// Of returns what a number of tasks use: what they reserve or, without a reservation, their
-// limit.
+// Of returns the quota usage of a number of tasks. A task counts with its resource reservation, or with its
+// resource limit if it has no reservation.
 func Of(tasks int, r *swarm.ResourceRequirements) api.QuotaUse {
 	var cpu, memory int64
 	if r != nil && r.Limits != nil {
@@ -40,8 +41,8 @@ func Of(tasks int, r *swarm.ResourceRequirements) api.QuotaUse {
 	return u
 }
 
-// times and Sum stop at the largest number: a service that asks for more than that must not
-// count as a negative one.
+// times multiplies a resource amount by a number of tasks. Like Sum, it caps the result at the largest int64,
+// so that an overflow cannot make a huge request count as negative usage.
 func times(each int64, n int) int64 {
 	if each <= 0 || n <= 0 {
 		return 0
@@ -59,7 +60,7 @@ func plus(a, b int64) int64 {
 	return a + b
 }
 
-// Sum adds up what services use.
+// Sum adds two amounts of quota usage.
 func Sum(a, b api.QuotaUse) api.QuotaUse {
 	return api.QuotaUse{
 		Tasks: a.Tasks + b.Tasks, NanoCPUs: plus(a.NanoCPUs, b.NanoCPUs), MemoryBytes: plus(a.MemoryBytes, b.MemoryBytes),
@@ -67,8 +68,8 @@ func Sum(a, b api.QuotaUse) api.QuotaUse {
 	}
 }
 
-// Without returns what is left of a sum without one of its parts. Where the sum stopped at
-// the largest number, so does the rest.
+// Without subtracts one part from a total quota usage. A value that was capped at the largest int64 in the
+// total stays at that value.
 func Without(sum, part api.QuotaUse) api.QuotaUse {
 	minus := func(a, b int64) int64 {
 		if a == math.MaxInt64 {
@@ -82,21 +83,24 @@ func Without(sum, part api.QuotaUse) api.QuotaUse {
 	}
 }
 
-// figure is one of the limits of a quota that are sums, with what is used of it.
-type figure struct {
+// limitedResource describes one resource that a quota limits in total (CPUs, memory or tasks): its limit, and how to
+// read its usage.
+type limitedResource struct {
 	name  string
 	limit int64
 	used  func(api.QuotaUse) int64
-	// without counts the tasks that have no such figure; reserve says how to give them one.
+	// The function in the field "without" returns the number of tasks that have neither a reservation nor a
+	// limit for this resource. The field "reserve" names the command-line flags that set a reservation or
+	// limit.
 	without func(api.QuotaUse) int
 	reserve string
-	flag    string // of quota set
+	flag    string // the flag of "shoal quota set" for this resource
 	text    func(int64) string
 }
 
-// figures returns those that a quota limits.
-func figures(l api.QuotaLimits) (out []figure) {
-	for _, f := range []figure{
+// limitedResources returns the resources for which the quota sets a limit.
+func limitedResources(l api.QuotaLimits) (out []limitedResource) {
+	for _, f := range []limitedResource{
 		{
 			"CPUs", l.NanoCPUs, func(u api.QuotaUse) int64 { return u.NanoCPUs },
 			func(u api.QuotaUse) int { return u.WithoutCPU }, "--reserve-cpu or --limit-cpu", "--cpus", CPUs,
@@ -117,23 +121,23 @@ func figures(l api.QuotaLimits) (out []figure) {
 	return out
 }
 
-// CPUs returns billionths of CPUs for people.
+// CPUs formats a number of nano-CPUs as a human-readable number of CPUs.
 func CPUs(nano int64) string { return strconv.FormatFloat(float64(nano)/1e9, 'f', -1, 64) }
 
-// Memory returns a size as the command line accepts it. Docker's short form has four digits.
-// Where these say too little, the size is rounded up to MiB: a quota raised to it suffices.
+// Memory formats a size in a form that the command line accepts. Docker's short format has four digits. If
+// four digits cannot show the exact size, the size is rounded up to whole MiB, so that a quota raised to the
+// printed value is large enough.
 func Memory(n int64) string {
 	text := units.BytesSize(float64(n))
-	if exact, err := units.RAMInBytes(text); n == 0 || err == nil && exact == n {
+	if exact, err := parse.Size(text); n == 0 || err == nil && exact == n {
 		return text
 	}
 	return strconv.FormatInt((n-1)/units.MiB+1, 10) + "MiB"
 }
 
-// Grows reports whether a service that used one amount and is to use another one needs more
-// of anything that a quota limits.
+// Grows reports whether a change in a service's usage increases any resource that the quota limits.
 func Grows(l api.QuotaLimits, was, is api.QuotaUse) bool {
-	for _, f := range figures(l) {
+	for _, f := range limitedResources(l) {
 		if f.used(is) > f.used(was) || f.without(is) > f.without(was) {
 			return true
 		}
@@ -141,13 +145,15 @@ func Grows(l api.QuotaLimits, was, is api.QuotaUse) bool {
 	return false
 }
 
-// Refusal returns why a service may not grow; "" if it may. others is what the rest of its
-// stack uses. What does not grow is never refused, however much is used.
+// Refusal returns the reason why the quota forbids an increase in a service's usage, or "" if the increase is
+// allowed. others is the usage of the other services in the stack. A change that does not increase usage is
+// never refused, even if the stack is already over its quota.
 func Refusal(q *api.Quota, service string, was, is, others api.QuotaUse) string {
 	var over, raise []string
-	for _, f := range figures(q.QuotaLimits) {
+	for _, f := range limitedResources(q.QuotaLimits) {
 		if f.without(is) > f.without(was) {
-			return fmt.Sprintf("the quota of stack %s limits its %s, and service %s says nothing about them: give it %s (in a file: deploy.resources)", q.Stack, f.name, service, f.reserve)
+			return fmt.Sprintf("the quota of stack %s limits its %s, but service %s sets no reservation or limit for them: "+
+				"add %s (deploy.resources in a stack file)", q.Stack, f.name, service, f.reserve)
 		}
 		used, all := plus(f.used(others), f.used(was)), plus(f.used(others), f.used(is))
 		if f.used(is) > f.used(was) && all > f.limit {
@@ -158,14 +164,15 @@ func Refusal(q *api.Quota, service string, was, is, others api.QuotaUse) string 
 	if over == nil {
 		return ""
 	}
-	return fmt.Sprintf("the quota of stack %s has no room for service %s (%s): let the stack run less, or have an administrator raise it with 'shoal quota set %[1]s %[4]s'",
+	return fmt.Sprintf("the quota of stack %s has no room for service %s (%s): "+
+		"reduce what the stack uses, or ask an administrator to raise the quota with 'shoal quota set %[1]s %[4]s'",
 		q.Stack, service, strings.Join(over, "; "), strings.Join(raise, " "))
 }
 
-// Exceeded lists what is used beyond the limits; "" if nothing is.
+// Exceeded lists the resources whose usage is above the quota's limits. It returns "" if no limit is exceeded.
 func Exceeded(l api.QuotaLimits, used api.QuotaUse) string {
 	var over []string
-	for _, f := range figures(l) {
+	for _, f := range limitedResources(l) {
 		if n := f.used(used); n > f.limit {
 			over = append(over, fmt.Sprintf("%s: %s of %s", f.name, f.text(n), f.text(f.limit)))
 		}
@@ -173,33 +180,42 @@ func Exceeded(l api.QuotaLimits, used api.QuotaUse) string {
 	return strings.Join(over, "; ")
 }
 
-// Unknown returns the names of the services that say nothing about a figure that is limited.
+// Unknown returns the names of the services that set neither a reservation nor a limit for a resource that
+// the quota limits.
 func Unknown(s api.QuotaStatus) (names []string) {
 	for _, use := range s.Services {
-		if slices.ContainsFunc(figures(s.Limits), func(f figure) bool { return f.without(use.QuotaUse) > 0 }) {
+		if slices.ContainsFunc(limitedResources(s.Limits), func(f limitedResource) bool { return f.without(use.QuotaUse) > 0 }) {
 			names = append(names, use.Name)
 		}
 	}
 	return names
 }
 
-// Room returns how many tasks a service may have that each use the same, and which limit
-// ends there; "" if none does. others is what the rest of its stack uses.
+// Room returns how many identical tasks the quota allows a service to have, and a description of the limit
+// that sets this maximum. The description is "" if no limit applies. others is the usage of the other
+// services in the stack.
 func Room(q *api.Quota, each, others api.QuotaUse) (most int, why string) {
 	most = api.MaxTasks
-	for _, f := range figures(q.QuotaLimits) {
+	for _, f := range limitedResources(q.QuotaLimits) {
 		if f.without(each) > 0 {
-			return 0, fmt.Sprintf("the quota of stack %s allows no more without %s", q.Stack, f.reserve)
+			return 0, fmt.Sprintf("the quota of stack %s allows no more replicas without %s", q.Stack, f.reserve)
 		}
 		if n := int(max(0, f.limit-f.used(others)) / f.used(each)); n < most {
-			most, why = n, fmt.Sprintf("the quota of stack %s allows %d (%s: %s, and other services use %s)", q.Stack, n, f.name, f.text(f.limit), f.text(f.used(others)))
+			most, why = n, fmt.Sprintf(
+				"the quota of stack %s allows %d (%s: %s, and other services use %s)",
+				q.Stack,
+				n,
+				f.name,
+				f.text(f.limit),
+				f.text(f.used(others)),
+			)
 		}
 	}
 	return most, why
 }
 
-// PortRefusal returns why a service may not publish its ports; "" if it may. Those that it
-// had before stay.
+// PortRefusal returns the reason why the quota forbids a service to publish its ports, or "" if the ports are
+// allowed. Ports that the service already published remain allowed.
 func PortRefusal(q *api.Quota, service string, had, wants []swarm.PortConfig) string {
 	if len(q.Ports) == 0 {
 		return ""
@@ -215,10 +231,12 @@ func PortRefusal(q *api.Quota, service string, had, wants []swarm.PortConfig) st
 	for _, p := range wants {
 		switch {
 		case before[key{p.Protocol, p.PublishedPort}], Allows(q.Ports, p.PublishedPort):
-		case p.PublishedPort == 0: // in host mode, each node chooses one
-			return fmt.Sprintf("stack %s may publish the ports %s, and service %s leaves that of %d/%s to its nodes: choose one of these", q.Stack, api.PortRanges(q.Ports), service, p.TargetPort, p.Protocol)
+		case p.PublishedPort == 0: // in host mode, each node chooses the published port
+			return fmt.Sprintf("stack %s may publish only the ports %s, but service %s lets the nodes choose the published port "+
+				"for %d/%s: publish one of the allowed ports", q.Stack, api.PortRanges(q.Ports), service, p.TargetPort, p.Protocol)
 		default:
-			return fmt.Sprintf("stack %s may publish the ports %s, and service %s asks for %d/%s: choose one of these, or have an administrator add it with 'shoal quota set %[1]s --ports %[2]s,%[4]d'",
+			return fmt.Sprintf("stack %s may publish only the ports %s, but service %s asks for %d/%s: "+
+				"choose one of the allowed ports, or ask an administrator to add the port with 'shoal quota set %[1]s --ports %[2]s,%[4]d'",
 				q.Stack, api.PortRanges(q.Ports), service, p.PublishedPort, p.Protocol)
 		}
 	}

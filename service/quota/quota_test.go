@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestOf(t *testing.T) {
@@ -38,8 +38,8 @@ func TestOf(t *testing.T) {
 	}
 }
 
-// TestRefusal checks random changes: what does not grow is accepted, and what is accepted
-// and grows stays within the limits.
+// TestRefusal checks quotas against random changes. A change that does not increase usage must be accepted.
+// An accepted change that increases usage must stay within the quota's limits.
 func TestRefusal(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	use := func() api.QuotaUse {
@@ -73,7 +73,7 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-// TestRoom: a service may grow to just as many tasks as Room says.
+// TestRoom checks that a quota lets a service scale up to exactly the number of tasks that Room returns.
 func TestRoom(t *testing.T) {
 	one := Of(1, &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 15e8, MemoryBytes: units.GiB}})
 	others := api.QuotaUse{Tasks: 4, NanoCPUs: 2e9, MemoryBytes: 8 * units.GiB}

@@ -7,16 +7,17 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 )
 
-// mounting gives a service one volume, as a stack file of shop does, and an image from a registry of the same name.
-// shop_b_data may turn out to be of stack shop_b.
+// mounting returns an option that gives a service one volume, labeled as in a stack file of the stack "shop",
+// and an image from a registry named after the volume. A volume name such as shop_b_data is ambiguous,
+// because it could also belong to a stack named shop_b.
 func mounting(volume string) func(*swarm.ServiceSpec) {
 	return func(s *swarm.ServiceSpec) {
 		s.TaskTemplate.ContainerSpec.Image = strings.ReplaceAll(volume, "_", "-") + ".test/app"

@@ -7,27 +7,27 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/releases"
 	"shoal/service/specs"
 )
 
-// changeKinds is a set of the ways in which two states of a stack differ. Steps of an autoscaler, restarts, and
-// stopping a service are in none: no rollback takes them back.
+// changeKinds is a bit set of the kinds of differences between two states of a stack. Autoscaling, restarts
+// and stopping a service do not count as differences, so a rollback never reverts them.
 type changeKinds uint8
 
 const (
-	scaled    changeKinds = 1 << iota // the number of replicas
-	followed                          // a newer image, by shoal.follow
-	reordered                         // depends_on
-	changed                           // everything else
+	scaled    changeKinds = 1 << iota // the number of replicas changed
+	followed                          // an automatic image update (shoal.follow) changed the image
+	reordered                         // depends_on changed
+	changed                           // any other change
 )
 
-// change is how one object differs.
+// change describes how one service, secret or config differs between two states of a stack.
 type change struct {
-	service string // "" for a secret or config
+	service string // the service's name, or "" if a secret or config changed
 	kinds   changeKinds
-	text    string // for the history
+	text    string // description shown in the release history
 }
 
 func kindsOf(changes []change) (all changeKinds) {
@@ -37,8 +37,8 @@ func kindsOf(changes []change) (all changeKinds) {
 	return all
 }
 
-// compare returns how a stack has changed from one state to another. A secret or config that only one of them has is
-// no change by itself: deployments never remove any.
+// compare returns the changes between two states of a stack. A secret or config that exists in only one of
+// the states does not count as a change, because deployments never remove secrets or configs.
 func compare(stack string, was, is *releases.State) (out []change) {
 	short := func(name string) string { return strings.TrimPrefix(name, stack+"_") }
 	for i := range is.Services {
@@ -66,9 +66,10 @@ func compare(stack string, was, is *releases.State) (out []change) {
 	return out
 }
 
-// compareService returns how a service has changed, in words without values that may be secrets.
+// compareService returns the kinds of changes between two versions of a service, and short descriptions of
+// the changes. The descriptions omit values that may be secret.
 func compareService(was, is *releases.Service) (kinds changeKinds, words []string) {
-	a, b := essentials(was.Spec), essentials(is.Spec)
+	a, b := comparableSpec(was.Spec), comparableSpec(is.Spec)
 	if !slices.Equal(was.After, is.After) {
 		kinds, words = reordered, []string{"depends_on"}
 	}
@@ -92,11 +93,12 @@ func compareService(was, is *releases.Service) (kinds changeKinds, words []strin
 	return kinds, words
 }
 
-// essentials returns a copy of a spec with all defaults, and without what is no change.
-func essentials(s swarm.ServiceSpec) swarm.ServiceSpec {
+// comparableSpec returns a copy of a service spec for comparison. The copy has all defaults filled in, and omits
+// the force-update counter, the stopped label and the build receipt, which do not count as changes.
+func comparableSpec(s swarm.ServiceSpec) swarm.ServiceSpec {
 	s = specs.Copy(specs.WithDefaults(s))
 	s.TaskTemplate.ForceUpdate = 0
-	s.Labels = api.SetStopped(s.Labels, false)
+	s.Labels = api.WithoutBookkeeping(api.SetStopped(s.Labels, false))
 	return s
 }
 
@@ -112,18 +114,19 @@ func specChanges(a, b *swarm.ServiceSpec) []string {
 		}
 	}
 	if len(words) == 0 {
-		return []string{"name of the image"} // only in the stack's file
+		return []string{"name of the image"} // only the image name as written in the stack file has changed
 	}
 	return words
 }
 
-// Limits of the texts in a release, which shares a raft entry with its last chunk.
+// These constants limit the size of the descriptions in a release, because the release is stored in the same
+// raft entry as its last data chunk.
 const (
 	maxChanges = 30
 	maxText    = 500
 )
 
-// describe returns the changes for the history.
+// describe returns the descriptions of the changes for the release history.
 func describe(changes []change) (out []string) {
 	for _, c := range changes[:min(len(changes), maxChanges)] {
 		out = append(out, shorten(c.text))

@@ -2,7 +2,7 @@ package releaseapi
 
 type DueStacks = dueStacks
 
-// What the leader does, for tests that step it.
+// These variables export the leader's operations so that tests can run them step by step.
 var (
 	Note            = dueStacks.note
 	CheckStack      = checkStack

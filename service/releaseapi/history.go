@@ -8,19 +8,20 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/releases"
 )
 
-// history is the releases of a stack in one view.
+// history holds the releases of a stack, as read from one view of the store.
 type history struct {
 	view  *store.View
 	stack string
-	all   []releases.Stored // the oldest first
-	// ended are those with a state, and open is the deployment under way; nil if there is none.
+	all   []releases.Stored // sorted from oldest to newest
+	// ended holds the finished releases, which have a saved stack state. open is the deployment in progress,
+	// or nil if there is none.
 	ended []releases.Stored
 	open  *releases.Stored
 }
@@ -34,7 +35,7 @@ func historyOf(v *store.View, stack string) history {
 	return h
 }
 
-// last returns the newest release that has ended; nil if there is none.
+// last returns the newest finished release, or nil if there is none.
 func (h history) last() *releases.Stored {
 	if len(h.ended) == 0 {
 		return nil
@@ -42,7 +43,7 @@ func (h history) last() *releases.Stored {
 	return &h.ended[len(h.ended)-1]
 }
 
-// next returns the number of the next release to end.
+// next returns the number that the next finished release will get.
 func (h history) next() uint64 {
 	if last := h.last(); last != nil {
 		return last.Number + 1
@@ -50,7 +51,7 @@ func (h history) next() uint64 {
 	return 1
 }
 
-// states returns the stack as the last release left it, and as it is.
+// states returns the state of the stack that was saved in the last release, and the current state of the stack.
 func (h history) states() (was, is *releases.State, err error) {
 	was = &releases.State{}
 	if last := h.last(); last != nil {
@@ -73,17 +74,22 @@ func History(c *control.Control, stack string) ([]api.Release, error) {
 	return out, nil
 }
 
-// Drift returns the names of a stack's services that are not as they were at a time, by its releases, also those
-// that were added, removed, stopped or started. What an autoscaler or shoal.follow did does not count.
+// Drift returns the names of the services in a stack that have changed since the given time, according to the
+// stack's release history. Services that were added, removed, stopped or started are included. Changes made
+// by autoscaling or by automatic image updates (shoal.follow) are ignored.
 func Drift(v *store.View, stack string, since time.Time) (names []string) {
 	ended := historyOf(v, stack).ended
 	if len(ended) == 0 {
 		return nil
 	}
-	i := max(0, lastIndex(ended, func(r releases.Stored) bool { return !r.Time.After(since) })) // or the oldest that is kept
+	// Find the last release up to the given time. If there is no such release, use the oldest release that is
+	// still stored.
+	i := max(0, lastIndex(ended, func(r releases.Stored) bool { return !r.Time.After(since) }))
 	was, err := ended[i].State(v)
 	if err != nil {
-		return nil // a rollback reports it
+		// The release's saved state cannot be read. The error is ignored here, because a rollback to this
+		// release would report it.
+		return nil
 	}
 	is := stateOf(v, stack, was)
 	for _, c := range compare(stack, was, is) {
@@ -112,14 +118,15 @@ func lastIndex(list []releases.Stored, fits func(releases.Stored) bool) int {
 	return -1
 }
 
-// Limits of the history of a stack.
+// These constants limit the number and total size of the releases that are kept for each stack.
 const (
 	keptReleases = 20
 	keptBytes    = 4 << 20
 )
 
-// surplus returns the oldest releases that exceed the limits. What a rollback and Drift need always stays: the last
-// two, the last one that worked, and the last deployment.
+// surplus returns the oldest releases that exceed the limits of the release history. It never returns the
+// releases that rollbacks and Drift need: the two newest releases, the last release that worked, and the last
+// deployment.
 func surplus(ended []releases.Stored) (out []releases.Stored) {
 	n, size := len(ended), 0
 	for _, r := range ended {
@@ -134,15 +141,17 @@ func surplus(ended []releases.Stored) (out []releases.Stored) {
 	return out
 }
 
-// errOutdated ends a change of a history that another one has changed first.
+// errOutdated aborts a change to a stack's release history because another request changed the history first.
 var errOutdated = errdefs.ErrConflict.WithMessage("the releases of the stack were changed by other requests in the meantime")
 
-// editRetries bounds how often a history is read again. Each time, another request has changed it.
+// editRetries limits how often a change is attempted when concurrent requests keep modifying the stack's
+// release history.
 const editRetries = 10
 
-// edit calls change with the history of a stack, and again if another request changes that first.
+// edit calls change with the release history of a stack. It retries if another request modifies the history first.
 func edit(c *control.Control, stack string, change func(history) error) (err error) {
-	c.References.RLock() // the versions that a state has must stay until its release is written
+	// the secret and config versions that the release refers to must not be removed before the release is written
+	c.References.RLock()
 	defer c.References.RUnlock()
 	for range editRetries {
 		if err = change(historyOf(c.View(), stack)); !errors.Is(err, errOutdated) && !errdefs.IsAlreadyExists(err) {
@@ -152,9 +161,13 @@ func edit(c *control.Control, stack string, change func(history) error) (err err
 	return err
 }
 
-// update runs a transaction if the history is still the same. Releases are the managers' own, so no guard sees it.
+// update runs a transaction if the release history has not changed since it was read. Releases are internal
+// data of the managers, so the transaction does not go through the guard that checks client requests.
 func (h history) update(ctx context.Context, c *control.Control, fn func(tx *store.Tx) error) error {
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		if err := control.CheckDeployment(ctx, tx); err != nil {
+			return err
+		}
 		same := func(a, b releases.Stored) bool { return a.File.ID == b.File.ID && a.File.Version == b.File.Version }
 		if !slices.EqualFunc(releases.Of(&tx.View, h.stack), h.all, same) {
 			return errOutdated
@@ -166,8 +179,8 @@ func (h history) update(ctx context.Context, c *control.Control, fn func(tx *sto
 	})
 }
 
-// write stores a release as the newest one, instead of one with its number. If it fails, fileapi.CollectFiles
-// removes the chunks that are left.
+// write stores a release as the newest release of the stack, replacing any release with the same number. If
+// the write fails, fileapi.CollectFiles removes the leftover data chunks.
 func (h history) write(ctx context.Context, c *control.Control, r api.Release, state *releases.State) error {
 	next, chunks, err := releases.New(h.stack, r, state)
 	if err != nil {

@@ -9,18 +9,20 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/audit"
-	"shoal/internal/control"
+	"shoal/service/control"
+	"shoal/service/health"
+	"shoal/service/releases"
 	"shoal/service/serviceapi"
 )
 
-// This file records what no client reports: changes by hand and by Docker's client, the results of deployments that
-// nobody waits for, and deployments whose client was lost.
+// This file records the stack releases that no client reports: manual changes, changes made with the Docker
+// CLI, the results of deployments that no client waits for, and deployments whose client has disconnected.
 
-// catchUp makes the history of a stack end with the stack as it is, unless it differs only in other ways than these.
-// It ends a deployment that is still open.
+// catchUp records the current state of a stack as a new release if the stack differs from its last release by
+// one of the kinds of change in counts. It also closes a deployment that is still open.
 func catchUp(ctx context.Context, c *control.Control, stack string, counts changeKinds) error {
 	return edit(c, stack, func(h history) error { return h.catchUp(ctx, c, counts) })
 }
@@ -42,39 +44,65 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 	now, changes := c.Now().UTC(), compare(h.stack, was, is)
 	if last := h.last(); last != nil && last.Result == api.ReleaseConverging {
 		ended := *last
-		if len(takenBack(h.view, h.stack, last.Time)) > 0 {
+		if len(rolledBackChanges(h.view, h.stack, last.Time)) > 0 {
 			ended.Result = api.ReleaseRolledBack
 			return h.write(ctx, c, ended.Release, is)
 		}
 		if kindsOf(changes)&counts == 0 {
-			if ended.Result = resultOf(h.view, h.stack, now.Sub(last.Time)); ended.Result == last.Result {
+			ended.Result = resultOf(h.view, h.stack, now.Sub(last.Time))
+			if ended.Result == last.Result {
 				return nil
 			}
 			return h.update(ctx, c, ended.Put)
 		}
 	}
+	if last := h.last(); last != nil && last.Worked() && undoneByCluster(h.view, h.stack, was, last.Time) {
+		// The update failed after its client had reported success. A rollback must not return to this version.
+		ended := last.Release
+		ended.Result, ended.Confirmed = api.ReleaseRolledBack, false
+		return h.write(ctx, c, ended, is)
+	}
 	if kindsOf(changes)&counts == 0 {
 		return nil
 	}
 	return h.write(ctx, c, api.Release{
-		ID: api.NewID(), Number: h.next(), Time: now, Who: h.changers(now), Outside: true, Changes: describe(changes), Result: resultOf(h.view, h.stack, 0),
+		ID: api.NewID(), Number: h.next(), Time: now, Who: h.changedBy(now), Outside: true, Changes: describe(changes), Result: resultOf(h.view, h.stack, 0),
 	}, is)
 }
 
-// startWithin is how long tasks may take to run until a release that nobody waits for has failed.
+// undoneByCluster reports whether the cluster has automatically rolled back a service from the spec that it has in a release.
+func undoneByCluster(v *store.View, stack string, release *releases.State, since time.Time) bool {
+	for s := range v.Services.By(store.ByStack, stack) {
+		released := release.Service(s.Spec.Name)
+		if released == nil || s.Previous == nil || !rolledBack(s, since) {
+			continue
+		}
+		r := stateReader{view: v, stack: stack, seen: map[string]bool{}}
+		is, tried := r.service(s, s.Spec, s.Revision), r.service(s, *s.Previous, s.PreviousRevision)
+		fromTried, _ := compareService(released, &tried)
+		fromCurrent, _ := compareService(released, &is)
+		if fromTried&(changed|followed) == 0 && fromCurrent&changed != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// startWithin is how long tasks may take to start before a release is marked as failed. It applies to
+// releases that no client waits for.
 const startWithin = 10 * time.Minute
 
-// resultOf returns the result of a release of this age, by the present state of its services.
+// resultOf derives the result of a release from the release's age and the current state of the stack's services.
 func resultOf(v *store.View, stack string, age time.Duration) api.ReleaseResult {
 	if updating(v, stack) {
 		return api.ReleaseConverging
 	}
 	result := api.ReleaseSucceeded
 	for s := range v.Services.By(store.ByStack, stack) {
-		if u := s.UpdateStatus; u != nil && control.OneOf(u.State, swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused) {
+		if health.StoredUpdate(s).Paused() {
 			return api.ReleaseFailed
 		}
-		if lacksTasks(v, s) {
+		if hasMissingTasks(v, s) {
 			result = api.ReleaseConverging
 		}
 	}
@@ -84,8 +112,8 @@ func resultOf(v *store.View, stack string, age time.Duration) api.ReleaseResult 
 	return result
 }
 
-// lacksTasks reports whether fewer tasks of a service run or have completed than should.
-func lacksTasks(v *store.View, s *api.Service) bool {
+// hasMissingTasks reports whether a service has fewer running or completed tasks than desired.
+func hasMissingTasks(v *store.View, s *api.Service) bool {
 	if s.Schedule != nil {
 		return false
 	}
@@ -103,29 +131,31 @@ func lacksTasks(v *store.View, s *api.Service) bool {
 	return status.RunningTasks+status.CompletedTasks < status.DesiredTasks
 }
 
-// updating reports whether the cluster is replacing tasks of a stack.
+// updating reports whether any service of a stack is in a rolling update or a rollback.
 func updating(v *store.View, stack string) bool {
 	for s := range v.Services.By(store.ByStack, stack) {
-		if u := s.UpdateStatus; u != nil && control.OneOf(u.State, swarm.UpdateStateUpdating, swarm.UpdateStateRollbackStarted) {
+		if health.StoredUpdate(s).InProgress() {
 			return true
 		}
 	}
 	return false
 }
 
-// Limits of the search for those who changed a stack: the audit log may be large.
+// These constants limit the search of the audit log for the users who changed a stack, because the audit log
+// may be large.
 const (
 	auditedWithin = time.Hour
 	auditEntries  = 50
 )
 
-// changers returns who has changed the stack since its last release, as far as the audit log says.
-func (h history) changers(now time.Time) string {
+// changedBy returns the users who changed the stack since its last release, according to the audit log.
+func (h history) changedBy(now time.Time) string {
 	since := now.Add(-auditedWithin)
 	if last := h.last(); last != nil && last.File.CreatedAt.After(since) {
 		since = last.File.CreatedAt
 	}
-	lines, _, _ := audit.Read(h.view, audit.Query{Stack: h.stack, Since: since, Last: auditEntries}) // with an error, nobody is named
+	// if the audit log cannot be read, no user is named
+	lines, _, _ := audit.Read(h.view, audit.Query{Stack: h.stack, Since: since, Last: auditEntries})
 	var names []string
 	for _, l := range lines {
 		var e api.AuditEntry

@@ -11,29 +11,33 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/network/networkapi"
+	"shoal/service/control"
+	"shoal/service/deploy"
 	"shoal/service/fileapi"
+	"shoal/service/networkapi"
 	"shoal/service/releases"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
 
 const (
-	// emptyFor is how long a preview without objects keeps its place. Its first deployment may be building images.
-	emptyFor = time.Hour
-	// removeWithin is how long the leader tries to remove what is left of a preview. Nodes may be down, and other stacks
-	// may use its network.
+	// emptyPreviewTTL is how long an empty preview environment is kept before it is removed. The preview's first
+	// deployment may still be building images.
+	emptyPreviewTTL = time.Hour
+	// removeWithin is how long the leader keeps trying to remove the remaining objects of a preview
+	// environment. Removal can fail because nodes are down or because other stacks use the preview's network.
 	removeWithin = 10 * time.Minute
-	// removeEvery is the wait between its first attempts, while tasks stop.
+	// removeEvery is the interval between the first attempts to remove a preview environment, while its tasks
+	// are stopping.
 	removeEvery = time.Second
-	// askNodesFor limits how long nodes can delay one attempt.
-	askNodesFor = 30 * time.Second
+	// nodeRequestTimeout is the timeout for the requests to nodes during one attempt to remove a preview environment.
+	nodeRequestTimeout = 30 * time.Second
 )
 
-// collectPreviews removes the previews whose time is over, and returns when to run again; 0 if there are none.
+// collectPreviews removes expired preview environments. It returns the delay until it should run again, or 0
+// if there are no previews.
 func collectPreviews(ctx context.Context, c *control.Control) (again time.Duration) {
 	for p := range c.View().StackPreviews.All() {
 		wait, err := collectPreview(ctx, c, p)
@@ -52,23 +56,23 @@ func collectPreview(ctx context.Context, c *control.Control, p *api.StackPreview
 	now := c.Now()
 	if !p.Ending {
 		deployedAt := p.Until.Add(-p.TTL)
-		if now.Before(p.Until) && (now.Sub(deployedAt) < emptyFor || exists(c.View(), p.Stack)) {
-			return min(p.Until.Sub(now), emptyFor), nil
+		if now.Before(p.Until) && (now.Sub(deployedAt) < emptyPreviewTTL || exists(c.View(), p.Stack)) {
+			return min(p.Until.Sub(now), emptyPreviewTTL), nil
 		}
 		return removeEvery, c.Update(ctx, func(tx *store.Tx) error {
 			if same, ok := tx.StackPreviews.Get(p.ID); !ok || same.Version != p.Version {
-				return nil // it was renewed
+				return nil // the preview environment was renewed in the meantime
 			}
-			return tx.Put(ending(&tx.View, p, now))
+			return tx.Put(markedForRemoval(&tx.View, p, now))
 		})
 	}
 	if left := removeParts(ctx, c, p); left != nil {
 		if tried := now.Sub(p.Until); tried < removeWithin || hasServices(c.View(), p.Stack) {
 			return min(max(removeEvery, tried/10), retryAfter), nil
 		}
-		c.Log.Warn("parts of a preview stay; remove them by hand", zap.String("stack", p.Stack), zap.Error(left))
+		c.Log.Warn("some objects of a preview could not be removed; remove them manually", zap.String("stack", p.Stack), zap.Error(left))
 	}
-	c.References.Lock() // no request may be about to add a service
+	c.References.Lock() // prevents concurrent requests from adding a service to the preview environment
 	defer c.References.Unlock()
 	return removeEvery, c.Update(ctx, func(tx *store.Tx) error {
 		if hasServices(&tx.View, p.Stack) {
@@ -78,26 +82,21 @@ func collectPreview(ctx context.Context, c *control.Control, p *api.StackPreview
 	})
 }
 
-// deletePreview deletes the record of a preview, and what the managers keep for its stack.
+// deletePreview deletes the record of a preview environment, together with the data that the managers store
+// for the preview's stack.
 func deletePreview(tx *store.Tx, p *api.StackPreview) (err error) {
-	// One that an administrator has set stays: the token of a stack could lift it by making that a preview.
+	// A quota that an administrator has set is not deleted. Otherwise the holder of a stack's token could get
+	// rid of the quota by turning the stack into a preview environment.
 	if q, ok := tx.Quotas.One(store.ByName, p.Stack); ok && q.Equal(p.Limits) {
 		err = tx.Delete(api.KindQuota, q.ID)
 	}
-	// Its next commit would be deployed as it is, with the volumes and hosts of the real stack.
-	if g, ok := tx.GitStacks.One(store.ByName, p.Stack); ok {
-		err = errors.Join(err, tx.Delete(api.KindGitStack, g.ID))
-	}
-	for _, h := range slices.Collect(tx.Hooks.All()) {
-		if h.Stack == p.Stack {
-			err = errors.Join(err, tx.Delete(api.KindHook, h.ID))
-		}
-	}
+	err = errors.Join(err, control.DeleteWithPreview(tx, p.Stack))
 	return errors.Join(err, deleteAll(tx, releases.Of(&tx.View, p.Stack)), tx.Delete(api.KindStackPreview, p.ID))
 }
 
-// ending returns a preview whose removal begins now, with the volumes that its tasks have.
-func ending(v *store.View, p *api.StackPreview, now time.Time) *api.StackPreview {
+// markedForRemoval returns a copy of a preview environment that is marked as being removed from now on. The copy also
+// lists the volumes that the preview's tasks mount.
+func markedForRemoval(v *store.View, p *api.StackPreview, now time.Time) *api.StackPreview {
 	p = api.Clone(p)
 	p.Ending, p.Until = true, now.UTC()
 	var names []string
@@ -115,12 +114,13 @@ func ending(v *store.View, p *api.StackPreview, now time.Time) *api.StackPreview
 	return p
 }
 
-// ownVolume reports whether a volume is a preview's by both its name and its labels. Only those are ever deleted.
+// ownVolume reports whether both the name and the labels of a volume show that it belongs to a preview
+// environment. Only such volumes are deleted with the preview.
 func ownVolume(stack, name string, labels map[string]string) bool {
 	return labels[api.StackLabel] == stack && api.IsPreviewVolume(stack, name)
 }
 
-// volumesOf returns a preview's volumes with a home.
+// volumesOf returns the volumes of a preview environment that have a home node.
 func volumesOf(v *store.View, stack string) (out []*api.Volume) {
 	for vol := range v.Volumes.All() {
 		if ownVolume(stack, vol.Name, vol.Labels) {
@@ -130,23 +130,23 @@ func volumesOf(v *store.View, stack string) (out []*api.Volume) {
 	return out
 }
 
-// removeParts removes the objects of a preview, and returns why some are left.
+// removeParts removes the services, secrets, configs, networks and volumes of a preview environment. The
+// returned error explains why some objects remain.
 func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (left error) {
 	note := func(err error) {
-		if !errdefs.IsNotFound(err) { // "stack rm" may be at work, too
+		if !errdefs.IsNotFound(err) { // a concurrent "stack rm" may have removed the object already
 			left = errors.Join(left, err)
 		}
 	}
-	v := c.View()
-	for s := range v.Services.By(store.ByStack, p.Stack) {
-		note(serviceapi.Remove(ctx, c, s.ID))
-	}
-	for _, f := range filesOf(v, p.Stack) {
-		note(fileapi.Remove(ctx, c, f.Of, f.ID))
-	}
-	for _, n := range networksOf(v, p.Stack) {
-		note(networkapi.Remove(ctx, c, n.ID))
-	}
+	left = deploy.RemoveInOrder(stackObjects(c.View(), p.Stack), func(o deploy.Object) error {
+		switch o.Kind {
+		case api.KindService:
+			return serviceapi.Remove(ctx, c, o.ID)
+		case api.KindNetwork:
+			return networkapi.Remove(ctx, c, o.ID)
+		}
+		return fileapi.Remove(ctx, c, o.Kind, o.ID)
+	})
 	if hasTasks(c.View(), p.Stack) {
 		return errors.Join(left, errors.New("tasks have not stopped"))
 	}
@@ -161,6 +161,20 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 		note(deleteLocalVolumes(ctx, c, p))
 	}
 	return left
+}
+
+// stackObjects returns the services, secrets, configs and networks of a stack.
+func stackObjects(v *store.View, stack string) (objects []deploy.Object) {
+	for s := range v.Services.By(store.ByStack, stack) {
+		objects = append(objects, deploy.Object{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
+	}
+	for _, f := range filesOf(v, stack) {
+		objects = append(objects, deploy.Object{Kind: f.Of, Name: f.Spec.Name, ID: f.ID})
+	}
+	for _, n := range networksOf(v, stack) {
+		objects = append(objects, deploy.Object{Kind: api.KindNetwork, Name: n.Spec.Name, ID: n.ID})
+	}
+	return objects
 }
 
 // hasTasks reports whether tasks of a stack's removed services still have containers on nodes that are up.
@@ -178,18 +192,18 @@ func hasTasks(v *store.View, stack string) bool {
 	return false
 }
 
-// deleteLocalVolumes deletes a preview's volumes without a home, on the nodes that answer.
+// deleteLocalVolumes deletes the volumes of a preview environment that have no home node, on all nodes that respond.
 func deleteLocalVolumes(ctx context.Context, c *control.Control, p *api.StackPreview) (left error) {
 	if len(p.Volumes) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askNodesFor)
+	ctx, cancel := context.WithTimeout(ctx, nodeRequestTimeout)
 	defer cancel()
 	v := c.View()
 	names := slices.DeleteFunc(slices.Clone(p.Volumes), func(name string) bool {
 		_, homed := v.Volumes.One(store.ByName, name)
 		_, used := v.Services.One(store.ByVolume, name)
-		return homed || used // by others
+		return homed || used // keep volumes that other stacks or services use
 	})
 	for nodeID, found := range c.Volumes.InspectVolumes(ctx, names, false) {
 		for name, facts := range found.Volumes {

@@ -5,11 +5,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
 	"shoal/service/admission"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -20,12 +20,13 @@ func TestPoliciesCoverPreviews(t *testing.T) {
 	w.Policy("ours", api.PolicySpec{Stacks: []string{"shop"}, Registries: []string{"registry.test/approved", api.BuildRegistry + "/shop"}})
 
 	controltest.WantError(t, w.createIn(deploys("shop"), "shop--x", "web", 1), errdefs.IsPermissionDenied, "only images from registry.test/approved")
-	w.must(w.createIn(deploys("shop--y"), "shop--y", "web", 1)) // an ordinary stack
+	// Despite its name, shop--y is a regular stack and not a preview environment.
+	w.must(w.createIn(deploys("shop--y"), "shop--y", "web", 1))
 	if problems, err := admission.TestPolicies(t.Context(), w.Control, ""); err != nil || len(problems) != 1 || problems[0].Service != "shop--x_early" {
 		t.Errorf("policy test: %+v, %v", problems, err)
 	}
 
-	// What the real stack may build, its preview may build, too.
+	// A preview environment may build any image that its parent stack may build.
 	w.must(admission.AdmitBuild(w.View(), "shop--x", api.BuildRepository("shop--x", "web")+":1"))
 	w.Policy("ours", api.PolicySpec{Stacks: []string{"shop"}, Registries: []string{"registry.test/approved"}})
 	err := admission.AdmitBuild(w.View(), "shop--x", api.BuildRepository("shop--x", "web")+":1")
@@ -63,11 +64,12 @@ func TestPatternWithOneDashCoversNoPreview(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "is a preview of stack shop")
 	_, err = w.preview(others, "c")
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "of stack shop")
-	controltest.WantError(t, w.createIn(deploys("shop-*"), "shop--c", "web", 1), errdefs.IsPermissionDenied, "are for previews of stack shop")
+	controltest.WantError(t, w.createIn(deploys("shop-*"), "shop--c", "web", 1), errdefs.IsPermissionDenied, "are reserved for previews of stack shop")
 	_, err = serviceapi.Create(t.Context(), w.LimitedTo("blog"), controltest.Spec("shop--c_web", controltest.InStack("blog")), "")
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "names that begin with shop--c_")
 
-	// Ordinary stacks with two dashes stay within the pattern, also on nodes.
+	// Regular stacks with two dashes in their name still match a token's stack pattern, including in the
+	// scope that nodes enforce.
 	w.Create(controltest.Spec("shop--old_web", controltest.InStack("shop--old")))
 	w.must(w.createIn(deploys("shop-*"), "shop--old", "db", 1))
 	w.must(w.createIn(deploys("shop-*"), "shop-eu", "web", 1))
@@ -97,7 +99,7 @@ func TestPreviewsFollowQuota(t *testing.T) {
 	w.must(w.createIn(deploys("shop"), "shop--b", "web", 1))
 	w.Upgraded("node1", true)
 	_, err = serviceapi.NewRun(t.Context(), w.Control, "shop--b_web", api.RunOptions{})
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "the previews of stack shop may together")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "the previews of stack shop share the limits of its quota")
 
 	w.must(serviceapi.RemoveQuota(t.Context(), w.Control, "shop"))
 	_, err = serviceapi.Create(t.Context(), w.LimitedTo("shop"), controltest.Spec("shop--a_more", controltest.InStack("shop--a"), replicas(18)), "")

@@ -11,29 +11,32 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 )
 
-// Defaults and limits of previews.
+// These constants are the defaults and limits of preview environments.
 const (
 	defaultTTL   = 7 * 24 * time.Hour
 	maxTTL       = 90 * 24 * time.Hour
-	maxPreviews  = 10 // of one stack
+	maxPreviews  = 10 // per parent stack
 	maxVolumes   = 500
 	maxVolumeLen = 255
 )
 
-// BeginPreview creates a preview with its quota, or renews it. The client then deploys it like any stack. One that is
-// being removed is returned as it is: the client has to wait.
+// BeginPreview creates a preview environment with its quota, or renews an existing preview. The client then
+// deploys the preview like any other stack. A preview that is being removed is returned unchanged, and the
+// client must wait for the removal to finish.
 func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewRequest) (made api.StackPreview, err error) {
 	stack := api.PreviewStack(req.Of, req.Name)
 	if err := validPreview(req, stack); err != nil {
 		return made, err
 	}
-	// The store would not notice two requests that take the last place, or a service that takes the name meanwhile.
+	// The lock prevents two races that store transactions do not detect: two requests that both create the
+	// last preview allowed for a stack, and a service that is created with the preview's stack name at the
+	// same time.
 	c.References.Lock()
 	defer c.References.Unlock()
 	err = c.Update(ctx, func(tx *store.Tx) error {
@@ -55,8 +58,14 @@ func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewR
 		p := api.Clone(old)
 		p.TTL = cmp.Or(req.TTL, p.TTL)
 		p.Until = c.Now().Add(p.TTL).UTC()
-		if p.Volumes = union(p.Volumes, req.Volumes); len(p.Volumes) > maxVolumes {
-			return control.Invalid("preview %s has had %d volumes, and may have %d: use fewer, or remove it first", stack, len(p.Volumes), maxVolumes)
+		p.Volumes = union(p.Volumes, req.Volumes)
+		if len(p.Volumes) > maxVolumes {
+			return control.Invalid(
+				"preview %s has used %d volumes, and the limit is %d: use fewer volumes, or remove the preview first",
+				stack,
+				len(p.Volumes),
+				maxVolumes,
+			)
 		}
 		err := service.InheritQuota(tx, p)
 		made = *p
@@ -74,7 +83,7 @@ func validPreview(req api.StackPreviewRequest, stack string) error {
 	case len(stack) > control.MaxNameLen:
 		return control.LongName(shorten(stack))
 	case req.TTL < 0 || req.TTL > maxTTL:
-		return control.Invalid("ttl %s: a preview may stay for up to %d days after each deployment", req.TTL, maxTTL/(24*time.Hour))
+		return control.Invalid("ttl %s: a preview can be kept for at most %d days after each deployment", req.TTL, maxTTL/(24*time.Hour))
 	}
 	for _, name := range req.Volumes {
 		if !api.IsPreviewVolume(stack, name) || len(name) > maxVolumeLen {
@@ -89,7 +98,7 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// mayBecomePreview returns an error if a stack cannot become a new preview.
+// mayBecomePreview returns an error if a new preview environment cannot be created under the given stack name.
 func mayBecomePreview(v *store.View, of, stack string) error {
 	refuse := func(format string, args ...any) error {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(format, args...))
@@ -98,11 +107,11 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 		return err
 	}
 	if p, ok := v.StackPreviews.One(store.ByName, of); ok {
-		return refuse("stack %s is a preview itself: name the real one, %s", of, p.Of)
+		return refuse("stack %s is itself a preview: use the name of the original stack, %s", of, p.Of)
 	}
 	_, followsGit := v.GitStacks.One(store.ByName, stack)
 	if exists(v, stack) || followsGit || hasVolumes(v, stack) {
-		return refuse("stack %s exists and is no preview, or its volumes do: choose another name, or remove it first", stack)
+		return refuse("stack %s or its volumes already exist and do not belong to a preview: choose another name, or remove the stack first", stack)
 	}
 	var others []string
 	for p := range v.StackPreviews.All() {
@@ -112,12 +121,12 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 	}
 	if len(others) >= maxPreviews {
 		slices.Sort(others)
-		return refuse("stack %s has %d previews, which is all that it may have: remove one with 'shoal stack rm': %s", of, len(others), strings.Join(others, ", "))
+		return refuse("stack %s already has %d previews, which is the limit: remove one with 'shoal stack rm': %s", of, len(others), strings.Join(others, ", "))
 	}
 	return nil
 }
 
-// hasVolumes reports whether a stack has volumes with a home.
+// hasVolumes reports whether a stack has volumes that have a home node.
 func hasVolumes(v *store.View, stack string) bool {
 	for vol := range v.Volumes.All() {
 		if vol.Labels[api.StackLabel] == stack && strings.HasPrefix(vol.Name, stack+"_") {
@@ -127,7 +136,7 @@ func hasVolumes(v *store.View, stack string) bool {
 	return false
 }
 
-// Previews returns the previews that the caller may see.
+// Previews returns the preview environments that the caller is allowed to see.
 func Previews(c *control.Control) []api.StackPreview {
 	out := []api.StackPreview{}
 	for p := range c.Visible().StackPreviews.All() {
@@ -136,14 +145,15 @@ func Previews(c *control.Control) []api.StackPreview {
 	return out
 }
 
-// endPreview has the leader remove a stack, and reports whether it is a preview. If not, it does nothing.
+// endPreview marks a preview environment for removal by the leader, and reports whether the stack is a
+// preview. It does nothing for other stacks.
 func endPreview(ctx context.Context, c *control.Control, stack string) (preview bool, err error) {
 	err = c.Update(ctx, func(tx *store.Tx) error {
 		p, ok := tx.StackPreviews.One(store.ByName, stack)
 		if preview = ok; !ok || p.Ending {
 			return nil
 		}
-		return tx.Put(ending(&tx.View, p, c.Now()))
+		return tx.Put(markedForRemoval(&tx.View, p, c.Now()))
 	})
 	return preview, err
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 )
@@ -34,7 +34,8 @@ func (w *world) mustPreview(c *control.Control, name string) api.StackPreview {
 	return p
 }
 
-// createIn creates a service of a stack as the holder of a token, who is let in anew, as for each request.
+// createIn creates a service in a stack on behalf of a token. The token is authenticated on every call, as it
+// is for every API request.
 func (w *world) createIn(token api.TokenRequest, stack, key string, tasks uint64) error {
 	_, err := serviceapi.Create(w.T.Context(), w.WithToken(token), controltest.Spec(stack+"_"+key, controltest.InStack(stack), replicas(tasks)), "")
 	return err
@@ -63,7 +64,7 @@ func TestTokenOfStackDeploysItsPreviews(t *testing.T) {
 		t.Errorf("its token sees %v, another %v", mine, theirs)
 	}
 
-	// A token for previews alone has no rights in the real stack.
+	// A token that is limited to preview environments has no permissions in the parent stack.
 	w.mustPreview(w.LimitedTo("shop--*"), "pr-2")
 	controltest.WantError(t, w.createIn(deploys("shop--*"), "shop", "web", 1), errdefs.IsPermissionDenied, "of stack shop")
 
@@ -71,22 +72,22 @@ func TestTokenOfStackDeploysItsPreviews(t *testing.T) {
 		t.Fatalf("ended: %v, %v", ended, err)
 	}
 	_, err = serviceapi.Create(t.Context(), own, controltest.Spec("shop--pr-1_late", controltest.InStack("shop--pr-1"), replicas(0)), "")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "preview shop--pr-1 has ended")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "preview shop--pr-1 has expired or was removed")
 }
 
 func TestPreviewTakesNoStackOver(t *testing.T) {
 	w := newWorld(t)
 	w.Create(controltest.Spec("shop--eu_web", controltest.InStack("shop--eu")))
-	w.LimitedTo("shop--us") // a stack that is still to come
+	w.LimitedTo("shop--us") // Create a token for a stack that does not exist yet.
 	for _, name := range []string{"eu", "us"} {
 		_, err := w.preview(w.LimitedTo("shop"), name)
 		controltest.WantError(t, err, errdefs.IsPermissionDenied, "it is the name of another stack")
 	}
 	_, err := w.preview(w.Control, "eu")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "exists and is no preview")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "already exist and do not belong to a preview")
 	w.mustPreview(w.Control, "a")
 	_, err = releaseapi.BeginPreview(t.Context(), w.Control, api.StackPreviewRequest{Of: "shop--a", Name: "b"})
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "is a preview itself")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "is itself a preview")
 }
 
 func TestBadPreviews(t *testing.T) {
@@ -95,7 +96,7 @@ func TestBadPreviews(t *testing.T) {
 		`preview "PR_1"`:          {Of: "shop", Name: "PR_1"},
 		`preview "a--b"`:          {Of: "shop", Name: "a--b"},
 		`"a/b" is not`:            {Of: "a/b", Name: "a"},
-		"up to 90 days":           {Of: "shop", Name: "a", TTL: 91 * day},
+		"at most 90 days":         {Of: "shop", Name: "a", TTL: 91 * day},
 		"end with .shoal-preview": {Of: "shop", Name: "a", Volumes: []string{"shop--a_data"}},
 		`volume "shop_data"`:      {Of: "shop", Name: "a", Volumes: []string{"shop_data"}},
 	} {
@@ -113,15 +114,15 @@ func TestPreviewsAreBounded(t *testing.T) {
 	w.mustPreview(own, "b")
 	controltest.Race(20, func(i int) error { _, err := w.preview(own, fmt.Sprint("pr-", i)); return err })
 	_, err = w.preview(own, "c")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "stack shop has 10 previews")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "stack shop already has 10 previews")
 
 	w.must(w.createIn(deploys("shop"), "shop--a", "web", 3))
-	controltest.WantError(t, w.createIn(deploys("shop"), "shop--b", "web", 3), errdefs.IsFailedPrecondition, "may together use as much as its quota allows")
-	w.must(w.createIn(deploys("shop"), "shop", "web", 5)) // they take nothing from it
+	controltest.WantError(t, w.createIn(deploys("shop"), "shop--b", "web", 3), errdefs.IsFailedPrecondition, "share the limits of its quota")
+	w.must(w.createIn(deploys("shop"), "shop", "web", 5)) // Preview environments do not use up the parent stack's own quota.
 
 	_, err = serviceapi.SetQuota(t.Context(), w.Control, api.QuotaChange{Stack: "shop--b", Tasks: new(8)})
 	w.must(err)
-	w.mustPreview(own, "b") // keeps what the administrator has set
+	w.mustPreview(own, "b") // Deploying the preview environment again keeps the quota that the administrator has set.
 	w.must(w.createIn(deploys("shop"), "shop--b", "web", 8))
 }
 
@@ -137,9 +138,9 @@ func TestPreviewsAndOlderManagers(t *testing.T) {
 	older.Spec.Role = "worker"
 	w.Put(older)
 	w.mustPreview(w.Control, "a")
-	controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, "previews of stacks")
+	controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, "preview environments")
 
-	for text, o := range map[string]api.Object{"follow a repository": &api.GitStack{Meta: api.Meta{ID: "a"}}, "hooks": &api.Hook{Meta: api.Meta{ID: "a"}}} {
+	for text, o := range map[string]api.Object{"deploy from git": &api.GitStack{Meta: api.Meta{ID: "a"}}, "hooks": &api.Hook{Meta: api.Meta{ID: "a"}}} {
 		w := newWorld(t)
 		w.Put(o)
 		controltest.WantError(t, control.LabelsKnownTo(w.View(), nil, "it does not know"), errdefs.IsFailedPrecondition, text)
@@ -147,7 +148,7 @@ func TestPreviewsAndOlderManagers(t *testing.T) {
 	}
 }
 
-// engineVolumes is a node with volumes, and the stacks that their labels name.
+// engineVolumes mocks a node's volumes. It maps each volume name to the stack named in the volume's label.
 type engineVolumes map[string]string
 
 func (e engineVolumes) InspectVolumes(_ context.Context, names []string, _ bool, _ ...string) api.VolumeAnswers {
@@ -192,7 +193,7 @@ func TestPreviewEnds(t *testing.T) {
 		t.Errorf("renewed until %s", p.Until)
 	}
 	if collect(2*day-time.Second) != 1 || collect(time.Second) != 0 {
-		t.Fatal("it did not end at its time")
+		t.Fatal("the command did not finish at its time")
 	}
 	v := w.View()
 	if _, net := v.Networks.One(store.ByName, "shop--a_net"); net || v.Secrets.Len()+v.Configs.Len()+v.Chunks.Len()+v.Quotas.Len() > 0 || v.Services.Len() != 1 || w.named("web") == nil {
@@ -203,7 +204,8 @@ func TestPreviewEnds(t *testing.T) {
 	}
 }
 
-// TestPreviewSparesVolumesOfEarlierStack: they stay even if one of its services has mounted them.
+// TestPreviewSparesVolumesOfEarlierStack checks that removing a preview environment keeps the volumes of an
+// earlier stack with the same name, even if a service of the preview environment has mounted these volumes.
 func TestPreviewSparesVolumesOfEarlierStack(t *testing.T) {
 	w := newWorld(t)
 	volumes := engineVolumes{"shop--eu_data": "shop--eu", "shop--eu_data.shoal-preview": "shop--eu"}
@@ -227,7 +229,8 @@ func TestPreviewSparesVolumesOfEarlierStack(t *testing.T) {
 	}
 }
 
-// TestNewLeaderEndsPreview: it needs nothing but the store.
+// TestNewLeaderEndsPreview checks that a new leader removes an expired preview environment using only the
+// data in the store.
 func TestNewLeaderEndsPreview(t *testing.T) {
 	w := newWorld(t)
 	w.mustPreview(w.Control, "a")
@@ -236,7 +239,8 @@ func TestNewLeaderEndsPreview(t *testing.T) {
 	w.lead(releaseapi.Run, func() bool { return w.View().Services.Len()+w.View().StackPreviews.Len() == 0 })
 }
 
-// TestPreviewInUseEnds: another stack on its network cannot keep it.
+// TestPreviewInUseEnds checks that a preview environment is removed even if a service of another stack is
+// attached to its network.
 func TestPreviewInUseEnds(t *testing.T) {
 	w := newWorld(t)
 	w.mustPreview(w.Control, "a")
@@ -253,7 +257,9 @@ func TestPreviewInUseEnds(t *testing.T) {
 	}
 }
 
-// TestQuotaOfAdministratorOutlastsPreview: otherwise, a token could lift the quota of its stack by making it a preview.
+// TestQuotaOfAdministratorOutlastsPreview checks that a quota set by an administrator is kept when a preview
+// environment with the same name is removed. Otherwise a token could get rid of its stack's quota by turning
+// the stack into a preview environment.
 func TestQuotaOfAdministratorOutlastsPreview(t *testing.T) {
 	w := newWorld(t)
 	_, err := serviceapi.SetQuota(t.Context(), w.Control, api.QuotaChange{Stack: "shop--eu", Tasks: new(2)})

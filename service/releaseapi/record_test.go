@@ -14,9 +14,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/acme"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
 	"shoal/service/releaseapi"
 	"shoal/service/releases"
@@ -41,7 +41,9 @@ func TestOnlyChangesAreReleases(t *testing.T) {
 	w.wantHistory("1 succeeded: +web", "2 succeeded: +db; web: replicas 1 -> 3, +env KEY", "3 succeeded: web: depends_on")
 }
 
-// TestOlderManagersCanRead: releases are made unasked, so they use only what the last release knows and hides.
+// TestOlderManagersCanRead checks that stack releases are stored only in object kinds that the previous shoal
+// version understands and hides from users. This is required because stack releases are recorded
+// automatically.
 func TestOlderManagersCanRead(t *testing.T) {
 	w := newWorld(t)
 	w.set("web")
@@ -99,7 +101,7 @@ func TestResultOfDetached(t *testing.T) {
 	w.wantHistory("1 failed: +web", "2 rolled back: web: image web:1 -> web:2", "3 succeeded: web: replicas 1 -> 0")
 }
 
-// takeBack does what the orchestrator does with a failed update of web.
+// takeBack rolls back the service "web" the way the orchestrator does after a failed update.
 func (w *world) takeBack() {
 	was := w.named("web")
 	s := api.Clone(was)
@@ -154,7 +156,8 @@ func TestHistoryIsBounded(t *testing.T) {
 	}
 }
 
-// TestLargeStack has 4 MiB of specs that hardly compress. The store refuses transactions that are too large.
+// TestLargeStack records a stack with 4 MiB of specs that barely compress. The size matters because the store
+// rejects transactions that are too large.
 func TestLargeStack(t *testing.T) {
 	w := newWorld(t)
 	fill := func(from, to int) {
@@ -184,7 +187,7 @@ func TestHistoryEndsWithItsStack(t *testing.T) {
 	w.deploy(ok, func() { w.set("web", w.secret("shop_key", "shop", "a")) })
 	w.remove("web")
 	w.check()
-	w.wantHistory("1 succeeded: +web") // a rollback can bring it back
+	w.wantHistory("1 succeeded: +web") // The release history is kept, so a rollback can restore the removed service.
 	w.must(fileapi.Remove(t.Context(), w.Control, api.KindSecret, "shop_key"))
 	w.check()
 	if w.wantHistory(); w.View().Chunks.Len() > 0 {
@@ -194,7 +197,7 @@ func TestHistoryEndsWithItsStack(t *testing.T) {
 	w.deployImage(ok, "web:1")
 	_, err := releaseapi.Forget(t.Context(), w.Control, "shop")
 	w.must(err)
-	w.wantHistory("1 succeeded: +web") // it still has a service
+	w.wantHistory("1 succeeded: +web") // The release history is kept because the stack still has a service.
 	w.remove("web")
 	_, err = releaseapi.Forget(t.Context(), w.Control, "shop")
 	w.must(err)
@@ -229,12 +232,12 @@ func TestDrift(t *testing.T) {
 	followed := api.Clone(w.named("web"))
 	followed.Followed = &api.Followed{Last: "web:1.1"}
 	w.Put(followed)
-	w.check() // recording it does not end it
+	w.check() // Recording the manual changes as a release does not clear the drift.
 	want := []string{"shop_added", "shop_changed", "shop_removed", "shop_scaled", "shop_stopped"}
 	if got := releaseapi.Drift(w.View(), "shop", since); !slices.Equal(got, want) || len(w.history()) != 2 {
 		t.Errorf("drift %v, want %v; history %q", got, want, w.history())
 	}
-	w.deploy(ok, func() { w.set("changed", label("a", "c")) }) // nor does a deployment from elsewhere
+	w.deploy(ok, func() { w.set("changed", label("a", "c")) }) // A deployment from another source does not clear the drift either.
 	if got := releaseapi.Drift(w.View(), "shop", since); !slices.Equal(got, want) {
 		t.Errorf("drift %v, want %v", got, want)
 	}
@@ -252,7 +255,8 @@ func TestRightsToReleases(t *testing.T) {
 	}
 	step := api.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"}
 	_, err := releaseapi.RollBack(ctx, own, "shop", step)
-	controltest.WantError(t, err, errdefs.IsPermissionDenied, "SYS_ADMIN") // as by hand
+	// A rollback needs the same permissions as making the change manually.
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "SYS_ADMIN")
 
 	_, history := releaseapi.History(other, "shop")
 	_, record := releaseapi.Record(ctx, other, "shop", api.Deployment{ID: "a", Result: ok})

@@ -12,19 +12,20 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service/autoscale"
+	"shoal/service/control"
 	"shoal/service/fileapi"
 	"shoal/service/releases"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// PlanRollback returns what it takes to return a stack to the release of a number, or to the default for 0. It fails if
-// something that the release needs is gone. The client then takes the steps, in the order of the dependencies.
+// PlanRollback returns the steps that roll a stack back to the release with the given number, or to the
+// default rollback target if the number is 0. It fails if an object that the release needs no longer exists.
+// The client then runs the steps in dependency order.
 func PlanRollback(ctx context.Context, c *control.Control, stack string, number uint64) (api.Rollback, error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return api.Rollback{}, err
@@ -40,7 +41,7 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 	}
 	plan, gone := planRollback(c, v, stack, was)
 	plan.To = to.Release
-	if gone = append(gone, goneImages(ctx, c, was, plan)...); len(gone) > 0 {
+	if gone = append(gone, missingImages(ctx, c, was, plan)...); len(gone) > 0 {
 		slices.Sort(gone)
 		return api.Rollback{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"stack %s cannot return to release %d, and nothing was changed: %s. Deploy its files again, or choose another release with --to",
@@ -49,7 +50,8 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 	return plan, nil
 }
 
-// planRollback returns the steps to a state, and what they lack.
+// planRollback returns the steps that restore a saved stack state, and descriptions of the required objects
+// that no longer exist.
 func planRollback(c *control.Control, v *store.View, stack string, was *releases.State) (plan api.Rollback, gone []string) {
 	is := stateOf(v, stack, was)
 	for _, s := range is.Services {
@@ -95,8 +97,8 @@ func sameMode(a, b swarm.ServiceMode) bool {
 	return api.Job(a) == api.Job(b) && api.Global(a) == api.Global(b)
 }
 
-// restoredSpec returns the spec that a service gets back, and which of its secrets and configs are gone. present is nil
-// if the service does not exist.
+// restoredSpec returns the spec that a rollback restores for a service, and lists the secrets and configs of
+// that spec that no longer exist. present is nil if the service does not currently exist.
 func restoredSpec(c *control.Control, v *store.View, s *releases.Service, present *api.Service) (spec swarm.ServiceSpec, gone []string) {
 	spec = specs.Copy(s.Spec)
 	mapFileIDs(spec.TaskTemplate.ContainerSpec, func(kind api.Kind, name, id string) string {
@@ -118,14 +120,14 @@ func restoredSpec(c *control.Control, v *store.View, s *releases.Service, presen
 	return spec, gone
 }
 
-// imagesAtOnce bounds the questions that a plan has for the nodes at the same time.
-const imagesAtOnce = 16
+// maxConcurrentImageLookups limits how many image lookups on the nodes run concurrently while a rollback is planned.
+const maxConcurrentImageLookups = 16
 
-// goneImages names the images that no registry has, and no node any more.
-func goneImages(ctx context.Context, c *control.Control, was *releases.State, plan api.Rollback) []string {
+// missingImages lists the images that a rollback needs but that are in no registry and are no longer on any node.
+func missingImages(ctx context.Context, c *control.Control, was *releases.State, plan api.Rollback) []string {
 	gone := make([]string, len(plan.Services))
 	var questions errgroup.Group
-	questions.SetLimit(imagesAtOnce)
+	questions.SetLimit(maxConcurrentImageLookups)
 	for i, s := range plan.Services {
 		images := was.Service(s.Spec.Name).Images
 		if !s.Changes || !images.Built || c.Images == nil {
@@ -136,16 +138,17 @@ func goneImages(ctx context.Context, c *control.Control, was *releases.State, pl
 			found := c.Images.NodeImages(ctx, name, images.IDs)
 			has := func(n api.NodeImage) bool { return len(n.Held) > 0 || slices.Contains(images.IDs, n.ID) }
 			if len(found) > 0 && !slices.ContainsFunc(found, has) {
-				gone[i] = "its build of image " + name + " is on no node that answers"
+				gone[i] = "its build of image " + name + " is not on any reachable node"
 			}
 			return nil
 		})
 	}
-	_ = questions.Wait() // none fails
+	_ = questions.Wait() // the goroutines never return an error
 	return slices.DeleteFunc(gone, func(text string) bool { return text == "" })
 }
 
-// RollBack returns one service, secret or config of a stack to a release, with the caller's rights. The answer has its ID.
+// RollBack restores one service, secret or config of a stack to its state in a release, using the caller's
+// permissions. The response contains the ID of the restored object.
 func RollBack(ctx context.Context, c *control.Control, stack string, step api.RollbackStep) (done swarm.ServiceCreateResponse, err error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return done, err
@@ -163,8 +166,16 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 		return done, err
 	}
 	if s := was.Service(step.Name); s != nil && step.Kind == api.KindService {
-		done.ID, err = restoreService(ctx, c, stack, s)
-		return done, err
+		// The state of a release may have been saved before its jobs completed, for example after --detach.
+		s.Completed = s.Completed || to.Worked()
+		if done.ID, err = restoreService(ctx, c, stack, s); err != nil {
+			return done, err
+		}
+		if job, ok := c.View().Services.Get(done.ID); ok && s.Completed && serviceapi.JobCompleted(c.View(), job) {
+			done.Warnings = []string{fmt.Sprintf("job %s does not run again, because it had completed in release %d: "+
+				"to run it, use 'shoal service update --force %[1]s'", s.Name, to.Number)}
+		}
+		return done, nil
 	}
 	for _, f := range was.Files {
 		if f.Kind == step.Kind && f.Name == step.Name {
@@ -180,14 +191,17 @@ func restoreService(ctx context.Context, c *control.Control, stack string, s *re
 		v := c.View()
 		present, ok := v.Services.One(store.ByName, s.Name)
 		if ok && present.Spec.Labels[api.StackLabel] != stack {
-			return "", errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("service %s exists, and is not of stack %s: remove it first", s.Name, stack))
+			return "", errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("service %s already exists and does not belong to stack "+
+				"%s: remove the service first", s.Name, stack))
 		}
 		spec, gone := restoredSpec(c, v, s, present)
 		if len(gone) > 0 {
 			return "", errdefs.ErrFailedPrecondition.WithMessage(strings.Join(gone, "; "))
 		}
-		to := serviceapi.Restored{Spec: spec, Images: s.Images, Unprepared: s.Unprepared, Requester: s.Requester}
-		if !ok || present.RegistryAuthFor(spec.TaskTemplate.ContainerSpec.Image) == "" { // otherwise, its own are newer
+		to := serviceapi.Restored{Spec: spec, Images: s.Images, Unprepared: s.Unprepared, Completed: s.Completed, Requester: s.Requester}
+		// Restore the release's registry credentials only if the service has no credentials for the image.
+		// Existing credentials are kept, because they are newer.
+		if !ok || present.RegistryAuthFor(spec.TaskTemplate.ContainerSpec.Image) == "" {
 			to.RegistryAuth = s.RegistryAuth.Reveal()
 		}
 		if id, err = serviceapi.Restore(ctx, c, present, to); !errors.Is(err, control.ErrOutOfSequence) {

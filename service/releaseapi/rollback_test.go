@@ -9,18 +9,18 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/network/networkapi"
 	"shoal/service/admission"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
+	"shoal/service/networkapi"
 	"shoal/service/releaseapi"
 )
 
 func TestDefaultTarget(t *testing.T) {
 	for name, c := range map[string]struct {
-		then func(w *world) // after releases 1 and 2 have worked
+		then func(w *world) // The steps to run after releases 1 and 2 have succeeded.
 		want uint64
 	}{
 		"the one before":            {func(*world) {}, 1},
@@ -75,7 +75,7 @@ func TestNoTarget(t *testing.T) {
 	w.deployImage(api.ReleaseFailed, "web:1")
 	w.deployImage(api.ReleaseFailed, "web:2")
 	_, err = w.rollBack(0)
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "no earlier release that worked")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "no earlier successful release")
 	_, err = w.rollBack(7)
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "stack shop has no release 7")
 }
@@ -125,7 +125,7 @@ func TestRollbackOfSecrets(t *testing.T) {
 	w.secret("external", "", "second")
 	w.secret("unused", "", "first")
 	w.secret("unused", "", "second")
-	// Only the releases refer to the first version now.
+	// Remove all other references, so that only the stack releases refer to the first version of the secret.
 	w.must(w.Store.Update(t.Context(), func(tx *store.Tx) error {
 		for r := range w.View().Revisions.All() {
 			w.must(tx.Delete(api.KindRevision, r.ID))
@@ -158,7 +158,7 @@ func TestRollbackOfSecrets(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "nothing was changed: its version of secret shop_key was removed")
 }
 
-// builds is a node that has built images under one name, the newest last.
+// builds mocks a node that has built several images under the same name. The newest image is last.
 type builds struct{ ids []string }
 
 func (b *builds) NodeImages(_ context.Context, _ string, ids []string) []api.NodeImage {
@@ -196,7 +196,7 @@ func TestRollbackOfRebuiltImage(t *testing.T) {
 
 	node.ids = node.ids[:1]
 	_, err := w.rollBack(2)
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "its build of image web:latest is on no node")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "its build of image web:latest is not on any reachable node")
 }
 
 func TestNodesKeepImagesOfReleases(t *testing.T) {
@@ -212,7 +212,7 @@ func TestNodesKeepImagesOfReleases(t *testing.T) {
 func TestRollbackAfterDeploymentThatNeverBegan(t *testing.T) {
 	w := newWorld(t)
 	refuse := func() { w.record(api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused}) }
-	refuse() // of a stack that is still to come
+	refuse() // Record a rejected deployment for a stack that does not exist yet.
 	w.deployImage(ok, "web:1")
 	second := w.deploy(ok, func() {
 		w.set("web", controltest.Image("web:2"))
@@ -226,5 +226,7 @@ func TestRollbackAfterDeploymentThatNeverBegan(t *testing.T) {
 
 	w.set("web", replicas(3))
 	refuse()
-	w.wantRollback(0, 2) // not 1: the scaling, which has not converged, does not hide the refusal
+	// The rollback target is release 2, not release 1. The manual scaling has not converged, so it does not
+	// hide the rejected deployment.
+	w.wantRollback(0, 2)
 }

@@ -8,35 +8,37 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/releases"
 	"shoal/service/specs"
 )
 
 const (
-	// quietFor is how long a stack must stay as it is until its changes are a release. Docker's client changes its
-	// services one by one, and does not say when it is done.
+	// quietFor is how long a stack must remain unchanged before its changes are recorded as a release. The
+	// Docker CLI updates the services of a stack one at a time and does not signal when it has finished.
 	quietFor = 10 * time.Second
-	// abandonedAfter is how long a deployment may be open until its client counts as lost.
+	// abandonedAfter is how long a deployment may stay open before its client is assumed to have disconnected.
 	abandonedAfter = time.Hour
-	// retryAfter is the wait after a failure.
+	// retryAfter is the delay before a failed operation is retried.
 	retryAfter = time.Minute
 )
 
-// Run records the releases that no client reports, and removes what has had its time. It runs while this manager leads.
+// Run records the stack releases that no client reports, and removes expired preview environments and
+// obsolete releases. It runs while this manager is the leader.
 func Run(ctx context.Context, c *control.Control) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return followStacks(ctx, c) })
+	g.Go(func() error { return watchStacks(ctx, c) })
 	g.Go(func() error {
 		return c.Store.RunOnChange(ctx, func() time.Duration { return collectPreviews(ctx, c) }, api.KindStackPreview)
 	})
 	return g.Wait()
 }
 
-// followStacks checks each stack when it has been quiet after a change.
-func followStacks(ctx context.Context, c *control.Control) error {
+// watchStacks watches for changes to stacks, and updates the release history of a stack once the stack has
+// stopped changing.
+func watchStacks(ctx context.Context, c *control.Control) error {
 	feed := c.Watch(api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig)
 	defer feed.Close()
 	due := dueStacks{}
@@ -57,10 +59,10 @@ func followStacks(ctx context.Context, c *control.Control) error {
 	}
 }
 
-// dueStacks has the times at which stacks are to be checked.
+// dueStacks maps each stack name to the time at which the stack's release history is checked next.
 type dueStacks map[string]time.Time
 
-// note adds the stacks of changed objects.
+// note schedules a check of the release history for each stack that a changed object belongs to.
 func (due dueStacks) note(v *store.View, dirty []store.Dirty, all bool, now time.Time) {
 	later := now.Add(quietFor)
 	if all {
@@ -83,7 +85,9 @@ func (due dueStacks) note(v *store.View, dirty []store.Dirty, all bool, now time
 			is, there = v.Files(d.Kind).Get(d.ID)
 		}
 		if stack := stackOf(d.Old); stack != "" && !there && !hasServices(v, stack) {
-			due[stack] = now // it may be deployed anew in a moment, and must not inherit the history
+			// check immediately: a new stack with this name may be deployed soon and must not inherit the
+			// release history
+			due[stack] = now
 		} else if !there {
 			due[stack] = later
 		} else if !sameTasks(d.Old, is) {
@@ -93,7 +97,8 @@ func (due dueStacks) note(v *store.View, dirty []store.Dirty, all bool, now time
 	delete(due, "")
 }
 
-// sameTasks reports whether a service has only been scaled, or its status has changed. That may never cease.
+// sameTasks reports whether a change to a service affects only its number of replicas or its status. Such
+// changes may go on indefinitely, so they must not postpone recording a release.
 func sameTasks(was, is api.Object) bool {
 	a, ok := was.(*api.Service)
 	b, _ := is.(*api.Service)
@@ -115,7 +120,8 @@ func stackOf(o api.Object) string {
 	return ""
 }
 
-// check checks the stacks that are due, and returns the time until the next one is.
+// check updates the release history of the stacks that are due for a check, and returns the time until the
+// next stack is due.
 func (due dueStacks) check(ctx context.Context, c *control.Control) (wait time.Duration, waits bool) {
 	for stack, at := range due {
 		if !at.After(c.Now()) {
@@ -139,10 +145,11 @@ func (due dueStacks) check(ctx context.Context, c *control.Control) (wait time.D
 	return wait, waits
 }
 
-// checkStack brings the history of a stack up to date, and returns when to check again; 0 is after its next change.
+// checkStack brings the release history of a stack up to date. It returns the delay until the next check, or
+// 0 if no check is needed until the stack changes again.
 func checkStack(ctx context.Context, c *control.Control, stack string) (again time.Duration, err error) {
 	if validStack(stack) != nil {
-		return 0, nil // a label may have any text
+		return 0, nil // the stack name comes from a label, which may contain any text
 	}
 	err = edit(c, stack, func(h history) error {
 		switch {
@@ -155,11 +162,15 @@ func checkStack(ctx context.Context, c *control.Control, stack string) (again ti
 			again = quietFor
 			return nil
 		}
-		// Scaling and following alone would crowd out the deployments. They are recorded before the next one.
+		// Scaling and automatic image updates do not create releases here, because such releases would push
+		// deployments out of the limited history. These changes are recorded just before the next deployment.
 		return h.catchUp(ctx, c, changed)
 	})
 	if last := historyOf(c.View(), stack).last(); again == 0 && last != nil && last.Result == api.ReleaseConverging && hasServices(c.View(), stack) {
 		again = quietFor
+	}
+	if again == 0 && err == nil {
+		return collectOrder(ctx, c, stack)
 	}
 	return again, err
 }

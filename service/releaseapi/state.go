@@ -1,4 +1,4 @@
-// Package releaseapi has the operations on releases and previews of stacks.
+// Package releaseapi implements the API operations on stack releases and preview environments.
 package releaseapi
 
 import (
@@ -8,16 +8,17 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 	"shoal/service"
 	"shoal/service/releases"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// stateOf returns a stack as it is. Its services keep the dependencies that they have in an earlier state.
+// stateOf returns the current state of a stack. The dependencies between the services are copied from the
+// earlier state.
 func stateOf(v *store.View, stack string, earlier *releases.State) *releases.State {
 	r := stateReader{view: v, stack: stack, seen: map[string]bool{}}
 	for _, f := range filesOf(v, stack) {
@@ -26,7 +27,7 @@ func stateOf(v *store.View, stack string, earlier *releases.State) *releases.Sta
 	}
 	for s := range v.Services.By(store.ByStack, stack) {
 		one := r.service(s, s.Spec, s.Revision)
-		one.Requester = s.Requester
+		one.Requester, one.Completed = s.Requester, serviceapi.JobCompleted(v, s)
 		if was := earlier.Service(one.Name); was != nil {
 			one.After = was.After
 		}
@@ -36,15 +37,15 @@ func stateOf(v *store.View, stack string, earlier *releases.State) *releases.Sta
 	return &r.State
 }
 
-// stateReader collects what the services of a stack refer to.
+// stateReader collects the networks, secrets and configs that the services of a stack refer to.
 type stateReader struct {
 	releases.State
 	view  *store.View
 	stack string
-	seen  map[string]bool // IDs of the files and networks in State
+	seen  map[string]bool // IDs of the secrets, configs and networks already added to State
 }
 
-// service returns a service with its present or its previous spec.
+// service converts a service, with either its current or its previous spec, to the form that is stored in a release.
 func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision string) releases.Service {
 	out := releases.Service{Name: spec.Name, Spec: specs.Copy(serviceapi.WrittenSpec(r.view, s, spec))}
 	task := &out.Spec.TaskTemplate
@@ -56,7 +57,7 @@ func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision s
 	for i, a := range task.Networks {
 		n, ok := r.view.Networks.Get(a.Target)
 		if !ok {
-			continue // one of the engine
+			continue // the network belongs to the local Docker engine, not to the cluster
 		}
 		task.Networks[i].Target = n.Spec.Name
 		if n.Spec.Labels[api.StackLabel] == r.stack && !r.seen[n.ID] {
@@ -67,7 +68,9 @@ func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision s
 	mapFileIDs(task.ContainerSpec, func(kind api.Kind, _, id string) string {
 		f, ok := r.view.Files(kind).Get(id)
 		if !ok || f.Spec.Labels[api.StackLabel] != r.stack {
-			return "" // a password that others have changed since must not go back
+			// do not pin a secret or config from outside the stack: a rollback must not revert a password
+			// that was changed later
+			return ""
 		}
 		if !r.seen[id] {
 			r.seen[id] = true
@@ -78,7 +81,8 @@ func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision s
 	return out
 }
 
-// mapFileIDs replaces the IDs in references to secrets and configs. c is a copy, but its references are shared.
+// mapFileIDs replaces the IDs in a container spec's references to secrets and configs. c is a shallow copy
+// that shares these references with the original spec, so they are cloned first.
 func mapFileIDs(c *swarm.ContainerSpec, to func(kind api.Kind, name, id string) string) {
 	c.Secrets, c.Configs = slices.Clone(c.Secrets), slices.Clone(c.Configs)
 	for i, r := range c.Secrets {
@@ -95,9 +99,16 @@ func released(f *api.File) api.ReleasedFile {
 	return api.ReleasedFile{Kind: f.Of, Name: f.Spec.Name, ID: f.ID, Version: f.Number}
 }
 
-// requestFor returns the request that creates a network again.
+// requestFor returns the request that recreates a network.
 func requestFor(n *api.Network) network.CreateRequest {
-	o := network.CreateOptions{Driver: n.Driver(), Scope: n.Spec.Scope, Labels: n.Spec.Labels, Internal: n.Spec.Internal, Attachable: n.Spec.Attachable, ConfigFrom: n.Spec.ConfigFrom}
+	o := network.CreateOptions{
+		Driver:     n.Driver(),
+		Scope:      n.Spec.Scope,
+		Labels:     n.Spec.Labels,
+		Internal:   n.Spec.Internal,
+		Attachable: n.Spec.Attachable,
+		ConfigFrom: n.Spec.ConfigFrom,
+	}
 	if n.IPv6.IsValid() || n.Spec.IPv6Enabled {
 		o.EnableIPv6 = new(true)
 	}

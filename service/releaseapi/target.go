@@ -7,23 +7,25 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/releases"
 )
 
-// defaultTarget returns the release that a rollback returns to if the user names none; nil if there is none. differs
-// says how the stack differs from a release.
+// defaultTarget returns the release that a rollback restores if the user does not specify a release, or nil
+// if there is no suitable release. differs reports how the current stack differs from a release.
 //
-// After a failure, that is the last one that worked, even if the cluster has returned to it already or never left it: a
-// script that rolls back whenever a deployment fails must not go further. Otherwise it is the last one that worked and is
-// not what runs.
-// Releases that a rollback has taken back are skipped, so that a second one goes further back.
+// After a failed deployment, the target is the last release that worked, even if the stack is already in that
+// state. This way, a script that rolls back after every failed deployment does not go back too far. In all
+// other cases, the target is the last release that worked and that differs from the running stack. Releases
+// that an earlier rollback has reverted are skipped, so that a second rollback goes further back.
 func defaultTarget(ended []releases.Stored, differs func(releases.Stored) (changeKinds, error)) (*releases.Stored, error) {
 	failed := ended[len(ended)-1].RefusedSince || slices.ContainsFunc(ended[lastIndex(ended, worked)+1:], func(r releases.Stored) bool {
-		return !r.Outside || r.Result == api.ReleaseRolledBack // scaling a bad release by hand does not make it the target
+		// manually scaling a failed release does not make that release the rollback target
+		return !r.Outside || r.Result == api.ReleaseRolledBack
 	})
 	upTo := uint64(math.MaxUint64)
-	counts := followed | changed // scaling by hand since the last deployment is not what a user wants to take back
+	// ignore manual scaling since the last deployment: that is not the change that the user wants to roll back
+	counts := followed | changed
 	for i, r := range slices.Backward(ended) {
 		if r.Number > upTo {
 			continue
@@ -43,7 +45,7 @@ func defaultTarget(ended []releases.Stored, differs func(releases.Stored) (chang
 	return nil, nil
 }
 
-// target returns the release of a number, or the default for 0.
+// target returns the release with the given number, or the default rollback target if the number is 0.
 func (h history) target(number uint64) (*releases.Stored, error) {
 	if len(h.ended) == 0 {
 		return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no releases: see 'shoal stack ls'", h.stack))
@@ -64,10 +66,11 @@ func (h history) target(number uint64) (*releases.Stored, error) {
 	})
 	switch {
 	case r == nil && len(h.ended) == 1:
-		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has only one release: there is none to return to", h.stack))
+		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has only one release, so there is no earlier "+
+			"release to roll back to", h.stack))
 	case r == nil:
 		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"stack %s has no earlier release that worked: choose one of 'shoal stack history %[1]s' with --to", h.stack))
+			"stack %s has no earlier successful release: choose a release from 'shoal stack history %[1]s' with --to", h.stack))
 	}
 	return r, err
 }

@@ -10,16 +10,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
 	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 )
 
-// world is a cluster with a stack shop, and a clock that tests set.
+// world is a test cluster with a stack named shop and a clock that is controlled by the test.
 type world struct {
 	*controltest.World
 	now time.Time
@@ -45,7 +45,8 @@ func (w *world) record(d api.Deployment) api.Release {
 	return made
 }
 
-// deploy makes changes as a deployment with a result, and returns the number of its release.
+// deploy applies changes as one stack deployment with the given result, and returns the number of the
+// recorded release.
 func (w *world) deploy(result api.ReleaseResult, changes func()) uint64 {
 	w.T.Helper()
 	id := api.NewID()
@@ -92,7 +93,8 @@ func label(name, value string) func(*swarm.ServiceSpec) {
 	return func(s *swarm.ServiceSpec) { s.Labels[name] = value }
 }
 
-// secret gives a secret data, and returns what makes a service use it. stack may be "".
+// secret creates or replaces a secret with the given data, and returns an option that makes a service use the
+// secret. The stack argument may be empty.
 func (w *world) secret(name, stack, data string) func(*swarm.ServiceSpec) {
 	w.T.Helper()
 	spec := controltest.Config(name, []byte(data))
@@ -112,7 +114,8 @@ func (w *world) secret(name, stack, data string) func(*swarm.ServiceSpec) {
 	}
 }
 
-// rollBack does what the client does, and returns the number of the release that it returned to.
+// rollBack rolls back the stack with the same calls as the CLI, and returns the number of the release that
+// was restored.
 func (w *world) rollBack(to uint64) (uint64, error) {
 	w.T.Helper()
 	ctx, id := w.T.Context(), api.NewID()
@@ -151,7 +154,7 @@ func (w *world) wantRollback(to, want uint64) {
 	}
 }
 
-// history returns the releases in short, the oldest first.
+// history returns a short summary of each stack release, oldest first.
 func (w *world) history() (out []string) {
 	w.T.Helper()
 	list, err := releaseapi.History(w.Control, "shop")
@@ -173,7 +176,7 @@ func (w *world) wantHistory(want ...string) {
 	}
 }
 
-// check has the leader check the stack, and returns when it would again.
+// check runs the leader's check of the stack, and returns the delay until the next check.
 func (w *world) check() time.Duration {
 	w.T.Helper()
 	again, err := releaseapi.CheckStack(w.T.Context(), w.Control, "shop")
@@ -181,7 +184,7 @@ func (w *world) check() time.Duration {
 	return again
 }
 
-// lead runs a part of the leader until a condition holds.
+// lead runs one of the leader's background loops until a condition is true.
 func (w *world) lead(run func(context.Context, *control.Control) error, until func() bool) {
 	w.T.Helper()
 	ctx, cancel := context.WithTimeout(w.T.Context(), time.Minute)

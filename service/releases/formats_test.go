@@ -6,7 +6,7 @@ import (
 	"shoal/internal/test/golden"
 )
 
-// TestFormats pins what a release stores of its stack.
+// TestFormats pins the format in which a release stores the state of its stack.
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{"state": new(State), "service": new(Service)})
 }

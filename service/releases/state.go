@@ -15,40 +15,43 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// State is a stack as a release left it.
+// State is the saved state of a stack at the end of a release.
 type State struct {
-	// Files are the stack's own secrets and configs, as their names meant them. Older are other versions of these that
-	// services used.
+	// Files lists the stack's own secrets and configs, in the versions that were current at the time of the
+	// release. Older lists other versions of these secrets and configs that services still used.
 	Files []api.ReleasedFile `json:",omitempty"`
 	Older []api.ReleasedFile `json:",omitempty"`
-	// Networks are those of the stack that its services used.
+	// Networks lists the stack's own networks that its services used.
 	Networks []network.CreateRequest `json:",omitempty"`
-	Services []Service               `json:"-"` // by name
+	Services []Service               `json:"-"` // sorted by name
 }
 
-// Service is a service of a release.
+// Service is a service as it is saved in a release.
 type Service struct {
-	Name string // the first field, by which StateWith finds its line
-	// Spec has the names of its networks, which may be created again. References to secrets and configs that are not
-	// the stack's have no ID: they mean the current version.
+	Name string // must be the first field, because StateWith finds the service's JSON line by this prefix
+	// Spec refers to networks by name, because a network may be recreated with a new ID. References to
+	// secrets and configs from outside the stack have no ID, and resolve to the current version.
 	Spec         swarm.ServiceSpec
 	Images       api.ImageSet     `json:",omitzero"`
 	RegistryAuth secret.Value     `json:",omitzero"`
 	After        []api.Dependency `json:",omitempty"`
-	// Unprepared is set if the command before its update had not succeeded.
+	// Unprepared is set if the service's pre-update command had not succeeded.
 	Unprepared bool `json:",omitempty"`
-	// Followed is set if the service got its image by following it.
+	// Completed is set if the service is a job without a schedule that had completed.
+	Completed bool `json:",omitempty"`
+	// Followed is set if the service got its image from an automatic image update.
 	Followed bool `json:",omitempty"`
-	// Requester asked for the spec, and a rollback keeps their limits. Releases of fffd74c have none.
+	// Requester is the user who submitted the spec. A rollback keeps that user's restrictions. Releases
+	// recorded by shoal version fffd74c have no Requester.
 	Requester *api.Requester `json:",omitempty"`
 }
 
-// Service returns the service of a name; nil if there is none.
+// Service returns the service with the given name, or nil if there is none.
 func (s *State) Service(name string) *Service {
 	i, ok := slices.BinarySearchFunc(s.Services, name, func(s Service, name string) int { return strings.Compare(s.Name, name) })
 	if !ok {
@@ -57,19 +60,20 @@ func (s *State) Service(name string) *Service {
 	return &s.Services[i]
 }
 
-// Limits of a State.
+// These constants limit the size of the stack state that a release can store.
 const (
-	maxSize  = 4 << 20 // compressed
-	maxFiles = 4000    // their IDs share a raft entry with other things
+	maxSize  = 4 << 20 // bytes after compression
+	maxFiles = 4000    // the IDs of the secrets and configs must fit in one raft entry together with other data
 )
 
-// ErrTooLarge means that a State exceeds the limits.
+// ErrTooLarge means that the state of a stack exceeds the size limits of a release.
 var ErrTooLarge = errdefs.ErrInvalidArgument.WithMessage("the stack is too large for a release")
 
-// encode returns compressed lines of JSON: the State, and then each service.
+// encode returns the state as gzip-compressed JSON lines: one line for the State, followed by one line for
+// each service.
 func (s *State) encode() ([]byte, error) {
 	if n := len(s.Files) + len(s.Older); n > maxFiles {
-		return nil, fmt.Errorf("%w: it has %d secrets and configs, and may have %d", ErrTooLarge, n, maxFiles)
+		return nil, fmt.Errorf("%w: it has %d secrets and configs, and the limit is %d", ErrTooLarge, n, maxFiles)
 	}
 	var out bytes.Buffer
 	packer := gzip.NewWriter(&out)
@@ -82,7 +86,7 @@ func (s *State) encode() ([]byte, error) {
 		return nil, err
 	}
 	if out.Len() > maxSize {
-		return nil, fmt.Errorf("%w: its specs have %.1f MiB when compressed, and may have %d", ErrTooLarge, float64(out.Len())/(1<<20), maxSize>>20)
+		return nil, fmt.Errorf("%w: its compressed specs take %.1f MiB, and the limit is %d", ErrTooLarge, float64(out.Len())/(1<<20), maxSize>>20)
 	}
 	return out.Bytes(), nil
 }
@@ -90,7 +94,8 @@ func (s *State) encode() ([]byte, error) {
 // State returns the state of a release.
 func (s Stored) State(v *store.View) (*State, error) { return s.read(v, nil) }
 
-// StateWith is like State, but decodes only the service of this name, if there is one.
+// StateWith returns the stack state that is saved in a release, but decodes only the service with the given
+// name, if the release has such a service.
 func (s Stored) StateWith(v *store.View, service string) (*State, error) {
 	name, err := json.Marshal(service)
 	if err != nil {
@@ -99,9 +104,9 @@ func (s Stored) StateWith(v *store.View, service string) (*State, error) {
 	return s.read(v, append([]byte(`{"Name":`), name...))
 }
 
-// read decodes the state, with the services whose lines have a prefix.
+// read decodes the state of a release, including only the services whose JSON lines start with prefix.
 func (s Stored) read(v *store.View, prefix []byte) (*State, error) {
-	data, _ := s.File.Join(v.Chunks.Get) // gzip notices if a part is missing
+	data, _ := s.File.Join(v.Chunks.Get) // gzip decoding fails later if a chunk is missing
 	state, err := decode(data, prefix)
 	if err != nil {
 		return nil, fmt.Errorf("read release %d: %w", s.Number, err)

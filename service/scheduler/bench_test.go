@@ -8,11 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A mixed cluster: 10,000 tasks of 100 services on 1,000 nodes. Each service has a
-// constraint and reserves memory and CPU, and every fourth is spread over racks within
+// mixedCluster returns the cluster for a benchmark that places 10,000 tasks of 100 services on 1,000 nodes.
+// Each service has a constraint and reserves memory and CPU. Every fourth service is spread over racks within
 // zones.
 
 func mixedCluster() *State {
@@ -63,8 +63,8 @@ func BenchmarkMixed10kTasks1kNodes(b *testing.B) {
 	}
 }
 
-// BenchmarkMixedScanPerTask10kTasks1kNodes places the same tasks, without the
-// spreading, by scanning all nodes for each task.
+// BenchmarkMixedScanPerTask10kTasks1kNodes is a baseline that places the tasks of the mixed cluster by
+// scanning all nodes for each task, without spreading.
 func BenchmarkMixedScanPerTask10kTasks1kNodes(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {

@@ -3,22 +3,23 @@ package scheduler
 import (
 	"fmt"
 	"iter"
+	"net/netip"
 	"regexp"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Constraint is one condition on a node, such as node.role == manager.
+// Constraint is one placement constraint, such as node.role == manager.
 type Constraint struct {
-	Field string // as the user wrote it, such as node.labels.zone
-	Not   bool   // != instead of ==
+	Field string // the field as the user wrote it, such as node.labels.zone
+	Not   bool   // the operator is != instead of ==
 	Value string
 }
 
-// constraintForm is Swarm's: a field, == or !=, a value.
+// constraintForm is Swarm's constraint syntax: a field, == or !=, and a value.
 var constraintForm = regexp.MustCompile(`^\s*([a-zA-Z_][a-zA-Z0-9_.\-/]*)\s*(==|!=)\s*(.*\S)\s*$`)
 
 // ParseConstraint parses a constraint and checks that its field exists.
@@ -29,7 +30,7 @@ func ParseConstraint(s string) (Constraint, error) {
 	}
 	c := Constraint{Field: m[1], Not: m[2] == "!=", Value: m[3]}
 	if !IsProperty(c.Field) {
-		return bad("constraint %q: no node has a %s", s, c.Field)
+		return bad("constraint %q: nodes have no field %s", s, c.Field)
 	}
 	return c, nil
 }
@@ -51,7 +52,7 @@ func ParseConstraints(all []string) ([]Constraint, error) {
 	return out, nil
 }
 
-// String returns the constraint as Docker writes it.
+// String returns the constraint in Docker's format.
 func (c Constraint) String() string {
 	if c.Not {
 		return c.Field + "!=" + c.Value
@@ -59,8 +60,8 @@ func (c Constraint) String() string {
 	return c.Field + "==" + c.Value
 }
 
-// Allows reports whether a node meets the constraint. As in Swarm, names of fields and
-// values are case-insensitive, label keys are not.
+// Allows reports whether a node meets the constraint. As in Swarm, field names and values are
+// case-insensitive, but label keys are case-sensitive.
 func (c Constraint) Allows(n *api.Node) bool {
 	var equal bool
 	switch has := property(n, c.Field); strings.ToLower(c.Field) {
@@ -86,8 +87,8 @@ func Allow(all []Constraint, n *api.Node) bool {
 	return true
 }
 
-// Unmet returns the constraints that no node meets. If each is met by some node, but no
-// node meets all, it returns all.
+// Unmet returns the constraints that no node meets. If each constraint is met by some node, but no single
+// node meets all of them, it returns all constraints.
 func Unmet(all []Constraint, nodes iter.Seq[*api.Node]) (unmet []Constraint) {
 	met := make([]bool, len(all))
 	for n := range nodes {
@@ -125,7 +126,7 @@ func IsProperty(descriptor string) bool {
 	}
 }
 
-// property returns a node's value of a property; "" if it has no such label.
+// property returns the value of a node's property or label, or "" if the node does not have that label.
 func property(n *api.Node, descriptor string) string {
 	switch strings.ToLower(descriptor) {
 	case "node.id":
@@ -144,7 +145,7 @@ func property(n *api.Node, descriptor string) string {
 	return n.Label(descriptor)
 }
 
-// arch converts the kernel's names of architectures to those of images.
+// arch converts the kernel's architecture names to the names that images use, such as x86_64 to amd64.
 func arch(s string) string {
 	switch strings.ToLower(s) {
 	case "x86_64":
@@ -157,4 +158,17 @@ func arch(s string) string {
 		return "arm"
 	}
 	return s
+}
+
+// sameAddress reports whether a node's IP address equals the given IP address or is within the given CIDR.
+func sameAddress(want, have string) bool {
+	a, err := netip.ParseAddr(have)
+	if err != nil {
+		return false
+	}
+	if p, err := netip.ParsePrefix(want); err == nil {
+		return p.Contains(a)
+	}
+	w, err := netip.ParseAddr(want)
+	return err == nil && w == a
 }

@@ -2,32 +2,33 @@ package scheduler
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// filter is one condition that a node must meet to get a task. To add one, write a type
-// with these two methods, and a line in Request.filters. One that nodes of running tasks must
-// meet as well belongs in Eligible.
+// filter is one condition that a node must meet to be assigned a task. To add a filter, write a type with
+// these two methods and add it to Request.filters. A condition that must also hold for the nodes of running
+// tasks belongs in Eligible.
 type filter interface {
 	// accepts reports whether a node can take one more task.
 	accepts(n *node) bool
-	// refusal returns why it refused the nodes, at least one.
+	// refusal returns the message that explains why the filter rejected the given nodes. There is at least one node.
 	refusal(r refused) string
 }
 
-// Eligible reports whether a node may run tasks of a request: those that it has may stay, and it may
-// get others while it has room.
+// Eligible reports whether a node may run the tasks of a request. On an eligible node, existing tasks may
+// stay, and new tasks may be added if there is room.
 func Eligible(n *api.Node, q *Request) bool {
 	return n.Spec.Availability != swarm.NodeAvailabilityDrain && Allow(q.Constraints, n)
 }
 
-// filters returns the filters for a request. The first of them, own, are for a node's own state: for
-// a node that is down, nothing else is worth reporting.
+// filters returns the filters for a request. own is the number of leading filters that check the node's own
+// state. They come first because no other reason is worth reporting for a node that is down.
 func (q *Request) filters() (all []filter, own int) {
 	all = []filter{ready{}, engineAnswers{}, notDrained{}, notPaused{}}
 	own = len(all)
@@ -41,6 +42,7 @@ func (q *Request) filters() (all []filter, own int) {
 	add(len(q.Platforms) > 0, platforms(q.Platforms))
 	add(len(q.Plugins) > 0, pluginNames(q.Plugins))
 	add(api.UnknownLabel(q.Labels, nil) != nil, labels(q.Labels))
+	add(q.CreatesBindSources, bindSources{})
 	add(q.Networks, networks{})
 	add(q.Encrypted, encryption{})
 	add(len(q.On) > 0, freeRanges{q.On, q.Pools})
@@ -52,14 +54,14 @@ func (q *Request) filters() (all []filter, own int) {
 	return all, own
 }
 
-// refused are the nodes that one filter refused.
+// refused holds the nodes that one filter rejected.
 type refused struct {
 	nodes []*node
-	// known is set if the reader knows which node the message is about.
+	// known is true if the reader already knows which node the message is about, so the message omits the node count.
 	known bool
 }
 
-// on returns the location for a message: " on 3 nodes".
+// on returns the message suffix with the number of nodes, such as " on 3 nodes".
 func (r refused) on() string {
 	if r.known {
 		return ""
@@ -67,7 +69,7 @@ func (r refused) on() string {
 	return " on " + r.count()
 }
 
-// are returns the state of the nodes for a message: "3 nodes paused".
+// are returns the number of nodes with their state for a message, such as "3 nodes paused".
 func (r refused) are(state string) string {
 	if r.known {
 		return state
@@ -94,7 +96,7 @@ func (r refused) most(of func(*node) int64, text func(int64) string) string {
 	return text(best)
 }
 
-// Filters for a node's own state.
+// These filters check a node's own state.
 type (
 	ready         struct{}
 	engineAnswers struct{}
@@ -126,12 +128,12 @@ func (notDrained) refusal(r refused) string { return r.are("drained") }
 func (notPaused) accepts(n *node) bool     { return n.Spec.Availability != swarm.NodeAvailabilityPause }
 func (notPaused) refusal(r refused) string { return r.are("paused") }
 
-// constraints are the user's conditions on nodes.
+// constraints is the filter for the user's placement constraints.
 type constraints []Constraint
 
 func (f constraints) accepts(n *node) bool { return Allow(f, n.Node) }
 
-// refusal lists only the constraints that some of the nodes do not meet.
+// refusal lists only the constraints that at least one of the nodes does not meet.
 func (f constraints) refusal(r refused) string {
 	var unmet []string
 	for _, c := range f {
@@ -142,11 +144,11 @@ func (f constraints) refusal(r refused) string {
 	return fmt.Sprintf("constraint %s not satisfied%s", strings.Join(unmet, ", "), r.on())
 }
 
-// platforms are those that the image supports.
+// platforms is the filter for the platforms that the image supports.
 type platforms []swarm.Platform
 
-// accepts compares them with the node's. A missing system or architecture on either
-// side matches all.
+// accepts reports whether the node's platform is one of the image's platforms. An empty OS or architecture on
+// either side matches any value.
 func (f platforms) accepts(n *node) bool {
 	fits := func(a, b string) bool { return a == "" || b == "" || strings.EqualFold(a, b) }
 	have := n.Description.Platform
@@ -162,7 +164,7 @@ func (platforms) refusal(r refused) string {
 	return "image does not run on the platform of " + r.count()
 }
 
-// labels excludes nodes whose daemon is too old for a label of the service.
+// labels excludes nodes whose daemon is too old to support one of the service's labels.
 type labels map[string]string
 
 func (f labels) accepts(n *node) bool { return api.UnknownLabel(f, n.Features) == nil }
@@ -171,7 +173,7 @@ func (f labels) refusal(r refused) string {
 	return fmt.Sprintf("shoal is too old for label %s%s: upgrade it", api.UnknownLabel(f, r.nodes[0].Features).Label, r.on())
 }
 
-// networks excludes nodes that cannot have cluster networks.
+// networks excludes nodes that cannot use cluster networks.
 type networks struct{}
 
 func (networks) accepts(n *node) bool { return n.Networkless == "" }
@@ -189,7 +191,7 @@ func (encryption) refusal(r refused) string {
 	return fmt.Sprintf("encrypted network not possible%s: %s", r.on(), r.nodes[0].WireGuard.WhyNot())
 }
 
-// maxPerNode limits the tasks of a service on a node.
+// maxPerNode limits the number of a service's tasks on one node.
 type maxPerNode struct {
 	service string
 	limit   int
@@ -201,7 +203,7 @@ func (f maxPerNode) refusal(r refused) string {
 	return fmt.Sprintf("max replicas per node (%d) reached%s", f.limit, r.on())
 }
 
-// freePorts are the host-mode ports of a task.
+// freePorts excludes nodes on which one of a task's host-mode ports is in use.
 type freePorts []Port
 
 func (f freePorts) taken(n *node) int {
@@ -213,4 +215,30 @@ func (f freePorts) accepts(n *node) bool { return f.taken(n) < 0 }
 func (f freePorts) refusal(r refused) string {
 	p := f[f.taken(r.nodes[0])]
 	return fmt.Sprintf("host-mode port %d/%s already in use%s", p.Published, p.Protocol, r.on())
+}
+
+// freeRanges excludes nodes whose engine has local containers with IP addresses that overlap the task's networks.
+type freeRanges struct {
+	networks []*api.Network
+	pools    []netip.Prefix // address pools of the networks that may grow
+}
+
+// taken returns the first network that cannot have new tasks on a node, and the node's conflicting IP range.
+func (f freeRanges) taken(n *node) (*api.Network, api.Range) {
+	for _, on := range f.networks {
+		if r, out := n.ConflictingRange(on, f.pools); out {
+			return on, r
+		}
+	}
+	return nil, api.Range{}
+}
+
+func (f freeRanges) accepts(n *node) bool {
+	on, _ := f.taken(n)
+	return on == nil
+}
+
+func (f freeRanges) refusal(r refused) string {
+	on, in := f.taken(r.nodes[0])
+	return fmt.Sprintf("addresses in use%s: network %s has addresses of %s there", r.on(), on.Spec.Name, in)
 }

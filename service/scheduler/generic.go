@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Generic resources are those that a node declares and whose meaning the scheduler does
-// not know: for example GPUs with names, or an amount of something.
+// Generic resources are resources that a node declares and that the scheduler only counts, without knowing
+// their meaning. They are either named, such as individual GPUs, or a plain amount.
 
 // Amount is a requested amount of one kind of generic resource.
 type Amount struct {
@@ -21,7 +21,7 @@ type Amount struct {
 // String returns the amount in the format of Docker's flags.
 func (a Amount) String() string { return fmt.Sprintf("%s=%d", a.Kind, a.Value) }
 
-// amounts returns the generic resources that a spec reserves, each kind once.
+// amounts returns the generic resources that a spec reserves, summed by kind.
 func amounts(list []swarm.GenericResource) (out []Amount) {
 	for _, r := range list {
 		d := r.DiscreteResourceSpec
@@ -62,7 +62,7 @@ func (g *generic) add(list []swarm.GenericResource, sign int) {
 	}
 }
 
-// free returns what is left of a kind on a node: the names, or an amount.
+// free returns the unused generic resources of one kind on a node: the free names and the free amount.
 func (n *node) free(kind string) (names []string, amount int64) {
 	for _, r := range n.Description.Resources.GenericResources {
 		if s := r.NamedResourceSpec; s != nil && s.Kind == kind && n.generic.named[*s] == 0 {
@@ -75,7 +75,7 @@ func (n *node) free(kind string) (names []string, amount int64) {
 	return names, max(0, amount-n.generic.amount[kind])
 }
 
-// genericAmounts excludes nodes that do not have these amounts left.
+// genericAmounts excludes nodes that do not have the requested amounts of generic resources left.
 type genericAmounts []Amount
 
 func (f genericAmounts) accepts(n *node) bool { return f.missing(n) < 0 }
@@ -86,18 +86,18 @@ func (f genericAmounts) refusal(r refused) string {
 	return insufficient(want.Kind, r, r.most(func(n *node) int64 { return n.has(want.Kind) }, number), number(want.Value))
 }
 
-// missing returns the index of the first amount that a node does not have, or -1.
+// missing returns the index of the first requested generic resource that a node does not have enough of, or -1.
 func (f genericAmounts) missing(n *node) int {
 	return slices.IndexFunc(f, func(a Amount) bool { return n.has(a.Kind) < a.Value })
 }
 
-// has returns how much a node has left of a kind, named or counted.
+// has returns how many units of a generic resource are free on a node, whether they are named or a plain amount.
 func (n *node) has(kind string) int64 {
 	names, amount := n.free(kind)
 	return max(int64(len(names)), amount)
 }
 
-// claim chooses the resources for a task on a node: named ones if there are enough.
+// claim chooses the generic resources for a task on a node. It uses named resources if enough of them are free.
 func (q *Request) claim(n *node) (out []swarm.GenericResource) {
 	for _, a := range q.Generic {
 		names, _ := n.free(a.Kind)

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func named(kind, value string) swarm.GenericResource {
@@ -38,13 +38,13 @@ func show(list []swarm.GenericResource) string {
 	return strings.Join(out, " ")
 }
 
-// TestGenericResources checks that named resources are assigned one by one, amounts are
-// counted, and both are freed.
+// TestGenericResources checks that named generic resources are assigned individually, that discrete generic
+// resources are counted, and that both kinds are released again.
 func TestGenericResources(t *testing.T) {
 	n := testNode("n1", gib, nil)
 	n.Description.Resources.GenericResources = []swarm.GenericResource{named("gpu", "b"), named("gpu", "a"), named("gpu", "c"), discrete("ssd", 3)}
 	s := New()
-	s.SetNode(testNode("n0", gib, nil)) // has none, and is less busy
+	s.SetNode(testNode("n0", gib, nil)) // This node has no generic resources, and is less busy.
 	s.SetNode(n)
 	rev := reserving(discrete("gpu", 1), discrete("ssd", 1), discrete("gpu", 1))
 	place := func(i int) (*api.Task, error) {
@@ -77,7 +77,7 @@ func TestGenericResources(t *testing.T) {
 	}
 }
 
-// TestPlugins checks that a task is placed where the drivers that it needs exist.
+// TestPlugins checks that a task is placed on a node that has the drivers that the task needs.
 func TestPlugins(t *testing.T) {
 	plain, rich, silent := testNode("plain", gib, nil), testNode("rich", gib, nil), testNode("silent", gib, nil)
 	for _, n := range []*api.Node{plain, rich, silent} {
@@ -129,7 +129,8 @@ func TestPlugins(t *testing.T) {
 	}
 }
 
-// TestExplain checks that each node's reason has the same wording as in the summary.
+// TestExplain checks that the scheduler's reason for rejecting each node has the same wording as in the
+// summary for all nodes.
 func TestExplain(t *testing.T) {
 	s := New()
 	small, drain, down := testNode("small", 64<<20, nil), testNode("drain", gib, nil), testNode("down", gib, nil)

@@ -3,36 +3,36 @@ package scheduler
 import (
 	"cmp"
 	"container/heap"
-	"errors"
 	"iter"
 	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Pass places the tasks of one revision, one after the other. Only the pass may change
-// its State while it is in use.
+// Pass is a scheduling pass that places the tasks of one revision, one at a time. While a pass is in use,
+// nothing else may change its State.
 type Pass struct {
 	state *State
 	req   Request
 	root  branch
 	why   *refusals
-	// avoided are nodes that accept the task, but are used only if no other does.
+	// avoided are nodes that accept the task but are used only as a last resort, because tasks have failed on
+	// them or because they are flapping.
 	avoided []*node
 }
 
-// branch is a group of nodes: either a leaf with nodes, or a group of branches.
+// branch is a part of the spread tree: either a leaf that contains nodes, or a group of branches.
 type branch interface {
-	// take returns the best node of the branch, or nil if all refuse.
+	// take returns the best node in the branch, or nil if all its nodes reject the task.
 	take(p *Pass) *node
-	// size returns how many tasks of the service the branch has.
+	// size returns how many of the service's tasks are on the branch's nodes.
 	size() int
 }
 
-// Pass starts placing tasks for a request.
+// Pass starts a scheduling pass for a request.
 func (s *State) Pass(q Request) *Pass {
 	p := &Pass{state: s, req: q, why: newRefusals(&q)}
 	if len(q.Spread) > 0 {
@@ -43,25 +43,25 @@ func (s *State) Pass(q Request) *Pass {
 	return p
 }
 
-// Place chooses a node for one task, and records the task there with its generic
-// resources. The error says why no node accepts it.
+// Place chooses a node for one task, and records the task and its generic resources on that node. The error
+// explains why no node accepts the task.
 func (p *Pass) Place(t *api.Task) (nodeID string, got []swarm.GenericResource, err error) {
 	n := p.root.take(p)
 	if n == nil {
 		n = p.lastResort()
 	}
 	if n == nil {
-		return "", nil, errors.New(p.why.explain())
+		return "", nil, p.why.err()
 	}
 	return n.ID, p.give(t, n), nil
 }
 
-// PlaceOn places a task on the only node that it can run on, if that accepts it.
+// PlaceOn places a task that is bound to one node, such as a task of a global service, if that node accepts it.
 func (p *Pass) PlaceOn(t *api.Task) (got []swarm.GenericResource, err error) {
 	why := newRefusals(&p.req)
 	n, ok := p.state.nodes[t.Home]
 	if !ok || !why.accepts(n) {
-		return nil, errors.New(why.explain())
+		return nil, why.err()
 	}
 	return p.give(t, n), nil
 }
@@ -73,20 +73,20 @@ func (p *Pass) give(t *api.Task, n *node) []swarm.GenericResource {
 	return got
 }
 
-// accepts asks a node, and records a refusal. A node that refuses once refuses for the
-// rest of the pass, because a pass only adds tasks.
+// accepts runs the filters on a node and records a rejection. A node that rejects a task once rejects all
+// later tasks of the pass too, because a pass only adds tasks.
 func (p *Pass) accepts(n *node) bool {
 	if !p.why.accepts(n) {
 		return false
 	}
-	if p.req.Avoid[n.ID] > 0 {
+	if p.req.Avoid[n.ID] > 0 || n.Outages.Flapping {
 		p.avoided = append(p.avoided, n)
 		return false
 	}
 	return true
 }
 
-// lastResort returns the best of the nodes to avoid, or nil.
+// lastResort returns the best of the avoided nodes, or nil if none of them accepts the task.
 func (p *Pass) lastResort() *node {
 	slices.SortStableFunc(p.avoided, func(a, b *node) int {
 		return cmp.Or(
@@ -95,7 +95,7 @@ func (p *Pass) lastResort() *node {
 			a.rank().compare(b.rank()))
 	})
 	for i, n := range p.avoided {
-		if p.why.accepts(n) { // tasks placed there meanwhile count
+		if p.why.accepts(n) { // Check again, because this pass may have placed tasks on the node in the meantime.
 			p.avoided = p.avoided[i:]
 			return n
 		}
@@ -104,18 +104,20 @@ func (p *Pass) lastResort() *node {
 	return nil
 }
 
-// leaf is a set of nodes that differ only in their load. Nodes without a task of the
-// service come first, from fresh, the least busy first.
+// leaf is a set of candidate nodes for scheduling that differ only in their load. Nodes without a task of the
+// service are used first, least busy first. The function in the field fresh returns those nodes one at a
+// time.
 type leaf struct {
-	fresh func() *node // returns nil at the end
+	fresh func() *node // returns nil when no nodes are left
 	used  shared
-	given *node // returned by the last take: its load has changed since
+	given *node // the node that the last take returned; its load has changed since
 	tasks int
 }
 
-// lazy returns the leaf with all nodes. It walks the order of the State, which changes
-// meanwhile only by what the pass itself places: such a node appears again later, and
-// is skipped because it has a task of the service.
+// lazy returns all nodes as one set of scheduling candidates (a leaf), which reads the scheduler's list of
+// nodes sorted by load only as far as needed. During a scheduling pass, that order changes only when the pass
+// places a task. A node that got a task appears again later in the list and is skipped, because it now has a
+// task of the service.
 func (p *Pass) lazy() branch {
 	at := rank{tasks: -1}
 	fresh := func() *node {
@@ -133,13 +135,14 @@ func (p *Pass) lazy() branch {
 	return newLeaf(&p.req, fresh, maps.Values(p.state.services[p.req.ServiceID]))
 }
 
-// newLeaf returns a leaf. used are the nodes that may have tasks of the service.
+// newLeaf returns a set of candidate nodes for scheduling (a leaf of the spread tree). used iterates over the
+// nodes that may already have tasks of the service.
 func newLeaf(q *Request, fresh func() *node, used iter.Seq[*node]) *leaf {
 	l := &leaf{fresh: fresh, used: shared{req: q}}
 	for n := range used {
 		tasks := q.share(n)
 		if tasks <= 0 {
-			continue // it comes from fresh
+			continue // Skip this node, because it has no task of the service. Such nodes are returned by the function fresh instead.
 		}
 		l.used.nodes = append(l.used.nodes, n)
 		l.tasks += tasks
@@ -177,8 +180,8 @@ func (l *leaf) give(n *node) *node {
 	return n
 }
 
-// shared is a heap of nodes that have tasks of the service: those with the fewest
-// first, then the least busy.
+// shared is a heap of the nodes that already have tasks of the service. Nodes with the fewest of those tasks
+// come first, and among them the least busy nodes.
 type shared struct {
 	req   *Request
 	nodes []*node

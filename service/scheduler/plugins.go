@@ -8,21 +8,20 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Plugin is what an engine must have for a task: a driver for a volume, a log or a
-// network, or a runtime.
+// Plugin is something that a task requires from the container engine: a volume, log or network driver, or a runtime.
 type Plugin struct{ Type, Name string }
 
-// AddNodeLocal adds the driver of a node-local network.
+// AddNodeLocal adds the driver of a node-local network to the plugins that the request requires.
 func (q *Request) AddNodeLocal(n *api.Network) {
 	if p := (Plugin{"Network", n.Driver()}); !slices.Contains(q.Plugins, p) {
 		q.Plugins = append(q.Plugins, p)
 	}
 }
 
-// plugins returns the plugins that a spec needs, without those that every engine has.
+// plugins returns the plugins that a spec requires, except for those that every engine has.
 func plugins(s *swarm.ServiceSpec) (out []Plugin) {
 	t := &s.TaskTemplate
 	add := func(typ, name string) {
@@ -40,7 +39,7 @@ func plugins(s *swarm.ServiceSpec) (out []Plugin) {
 		}
 	}
 	for _, n := range api.PredefinedOf(t) {
-		add("Network", n.Spec.Name) // nodes with another operating system lack it
+		add("Network", n.Spec.Name) // Nodes with a different operating system do not have this network driver.
 	}
 	if l := t.LogDriver; l != nil && l.Name != "" && l.Name != "none" {
 		add("Log", l.Name)
@@ -64,15 +63,14 @@ func (f pluginNames) refusal(r refused) string {
 	return fmt.Sprintf("missing plugin%s: %s driver %s", r.on(), strings.ToLower(p.Type), p.Name)
 }
 
-// HasRuntime reports whether a node's engine has a runtime, as far as it says.
+// HasRuntime reports whether a node's engine has a runtime, according to what the engine reports.
 func HasRuntime(n *api.Node, name string) bool {
 	return pluginNames{{api.RuntimePlugin, name}}.missing(&node{Node: n}) < 0
 }
 
-// missing returns the index of the first plugin that a node does not have, or -1. If an
-// engine lists no plugins of a type at all, its plugins of that type are unknown and
-// count as present. Runtimes are only listed if there is more than the one that every
-// engine has.
+// missing returns the index of the first plugin that a node does not have, or -1. If an engine lists no
+// plugins of a type at all, its plugins of that type are unknown and assumed to be present. Runtimes are an
+// exception, because they are listed only if the engine has more than the default runtime.
 func (f pluginNames) missing(n *node) int {
 	return slices.IndexFunc(f, func(p Plugin) bool {
 		told := p.Type == api.RuntimePlugin

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // Tasks returns how many tasks a node has.
@@ -14,8 +14,8 @@ func (s *State) Tasks(nodeID string) int {
 	return 0
 }
 
-// BetterNode looks for a node that is strictly better for a task than its current one.
-// If there is one, it records the task there. r is the task's revision.
+// BetterNode looks for a node that is strictly better for a task than its current node. If it finds such a
+// node, it records the task there. r is the task's revision.
 func (s *State) BetterNode(q Request, t *api.Task, r *api.Revision) (nodeID string, better bool) {
 	from, known := s.nodes[t.NodeID]
 	if !known || !s.RemoveTask(t.ID) {
@@ -25,7 +25,7 @@ func (s *State) BetterNode(q Request, t *api.Task, r *api.Revision) (nodeID stri
 	nodeID, got, err := s.Pass(q).Place(t)
 	if err == nil && nodeID != from.ID {
 		to := s.nodes[nodeID]
-		s.RemoveTask(t.ID) // compare both nodes without the task
+		s.RemoveTask(t.ID) // Remove the task, so that both nodes are compared without it.
 		if s.standing(&q, to).betterThan(before) {
 			moved := api.Clone(t)
 			moved.NodeID, moved.Generic = nodeID, got
@@ -37,9 +37,9 @@ func (s *State) BetterNode(q Request, t *api.Task, r *api.Revision) (nodeID stri
 	return "", false
 }
 
-// score rates a node for one more task: by how many tasks of the service its groups
-// have, outermost first, then by how many the node itself has, then by its tasks of all
-// services.
+// score rates a node as the place for one more task. It compares the number of the service's tasks in the
+// node's spread groups, outermost group first, then the number of the service's tasks on the node, and then
+// the node's total number of tasks.
 type score struct {
 	groups        []int
 	values        []string
@@ -72,8 +72,8 @@ func sameGroup(labels []string, a, b *node) bool {
 	return true
 }
 
-// betterThan is strict, so that no task moves to an equal node. Between different
-// groups, only the groups count.
+// betterThan reports whether score a is strictly better than b, so that no task moves to an equally good
+// node. If the nodes are in different spread groups, only the groups are compared.
 func (a score) betterThan(b score) bool {
 	for i := range a.groups {
 		if a.values[i] != b.values[i] {

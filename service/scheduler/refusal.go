@@ -1,21 +1,22 @@
 package scheduler
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// NoSuitableNode begins the reason of a task that all nodes refuse.
+// NoSuitableNode is the prefix of the error of a task that no node accepts.
 const NoSuitableNode = "no suitable node"
 
-// refusals records which nodes refused a request, by filter.
+// refusals records which nodes each filter rejected for a request.
 type refusals struct {
 	filters []filter
-	own     int       // how many of them are for a node's own state
-	nodes   [][]*node // by the index of the filter
-	said    string    // last result of explain; "" if a node was added since
+	own     int       // number of leading filters that check a node's own state
+	nodes   [][]*node // the rejected nodes, indexed like filters
+	said    string    // cached result of explain; "" if a node has been rejected since
 }
 
 func newRefusals(q *Request) *refusals {
@@ -23,7 +24,7 @@ func newRefusals(q *Request) *refusals {
 	return &refusals{filters: f, own: own, nodes: make([][]*node, len(f))}
 }
 
-// accepts asks a node, and records a refusal.
+// accepts runs the filters on a node and records the first filter that rejects it.
 func (r *refusals) accepts(n *node) bool {
 	for i, f := range r.filters {
 		if !f.accepts(n) {
@@ -34,12 +35,18 @@ func (r *refusals) accepts(n *node) bool {
 	return true
 }
 
-// explain returns in one line why a task has no node.
+// err returns the error of a task that all nodes refuse.
+func (r *refusals) err() error {
+	return api.WithReason(errors.New(r.explain()), api.Reason{Code: api.ReasonNoSuitableNode})
+}
+
+// explain returns a one-line explanation of why a task cannot be scheduled.
 func (r *refusals) explain() string {
 	if r.said != "" {
 		return r.said
 	}
-	// A node's own state comes last: the rest concerns the spec, which the user can change.
+	// List reasons about the nodes' own state last, because the other reasons concern the spec, which the
+	// user can change.
 	own, spec := r.reasons(0, r.own), r.reasons(r.own, len(r.filters))
 	slices.Reverse(own)
 	if all := append(spec, own...); len(all) > 0 {
@@ -59,8 +66,8 @@ func (r *refusals) reasons(from, to int) (out []string) {
 	return out
 }
 
-// Refusal returns why no node would take one more task; "" if one would. It places
-// nothing.
+// Refusal returns the reason why no node would accept one more task, or "" if some node would. It does not
+// place a task.
 func (s *State) Refusal(q Request) string {
 	why := newRefusals(&q)
 	found := false
@@ -74,8 +81,8 @@ func (s *State) Refusal(q Request) string {
 	return why.explain()
 }
 
-// RefusalToReplace returns why the node of a task would not take another in its place;
-// "" if it would.
+// RefusalToReplace returns the reason why a task's node would not accept another task in its place, or "" if
+// it would.
 func (s *State) RefusalToReplace(q Request, gone *api.Task) string {
 	why := newRefusals(&q)
 	n, ok := s.nodes[gone.NodeID]
@@ -92,13 +99,13 @@ func (s *State) RefusalToReplace(q Request, gone *api.Task) string {
 	return why.explain()
 }
 
-// NodeFit is the answer of one node for one more task.
+// NodeFit says whether one node would accept one more task.
 type NodeFit struct {
 	NodeID string
-	Why    string // "" if it would take the task
+	Why    string // the reason why the node rejects the task; "" if it accepts the task
 }
 
-// Explain asks every node, the least busy first. It places nothing.
+// Explain evaluates every node for one more task, least busy node first. It does not place a task.
 func (s *State) Explain(q Request) []NodeFit {
 	filters, _ := q.filters()
 	out := make([]NodeFit, 0, len(s.nodes))
@@ -109,7 +116,8 @@ func (s *State) Explain(q Request) []NodeFit {
 	return out
 }
 
-// firstRefusal returns why a node that the reader knows takes no task; "" if it does.
+// firstRefusal returns the reason why a single node rejects a task, or "" if it accepts the task. The message
+// does not name the node.
 func firstRefusal(filters []filter, n *node) string {
 	if i := slices.IndexFunc(filters, func(f filter) bool { return !f.accepts(n) }); i >= 0 {
 		return filters[i].refusal(refused{nodes: []*node{n}, known: true})

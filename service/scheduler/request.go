@@ -5,51 +5,53 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Request is what the tasks of one revision require of a node.
+// Request holds the scheduling requirements of one revision's tasks.
 type Request struct {
 	ServiceID   string
 	Constraints []Constraint
 	Platforms   []swarm.Platform
 	NanoCPUs    int64
 	Memory      int64
-	MaxPerNode  int // 0 for no limit
+	MaxPerNode  int // 0 means no limit
 	HostPorts   []Port
 	Generic     []Amount
 	Plugins     []Plugin
 	Labels      map[string]string
-	Volume      *Volume // nil if it mounts none with a home
-	Networks    bool    // it is on a network of the cluster
-	Encrypted   bool    // one of its networks is encrypted
-	// On lists its networks of the cluster, and Pools the address pools of those that
-	// may grow.
+	Volume      *Volume // nil if the task mounts no volume that has a home node
+	Networks    bool    // the task is attached to a cluster network
+	Encrypted   bool    // one of the task's networks is encrypted
+	// CreatesBindSources is true if the node must create the missing sources of bind mounts.
+	CreatesBindSources bool
+	// On lists the task's cluster networks, and Pools lists the address pools of the networks that can grow.
 	On     []*api.Network
 	Pools  []netip.Prefix
-	Spread []string // label descriptors, outermost first
-	// Avoid has the number of recent failures per node ID. Such a node is chosen only
-	// if no other accepts the task, the one with the fewest failures first.
+	Spread []string // the label descriptors to spread over, outermost first
+	// Avoid holds the number of recent task failures per node ID. Such a node is chosen only if no other node
+	// accepts the task, starting with the node that has the fewest failures.
 	Avoid map[string]int
-	// Leaving has the number of the service's wanted tasks per node ID that others will
-	// replace. They do not count when tasks are spread, but for everything else.
+	// Leaving holds, per node ID, the number of the service's wanted tasks that are about to be replaced.
+	// They are ignored when tasks are spread, but count for everything else.
 	Leaving map[string]int
 }
 
-// share returns how many tasks of the service a node has, without those that leave.
+// share returns how many of the service's tasks a node has, excluding tasks that are about to be replaced.
 func (q *Request) share(n *node) int { return n.services[q.ServiceID] - q.Leaving[n.ID] }
 
-// Port is a port on the node itself that a task uses.
+// Port is a host-mode port that a task uses on its node.
 type Port struct {
 	Protocol  swarm.PortConfigProtocol
 	Published uint32
 }
 
-// NewRequest derives a request from a revision's spec.
+// NewRequest derives the scheduling requirements from a revision's spec.
 func NewRequest(r *api.Revision) (Request, error) {
 	q := Request{ServiceID: r.ServiceID, Labels: r.Spec.Labels, HostPorts: hostPorts(r)}
+	q.CreatesBindSources = createsBindSources(&r.Spec)
 	if r.OneOff != "" {
-		q.ServiceID = "" // see SetTask
+		q.ServiceID = "" // A one-off task does not count as a replica; see SetTask.
 	}
 	q.NanoCPUs, q.Memory = reserved(r)
 	q.Plugins = plugins(&r.Spec)

@@ -6,8 +6,8 @@ import (
 	"github.com/docker/go-units"
 )
 
-// Filters for reserved resources. Free is what no task on the node has reserved,
-// whatever the actual use.
+// These are the filters for reserved resources. A resource counts as free if no task on the node has reserved
+// it, regardless of actual usage.
 type (
 	memory int64 // bytes
 	cpus   int64 // billionths of a CPU

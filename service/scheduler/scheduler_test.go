@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"pgregory.net/rapid"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const gib = 1 << 30
@@ -32,7 +32,8 @@ func testTask(i int) *api.Task {
 	return &api.Task{Meta: api.Meta{ID: fmt.Sprintf("t%05d", i)}, DesiredState: swarm.TaskStateRunning}
 }
 
-// TestUnmet checks that of several constraints, those that exclude nodes are listed.
+// TestUnmet checks that when a service has several constraints, the scheduler's error lists the constraints
+// that exclude nodes.
 func TestUnmet(t *testing.T) {
 	a := &api.Node{Meta: api.Meta{ID: "a"}}
 	a.Description.Hostname, a.Role, a.Spec.Labels = "h1", swarm.NodeRoleManager, map[string]string{"zone": "eu"}
@@ -45,7 +46,7 @@ func TestUnmet(t *testing.T) {
 	}
 	for _, c := range []struct {
 		constraints []string
-		unmet, why  string // "" if some node accepts the task
+		unmet, why  string // Both are empty if some node accepts the task.
 		ofA         string
 	}{
 		{nil, "[]", "", ""},
@@ -209,14 +210,14 @@ func TestSpread(t *testing.T) {
 	if got := place(Request{ServiceID: "nodes", Spread: []string{"Node.ID"}}, 300, 8); fmt.Sprint(got) != "map[n0:2 n1:2 n2:2 n3:2]" {
 		t.Errorf("over nodes: %v", got)
 	}
-	// n3 is the busiest, so tasks of a new service start on the others.
+	// Node n3 is the busiest, so the tasks of a new service start on the other nodes.
 	if got := place(Request{ServiceID: "small"}, 200, 3); got["n3"] != 0 {
 		t.Errorf("the busiest node was taken first: %v", got)
 	}
 }
 
-// TestLeavingTasksDoNotSpread checks that a node whose task will be replaced is taken like one
-// without a task, unless the limit per node forbids it.
+// TestLeavingTasksDoNotSpread checks that for spreading, a node whose task is about to be replaced counts as
+// a node without a task, unless the replica limit per node rules the node out.
 func TestLeavingTasksDoNotSpread(t *testing.T) {
 	for _, test := range []struct {
 		spread []string
@@ -272,7 +273,7 @@ func TestHostPortsAndMaxPerNode(t *testing.T) {
 		t.Fatalf("third task on two nodes: %v", err)
 	}
 
-	// A task that is stopping keeps its port until it has ended.
+	// A task that is stopping keeps its host port until it has exited.
 	tasks[0].DesiredState = swarm.TaskStateShutdown
 	s.SetTask(tasks[0], rev)
 	if _, _, err := s.Pass(q).Place(testTask(2)); err == nil {
@@ -298,8 +299,8 @@ func TestHostPortsAndMaxPerNode(t *testing.T) {
 	}
 }
 
-// TestPlacement checks, for any cluster and request, that no excluded node is used,
-// that none is overcommitted, and that a refusal means that no node was left.
+// TestPlacement checks three properties for random clusters and requests: no excluded node is used, no node
+// is overcommitted, and a task is rejected only if no suitable node is left.
 func TestPlacement(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
@@ -364,7 +365,7 @@ func TestPlacement(t *testing.T) {
 				r.Spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: q.Memory}}
 				revs[task.ID] = r
 			}
-			for _, id := range slices.Sorted(maps.Keys(placed)) { // some tasks end
+			for _, id := range slices.Sorted(maps.Keys(placed)) { // Let some of the tasks complete.
 				task := placed[id]
 				if rapid.IntRange(0, 3).Draw(t, "ends") != 0 {
 					continue

@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// group spreads tasks evenly over its branches, one for each value of a label. Nodes
-// without the label share a branch, as in Swarm.
+// group spreads tasks evenly over its branches. It has one branch for each value of a label. Nodes without
+// the label share a branch, as in Swarm.
 type group struct {
 	branches []branch
 	tasks    int
 }
 
-// tree groups the nodes by the labels of the request. Unlike the lazy leaf it has to
-// read every node to find the groups.
+// tree groups the nodes by the request's spread labels. Unlike the lazy leaf, it must read every node to find
+// the groups.
 func (p *Pass) tree() branch {
 	all := make([]*node, 0, len(p.state.nodes))
 	p.state.order.Scan(func(r rank) bool {
@@ -24,7 +24,7 @@ func (p *Pass) tree() branch {
 	return p.grow(all, p.req.Spread)
 }
 
-// grow returns the branch for nodes that are sorted by load.
+// grow builds the spread tree for the given nodes, which must be sorted by load.
 func (p *Pass) grow(nodes []*node, labels []string) branch {
 	if len(labels) == 0 {
 		return p.leafOf(nodes)
@@ -72,7 +72,7 @@ func (g *group) take(p *Pass) *node {
 			g.tasks++
 			return n
 		}
-		// Nodes that refused once refuse for the rest of the pass.
+		// Remove the branch, because nodes that rejected a task reject all later tasks of the pass too.
 		g.branches = slices.DeleteFunc(g.branches, func(b branch) bool { return b == least })
 	}
 	return nil

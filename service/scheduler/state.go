@@ -1,9 +1,8 @@
-// Package scheduler chooses nodes for tasks. It is a plain data structure that its
-// owner keeps in sync with the store; it does no I/O and does not depend on time.
+// Package scheduler chooses nodes for tasks. It is a plain data structure that its owner keeps in sync with
+// the store. It does no I/O and does not depend on time.
 //
-// Nodes are sorted by load. A pass reads that order only as far as needed: placing one
-// more task costs about log(nodes), plus one check of each node that refuses, once per
-// pass.
+// Nodes are kept sorted by load, and a scheduling pass reads that order only as far as needed. Placing one
+// more task costs about log(nodes), plus one check per pass for each node that rejects the task.
 package scheduler
 
 import (
@@ -12,40 +11,42 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/tidwall/btree"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// State holds the nodes and the load of their tasks.
+// State holds the scheduler's view of the nodes and of the load that their tasks cause.
 type State struct {
 	nodes map[string]*node
-	order *btree.BTreeG[rank] // all nodes, the least busy first
-	loads map[string]*load    // by task ID
-	// services has the nodes with wanted tasks, by service and node ID.
+	order *btree.BTreeG[rank] // all nodes, least busy first
+	loads map[string]*load    // keyed by task ID
+	// services holds the nodes that have wanted tasks, keyed by service ID and node ID.
 	services map[string]map[string]*node
-	needs    map[string]*need // what most tasks of a service use, by its ID
+	needs    map[string]*need // the resource usage that most tasks of a service share, keyed by service ID
 }
 
-// node is one node with the sum of its tasks.
+// node is a node together with the total resource usage of its tasks.
 type node struct {
 	*api.Node
 	cpus, memory int64          // reserved by tasks
-	tasks        int            // that have not ended
-	generic      generic        // used by tasks
-	ports        map[Port]int   // used by tasks
-	services     map[string]int // wanted tasks, by service
-	latest       *load          // that a task got, see load
+	tasks        int            // number of tasks that have not exited
+	generic      generic        // the generic resources that tasks use
+	ports        map[Port]int   // the host-mode ports that tasks use
+	services     map[string]int // number of wanted tasks per service ID
+	// latest is the resource usage record (load) of the task that was most recently added to this node. It is
+	// kept so that the next task can share the record if its usage is equal.
+	latest *load
 }
 
-// load is what one task contributes to its node. There may be a million, so those that
-// come to a node one after the other share it if it is equal. It never changes.
+// load is one task's contribution to the usage of its node. There may be a million tasks, so tasks that are
+// added to a node consecutively share one load if it is equal. A load is immutable.
 type load struct {
 	node   *node
 	need   *need
 	wanted bool // the task should run
 }
 
-// need is what a task uses on its node. Tasks of a service share it, unless they have
-// ports or generic resources.
+// need is the set of resources that a task uses on its node. The tasks of a service share one need, unless
+// they use ports or generic resources.
 type need struct {
 	serviceID    string
 	cpus, memory int64
@@ -53,7 +54,8 @@ type need struct {
 	generic      []swarm.GenericResource
 }
 
-// share returns the need that tasks of its service have already, if it is equal.
+// share deduplicates the record of a task's resource requirements (need) to save memory. It returns the
+// record that the service's other tasks already use if that record equals n, and a new record otherwise.
 func (s *State) share(n need) *need {
 	if len(n.ports)+len(n.generic) > 0 {
 		return &n
@@ -66,7 +68,7 @@ func (s *State) share(n need) *need {
 	return known
 }
 
-// rank orders nodes by tasks, reserved memory and reserved CPUs, then by ID, so that
+// rank orders nodes by number of tasks, then by reserved memory and reserved CPUs, and finally by ID, so that
 // the order is deterministic.
 type rank struct {
 	tasks  int
@@ -94,8 +96,8 @@ func New() *State {
 	}
 }
 
-// SetNode adds or updates a node. It must be called before SetTask for the node's
-// tasks, which ignores those of unknown nodes.
+// SetNode adds or updates a node. Call it before calling SetTask for the node's tasks, because SetTask
+// ignores tasks on unknown nodes.
 func (s *State) SetNode(n *api.Node) {
 	if known, ok := s.nodes[n.ID]; ok {
 		known.Node = n
@@ -106,7 +108,7 @@ func (s *State) SetNode(n *api.Node) {
 	s.order.Set(added.rank())
 }
 
-// Node returns a node as it was set last; nil if there is none.
+// Node returns the node with the given ID as it was last set, or nil if it is unknown.
 func (s *State) Node(id string) *api.Node {
 	if n, ok := s.nodes[id]; ok {
 		return n.Node
@@ -120,7 +122,7 @@ func (s *State) RemoveNode(id string) {
 	if !ok {
 		return
 	}
-	if n.tasks > 0 { // usually they were moved before
+	if n.tasks > 0 { // Usually the tasks have already been moved, so this scan is rare.
 		for task, l := range s.loads {
 			if l.node == n {
 				s.RemoveTask(task)
@@ -131,28 +133,33 @@ func (s *State) RemoveNode(id string) {
 	delete(s.nodes, id)
 }
 
-// SetTask records the current state of a task; r is its revision, or nil if that is
-// unknown. It reports whether resources of a node were freed.
+// SetTask records the current state of a task. r is the task's revision, or nil if it is unknown. SetTask
+// reports whether resources on a node were freed.
 func (s *State) SetTask(t *api.Task, r *api.Revision) (freed bool) {
 	n, known := s.nodes[t.NodeID]
 	if !known || api.Terminal(t.Status.State) {
 		return s.RemoveTask(t.ID)
 	}
+	// A task that is about to resume keeps counting, because otherwise the node could exceed the limit of
+	// tasks per node. While the node is DOWN, the task must not count, because that would keep its
+	// replacement out of its zone.
+	wanted := Wanted(t) || t.MayResume() && n.Status.State != swarm.NodeStateDown
 	old, existed := s.loads[t.ID]
-	if existed && old.node == n && old.wanted == Wanted(t) {
-		// The map then shares the ID with the store, not with the plan that created the task.
+	if existed && old.node == n && old.wanted == wanted {
+		// Assign the entry again, so that the map key shares its memory with the ID in the store instead of
+		// the ID in the plan that created the task.
 		s.loads[t.ID] = old
-		return false // reservations are the same in every revision that a task can have
+		return false // Nothing has changed, because all revisions that a task can have reserve the same resources.
 	}
 	uses := need{serviceID: t.ServiceID, generic: t.Generic}
 	if t.OneOff != nil {
-		uses.serviceID = "" // it is no replica: it takes none's place on the node
+		uses.serviceID = "" // A one-off task is not a replica, so it does not count toward the service's tasks on the node.
 	}
 	if r != nil {
 		uses.cpus, uses.memory = reserved(r)
 		uses.ports = hostPorts(r)
 	}
-	l := load{node: n, need: s.share(uses), wanted: Wanted(t)}
+	l := load{node: n, need: s.share(uses), wanted: wanted}
 	s.set(t.ID, l)
 	return existed && old.wanted && !l.wanted
 }
@@ -185,7 +192,8 @@ func (s *State) set(taskID string, l load) {
 	s.loads[taskID] = n.latest
 }
 
-// shift adds a load to its node, or subtracts it, and updates the order.
+// shift adds a load to its node if sign is 1, or subtracts it if sign is -1, and updates the node's position
+// in the order.
 func (s *State) shift(l *load, sign int) {
 	n := l.node
 	s.order.Delete(n.rank())

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// networksNamed returns the cluster's networks that a service names.
+// networksNamed returns the cluster networks that a service's spec lists.
 func networksNamed(v *store.View, s *api.Service) (out []*api.Network) {
 	for _, c := range s.Spec.TaskTemplate.Networks {
 		n, ok := v.Networks.Get(c.Target)
@@ -25,25 +25,26 @@ func networksNamed(v *store.View, s *api.Service) (out []*api.Network) {
 	return out
 }
 
-// absentClients warns of clients in the label of a service, or of its networks, that do not
-// exist, and of networks on which the label has no effect.
+// absentClients returns warnings about clients that do not exist but are named in the allow-from label of a
+// service or of its networks. It also warns about networks on which the label has no effect.
 func absentClients(v *store.View, s *api.Service) (out []string) {
 	own := s.Spec.Labels[api.AllowFromLabel]
-	labels := map[string]string{} // and whose it is
+	labels := map[string]string{} // maps each label value to the service or network that has the label
 	if own != "" {
 		labels[own] = "service " + s.Spec.Name
 	}
 	for _, n := range networksNamed(v, s) {
 		switch label := api.AllowFromOn(n, own); {
 		case n.NodeLocal() && own != "":
-			out = append(out, fmt.Sprintf("label %s does not apply on network %s: with driver %s, all clients there reach the service", api.AllowFromLabel, n.Spec.Name, n.Driver()))
+			out = append(out, fmt.Sprintf("label %s does not apply on network %s: with driver %s, every client on that network "+
+				"can reach the service", api.AllowFromLabel, n.Spec.Name, n.Driver()))
 		case label != "" && own == "":
 			labels[label] = "network " + n.Spec.Name
 		}
 	}
 	of := api.IdentityOf(&s.Spec)
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
-		allowed, _ := api.ParseAllowFrom(label) // was validated
+		allowed, _ := api.ParseAllowFrom(label) // The label was validated when it was set.
 		var absent []string
 		for _, a := range allowed {
 			known := a.Any
@@ -61,7 +62,7 @@ func absentClients(v *store.View, s *api.Service) (out []string) {
 	return out
 }
 
-// ExplainConnection says whether the tasks of one service may connect to those of another.
+// ExplainConnection explains whether the tasks of one service are allowed to connect to the tasks of another service.
 func ExplainConnection(c *control.Control, from, to string) (api.Explanation, error) {
 	v, visible := c.View(), c.Visible()
 	client, err := control.FindService(visible, from)
@@ -104,7 +105,7 @@ func connectionOn(n *api.Network, from, to *api.Service) api.ConnectionOn {
 		out.Allowed, out.Why = true, "tasks of one service always reach each other"
 		return out
 	}
-	allowed, _ := api.ParseAllowFrom(label) // was validated
+	allowed, _ := api.ParseAllowFrom(label) // The label was validated when it was set.
 	var by []string
 	for _, a := range allowed {
 		if !a.Matches(client, of) {

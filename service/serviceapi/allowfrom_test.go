@@ -8,17 +8,18 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/network/networkapi"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
+	"shoal/service/networkapi"
 	"shoal/service/serviceapi"
 )
 
-// TestAllowFromOfNetwork: a mistake in the label of a network does not leave it open.
+// TestAllowFromOfNetwork checks that an invalid allow-from label on a network is rejected, so that a typo
+// does not leave the network unrestricted.
 func TestAllowFromOfNetwork(t *testing.T) {
 	w := controltest.New(t)
-	for label, says := range map[string]string{"none": "", "web;db": "label shoal.allow-from=web;db: must be services and stacks"} {
+	for label, says := range map[string]string{"none": "", "web;db": "label shoal.allow-from=web;db: must be a list of services and stacks"} {
 		_, err := networkapi.Create(t.Context(), w.Control, network.CreateRequest{
 			Name: "back", CreateOptions: network.CreateOptions{Driver: "overlay", Labels: map[string]string{api.AllowFromLabel: label}},
 		})
@@ -82,7 +83,7 @@ func TestExplainConnection(t *testing.T) {
 	if got := serviceapi.Warnings(t.Context(), w.Control, db.ID); len(got) != 1 || got[0] != label+": there is no stack:shop yet" {
 		t.Errorf("warnings %q", got)
 	}
-	// Services of a plan know each other, whatever their order.
+	// In a dry run, the services of one request can refer to each other, regardless of their order.
 	previews, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{Spec: controltest.Spec("cache", controltest.Allowing("later,never"))}, {Spec: controltest.Spec("later")}})
 	if err != nil || len(previews) != 2 || len(previews[0].Warnings) != 1 || !strings.HasSuffix(previews[0].Warnings[0], "there is no never yet") || previews[1].Warnings != nil {
 		t.Errorf("%+v, %v", previews, err)

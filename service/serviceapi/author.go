@@ -1,19 +1,22 @@
 package serviceapi
 
 import (
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// keepAuthor keeps the limits of whoever wrote a spec that the caller only puts into effect: by a rollback of the
-// service or its stack, or by promoting a canary. The caller has not seen what the names in that spec mean.
+// keepAuthor applies the restrictions of a spec's original author when the caller only reactivates that spec,
+// by rolling back the service or its stack or by promoting a canary. The caller has not reviewed what the
+// names in that spec refer to.
 func keepAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *change) {
 	switch {
 	case ch.restored != nil:
 		c.KeepAuthor(v, s, old, ch.restored.Requester)
 	case ch.Rollback && ch.To == "" && c.Grant().Everything():
-		s.Requester = old.PreviousRequester // also if that is unknown, which gives later changes fewer rights
+		// Restore the record of who submitted the previous spec, even if that user is unknown. With an
+		// unknown submitter, later changes get fewer permissions.
+		s.Requester = old.PreviousRequester
 	case ch.Rollback && ch.To == "":
 		c.KeepAuthor(v, s, old, old.PreviousRequester)
 	case ch.Rollback:
@@ -27,8 +30,9 @@ func keepAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *chan
 	}
 }
 
-// keepLimitsOfCanary limits what a promoted canary adds to a service. The names and registries that the service had
-// before are not the choice of the canary's author.
+// keepLimitsOfCanary applies the restrictions of a canary's author to whatever the promoted canary adds to a
+// service. Names and registries that the service already had were not chosen by that author, so they are not
+// restricted.
 func keepLimitsOfCanary(s, old, canary *api.Service) {
 	var scope *api.Scope
 	if !control.SameNames(&old.Spec, &s.Spec) {

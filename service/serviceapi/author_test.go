@@ -7,10 +7,10 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/service"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -54,7 +54,8 @@ func TestRollbackGivesRevisionNoLaterPrivileges(t *testing.T) {
 	}
 }
 
-// A token may set the label for capabilities while the add-on is not enabled, because it then has no effect.
+// A token may set the swarm-cronjob capabilities label while swarm-cronjob is not enabled for the service,
+// because the label then has no effect. A rollback must not make that label take effect.
 func TestRollbackEnablesNoCronjobCapabilities(t *testing.T) {
 	const label = service.CronjobCapabilitiesLabel
 	for name, written := range map[string][]string{"without the label": nil, "with a label that had no effect": {label, "ALL"}} {
@@ -79,7 +80,8 @@ func TestRollbackEnablesNoCronjobCapabilities(t *testing.T) {
 	}
 }
 
-// A stack deployment keeps a service's image if its label names the image of the file, and a token can write that label.
+// A stack deployment keeps a service's current image if the service's image label matches the image in the
+// stack file. A token can write that label, so the kept image must not gain privileges from the deployment.
 func TestDeploymentGivesKeptImageNoPrivileges(t *testing.T) {
 	const digest = "@sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 	bind := mounting(mount.Mount{Type: mount.TypeBind, Source: "/", Target: "/host"})
@@ -106,7 +108,8 @@ func TestDeploymentGivesKeptImageNoPrivileges(t *testing.T) {
 			}
 			id := controltest.MustCreate(t, w.WithToken(tt.author), fromFile(unchanged))
 			admin := w.WithToken(api.TokenRequest{Role: access.Admin})
-			if tt.refused && len(tt.author.Stacks) > 0 { // a change in between does not approve the image
+			// An unrelated change by an administrator in between does not approve the image.
+			if tt.refused && len(tt.author.Stacks) > 0 {
 				if err := w.ChangeAs(admin, id, func(s *swarm.ServiceSpec) { s.Labels["team"] = "ops" }); err != nil {
 					t.Fatal(err)
 				}

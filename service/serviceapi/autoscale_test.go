@@ -8,9 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -29,7 +29,7 @@ func label(labels ...string) func(*swarm.ServiceSpec) {
 	}
 }
 
-// autoscale does what a step of the autoscaler does.
+// autoscale simulates one scaling step of the autoscaler.
 func autoscale(w *controltest.World, id string, n int) {
 	w.T.Helper()
 	s := api.Clone(w.Service(id))
@@ -38,7 +38,8 @@ func autoscale(w *controltest.World, id string, n int) {
 	w.Put(s)
 }
 
-// TestScaledServices checks whose number of replicas counts, by how a client made the spec.
+// TestScaledServices checks whether the autoscaler's or the client's replica count applies after an update,
+// depending on how the client built the spec.
 func TestScaledServices(t *testing.T) {
 	w := controltest.New(t)
 	file := func(changes ...func(*swarm.ServiceSpec)) swarm.ServiceSpec {
@@ -72,7 +73,7 @@ func TestScaledServices(t *testing.T) {
 		t.Errorf("the same file made revision %s, last step %+v", s.Revision, s.Scaled)
 	}
 	sent := file(replicas(3))
-	if got := serviceapi.ScaleWarnings(w.Control, id, &sent); len(got) != 1 || !strings.Contains(got[0], "service web has 6 replicas, not 3: shoal.autoscale=2-10 scales it") {
+	if got := serviceapi.ScaleWarnings(w.Control, id, &sent); len(got) != 1 || !strings.Contains(got[0], "service web has 6 replicas, not 3: it is autoscaled by shoal.autoscale=2-10") {
 		t.Errorf("warnings %q", got)
 	}
 	deploy(file())
@@ -104,11 +105,12 @@ func TestScaledServices(t *testing.T) {
 	want("a file with the label for the first time", 4)
 }
 
-// TestTerraform deploys specs as Terraform's provider sends them: with the runtime, and always
-// with credentials. They do not undo what the autoscaler did, and people can still scale.
+// TestTerraform deploys specs the way the Terraform provider sends them, with the runtime set and always with
+// registry credentials. These specs must not undo the autoscaler's changes, and users must still be able to
+// scale the service.
 func TestTerraform(t *testing.T) {
 	w := controltest.New(t)
-	const auth = "e30=" // {}
+	const auth = "e30=" // This is "{}" in base64.
 	file := func(n uint64, image string) swarm.ServiceSpec {
 		return controltest.Spec("web", label("shoal.autoscale=3-10"), replicas(n), func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Runtime = swarm.RuntimeContainer
@@ -170,12 +172,12 @@ func TestAutoscaleAdmission(t *testing.T) {
 	}{
 		{"label shoal.autoscale=2-10: only replicated services can be scaled, and this one is global", []func(*swarm.ServiceSpec){label("shoal.autoscale=2-10"), global}},
 		{"this one is replicated-job", []func(*swarm.ServiceSpec){label("shoal.autoscale=2-10"), job}},
-		{"nobody can connect to this one: publish a port in ingress mode", []func(*swarm.ServiceSpec){label("shoal.autoscale=0-5")}},
-		{"label shoal.autoscale.schedule=Sat,Sun 0-1: a service without replicas needs a connection", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-4", "shoal.autoscale.schedule=Sat,Sun 0-1")}},
+		{"no client can connect to this service: publish a port in ingress mode", []func(*swarm.ServiceSpec){label("shoal.autoscale=0-5")}},
+		{"label shoal.autoscale.schedule=Sat,Sun 0-1: a service that scales to zero is started by an incoming connection", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-4", "shoal.autoscale.schedule=Sat,Sun 0-1")}},
 		{"label shoal.idle has no effect unless the range of replicas begins with 0, such as shoal.autoscale=0-5", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-5", "shoal.idle=15m")}},
-		{"label shoal.wake.except=loadbalancer: must be addresses or subnets", []func(*swarm.ServiceSpec){label("shoal.autoscale=0-5", "shoal.wake.except=loadbalancer"), controltest.Publish(swarm.PortConfig{TargetPort: 80})}},
+		{"label shoal.wake.except=loadbalancer: must be IP addresses or subnets", []func(*swarm.ServiceSpec){label("shoal.autoscale=0-5", "shoal.wake.except=loadbalancer"), controltest.Publish(swarm.PortConfig{TargetPort: 80})}},
 		{"did you mean shoal.autoscale.memory?", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-5", "shoal.autoscale.memroy=80%")}},
-		{"cannot use more than 100% of the limit of its CPU", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-5", "shoal.autoscale.cpu=200%"), limited}},
+		{"cannot use more than 100% of its CPU limit", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-5", "shoal.autoscale.cpu=200%"), limited}},
 		{"tasks on network host have no connections of their own", []func(*swarm.ServiceSpec){label("shoal.autoscale=1-5", "shoal.autoscale.connections=100"), controltest.OnNetworks("host")}},
 	} {
 		_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("web", test.changes...), "")
@@ -186,7 +188,7 @@ func TestAutoscaleAdmission(t *testing.T) {
 func TestExplainAutoscaling(t *testing.T) {
 	w := controltest.New(t)
 	id := w.Create(controltest.Spec("web", label("shoal.autoscale=2-10"))).ID
-	if e, err := serviceapi.Explain(w.Control, "web"); err != nil || e.Autoscaling == nil || e.Autoscaling.Replicas != 2 || e.Autoscaling.Max != 10 || !strings.Contains(e.Autoscaling.Why, "waits for figures") {
+	if e, err := serviceapi.Explain(w.Control, "web"); err != nil || e.Autoscaling == nil || e.Autoscaling.Replicas != 2 || e.Autoscaling.Max != 10 || !strings.Contains(e.Autoscaling.Why, "is waiting for metrics") {
 		t.Errorf("%+v, %v", e.Autoscaling, err)
 	}
 	w.Scaling = func(string) (api.Autoscaling, bool) {
@@ -206,7 +208,8 @@ func TestExplainAutoscaling(t *testing.T) {
 	}
 }
 
-// TestCreatedOutsideRange: the number of a new service comes from a command as often as from a file.
+// TestCreatedOutsideRange checks that creating a service with a replica count outside its autoscaling range
+// gives a warning. The replica count of a new service comes from a command as often as from a file.
 func TestCreatedOutsideRange(t *testing.T) {
 	w := controltest.New(t)
 	sent := controltest.Spec("web", label("shoal.autoscale=2-5"), replicas(12))

@@ -10,33 +10,36 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/compose"
+	"shoal/service/control"
+	"shoal/service/health"
 	"shoal/service/quota"
 	"shoal/service/specs"
 )
 
-// maxSpecWithBefore is below MaxSpec, as an update stores the spec once more, for the command.
+// maxSpecWithBefore is the maximum spec size for a service with a pre-deploy command. It is lower than
+// MaxSpec, because an update stores an additional copy of the spec for the command.
 const maxSpecWithBefore = 96 << 10
 
-// validateBefore refuses a command before updates where it cannot work.
+// validateBefore rejects a pre-deploy command on services where it cannot work.
 func validateBefore(s *swarm.ServiceSpec) error {
 	if s.Labels[api.BeforeLabel] == "" {
 		for _, label := range []string{api.BeforeEntrypointLabel, api.BeforeTimeoutLabel} {
 			if s.Labels[label] != "" {
-				return control.Invalid("label %s has no effect without %s: add that, or leave both out", label, api.BeforeLabel)
+				return control.Invalid("label %s has no effect without %s: add that label, or remove both", label, api.BeforeLabel)
 			}
 		}
 		return nil
 	}
 	why := noOneOff(s)
-	if scheduled, _ := service.CheckSchedule(s); scheduled || api.Job(s.Mode) { // validateSettings reports errors
-		why = "is a job, which has no updates to wait for it: put the command before the job's own"
+	if scheduled, _ := service.CheckSchedule(s); scheduled || api.Job(s.Mode) { // validateSettings reports schedule errors.
+		why = "is a job, and jobs have no updates that could wait for the command: run the command at the start of the job instead"
 	}
-	if raw, _ := json.Marshal(s); len(raw) > maxSpecWithBefore { // and validateSize these
-		why = fmt.Sprintf("has a spec of %d bytes, and may have %d with this label: move data into configs", len(raw), maxSpecWithBefore)
+	if raw, _ := json.Marshal(s); len(raw) > maxSpecWithBefore { // validateSize reports encoding errors.
+		why = fmt.Sprintf("has a spec of %d bytes, and the limit with this label is %d: move data into configs", len(raw), maxSpecWithBefore)
 	}
 	if why != "" {
 		return control.Invalid("label %s: service %s %s", api.BeforeLabel, s.Name, why)
@@ -44,32 +47,41 @@ func validateBefore(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// noOneOff returns why no command can run beside the tasks of a spec, and the remedy; "" if one can.
+// noOneOff explains why no one-off command can run alongside the tasks of a spec, and what to do instead. It
+// returns "" if a command can run.
 func noOneOff(s *swarm.ServiceSpec) string {
 	if api.Exclusive(s) {
-		return fmt.Sprintf("has %s, and the command would run beside its only task: run it in that task, at its start or with 'shoal exec'", api.ExclusiveLabel)
+		return fmt.Sprintf("has %s, but the command would run at the same time as its only task: "+
+			"run the command inside that task, at its start or with 'shoal exec'", api.ExclusiveLabel)
 	}
-	for _, m := range api.VolumeMounts("", s, 1) {
+	for _, m := range api.VolumeMounts("", new(compose.WithNewAnonymousVolumes(*s)), 1) {
 		if m.PerSlot {
-			return fmt.Sprintf("has a volume for each slot (%s), and the command would see only one: run it in each task, at its start or with 'shoal exec'", m.Source)
+			return fmt.Sprintf("has a volume for each slot (%s), but the command would see only one of them: "+
+				"run the command in each task, at its start or with 'shoal exec'", m.Source)
 		}
 	}
 	return ""
 }
 
-// hold decides whether a changed service waits for the command of its label, and stores the task for that.
+// hold decides whether a changed service must wait for its pre-deploy command, and if so stores the task that
+// runs the command.
 func hold(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) error {
 	command := api.BeforeOf(s.Spec.Labels)
 	if command.Args == "" && s.Hold == nil && len(s.Unprepared) == 0 {
 		return nil
 	}
-	r, _ := tx.Revisions.Get(s.Revision) // UpdateRevision has made sure of it
+	r, _ := tx.Revisions.Get(s.Revision) // UpdateRevision has ensured that the revision exists.
 	if ch.Rollback && service.Unprepared(old, r) {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"service %s never ran revision %d, as its %s has not succeeded: update to it again, or choose another one with 'shoal service rollback --to'", s.Spec.Name, r.Number, api.BeforeLabel))
+			"service %s never ran revision %d, as its %s has not succeeded: update to it again, or choose another one with 'shoal service rollback --to'",
+			s.Spec.Name,
+			r.Number,
+			api.BeforeLabel,
+		))
 	}
 	if old != nil && command.Args != "" && command != api.BeforeOf(old.Spec.Labels) {
-		// The tasks may stay as they are, but the command gets all that they have.
+		// The running tasks may be unchanged, but the new command gets all of their access, so check the
+		// caller's permissions.
 		if err := c.MayReach(&tx.View, s); err != nil {
 			return err
 		}
@@ -78,7 +90,7 @@ func hold(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) err
 		keepPrevious(s, old)
 		if scalesPrevious(s, old) {
 			s.Previous = api.Clone(s.Previous)
-			s.Previous.Mode = s.Spec.Mode // scaling does not wait, and is not taken back
+			s.Previous.Mode = s.Spec.Mode // Scaling does not wait for the command, and is not undone if the command fails.
 		}
 	}
 	switch {
@@ -92,22 +104,25 @@ func hold(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) err
 			return err
 		}
 	case !s.Settings().Stopped && !old.Settings().Stopped:
-		s.UpdateStatus = old.UpdateStatus
+		s.UpdateStatus, s.UpdateReason = old.UpdateStatus, old.UpdateReason
 		return nil
 	}
 	if !s.Settings().Stopped {
-		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(c.Now().UTC()), Message: api.BeforeWaits}
+		status := &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(c.Now().UTC()), Message: api.BeforeWaits}
+		s.SetUpdate(status, api.Reason{Code: api.ReasonBeforeRunning})
 	}
 	return nil
 }
 
-// keepPrevious leaves a service that is held the previous spec that its tasks run.
+// keepPrevious keeps the previous spec of a service that is waiting for its pre-deploy command, because its
+// tasks still run that spec.
 func keepPrevious(s, old *api.Service) {
 	s.Previous, s.PreviousRevision, s.PreviousRequester = old.Previous, old.PreviousRevision, old.PreviousRequester
 }
 
-// scalesPrevious reports whether a change of a service that is held scales the tasks that run meanwhile. Quotas
-// count those of the new spec, so more tasks of another size have to wait.
+// scalesPrevious reports whether a change to a service that is waiting for its pre-deploy command should
+// scale the tasks that are running in the meantime. Quotas are counted for the new spec, so additional tasks
+// with different resources must wait.
 func scalesPrevious(s, old *api.Service) bool {
 	if s.Previous == nil || !specs.SameButScale(&old.Spec, &s.Spec) || specs.Same(old.Spec.Mode, s.Spec.Mode) {
 		return false
@@ -116,15 +131,16 @@ func scalesPrevious(s, old *api.Service) bool {
 		quota.Of(1, s.Previous.TaskTemplate.Resources) == quota.Of(1, s.Spec.TaskTemplate.Resources)
 }
 
-// triesAgain reports whether a change without a new revision runs the command that a service waits for anew:
-// it names another one, or the last has failed and the change is more than scaling or stopping.
+// triesAgain reports whether a change without a new revision should run the pending pre-deploy command again.
+// It should if the change sets a different command, or if the last attempt failed and the change does more
+// than scale or stop the service.
 func triesAgain(s, old *api.Service) bool {
 	scaled := specs.SameButScale(&old.Spec, &s.Spec) && !specs.Same(&old.Spec, &s.Spec)
 	return api.BeforeOf(s.Spec.Labels) != api.BeforeOf(old.Spec.Labels) || s.Hold.Failed != "" && !scaled
 }
 
-// prepared reports whether the command need not run for a revision, because tasks like its own run, or have
-// run after the same command.
+// prepared reports whether the pre-deploy command can be skipped for a revision, because equivalent tasks are
+// already running or have already run after the same command.
 func prepared(tx *store.Tx, s, old *api.Service, r *api.Revision, ch *change) bool {
 	if old == nil {
 		return false
@@ -153,8 +169,8 @@ func prepared(tx *store.Tx, s, old *api.Service, r *api.Revision, ch *change) bo
 	return false
 }
 
-// builtAgain reports whether the tasks of two specs differ only in that their image was built a second time from the
-// same files, as when the node of the first build is lost.
+// builtAgain reports whether two specs differ only in that their image was rebuilt from the same files, for
+// example after the node with the first build was lost.
 func builtAgain(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
 	inputs := api.BuildRecordOf(is.Labels).Inputs
 	sameInputs := inputs != "" && api.BuildRecordOf(was.Labels).Inputs == inputs
@@ -167,29 +183,32 @@ func builtAgain(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
 	return specs.SameButPlacement(&was, is)
 }
 
-// builtAgainMeanwhile reports whether the command that has begun for a service's last spec counts for this one, too.
+// builtAgainMeanwhile reports whether the pre-deploy command that has already started for a service's
+// previous spec also counts for the new spec, because only the image was rebuilt.
 func builtAgainMeanwhile(tx *store.Tx, s, old *api.Service) bool {
 	t, ok := tx.Tasks.Get(s.Hold.Task)
 	return ok && !api.Before(t.Status.State, swarm.TaskStateStarting) && builtAgain(old.Spec, &s.Spec)
 }
 
-// sameImages reports whether nodes had the same builds under the name of an image.
+// sameImages reports whether two image sets contain the same image IDs.
 func sameImages(a, b api.ImageSet) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a.IDs)), slices.Sorted(slices.Values(b.IDs)))
 }
 
-// startBefore stores the task that runs the command for a revision, and has the service wait for it.
+// startBefore stores the task that runs the pre-deploy command for a revision, and makes the service wait for
+// that task.
 func startBefore(c *control.Control, tx *store.Tx, s, old *api.Service, r *api.Revision) error {
 	if old != nil && api.Exclusive(&old.Spec) {
-		return control.Invalid("label %s: the command would run beside the task of service %s, which has %s: take that label off in an update of its own first", api.BeforeLabel, s.Spec.Name, api.ExclusiveLabel)
+		return control.Invalid("label %s: the command would run at the same time as the task of service %s, which has %s: "+
+			"first remove that label in a separate update", api.BeforeLabel, s.Spec.Name, api.ExclusiveLabel)
 	}
-	spec, command := specs.Copy(s.Spec), api.BeforeOf(s.Spec.Labels)
+	spec, command := specs.Copy(compose.WithNewAnonymousVolumes(s.Spec)), api.BeforeOf(s.Spec.Labels)
 	container := spec.TaskTemplate.ContainerSpec
-	container.Args, _ = api.Words(command.Args) // validated with the spec
+	container.Args, _ = api.Words(command.Args) // The command was validated with the spec.
 	if command.Entrypoint != "" {
 		container.Command, _ = api.Words(command.Entrypoint)
 	}
-	container.OpenStdin = false // a question would wait for its answer until the timeout
+	container.OpenStdin = false // Close stdin, because an interactive prompt would wait for input until the timeout.
 	own, t := service.NewOneOff(s.ID, spec, r.Images, api.OneOff{Kind: api.OneOffBefore}, c.Now().UTC())
 	h := api.Hold{Task: t.ID, Since: r.Number}
 	switch {
@@ -203,7 +222,8 @@ func startBefore(c *control.Control, tx *store.Tx, s, old *api.Service, r *api.R
 	return errors.Join(tx.Put(own), tx.Put(t))
 }
 
-// beforeWarnings tells a plan that a change would run the command. old and next are nil for a new and a removed service.
+// beforeWarnings returns the note for a dry run that a change would run the pre-deploy command. old is nil
+// for a new service, and next is nil for a removed service.
 func beforeWarnings(old, next *api.Service) []string {
 	if next == nil || next.Hold == nil || old != nil && old.Hold != nil && old.Hold.Task == next.Hold.Task {
 		return nil
@@ -211,10 +231,26 @@ func beforeWarnings(old, next *api.Service) []string {
 	return []string{fmt.Sprintf("%s runs before any task gets this spec: %s", api.BeforeLabel, next.Spec.Labels[api.BeforeLabel])}
 }
 
-// beforeNotes says what the command before an update does, or why it has failed.
+// emptyVolumeWarnings returns a warning for each volume whose data the pre-deploy command does not see. A migration of a
+// database in such a volume would succeed without changing the service's data.
+func emptyVolumeWarnings(spec *swarm.ServiceSpec) (warnings []string) {
+	if spec.Labels[api.BeforeLabel] == "" || spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	for i, m := range compose.WithNewAnonymousVolumes(*spec).TaskTemplate.ContainerSpec.Mounts {
+		if m.Source != spec.TaskTemplate.ContainerSpec.Mounts[i].Source {
+			warnings = append(warnings, fmt.Sprintf("%s of service %s gets a new anonymous volume at %s, so it cannot read or change the data there: "+
+				"if the command needs that data, use a named volume", api.BeforeLabel, spec.Name, m.Target))
+		}
+	}
+	return warnings
+}
+
+// beforeNotes returns notes about the progress of a service's pre-deploy command, or the reason why it failed.
 func beforeNotes(v *store.View, s *api.Service) []string {
-	if id, why := api.BeforeFailure(s.UpdateStatus); id != "" {
-		next := "the service has its earlier spec"
+	if u := health.StoredUpdate(s); u.BeforeFailed() {
+		id, why := u.Reason.Task, u.Reason.Cause
+		next := "the service keeps its previous spec"
 		if s.Hold != nil {
 			next = fmt.Sprintf("'shoal service update %s' tries it again", s.Spec.Name)
 		}
@@ -231,5 +267,13 @@ func beforeNotes(v *store.View, s *api.Service) []string {
 	if r.Node != "" {
 		r.State += " on " + r.Node
 	}
-	return []string{fmt.Sprintf("no task gets the new spec until %s has succeeded, which is %s (%s); 'shoal service logs -f %s' shows its output", api.BeforeLabel, r.State, r.Why, t.ID)}
+	return []string{
+		fmt.Sprintf(
+			"no task gets the new spec until %s has succeeded, which is %s (%s); 'shoal service logs -f %s' shows its output",
+			api.BeforeLabel,
+			r.State,
+			r.Why,
+			t.ID,
+		),
+	}
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
 	"shoal/service"
+	"shoal/service/control/controltest"
+	"shoal/service/health"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -42,7 +43,8 @@ func upgradedWorld(t *testing.T) *controltest.World {
 	return w
 }
 
-// succeed ends the hold of a service as the orchestrator does.
+// succeed simulates that a service's pre-update command has succeeded. It ends the hold on the update, as the
+// orchestrator does.
 func succeed(w *controltest.World, id string) *api.Service {
 	s := api.Clone(w.Service(id))
 	service.EndHold(s, w.View().Revisions.By(store.ByService, id), s.Revision)
@@ -100,7 +102,7 @@ func TestWhichChangesRunBefore(t *testing.T) {
 		{"earlier tasks after another command", controltest.Image("v2"), true},
 		{"force", func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }, true},
 	} {
-		if s = w.Change(s.ID, step.change); s.Hold != nil != step.runs || api.BeforeRuns(s.UpdateStatus) != step.runs {
+		if s = w.Change(s.ID, step.change); s.Hold != nil != step.runs || health.StoredUpdate(s).BeforeRuns() != step.runs {
 			t.Errorf("%s: hold %+v, status %+v", step.name, s.Hold, s.UpdateStatus)
 		}
 		s = succeed(w, s.ID)
@@ -124,7 +126,7 @@ func TestChangesWhileHeld(t *testing.T) {
 	first := succeed(w, id)
 	second := w.Change(id, controltest.Image("v2"))
 	scaled := w.Change(id, func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(4)) })
-	if *scaled.Hold != *second.Hold || api.Replicas(scaled.Previous.Mode) != 4 || !api.BeforeRuns(scaled.UpdateStatus) {
+	if *scaled.Hold != *second.Hold || api.Replicas(scaled.Previous.Mode) != 4 || !health.StoredUpdate(scaled).BeforeRuns() {
 		t.Errorf("scaled: %+v", scaled)
 	}
 	third := w.Change(id, controltest.Image("v3"))
@@ -208,7 +210,8 @@ func TestPreviewTellsOfBefore(t *testing.T) {
 	}
 }
 
-// TestCommandsNeedRights checks that a command gives a token nothing that its own services could not have.
+// TestCommandsNeedRights checks that a token cannot use a pre-update command to get privileges that the
+// token's own services could not have.
 func TestCommandsNeedRights(t *testing.T) {
 	w := upgradedWorld(t)
 	w.Create(controltest.Spec("shop_web", ofStack("shop")))
@@ -248,7 +251,8 @@ func TestRunCountsForQuota(t *testing.T) {
 	refusedBy(t, w.ChangeAs(w.Control, s.ID, sized(2, 1)), "quota of stack shop")
 }
 
-// TestScalingWhileHeldKeepsTheQuota scales a service whose new tasks would fit, but not as many of the old ones.
+// TestScalingWhileHeldKeepsTheQuota scales up a service while its update is on hold. The new replica count
+// fits the quota with the new spec, but not with the old spec that is still running.
 func TestScalingWhileHeldKeepsTheQuota(t *testing.T) {
 	w := upgradedWorld(t)
 	s := succeed(w, w.Create(controltest.Spec("shop_web", ofStack("shop"), migrates, sized(1, 4))).ID)

@@ -6,13 +6,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/specs"
 )
 
-// checkBuiltImages returns an error if a service would run another image than its deployment built or decided to reuse.
-// The deployment sends only a name, and somebody else may have built under that name, or changed the service, meanwhile.
+// checkBuiltImages returns an error if a service would run a different image than the one that its deployment
+// built or chose to reuse. The deployment sends only an image name, and in the meantime another user may have
+// built under that name or changed the service.
 func checkBuiltImages(v *store.View, s, old *api.Service) error {
 	if old != nil && old.Revision == s.Revision && old.Spec.Labels[api.BuildInputsLabel] == s.Spec.Labels[api.BuildInputsLabel] {
 		return nil
@@ -24,7 +25,7 @@ func checkBuiltImages(v *store.View, s, old *api.Service) error {
 	}
 	if id := record.Unlisted(r.Images.IDs); id != "" {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"image %s has the ID %s on a node, which is not the image that was built for service %s: deploy again to get a new build", image, id, s.Spec.Name))
+			"image %s has the ID %s on a node, which is not the image that was built for service %s: deploy again to rebuild it", image, id, s.Spec.Name))
 	}
 	return nil
 }

@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// taggedNode has each image under any tag that begins with its ID.
+// taggedNode mocks a node that has every image. The image ID is the first character of the requested tag.
 type taggedNode struct{}
 
 func (taggedNode) NodeImages(_ context.Context, name string, _ []string) []api.NodeImage {
@@ -30,7 +30,8 @@ func built(tag, inputs string) func(*swarm.ServiceSpec) {
 	}
 }
 
-// An edit that is undone gives an earlier image another tag, which only the node that built it knows.
+// Undoing a source change rebuilds an earlier image under a new tag. Only the node that built the image knows
+// that tag, so the other nodes must be given the image ID.
 func TestEarlierImageUnderNewName(t *testing.T) {
 	w := upgradedWorld(t)
 	w.Images = taggedNode{}
@@ -42,7 +43,8 @@ func TestEarlierImageUnderNewName(t *testing.T) {
 	}
 }
 
-// The same files are built again if the only node with their image is lost.
+// The same source files are built again if the only node that has their image fails. The pre-update command
+// must still run only once for these files.
 func TestBeforeRunsOnceForTheSameFiles(t *testing.T) {
 	w := upgradedWorld(t)
 	w.Images = taggedNode{}

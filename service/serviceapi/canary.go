@@ -10,32 +10,33 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/service/control"
+	"shoal/service/health"
 	"shoal/service/specs"
 )
 
 const (
-	// canaryEvery is the time between two looks at new versions with limits.
+	// canaryEvery is the interval at which canaries with limits are evaluated.
 	canaryEvery = 5 * time.Second
-	// canaryRequests is how many requests say something about a version.
+	// canaryRequests is the minimum number of requests that is needed to evaluate a canary.
 	canaryRequests = 20
-	// canarySlow is the percentage of requests that may take longer than the limit.
+	// canarySlow is the percentage of a canary's requests that may take longer than its latency limit.
 	canarySlow = 5
 )
 
-// Trial is what this manager knows of a new version since it first saw it.
+// Trial holds what this manager has observed about a canary since it first saw the canary.
 type Trial struct {
 	revision string
-	first    map[string]api.CanaryFigures // by node, when it was first seen
+	first    map[string]api.CanaryMetrics // the request counters of each node when the canary was first seen
 }
 
-// FollowCanaries ends new versions that exceed their limits, and makes others the present ones
-// when their time has come. It runs while this manager leads.
+// FollowCanaries aborts canaries that exceed their limits, and promotes the other canaries when their trial
+// period has passed. It runs while this manager is the leader.
 func FollowCanaries(ctx context.Context, c *control.Control) error {
-	trials := map[string]*Trial{} // by service ID
+	trials := map[string]*Trial{} // keyed by service ID
 	for range notify.Every(ctx, canaryEvery) {
 		v, present := c.View(), map[string]*Trial{}
 		for s := range v.Services.All() {
@@ -53,7 +54,7 @@ func FollowCanaries(ctx context.Context, c *control.Control) error {
 			}
 			present[s.ID] = t
 			if err := FollowCanary(ctx, c, v, stable, s, t); err != nil && ctx.Err() == nil {
-				c.Log.Warn("cannot follow a new version; retrying", zap.String("service", s.Spec.Name), zap.Error(err))
+				c.Log.Warn("cannot evaluate a canary; retrying", zap.String("service", s.Spec.Name), zap.Error(err))
 			}
 		}
 		trials = present
@@ -61,7 +62,7 @@ func FollowCanaries(ctx context.Context, c *control.Control) error {
 	return nil
 }
 
-// FollowCanary promotes a new version or ends it, if it is time.
+// FollowCanary evaluates a canary, and promotes or aborts it if that is due.
 func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable, canary *api.Service, t *Trial) error {
 	r, ok := v.Revisions.Get(canary.Revision)
 	if !ok || canary.Hold != nil {
@@ -72,40 +73,41 @@ func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable
 	if limits.For > 0 {
 		switch u := stable.UpdateStatus; rollbackSince(u, began.Add(limits.For)) {
 		case swarm.UpdateStateRollbackCompleted:
-			return endStale(ctx, c.OnBehalf(canary), stable.ID, canary.ID, "it became the present one, and was rolled back: "+u.Message)
+			return abortCanary(ctx, c.OnBehalf(canary), stable.ID, canary.ID, "the canary was promoted, and then rolled back: "+u.Message)
 		case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused:
 			return nil
 		}
 	}
 	next, conflict := promoted(v, stable, canary)
-	if limits.For > 0 && age >= limits.For && conflict == nil && specs.Same(next, stable.Spec) { // it was promoted
+	// The canary has already been promoted.
+	if limits.For > 0 && age >= limits.For && conflict == nil && specs.Same(next, stable.Spec) {
 		if u := stable.UpdateStatus; u == nil || u.State == swarm.UpdateStateCompleted {
 			return Remove(ctx, c.OnBehalf(canary), canary.ID)
 		}
-		return nil // the update lasts, or has failed and is for a user to look at
+		return nil // The update is still in progress, or it has failed and needs a user's attention.
 	}
 	answers := c.Canaries.CanaryFigures(ctx, api.CanaryQuestion{Service: stable.ID, Latency: limits.Latency})
-	switch what, why := judge(limits, t.since(answers), age); what {
+	switch what, why := evaluateCanary(limits, t.since(answers), age); what {
 	case endCanary:
 		c.Log.Warn("ended a new version", zap.String("service", canary.Spec.Name), zap.String("reason", why))
-		return endStale(ctx, c.OnBehalf(canary), stable.ID, canary.ID, why)
+		return abortCanary(ctx, c.OnBehalf(canary), stable.ID, canary.ID, why)
 	case promoteCanary:
-		c.Log.Info("a new version becomes the present one", zap.String("service", stable.Spec.Name), zap.String("reason", why))
+		c.Log.Info("promoting a canary", zap.String("service", stable.Spec.Name), zap.String("reason", why))
 		by, err := c.AsRequester(canary)
 		if err == nil {
 			err = cmp.Or(conflict, by.MayPromote(v, stable, next))
 		}
 		if err != nil {
-			why := "it may not become the present one: " + err.Error()
+			why := "the canary cannot be promoted: " + err.Error()
 			c.Log.Warn("ended a new version", zap.String("service", canary.Spec.Name), zap.String("reason", why))
-			return endStale(ctx, c.OnBehalf(canary), stable.ID, canary.ID, why)
+			return abortCanary(ctx, c.OnBehalf(canary), stable.ID, canary.ID, why)
 		}
 		return Promote(ctx, by, stable.ID, canary.ID)
 	}
 	return nil
 }
 
-// trialBegan returns from when a new version could have tasks: the time of its command is no part of its trial.
+// trialBegan returns when a canary's trial period started. The time that its pre-deploy command took does not count.
 func trialBegan(v *store.View, r *api.Revision) time.Time {
 	began := r.CreatedAt
 	for t := range v.Tasks.By(store.ByService, r.ServiceID) {
@@ -116,8 +118,8 @@ func trialBegan(v *store.View, r *api.Revision) time.Time {
 	return began
 }
 
-// rollbackSince returns the state of a rollback that began after a time; "" if there is none. A new
-// version that was rolled back as the present one must not be promoted again and again.
+// rollbackSince returns the state of a rollback that started after the given time, or "" if there is none. It
+// prevents a canary that was promoted and then rolled back from being promoted over and over.
 func rollbackSince(u *swarm.UpdateStatus, at time.Time) swarm.UpdateState {
 	if u == nil || u.StartedAt == nil || u.StartedAt.Before(at) || !strings.HasPrefix(string(u.State), "rollback_") {
 		return ""
@@ -125,16 +127,16 @@ func rollbackSince(u *swarm.UpdateStatus, at time.Time) swarm.UpdateState {
 	return u.State
 }
 
-// since adds up what came after the first answers. A node that is new, or whose router has
-// started again, counts from zero.
-func (t *Trial) since(now map[string]api.CanaryFigures) (sum api.CanaryFigures) {
+// since returns the sum of the request counters of all nodes since the first observation. The counters of a
+// node that is new, or whose reverse proxy has restarted, count from zero.
+func (t *Trial) since(now map[string]api.CanaryMetrics) (sum api.CanaryMetrics) {
 	if t.first == nil {
 		t.first = now
 	}
 	for node, f := range now {
 		was := t.first[node]
 		if was.Requests > f.Requests {
-			was = api.CanaryFigures{}
+			was = api.CanaryMetrics{}
 		}
 		sum.Requests += f.Requests - was.Requests
 		sum.Failed += f.Failed - was.Failed
@@ -151,8 +153,8 @@ const (
 	promoteCanary
 )
 
-// judge decides about a new version.
-func judge(l api.CanaryLimits, f api.CanaryFigures, age time.Duration) (canaryVerdict, string) {
+// evaluateCanary decides whether to keep, abort or promote a canary, and returns the reason.
+func evaluateCanary(l api.CanaryLimits, f api.CanaryMetrics, age time.Duration) (canaryVerdict, string) {
 	enough := f.Requests >= canaryRequests
 	percent := func(n uint64) float64 { return 100 * float64(n) / float64(max(f.Requests, 1)) }
 	switch {
@@ -163,13 +165,14 @@ func judge(l api.CanaryLimits, f api.CanaryFigures, age time.Duration) (canaryVe
 	case l.For == 0 || age < l.For:
 		return keepCanary, ""
 	case !enough && (l.Errors != nil || l.Latency > 0):
-		return keepCanary, "" // too few requests to know
+		return keepCanary, "" // There are too few requests to evaluate the canary.
 	}
-	return promoteCanary, fmt.Sprintf("%d requests in %s were within its limits", f.Requests, age.Round(time.Second))
+	return promoteCanary, fmt.Sprintf("%d requests in %s were within the canary's limits", f.Requests, age.Round(time.Second))
 }
 
-// endStale removes a new version. The present one says why, as after a rollback.
-func endStale(ctx context.Context, c *control.Control, stableID, canaryID, why string) error {
+// abortCanary aborts a canary by removing it. The reason is recorded in the stable service's update status, as
+// after a rollback.
+func abortCanary(ctx context.Context, c *control.Control, stableID, canaryID, why string) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
 		if err := tx.Delete(api.KindService, canaryID); err != nil {
 			return err
@@ -178,11 +181,14 @@ func endStale(ctx context.Context, c *control.Control, stableID, canaryID, why s
 		if !ok {
 			return nil
 		}
-		if u := stable.UpdateStatus; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
-			return nil // its update goes on
+		if health.StoredUpdate(stable).InProgress() {
+			return nil // Do not overwrite the status of the stable service's update in progress.
 		}
 		now, n := c.Now().UTC(), api.Clone(stable)
-		n.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: &now, CompletedAt: &now, Message: "new version ended: " + why}
+		status := &swarm.UpdateStatus{
+			State: swarm.UpdateStateRollbackCompleted, StartedAt: &now, CompletedAt: &now, Message: "new version ended: " + why,
+		}
+		n.SetUpdate(status, api.Reason{Code: api.ReasonCanaryEnded})
 		return tx.Put(n)
 	})
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/clusterapi"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/network/networkapi"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/networkapi"
 	"shoal/service/specs"
 )
 
-// These functions check objects of another orchestrator as far as that is possible without a
-// cluster: they return the error that a request to create the object would get.
+// These functions validate objects that come from another orchestrator, as far as that is possible without a
+// cluster. They return the error that a request to create the object would get.
 
-// CheckService checks a service. References to networks, secrets and configs need no ID.
+// CheckService validates a service spec. References to networks, secrets and configs do not need an ID.
 func CheckService(spec swarm.ServiceSpec) error {
 	spec = specs.Normalize(spec)
 	if err := validateSpec(&spec); err != nil {
@@ -29,7 +29,7 @@ func CheckService(spec swarm.ServiceSpec) error {
 	return validateNameservers(&spec, nil)
 }
 
-// CheckNetwork checks a network of the cluster.
+// CheckNetwork validates a request to create a cluster network.
 func CheckNetwork(req network.CreateRequest) error {
 	if _, err := networkapi.NetworkSpec(req); err != nil || req.IPAM == nil {
 		return err
@@ -38,10 +38,10 @@ func CheckNetwork(req network.CreateRequest) error {
 	return err
 }
 
-// CheckConfig checks a config.
+// CheckConfig validates a config spec.
 func CheckConfig(spec swarm.ConfigSpec) error { return ValidateFile(api.KindConfig, &spec) }
 
-// CheckSecret checks a secret, except its data, which no API returns.
+// CheckSecret validates a secret spec, except for its data, which no API returns.
 func CheckSecret(spec swarm.SecretSpec) error {
 	if spec.Driver != nil && spec.Driver.Name != "" {
 		return control.Unsupported("secret driver %q is", spec.Driver.Name)
@@ -49,15 +49,16 @@ func CheckSecret(spec swarm.SecretSpec) error {
 	return ValidateFile(api.KindSecret, &swarm.ConfigSpec{Annotations: spec.Annotations, Data: []byte("unknown"), Templating: spec.Templating})
 }
 
-// CheckCluster checks the settings of a new cluster.
+// CheckCluster validates the settings of a new cluster.
 func CheckCluster(req swarm.InitRequest) error {
 	_, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{Request: req})
 	return err
 }
 
-// CheckTogether creates objects in a cluster in memory, and returns the errors by kind and name, such as "network back":
-// each object may be valid, and still have the subnet, port or HTTP route of another one. nodes are the addresses of the
-// cluster's nodes. A network whose subnet is refused counts as created with another one.
+// CheckTogether creates the objects in an in-memory cluster and returns the errors, keyed by kind and name,
+// such as "network back". This finds objects that are valid on their own but have the same subnet, port or
+// reverse proxy route as another object. nodes are the IP addresses of the cluster's nodes. A network whose
+// subnet is rejected is created with another subnet.
 func CheckTogether(req swarm.InitRequest, nodes []string, networks []network.CreateRequest, services []swarm.ServiceSpec) (map[string]error, error) {
 	first, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{Request: req, ClusterID: "cluster", NodeID: "node", IngressID: "ingress"})
 	if err != nil {
@@ -88,13 +89,13 @@ func CheckTogether(req swarm.InitRequest, nodes []string, networks []network.Cre
 		if err != nil {
 			refused["network "+n.Name] = err
 			n.IPAM = nil
-			_, _ = networkapi.Create(ctx, c, n) // for the services that use it
+			_, _ = networkapi.Create(ctx, c, n) // Create the network anyway, so that the services that use it can be checked.
 		}
 	}
 	for _, spec := range services {
 		spec = specs.Copy(spec)
 		if own := spec.TaskTemplate.ContainerSpec; own != nil {
-			own.Secrets, own.Configs = nil, nil // they cannot collide
+			own.Secrets, own.Configs = nil, nil // Secrets and configs cannot conflict with other objects.
 		}
 		if _, err := Create(ctx, c, spec, ""); err != nil {
 			refused["service "+spec.Name] = err

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/control/controltest"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 

@@ -6,17 +6,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/lb/routeapi"
-	"shoal/network/networkapi"
+	"shoal/service/control"
+	"shoal/service/networkapi"
+	"shoal/service/routeapi"
 	"shoal/service/specs"
 )
 
-// The functions in this file convert stored objects to Docker's types.
+// The functions in this file convert stored objects to Docker's API types.
 
-func dockerService(c *control.Control, v *store.View, s *api.Service) swarm.Service {
+func dockerService(c *control.Control, v *store.View, s *api.Service) api.ServiceWithReason {
 	out := swarm.Service{
 		ID:           s.ID,
 		Meta:         s.Docker(),
@@ -28,8 +28,9 @@ func dockerService(c *control.Control, v *store.View, s *api.Service) swarm.Serv
 	out.Endpoint.VirtualIPs = slices.DeleteFunc(slices.Clone(out.Endpoint.VirtualIPs), func(a swarm.EndpointVirtualIP) bool {
 		return hidesIngress(v, &s.Spec, a.NetworkID)
 	})
+	reason := s.UpdateReason
 	if st := scheduleStatus(c, v, s); st != nil {
-		out.UpdateStatus = st
+		out.UpdateStatus, reason = st, scheduleReason(s)
 	}
 	switch {
 	case s.Unchanged:
@@ -37,11 +38,11 @@ func dockerService(c *control.Control, v *store.View, s *api.Service) swarm.Serv
 	case s.Previous != nil:
 		out.PreviousSpec = new(serviceSpec(v, s, *s.Previous))
 	}
-	return out
+	return api.ServiceWithReason{Service: out, RolledBackImages: s.RolledBackImages, Reason: reason}
 }
 
-// serviceSpec returns a spec of a service as its client wrote it: also with the networks outside
-// the task template, if the client listed them there.
+// serviceSpec returns a service's spec in the form in which its client wrote it. If the client listed the
+// networks outside the task template, they appear there too.
 func serviceSpec(v *store.View, s *api.Service, spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = routeapi.WithoutMark(v, s, spec)
 	if s.TopNetworks {
@@ -51,9 +52,9 @@ func serviceSpec(v *store.View, s *api.Service, spec swarm.ServiceSpec) swarm.Se
 	return spec
 }
 
-// changedNetworks returns an update with the list of networks that its client changed,
-// of the two that it was shown. If it changed both, the one in the task template wins,
-// as in Swarm.
+// changedNetworks resolves an update from a client that was shown the networks in two places, and uses the
+// list that the client changed. If the client changed both lists, the list in the task template wins, as in
+// Swarm.
 func changedNetworks(s *api.Service, sent swarm.ServiceSpec) swarm.ServiceSpec {
 	//lint:ignore SA1019 see serviceSpec
 	top, shown := sent.Networks, s.Spec.TaskTemplate.Networks
@@ -63,7 +64,7 @@ func changedNetworks(s *api.Service, sent swarm.ServiceSpec) swarm.ServiceSpec {
 	return sent
 }
 
-// dockerTask combines a task with the spec in its revision.
+// dockerTask converts a task to Docker's API type, with the spec from its revision.
 func dockerTask(v *store.View, t *api.Task) swarm.Task {
 	out := swarm.Task{
 		ID:           t.ID,
@@ -89,7 +90,7 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 	if ok {
 		out.Spec = r.Spec.TaskTemplate
 		out.NetworksAttachments = enginesAttachments(v, &out.Spec)
-		out.Spec.Runtime = "" // Swarm shows it only for services
+		out.Spec.Runtime = "" // Swarm shows the runtime only for services, not for tasks.
 	}
 	for _, a := range t.Networks {
 		if ok && hidesIngress(v, &r.Spec, a.NetworkID) {
@@ -105,21 +106,31 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 	return out
 }
 
-// hidesIngress reports whether a network is the ingress network, on which a service is only for
-// its HTTP routes. Clients must not see that: a Traefik without traefik.docker.network takes any
-// network of a task, and reaches it on the ingress network only if it publishes ports there, too.
+// dockerTaskWithReason converts a task to Docker's API type, and adds the reason for the task's status.
+func dockerTaskWithReason(v *store.View, t *api.Task) api.TaskWithReason {
+	out := api.TaskWithReason{Task: dockerTask(v, t), Reason: t.Reason}
+	if v.StaysOnDownNode(t) {
+		out.Reason = &api.Reason{Code: api.ReasonStaysOnNode}
+	}
+	return out
+}
+
+// hidesIngress reports whether a network must be hidden from API clients because it is the ingress network
+// and the service is attached to it only for its reverse proxy routes. Traefik without traefik.docker.network
+// picks any of a task's networks, but can reach the task on the ingress network only if the task also
+// publishes ports there.
 func hidesIngress(v *store.View, spec *swarm.ServiceSpec, network string) bool {
 	n := v.Ingress()
 	return n != nil && n.ID == network && !api.PublishesIngress(spec)
 }
 
-// nodeOf returns the node of a task, even if the task still waits for room there.
+// nodeOf returns a task's node, even if the task is still waiting for resources on that node.
 func nodeOf(t *api.Task) string { return cmp.Or(t.NodeID, t.Home) }
 
-// desiredState returns the desired state that clients see. A job's task should
-// complete, and so should a one-off task: proxies that list running tasks must not send it clients.
-// Other tasks that ended are shown as SHUTDOWN, although the stored state
-// stays RUNNING until the slot has a new task.
+// desiredState returns the desired state that API clients see. The tasks of jobs and one-off tasks are shown
+// with the desired state COMPLETE, so that proxies that list running tasks do not send clients to them. Other
+// tasks that have exited are shown as SHUTDOWN, although their stored desired state stays RUNNING until the
+// slot has a new task.
 func desiredState(t *api.Task) swarm.TaskState {
 	switch {
 	case t.DesiredState != swarm.TaskStateRunning:

@@ -5,13 +5,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestHiddenIngress: clients such as a Traefik see the ingress network only at services that
-// publish ports there.
+// TestHiddenIngress checks that API clients such as Traefik see the ingress network only on services that
+// publish ports on it.
 func TestHiddenIngress(t *testing.T) {
 	w := controltest.New(t)
 	for _, c := range []struct {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// BenchmarkCreate measures what a new service costs a manager that leads, without the API's server and raft.
+// BenchmarkCreate measures the cost of creating a service on the leader, excluding the API server and raft.
 func BenchmarkCreate(b *testing.B) {
 	w := controltest.New(b)
 	c := api.Clone(w.View().Cluster())

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 )
 
-// Disk returns what the cluster has on the disks of these nodes, or of all.
+// Disk returns the cluster's disk usage on the given nodes, or on all nodes if none is given.
 func Disk(ctx context.Context, c *control.Control, nodeRefs []string) (api.ClusterDisk, error) {
 	v := c.Visible()
 	out := api.ClusterDisk{Nodes: []api.NodeDiskUsage{}, Services: []api.ServiceDisk{}}
@@ -41,7 +41,7 @@ func Disk(ctx context.Context, c *control.Control, nodeRefs []string) (api.Clust
 			a.Error = cmp.Or(a.Error, "no figures")
 		} else {
 			for _, s := range a.Disk.Services {
-				if known, ok := v.Services.Get(s.ID); ok { // the caller may see it
+				if known, ok := v.Services.Get(s.ID); ok { // Include only services that the caller may see.
 					addDisk(services, known.Spec.Name, s)
 				}
 			}
@@ -61,7 +61,7 @@ func Disk(ctx context.Context, c *control.Control, nodeRefs []string) (api.Clust
 	return out, nil
 }
 
-// addDisk adds what a service needs on one more node.
+// addDisk adds a service's disk usage on one node to the service's total.
 func addDisk(all map[string]*api.ServiceDisk, name string, s api.ServiceDisk) {
 	sum := all[s.ID]
 	if sum == nil {

@@ -9,10 +9,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/service/admission"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -65,7 +65,8 @@ func TestDisk(t *testing.T) {
 	}
 }
 
-// TestNeededImages updates a service, whose former image then is needed for a rollback.
+// TestNeededImages checks that after a service update, the previous image still counts as needed, because a
+// rollback would use it.
 func TestNeededImages(t *testing.T) {
 	w := controltest.New(t)
 	id := w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = "web:v1" })).ID

@@ -5,17 +5,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 )
 
 // validateExclusive refuses an exclusive service that asks for more than one task at a time.
 func validateExclusive(s *swarm.ServiceSpec) error {
 	if !api.Exclusive(s) {
 		if s.Labels[api.LeaseLabel] != "" && s.Labels[api.ExclusiveLabel] == "" {
-			return control.Invalid("label %s has no effect without %s=true: add that, or leave both out", api.LeaseLabel, api.ExclusiveLabel)
+			return control.Invalid("label %s has no effect without %s=true: add that label, or remove both", api.LeaseLabel, api.ExclusiveLabel)
 		}
 		return nil
 	}
@@ -25,9 +25,10 @@ func validateExclusive(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// notExclusive returns what in a spec contradicts the label, and the remedy; "" if nothing does.
+// notExclusive explains what in a spec conflicts with the exclusive label, and how to fix it. It returns ""
+// if there is no conflict.
 func notExclusive(s *swarm.ServiceSpec) string {
-	scheduled, _ := service.CheckSchedule(s) // validateSettings reports errors
+	scheduled, _ := service.CheckSchedule(s) // validateSettings reports schedule errors.
 	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
 	switch scale := s.Labels[api.AutoscaleLabel]; {
 	case scheduled || api.Job(s.Mode):
@@ -48,19 +49,25 @@ func notExclusive(s *swarm.ServiceSpec) string {
 	return ""
 }
 
-// refuseExclusiveCanary refuses a new version beside an exclusive service: it is a service of its own,
+// refuseExclusiveCanary rejects a canary for an exclusive service, because the canary is a separate service
 // and would run at the same time.
 func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {
 	if of := spec.Labels[api.CanaryOfLabel]; of != "" {
 		if stable, ok := v.Services.One(store.ByName, of); api.Exclusive(spec) || ok && api.Exclusive(&stable.Spec) {
-			return control.Invalid("label %s: a new version would run beside service %s, and only one task may run at a time: update %[2]s itself", api.ExclusiveLabel, of)
+			return control.Invalid("label %s: a canary would run at the same time as service %s, but only one task may run at a "+
+				"time: update %[2]s directly", api.ExclusiveLabel, of)
 		}
 	}
 	if !api.Exclusive(spec) {
 		return nil
 	}
 	if canary, ok := v.Services.One(store.ByCanary, spec.Name); ok {
-		return control.Invalid("label %s: the new version %s runs beside service %s: promote or remove it first", api.ExclusiveLabel, canary.Spec.Name, spec.Name)
+		return control.Invalid(
+			"label %s: the canary %s is running alongside service %s: promote or remove the canary first",
+			api.ExclusiveLabel,
+			canary.Spec.Name,
+			spec.Name,
+		)
 	}
 	return nil
 }

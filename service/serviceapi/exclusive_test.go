@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -39,7 +39,7 @@ func TestExclusiveRefused(t *testing.T) {
 		{nil, func(s *swarm.ServiceSpec) { s.UpdateConfig = startFirst }, "use --update-order stop-first"},
 		{nil, func(s *swarm.ServiceSpec) { s.RollbackConfig = startFirst }, "use --rollback-order stop-first"},
 		{map[string]string{api.AutoscaleLabel: "1-2", api.AutoscaleConnectionsLabel: "10"}, nil, "it has shoal.autoscale=1-2"},
-		{map[string]string{api.ExclusiveLabel: "false", api.CanaryOfLabel: "db", api.CanaryLabel: "10%"}, nil, "a new version would run beside service db"},
+		{map[string]string{api.ExclusiveLabel: "false", api.CanaryOfLabel: "db", api.CanaryLabel: "10%"}, nil, "a canary would run at the same time as service db"},
 		{map[string]string{api.LeaseLabel: "1s"}, nil, "must be a duration from 2s to 1h"},
 		{map[string]string{api.LeaseLabel: "2h"}, nil, "must be a duration from 2s to 1h"},
 		{map[string]string{api.LeaseLabel: "5s"}, func(s *swarm.ServiceSpec) { delete(s.Labels, api.ExclusiveLabel) }, "has no effect without shoal.exclusive=true"},
@@ -56,7 +56,7 @@ func TestExclusiveNeedsUpgradedNodes(t *testing.T) {
 	old := &api.Node{Meta: api.Meta{ID: "old"}, Features: []api.Feature{"packs"}}
 	w.Put(old)
 	_, err := serviceapi.Create(t.Context(), w.Control, exclusiveSpec("db", nil, nil), "")
-	if err == nil || !strings.Contains(err.Error(), "older version of shoal, which would not keep a second task from running") {
+	if err == nil || !strings.Contains(err.Error(), "older version of shoal, which would not prevent a second task from running") {
 		t.Error(err)
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 )
 
-// RunningTask finds the running task that a user refers to: by ID, prefix of the ID or
-// container name, by its slot (web.2, or web.NODE for tasks that are tied to nodes), or
-// by service name if only one of its tasks runs. A replacement that does not run yet is
-// ignored. The caller must be allowed to run commands in it.
+// RunningTask finds the running task that a user refers to. The reference can be an ID, an ID prefix, a
+// container name, a slot (web.2, or web.NODE for tasks that are bound to nodes), or the name of a service
+// that has only one running task. A replacement task that is not running yet is ignored. The caller must be
+// allowed to run commands in the task.
 func RunningTask(c *control.Control, ref string) (*api.Task, error) {
 	v := c.Visible()
 	t, err := runningTask(v, ref)
@@ -55,7 +55,7 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// inSlot returns the tasks of a slot, or of a node given by hostname or ID.
+// inSlot returns a service's tasks in a slot, or on a node that is given by hostname or ID.
 func inSlot(v *store.View, s *api.Service, slot string) []*api.Task {
 	var found []*api.Task
 	for t := range v.Tasks.By(store.ByService, s.ID) {
@@ -73,8 +73,8 @@ func inSlot(v *store.View, s *api.Service, slot string) []*api.Task {
 	return found
 }
 
-// running returns the newest running task, or an error with the state of the newest
-// one.
+// running returns the newest running task among the given tasks. If none is running, the error gives the
+// state of the newest task.
 func running(v *store.View, ref string, tasks []*api.Task) (*api.Task, error) {
 	slices.SortFunc(tasks, func(a, b *api.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	if i := slices.IndexFunc(tasks, runs); i >= 0 {
@@ -93,7 +93,7 @@ func onlyTask(v *store.View, s *api.Service) (*api.Task, error) {
 	var up []*api.Task
 	var names []string
 	for t := range v.Tasks.By(store.ByService, s.ID) {
-		// A task that is about to stop is not the one that the user means.
+		// Skip tasks that are about to stop, because the user is unlikely to mean them.
 		if runs(t) && api.Before(t.DesiredState, swarm.TaskStateShutdown) && t.OneOff == nil {
 			up = append(up, t)
 			names = append(names, api.SlotName(s.Spec.Name, t))
@@ -113,8 +113,8 @@ func onlyTask(v *store.View, s *api.Service) (*api.Task, error) {
 	return nil, control.Invalid("service %s has %d running tasks: name one of %s", s.Spec.Name, len(up), strings.Join(names, ", "))
 }
 
-// AllowPrivilegedExec returns an error unless both the cluster and the caller's role allow a command
-// in a task that has all privileges of its node.
+// AllowPrivilegedExec returns an error unless both the cluster and the caller's role allow running a command
+// in a task with full privileges on its node.
 func AllowPrivilegedExec(c *control.Control, t *api.Task) error {
 	const what = "exec --privileged"
 	v, p := c.View(), api.Privilege{Name: api.PrivilegeAll}

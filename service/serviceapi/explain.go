@@ -9,25 +9,27 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/lb/routeapi"
 	"shoal/service"
 	"shoal/service/admission"
+	"shoal/service/control"
+	"shoal/service/health"
+	"shoal/service/imagecopies"
+	"shoal/service/routeapi"
 	"shoal/service/scheduler"
 	"shoal/service/volumeapi"
 )
 
-// Explain says why the tasks of a service, or a single task, do not run, and whether
-// each node would accept one more.
+// Explain reports why a service's tasks, or a single task, are not running, and whether each node would
+// accept one more task.
 func Explain(c *control.Control, ref string) (api.Explanation, error) {
-	v := c.View() // what others use decides, too
+	v := c.View() // Use the unfiltered cluster state, because the resources that other users' services use also affect scheduling.
 	s, err := control.FindService(c.Visible(), ref)
 	if err == nil {
 		e, err := explainService(c, v, s)
 		e.Autoscaling = explainAutoscaling(c, s)
-		e.Notes = slices.Concat(e.Notes, routeapi.Compile(c, v).Warnings(s), admission.Warnings(v, s.Problems))
+		e.Notes = slices.Concat(e.Notes, routeapi.Compile(c, v).Warnings(s), admission.Warnings(v, s.Problems), imagecopies.Notes(c, s))
 		return e, err
 	}
 	if !errdefs.IsNotFound(err) {
@@ -48,13 +50,15 @@ func explainService(c *control.Control, v *store.View, s *api.Service) (api.Expl
 	var waiting []*api.Task
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		switch {
+		case t.MayResume():
+			e.Notes = append(e.Notes, resumeNote(v, t))
 		case !scheduler.Wanted(t) || t.OneOff != nil || t.Status.State == swarm.TaskStateComplete && t.Iteration != nil:
-		case t.Status.State == swarm.TaskStateRunning && !v.StaysOnDownNode(t):
+		case taskHealth(v, t).Serves():
 			e.Running++
 			if t.Revision != s.Revision {
 				e.Outdated++
 			}
-			// The service's notes have the warnings about image volumes, once for all tasks.
+			// Skip warnings about image volumes, because the service's notes contain them once for all tasks.
 			if warning := api.Warning(t.Status); warning != "" && !strings.HasPrefix(warning, api.ImageVolumePrefix) {
 				r := taskReason(v, t)
 				e.Notes = append(e.Notes, fmt.Sprintf("%s runs on %s: %s", r.Name, r.Node, warning))
@@ -84,11 +88,11 @@ func explainTask(c *control.Control, v *store.View, t *api.Task) (api.Explanatio
 		e.Name, e.Notes = s.Spec.Name, serviceNotes(c, v, s)
 	}
 	if t.NodeID != "" || !scheduler.Wanted(t) {
-		return e, nil // it already had a node
+		return e, nil // The task has already been scheduled or is no longer wanted.
 	}
 	var err error
 	e.Nodes, err = verdicts(v, t.ServiceID, t.Revision, t.Slot)
-	if t.Home != "" { // no other node is possible
+	if t.Home != "" { // The task can run on only one node.
 		e.Nodes = slices.DeleteFunc(e.Nodes, func(n api.NodeVerdict) bool { return n.ID != t.Home })
 	}
 	return e, err
@@ -98,27 +102,42 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []st
 	if s.Settings().Stopped {
 		notes = append(notes, fmt.Sprintf("the service is stopped: 'shoal service start %s' starts it", s.Spec.Name))
 	}
-	notes = slices.Concat(notes, misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), absentClients(v, s), missingRuntime(v, s), silentPorts(v, s), volumeapi.Notes(v, s), followNotes(s), beforeNotes(v, s))
+	if status := routeapi.Health(v, s).Status(); status != nil {
+		notes = append(notes, status.Message)
+	}
+	notes = slices.Concat(
+		notes,
+		misplacedSettings(s),
+		scrapeProblems(v, s),
+		preferProblems(v, s),
+		absentClients(v, s),
+		missingRuntime(v, s),
+		notListeningWarnings(v, s, nil),
+		volumeapi.Notes(v, s),
+		followNotes(s),
+		beforeNotes(v, s),
+	)
 	if s.Schedule != nil && !s.Settings().Stopped {
 		notes = append(notes, scheduleNote(c, v, s))
 	}
 	if service.LeftToCronjob(s) {
-		notes = append(notes, fmt.Sprintf("only swarm-cronjob starts it: from its next deployment or update on, this cluster does so itself, in UTC unless %s.timezone is set", api.ScheduleLabel))
+		notes = append(notes, fmt.Sprintf("only swarm-cronjob starts this job for now: "+
+			"after its next deployment or update, the cluster schedules the job itself, in UTC unless %s.timezone is set", api.ScheduleLabel))
 	}
-	if st := s.UpdateStatus; st != nil && s.Hold == nil && st.State != swarm.UpdateStateCompleted && st.State != swarm.UpdateStateRollbackCompleted {
+	if st := health.StoredUpdate(s); s.Hold == nil && (st.InProgress() || st.Paused()) {
 		note := fmt.Sprintf("%s: %s", strings.ReplaceAll(string(st.State), "_", " "), st.Message)
 		switch st.State {
 		case swarm.UpdateStatePaused:
-			note += fmt.Sprintf("; go on with 'shoal service update %[1]s', or back with 'shoal service rollback %[1]s'", s.Spec.Name)
+			note += fmt.Sprintf("; continue with 'shoal service update %[1]s', or roll back with 'shoal service rollback %[1]s'", s.Spec.Name)
 		case swarm.UpdateStateRollbackPaused:
-			note += fmt.Sprintf("; go on with 'shoal service update %s'", s.Spec.Name)
+			note += fmt.Sprintf("; continue with 'shoal service update %s'", s.Spec.Name)
 		}
 		notes = append(notes, note)
 	}
 	return notes
 }
 
-// missingRuntime says what to do if no node has the runtime of a service.
+// missingRuntime returns a note that explains what to do if no node has a service's runtime.
 func missingRuntime(v *store.View, s *api.Service) []string {
 	name := s.Settings().Runtime
 	if api.CommonRuntime(name) {
@@ -129,11 +148,16 @@ func missingRuntime(v *store.View, s *api.Service) []string {
 			return nil
 		}
 	}
-	return []string{fmt.Sprintf("no node has the runtime %s: install it on a node, add it to \"runtimes\" in the engine's daemon.json, and reload the engine (systemctl reload docker)", name)}
+	return []string{
+		fmt.Sprintf(
+			"no node has the runtime %s: install it on a node, add it to \"runtimes\" in the engine's daemon.json, and reload the engine (systemctl reload docker)",
+			name,
+		),
+	}
 }
 
-// placementNotes reports tasks that the scheduler would place on other nodes. This is
-// common after a rollback, and after nodes came back.
+// placementNotes returns a note if the scheduler would now place some of a service's tasks on other nodes.
+// This is common after a rollback and after nodes have come back.
 func placementNotes(v *store.View, s *api.Service) []string {
 	n := len(service.Balance(v, []*api.Service{s}))
 	if n == 0 {
@@ -143,7 +167,8 @@ func placementNotes(v *store.View, s *api.Service) []string {
 	if n == 1 {
 		tasks = "task"
 	}
-	return []string{fmt.Sprintf("%d %s would be on other nodes if placed now: what runs is never moved by itself, 'shoal rebalance %s' moves it", n, tasks, s.Spec.Name)}
+	return []string{fmt.Sprintf("%d %s would be on other nodes if placed now: running tasks are never moved automatically, use "+
+		"'shoal rebalance %s' to move them", n, tasks, s.Spec.Name)}
 }
 
 func taskReason(v *store.View, t *api.Task) api.TaskReason {
@@ -163,13 +188,20 @@ func taskReason(v *store.View, t *api.Task) api.TaskReason {
 	return r
 }
 
-// stayReason says why a task on a node that is DOWN has no replacement, and how to get one.
-func stayReason(v *store.View, t *api.Task) string {
-	return fmt.Sprintf("its node %[1]s is down, where it may still run: it stays there (%s); 'shoal node update --availability drain %[1]s' replaces it", control.NodeName(v, t.NodeID), api.StayLabel)
+// resumeNote returns a note that explains what will happen to a task whose node is DOWN.
+func resumeNote(v *store.View, t *api.Task) string {
+	r := taskReason(v, t)
+	return fmt.Sprintf("%s may still run on %s, which is down: it keeps running if the node returns before a replacement serves", r.Name, r.Node)
 }
 
-// whyNotRestarted returns why a task that ended has no replacement: its restart policy
-// forbids one. It returns "" for other tasks.
+// stayReason explains why a task on a node that is DOWN is not being replaced, and how to replace it.
+func stayReason(v *store.View, t *api.Task) string {
+	return fmt.Sprintf("its node %[1]s is down, and the task may still be running there: "+
+		"the task is not replaced automatically (%s); 'shoal node update --availability drain %[1]s' replaces it", control.NodeName(v, t.NodeID), api.StayLabel)
+}
+
+// whyNotRestarted explains why the restart policy does not allow replacing a task that has exited. It returns
+// "" for all other tasks.
 func whyNotRestarted(v *store.View, t *api.Task) string {
 	r, ok := v.Revisions.Get(t.Revision)
 	if !ok || t.OneOff != nil || !api.Terminal(t.Status.State) || !scheduler.Wanted(t) {

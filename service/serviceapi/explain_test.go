@@ -12,10 +12,10 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/network/networkapi"
+	"shoal/service/control/controltest"
+	"shoal/service/networkapi"
 	"shoal/service/serviceapi"
 )
 
@@ -72,7 +72,7 @@ func TestExplain(t *testing.T) {
 	often := w.Create(controltest.Spec("often", func(s *swarm.ServiceSpec) {
 		s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{MaxAttempts: new(uint64(1)), Window: new(time.Hour)}
 	}))
-	limited := api.Clone(over) // after a run long enough to reset the count of failures
+	limited := api.Clone(over) // This task ran long enough to reset the failure count.
 	limited.ID, limited.ServiceID, limited.Revision, limited.Attempts = "t4", often.ID, often.Revision, 0
 	limited.Status.Timestamp, limited.Restarts = time.Now(), []time.Time{time.Now().Add(-time.Minute)}
 	w.Put(limited)
@@ -87,7 +87,8 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-// TestExplainMissingRuntime checks that a runtime that no node has comes with what to do.
+// TestExplainMissingRuntime checks that when no node has the requested container runtime, the explanation
+// says how to fix the problem.
 func TestExplainMissingRuntime(t *testing.T) {
 	w := controltest.New(t)
 	n, _ := w.View().Nodes.Get("node1")
@@ -104,7 +105,7 @@ func TestExplainMissingRuntime(t *testing.T) {
 	}
 }
 
-// TestExplainWhatRuns: notes on a service whose tasks all run.
+// TestExplainWhatRuns checks the notes in the explanation of a service whose tasks are all running.
 func TestExplainWhatRuns(t *testing.T) {
 	w := controltest.New(t)
 	n, _ := w.View().Nodes.Get("node1")
@@ -137,13 +138,13 @@ func TestExplainWhatRuns(t *testing.T) {
 	if err != nil || e.Running != 4 || e.Outdated != 0 || len(e.Tasks) != 0 || len(e.Nodes) != 2 || e.Nodes[0].Why != "" || e.Nodes[1].Why != "" {
 		t.Fatalf("%+v, %v", e, err)
 	}
-	const lopsided = "2 tasks would be on other nodes if placed now: what runs is never moved by itself, 'shoal rebalance web' moves it"
+	const lopsided = "2 tasks would be on other nodes if placed now: running tasks are never moved automatically, use 'shoal rebalance web' to move them"
 	if len(e.Notes) != 1 || e.Notes[0] != lopsided {
 		t.Errorf("notes %q", e.Notes)
 	}
 
-	run(5) // which uses up the network's addresses
-	const full = `allocate address: network "small" has no free address: all 5 of 10.9.0.0/29 are in use`
+	run(5) // This uses up all IP addresses of the network.
+	const full = `allocate address: network "small" has no free address: all 5 addresses of 10.9.0.0/29 are in use`
 	if e, err = serviceapi.Explain(w.Control, "web"); err != nil || !strings.HasPrefix(e.Nodes[0].Why, full) || !strings.HasPrefix(e.Nodes[1].Why, full) {
 		t.Errorf("a full network: %+v, %v", e.Nodes, err)
 	}
@@ -154,7 +155,7 @@ func TestExplainWhatRuns(t *testing.T) {
 	now.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackPaused, Message: "rollback paused due to x"}
 	w.Put(now)
 	if e, err = serviceapi.Explain(w.Control, "web"); err != nil || e.Outdated != 5 || len(e.Notes) != 1 ||
-		e.Notes[0] != "rollback paused: rollback paused due to x; go on with 'shoal service update web'" {
+		e.Notes[0] != "rollback paused: rollback paused due to x; continue with 'shoal service update web'" {
 		t.Errorf("paused: %+v, %v", e, err)
 	}
 }

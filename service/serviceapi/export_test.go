@@ -1,9 +1,9 @@
 package serviceapi
 
-// What tests from outside need.
+// These variables export internal names to the tests in the external test package.
 var (
 	CheckTimeout  = checkTimeout
 	DockerService = dockerService
 	DockerTask    = dockerTask
-	Reask         = reask
+	Reask         = maxRechecks
 )

@@ -7,9 +7,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
 // fileRef is a reference from a service to a secret or config.
@@ -45,7 +45,7 @@ func fileRefs(c *swarm.ContainerSpec) []fileRef {
 	return refs
 }
 
-// path returns the file's path in the container.
+// path returns the path of the secret or config inside the container.
 func (r *fileRef) path() string {
 	if r.kind == api.KindSecret {
 		return api.SecretPath(r.target)
@@ -53,8 +53,7 @@ func (r *fileRef) path() string {
 	return api.ConfigPath(r.target)
 }
 
-// validateFileRefs checks a container's references to secrets and configs without
-// looking at the store.
+// validateFileRefs validates a container's references to secrets and configs without accessing the store.
 func validateFileRefs(c *swarm.ContainerSpec) error {
 	for _, r := range c.Configs {
 		if r != nil && r.Runtime != nil {
@@ -95,8 +94,8 @@ func validateFileRefs(c *swarm.ContainerSpec) error {
 	return nil
 }
 
-// resolveFiles checks that the referenced files exist, and keeps them until the service
-// is written. The caller must share c.references.
+// resolveFiles checks that the referenced secrets and configs exist, and ensures that they still exist when
+// the service is written. The caller must hold the read lock of Control.References.
 func resolveFiles(tx *store.Tx, spec *swarm.ServiceSpec) error {
 	lacking := map[api.Kind][]string{}
 	for _, r := range fileRefs(spec.TaskTemplate.ContainerSpec) {

@@ -7,45 +7,48 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/parse"
+	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/notify"
 	"shoal/service/admission"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
 const (
 	defaultFollowEvery = 5 * time.Minute
-	// followTick is how often the services are looked through for those that are due.
+	// followTick is how often the services with automatic image updates are scanned for those that are due
+	// for a check.
 	followTick = 5 * time.Second
-	// registryTimeout bounds the questions about one service.
+	// registryTimeout is the total timeout for the registry requests for one service.
 	registryTimeout = 30 * time.Second
-	// A registry that answers 429 is left alone for as long as it asks, within these bounds.
+	// After a registry responds with 429, it is not queried for as long as it asks, within these limits.
 	leastBusy, mostBusy = 15 * time.Minute, 24 * time.Hour
-	// maxSkipped is how many images that were rolled back a service remembers. It tries only the latest
-	// maxTried versions, so it forgets none of these.
+	// maxSkipped is how many rolled-back images a service remembers. Only the latest maxTried versions are
+	// tried, so none of those is ever forgotten.
 	maxSkipped, maxTried = 20, 3
 )
 
-// Registries tell what is new. An error with a method RetryAfter says that one is asked too often.
+// Registries queries image registries for new images. An error that has a RetryAfter method means that the
+// registry is rate-limiting requests.
 type Registries interface {
-	// Current returns the digest that an image's tag has now.
+	// Current returns the digest that an image's tag currently points to.
 	Current(ctx context.Context, image string, logins []string) (digest string, err error)
 	Tags(ctx context.Context, repository string, logins []string) ([]string, error)
 }
 
-// validateFollow refuses labels that could never lead to an update.
+// validateFollow rejects labels for automatic image updates that could never cause an update.
 func validateFollow(s *swarm.ServiceSpec) error {
 	rule, c := s.Labels[api.FollowLabel], s.TaskTemplate.ContainerSpec
 	if every, has := s.Labels[api.FollowEveryLabel]; has && rule == "" {
-		return control.Invalid("label %s=%s does nothing without %s", api.FollowEveryLabel, every, api.FollowLabel)
+		return control.Invalid("label %s=%s has no effect without %s", api.FollowEveryLabel, every, api.FollowLabel)
 	}
 	if rule == "" || c == nil {
 		return nil
@@ -55,22 +58,24 @@ func validateFollow(s *swarm.ServiceSpec) error {
 	versions, err := api.ParseVersionRange(rule)
 	switch t, isVersion := api.ParseVersionTag(tag); {
 	case api.IsBuilt(image):
-		return control.Invalid("label %s=%s: the image is built on a node, and no registry has another one", api.FollowLabel, rule)
+		return control.Invalid("label %s=%s: automatic image updates need a registry, but this image is built on a node", api.FollowLabel, rule)
 	case tag == "":
-		return control.Invalid("label %s=%s: image %s has no tag to follow", api.FollowLabel, rule, image)
-	case err != nil: // the digest; validateSettings refuses all else
+		return control.Invalid("label %s=%s: image %s has no tag to check for updates", api.FollowLabel, rule, image)
+	case err != nil: // The rule is "digest". validateSettings rejects all other values that are not a version range.
 	case !isVersion:
-		return control.Invalid("label %s=%s: tag %s is no version such as 1.4.2 or v1.4-alpine: begin with one, or follow the tag with %[1]s=digest", api.FollowLabel, rule, tag)
+		return control.Invalid("label %s=%s: tag %s is not a version such as 1.4.2 or v1.4-alpine: "+
+			"start with a version tag, or track the digest of this tag with %[1]s=digest", api.FollowLabel, rule, tag)
 	case !versions.Has(t):
-		return control.Invalid("label %s=%s: tag %s is not in this range: change one of them", api.FollowLabel, rule, tag)
+		return control.Invalid("label %s=%s: tag %s is not in this version range: change the tag or the range", api.FollowLabel, rule, tag)
 	}
 	return nil
 }
 
-// FollowImages updates services whose registry has a newer image. It runs while this manager leads.
+// FollowImages performs automatic image updates for services whose registry has a newer image. It runs while
+// this manager is the leader.
 func FollowImages(ctx context.Context, c *control.Control, from Registries) error {
-	followers := map[string]*follower{} // by registry: one that hangs holds up no other
-	var looking sync.WaitGroup
+	followers := map[string]*follower{} // one follower per registry, so that an unresponsive registry does not delay the others
+	var looking reconcile.Workers[string]
 	defer looking.Wait()
 	for range notify.Every(ctx, followTick) {
 		byHost := map[string][]*api.Service{}
@@ -82,27 +87,23 @@ func FollowImages(ctx context.Context, c *control.Control, from Registries) erro
 		}
 		for host, services := range byHost {
 			f := cmp.Or(followers[host], &follower{c: c, from: from})
-			if followers[host] = f; f.busy.TryLock() {
-				looking.Go(func() {
-					defer f.busy.Unlock()
-					f.round(ctx, services)
-				})
-			}
+			followers[host] = f
+			looking.Start(ctx, host, func(ctx context.Context) { f.round(ctx, services) })
 		}
 	}
 	return nil
 }
 
-// follower follows the images of one registry.
+// follower checks one registry for new images.
 type follower struct {
 	c    *control.Control
 	from Registries
-	busy sync.Mutex
 
 	notBefore time.Time
-	// answers are kept by their questions, so that services with the same image, credentials and limit share them.
+	// answers caches the registry's responses by query, so that services with the same image, credentials and
+	// restrictions share them.
 	answers map[string]*registryAnswer
-	// looked has, by service ID, when each was last looked at, and with what image and rule.
+	// looked records, for each service ID, when the service was last checked and with which image and rule.
 	looked map[string]look
 }
 
@@ -120,15 +121,16 @@ type look struct {
 func (f *follower) round(ctx context.Context, services []*api.Service) {
 	looked := make(map[string]look, len(services))
 	for _, s := range services {
-		every, err := time.ParseDuration(s.Spec.Labels[api.FollowEveryLabel])
+		every, err := parse.Duration(s.Spec.Labels[api.FollowEveryLabel])
 		if err != nil {
 			every = defaultFollowEvery
 		}
 		last, what := f.looked[s.ID], s.Spec.Labels[api.FollowLabel]+" "+s.Spec.TaskTemplate.ContainerSpec.Image
-		if looked[s.ID] = last; last.what == what && time.Since(last.at) < every || time.Now().Before(f.notBefore) || !mayFollow(f.c.View(), s) {
+		looked[s.ID] = last
+		if last.what == what && time.Since(last.at) < every || time.Now().Before(f.notBefore) || !mayFollow(f.c.View(), s) {
 			continue
 		}
-		// An answer from before a user's deployment could take that back.
+		// Do not use a cached response from before a user's deployment, because it could undo that deployment.
 		fresh := time.Now().Add(-every + followTick)
 		if last.what != what && s.UpdatedAt.After(fresh) {
 			fresh = s.UpdatedAt
@@ -147,8 +149,9 @@ func (f *follower) round(ctx context.Context, services []*api.Service) {
 	}
 }
 
-// mayFollow reports whether a service is free for an update: none is under way, and no new version is being
-// tried. A user's update that is paused has a broken spec, which the next one would spread.
+// mayFollow reports whether a service may be updated automatically now: no update is in progress, and it has
+// no canary. A paused update by a user also blocks it, because that spec is broken and another update would
+// roll it out further.
 func mayFollow(v *store.View, s *api.Service) bool {
 	if _, hasCanary := v.Services.One(store.ByCanary, s.Spec.Name); hasCanary || s.Spec.Labels[api.CanaryOfLabel] != "" || s.Settings().Stopped {
 		return false
@@ -158,7 +161,7 @@ func mayFollow(v *store.View, s *api.Service) bool {
 		return false
 	case swarm.UpdateStatePaused:
 		if s.Previous == nil {
-			return s.Hold != nil // the command before its first tasks has failed
+			return s.Hold != nil // The pre-deploy command for the service's first tasks has failed.
 		}
 		return onlyImageDiffers(*s.Previous, &s.Spec)
 	}
@@ -171,8 +174,8 @@ func onlyImageDiffers(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
 	return specs.Same(&was, is)
 }
 
-// givenUp reports whether a service has gone back from the image that it got last. A deployment of the same
-// tag without a digest has not.
+// givenUp reports whether a service has been moved away from the image that it was last updated to
+// automatically. Deploying the same tag without a digest does not count.
 func givenUp(s *api.Service) bool {
 	image, last := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(s.Followed, &api.Followed{}).Last
 	name, _, _ := strings.Cut(last, "@")
@@ -180,7 +183,7 @@ func givenUp(s *api.Service) bool {
 	return last != "" && !sameImage(last, image) && (rolledBack || !sameImage(name, image))
 }
 
-// skippedImages returns the images that a service has followed, and was rolled back from.
+// skippedImages returns the images that a service was automatically updated to and then rolled back from.
 func skippedImages(s *api.Service) []string {
 	was := cmp.Or(s.Followed, &api.Followed{})
 	if !givenUp(s) || slices.Contains(was.Skipped, was.Last) {
@@ -189,10 +192,11 @@ func skippedImages(s *api.Service) []string {
 	return append(slices.Clone(was.Skipped[max(0, len(was.Skipped)+1-maxSkipped):]), was.Last)
 }
 
-// follow gives a service the newest image that it has not been rolled back from, with the rights of who asked for that.
+// follow updates a service to the newest image that it has not been rolled back from. The update runs with
+// the permissions of the user who enabled automatic updates.
 func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) error {
 	skipped := skippedImages(s)
-	next, err := f.newest(ctx, s, skipped, fresh)
+	next, err := f.newest(ctx, s, slices.Concat(skipped, s.RolledBackImages), fresh)
 	if err != nil || next == "" {
 		return err
 	}
@@ -203,17 +207,22 @@ func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) 
 	if err != nil {
 		return fmt.Errorf("update to %s: %w", next, err)
 	}
-	f.c.Log.Info("a service follows its image", zap.String("service", s.Spec.Name), zap.String("image", next))
+	f.c.Log.Info("updating a service to a newer image", zap.String("service", s.Spec.Name), zap.String("image", next))
 	return nil
 }
 
 func updateImage(ctx context.Context, by *control.Control, s *api.Service, image string, skipped []string) error {
 	spec := specs.Copy(s.Spec)
 	spec.TaskTemplate.ContainerSpec.Image = image
-	return changeService(ctx, by, &change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: image, Skipped: skipped}})
+	return changeService(
+		ctx,
+		by,
+		&change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: image, Skipped: skipped}},
+	)
 }
 
-// newest returns the image that a service should have, with its digest; "" if that is the present one.
+// newest returns the image that a service should have, with its digest. It returns "" if the service already
+// has that image.
 func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string, fresh time.Time) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
@@ -249,7 +258,8 @@ func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string,
 // sameImage reports whether two references have the same name and digest, however they are written.
 func sameImage(a, b string) bool { return specs.ImageName(a) == specs.ImageName(b) }
 
-// ask returns the registry's answer about something, unless there is one from fresh on.
+// ask queries the image registry, unless there is a cached response to the same query that is not older than
+// the time in the "fresh" parameter.
 func (f *follower) ask(about string, logins []string, guarded bool, fresh time.Time, request func() ([]string, error)) ([]string, error) {
 	question := fmt.Sprintf("%s %q %t", about, logins, guarded)
 	if a := f.answers[question]; a != nil && !a.at.Before(fresh) {
@@ -259,7 +269,7 @@ func (f *follower) ask(about string, logins []string, guarded bool, fresh time.T
 	a.values, a.err = request()
 	if busy := interface{ RetryAfter() time.Duration }(nil); errors.As(a.err, &busy) {
 		f.notBefore = time.Now().Add(min(max(busy.RetryAfter(), leastBusy), mostBusy))
-		a.err = fmt.Errorf("%w; it is left alone until %s", a.err, f.notBefore.UTC().Format("15:04 MST"))
+		a.err = fmt.Errorf("%w; the next attempt is at %s", a.err, f.notBefore.UTC().Format("15:04 MST"))
 	}
 	if f.answers == nil {
 		f.answers = map[string]*registryAnswer{}
@@ -268,7 +278,7 @@ func (f *follower) ask(about string, logins []string, guarded bool, fresh time.T
 	return a.values, a.err
 }
 
-// note stores why a service cannot follow its image, or that it can again.
+// note stores the reason why a service's automatic image update failed, or clears the reason after a success.
 func (f *follower) note(ctx context.Context, s *api.Service, failure error) {
 	problem := ""
 	if failure != nil {
@@ -285,21 +295,22 @@ func (f *follower) note(ctx context.Context, s *api.Service, failure error) {
 		return tx.Put(now)
 	})
 	if err := errors.Join(failure, err); err != nil {
-		f.c.Log.Warn("cannot follow a service's image", zap.String("service", s.Spec.Name), zap.Error(err))
+		f.c.Log.Warn("cannot update a service's image automatically", zap.String("service", s.Spec.Name), zap.Error(err))
 	}
 }
 
-// followNotes says what keeps a service from the newest image.
+// followNotes returns notes that explain why a service is not automatically updated to the newest image.
 func followNotes(s *api.Service) (notes []string) {
 	f := s.Followed
 	if f == nil {
 		return nil
 	}
 	if f.Problem != "" {
-		notes = append(notes, "it cannot follow its image: "+f.Problem)
+		notes = append(notes, "automatic image updates fail: "+f.Problem)
 	}
 	if givenUp(s) {
-		notes = append(notes, fmt.Sprintf("it does not go to %s again by itself, as that was rolled back or replaced", f.Last))
+		notes = append(notes, fmt.Sprintf("the service is not updated to %s again automatically, because that image was rolled "+
+			"back or replaced", f.Last))
 	}
 	return notes
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// registry has tags of the repository app, whose digests are one letter 64 times.
+// registry mocks a registry with tags for the repository "app". Each digest is a single letter repeated 64 times.
 type registry struct {
 	*controltest.World
 	depose func()
@@ -68,7 +68,7 @@ func (r *registry) lead() {
 	r.depose = func() { cancel(); done.Wait() }
 }
 
-// after waits, and then compares a service's image.
+// after waits for the given duration, and then checks that a service has the expected image tag and digest.
 func (r *registry) after(wait time.Duration, id, tag, letter string) {
 	r.T.Helper()
 	time.Sleep(wait)
@@ -78,7 +78,7 @@ func (r *registry) after(wait time.Duration, id, tag, letter string) {
 	}
 }
 
-// rollBack has a user return to the previous image.
+// rollBack simulates a user rolling the service back to its previous image.
 func (r *registry) rollBack(id string) {
 	r.T.Helper()
 	if err := serviceapi.Update(r.T.Context(), r.Control, id, serviceapi.UpdateRequest{Version: r.Service(id).Version, Rollback: true}); err != nil {
@@ -99,7 +99,7 @@ func withRegistry(t *testing.T, test func(*registry)) {
 	})
 }
 
-// following returns a spec as stack deploy sends it.
+// following returns the spec of a service with automatic image updates, as "stack deploy" sends it.
 func following(name, rule string) swarm.ServiceSpec {
 	return controltest.Spec(name, controltest.Image("app:1.4.2@"+digestOf("a")), controltest.InStack("shop", api.FollowLabel, rule, api.StackImageLabel, "app:1.4.2"))
 }
@@ -119,7 +119,7 @@ func TestFollowDigest(t *testing.T) {
 		r.after(time.Hour, id, "1.4.2", "a")
 		r.push("1.4.2", "c")
 		r.after(6*time.Minute, id, "1.4.2", "c")
-		r.push("1.4.2", "b") // the tag moves back
+		r.push("1.4.2", "b") // Move the tag back to the earlier digest.
 		r.after(6*time.Minute, other, "1.4.2", "b")
 		r.after(time.Hour, id, "1.4.2", "c")
 	})
@@ -135,7 +135,7 @@ func TestFollowRange(t *testing.T) {
 		r.rollBack(id)
 		r.after(time.Hour, id, "1.4.3", "b")
 
-		// The file is deployed again, and then with another image.
+		// Deploy the stack file again, first unchanged and then with a different image.
 		deploy := func(spec swarm.ServiceSpec) {
 			if err := serviceapi.Update(t.Context(), r.Control, id, serviceapi.UpdateRequest{Version: r.Service(id).Version, Spec: spec}); err != nil {
 				t.Fatal(err)
@@ -151,7 +151,9 @@ func TestFollowRange(t *testing.T) {
 	})
 }
 
-// TestFollowProblems: they are shown, a registry that asks for it is left alone, and a removed token updates nothing.
+// TestFollowProblems checks the error handling of automatic image updates. Errors are shown to the user, a
+// registry that asks for a pause is not polled, and no update happens after the service's token has been
+// removed.
 func TestFollowProblems(t *testing.T) {
 	withRegistry(t, func(r *registry) {
 		id := controltest.MustCreate(t, r.WithToken(api.TokenRequest{Role: "deploy", Stacks: []string{"shop"}}), following("shop_a", "digest"))
@@ -165,7 +167,7 @@ func TestFollowProblems(t *testing.T) {
 		if r.after(110*time.Minute, id, "1.4.2", "a"); r.asked != 1 {
 			t.Errorf("asked %d times", r.asked)
 		}
-		explained("it cannot follow its image: app:1.4.2: 429; it is left alone until")
+		explained("automatic image updates fail: app:1.4.2: 429; the next attempt is at")
 		r.set(func() { r.err, r.tags["1.4.2"] = nil, "b" })
 		if r.after(15*time.Minute, id, "1.4.2", "b"); r.Service(id).Followed.Problem != "" {
 			t.Errorf("%+v", r.Service(id).Followed)
@@ -183,19 +185,33 @@ func TestFollowRefused(t *testing.T) {
 	w := controltest.New(t)
 	w.Upgraded("node1", true)
 	for want, c := range map[string][3]string{
-		"must be digest, or a range": {"app:1", api.FollowLabel, "latest"},
-		"tag latest is no version":   {"app", api.FollowLabel, "v1.*"},
-		"tag 2.0 is not in this":     {"app:2.0", api.FollowLabel, "v1.*"},
-		"has no tag to follow":       {"app@" + digestOf("a"), api.FollowLabel, "digest"},
-		"does nothing without":       {"app", api.FollowEveryLabel, "1h"},
-		"must be a duration":         {"app", api.FollowEveryLabel, "5"},
+		"must be digest, or a range":      {"app:1", api.FollowLabel, "latest"},
+		"tag latest is not a version":     {"app", api.FollowLabel, "v1.*"},
+		"tag 2.0 is not in this":          {"app:2.0", api.FollowLabel, "v1.*"},
+		"has no tag to check for updates": {"app@" + digestOf("a"), api.FollowLabel, "digest"},
+		"has no effect without":           {"app", api.FollowEveryLabel, "1h"},
+		"must be a duration":              {"app", api.FollowEveryLabel, "5"},
 	} {
 		_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("web", controltest.Image(c[0]), controltest.InStack("shop", c[1], c[2])), "")
 		controltest.WantError(t, err, errdefs.IsInvalidArgument, want)
 	}
 }
 
-// TestFollowGivesUp: a service that fails with every later version is not updated forever.
+func TestImageThatADeploymentTriedIsNotFollowed(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id := r.Create(following("shop_a", "digest")).ID
+		r.push("1.4.2", "b")
+		r.Change(id, controltest.Image("app:1.4.2@"+digestOf("b")))
+		r.rollBack(id)
+		r.after(time.Hour, id, "1.4.2", "a")
+		if image, err := serviceapi.NewRefresher(r.Control, r).Refresh(r.T.Context(), r.Service(id), ""); image != "" || err == nil {
+			t.Errorf("a webhook has got %q, %v", image, err)
+		}
+	})
+}
+
+// TestFollowGivesUp checks that automatic image updates eventually stop for a service that fails with every
+// newer version.
 func TestFollowGivesUp(t *testing.T) {
 	withRegistry(t, func(r *registry) {
 		id := r.Create(following("shop_a", "^1.4")).ID
@@ -210,7 +226,8 @@ func TestFollowGivesUp(t *testing.T) {
 	})
 }
 
-// TestFollowAndUsers: a user's broken update is not spread, and a deployment without a digest is no rollback.
+// TestFollowAndUsers checks that an automatic image update does not roll out a user's broken update to more
+// tasks, and that a deployment without an image digest does not count as a rollback.
 func TestFollowAndUsers(t *testing.T) {
 	withRegistry(t, func(r *registry) {
 		id := r.Create(following("shop_a", "digest")).ID

@@ -6,13 +6,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
 	"shoal/internal/test/growth"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// previewing previews new services.
+// previewing returns a growth test that performs a dry run of creating n services.
 func previewing(change func(i int, s *swarm.ServiceSpec)) growth.Prepare {
 	return func(t testing.TB, n int) func() {
 		w := controltest.New(t)
@@ -32,7 +32,7 @@ func previewing(change func(i int, s *swarm.ServiceSpec)) growth.Prepare {
 	}
 }
 
-// creating creates services in a new cluster.
+// creating returns a growth test that creates n services in a new cluster.
 func creating(change func(i int, s *swarm.ServiceSpec)) growth.Prepare {
 	return func(t testing.TB, n int) func() {
 		return func() {
@@ -60,7 +60,7 @@ var kinds = []struct {
 	change func(int, *swarm.ServiceSpec)
 }{{"plain", plain}, {"routes", routed}, {"ports", automaticPort}}
 
-// TestGrowth checks that nothing is done again for each service that is there already.
+// TestGrowth checks that creating a service, or a dry run of that, does not repeat work for every existing service.
 func TestGrowth(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run("preview "+kind.name, func(t *testing.T) { growth.Check(t, 20, previewing(kind.change)) })

@@ -9,10 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
@@ -55,8 +55,8 @@ func revisionName(r *api.Revision) string {
 	return settings.RevisionName
 }
 
-// findRevision returns a service's revision by its number or name; of several with the
-// name, the newest.
+// findRevision returns a service's revision by number or name. If several revisions have the name, it returns
+// the newest.
 func findRevision(v *store.View, s *api.Service, ref string) (*api.Revision, error) {
 	number, err := strconv.ParseUint(ref, 10, 64)
 	numbered := err == nil
@@ -79,9 +79,9 @@ func findRevision(v *store.View, s *api.Service, ref string) (*api.Revision, err
 	return found, nil
 }
 
-// specOf returns the spec for a rollback to a revision: its tasks, and its ports with the addresses
-// that they are open on. Replicas and update settings stay as they are, because they were decided
-// separately.
+// specOf returns the spec for a rollback to a revision. It restores the revision's task template, its ports,
+// and the host IPs that the ports are published on. The number of replicas and the update settings stay as
+// they are, because they were chosen separately.
 func specOf(r *api.Revision, present *swarm.ServiceSpec) swarm.ServiceSpec {
 	s := specs.Copy(*present)
 	s.TaskTemplate, s.EndpointSpec = r.Spec.TaskTemplate, r.Spec.EndpointSpec
@@ -90,8 +90,8 @@ func specOf(r *api.Revision, present *swarm.ServiceSpec) swarm.ServiceSpec {
 	return service.WithoutCronjobCapabilities(s)
 }
 
-// limitHostAccess removes the access to the host that labels have given a service since a revision. That access was
-// meant for another image, and the revision's author may not have had the right to it.
+// limitHostAccess reverts the labels that have given a service access to the host since a revision. That
+// access was meant for a different image, and the revision's author may not have been allowed to have it.
 func limitHostAccess(labels map[string]string, r *api.Revision) {
 	takeBack := func(label string) {
 		delete(labels, label)
@@ -109,7 +109,8 @@ func limitHostAccess(labels map[string]string, r *api.Revision) {
 		return
 	}
 	takeBack(service.CronjobCapabilitiesLabel)
-	if !service.HasCronjobCapabilities(r.Spec.Labels) { // the revision's label had no effect, so it needed no privilege
+	// The label had no effect in that revision, so its author needed no privilege to set it.
+	if !service.HasCronjobCapabilities(r.Spec.Labels) {
 		delete(labels, service.CronjobCapabilitiesLabel)
 	}
 }

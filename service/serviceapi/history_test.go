@@ -10,14 +10,14 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestHistoryAndBack: a service can be rolled back to every revision, without changes
-// to replicas and labels.
+// TestHistoryAndBack checks that a service can be rolled back to any revision, and that the rollback does not
+// change the replica count or the labels.
 func TestHistoryAndBack(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) {
@@ -32,7 +32,7 @@ func TestHistoryAndBack(t *testing.T) {
 	})
 	w.Change(s.ID, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
 	w.Change(s.ID, func(s *swarm.ServiceSpec) {
-		s.Mode.Replicated.Replicas = new(uint64(7)) // creates no revision
+		s.Mode.Replicated.Replicas = new(uint64(7)) // Changing the replica count does not create a revision.
 		s.Labels = map[string]string{"team": "a"}
 	})
 	history := func() (out []string) {
@@ -58,7 +58,7 @@ func TestHistoryAndBack(t *testing.T) {
 	}
 	controltest.WantError(t, w.RollBackTo(s.ID, "9"), errdefs.IsNotFound, "revision 9 of service web not found")
 	controltest.WantError(t, w.RollBackTo(s.ID, "third"), errdefs.IsNotFound, "revision third of service web")
-	controltest.WantError(t, w.RollBackTo(s.ID, "3"), errdefs.IsFailedPrecondition, "is at revision 3 already")
+	controltest.WantError(t, w.RollBackTo(s.ID, "3"), errdefs.IsFailedPrecondition, "is already at revision 3")
 	if err := w.RollBackTo(s.ID, "first"); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,8 @@ func TestHistoryAndBack(t *testing.T) {
 	}
 }
 
-// TestHistoryOfLabels: if a revision differs only in what labels ask of its tasks, the history says so.
+// TestHistoryOfLabels checks that the service history names the change when a revision differs only in labels
+// that affect the service's tasks.
 func TestHistoryOfLabels(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web", controltest.Publish(controltest.Host(80, 8080))))
@@ -92,8 +93,8 @@ func TestHistoryOfLabels(t *testing.T) {
 	}
 }
 
-// TestStopIsNoRevision: stopping and starting does not change the target of a rollback,
-// and a rollback does not stop or start a service.
+// TestStopIsNoRevision checks that stopping and starting a service does not change its rollback target, and
+// that a rollback does not stop or start a service.
 func TestStopIsNoRevision(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web"))
@@ -119,7 +120,7 @@ func TestStopIsNoRevision(t *testing.T) {
 	}
 }
 
-// TestJobRuns: each change starts another run, except stopping.
+// TestJobRuns checks that every update of a job starts a new run, except for an update that stops the job.
 func TestJobRuns(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("work", func(s *swarm.ServiceSpec) {
@@ -152,7 +153,7 @@ func TestJobRuns(t *testing.T) {
 	}
 }
 
-// TestForgottenTasks: lists leave out removed tasks on a node that is DOWN.
+// TestForgottenTasks checks that task lists omit removed tasks on a node that is DOWN.
 func TestForgottenTasks(t *testing.T) {
 	w := controltest.New(t)
 	for id, state := range map[string]swarm.NodeState{"up": swarm.NodeStateReady, "down": swarm.NodeStateDown} {
@@ -182,7 +183,7 @@ func TestForgottenTasks(t *testing.T) {
 	}
 }
 
-// TestCompletedTwice: completed slots are counted, not completed tasks.
+// TestCompletedTwice checks that a job's progress counts completed slots, not completed tasks.
 func TestCompletedTwice(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("work", func(s *swarm.ServiceSpec) {
@@ -206,8 +207,7 @@ func TestCompletedTwice(t *testing.T) {
 	}
 }
 
-// TestNothingChanged: an update without changes does not change the target of a
-// rollback.
+// TestNothingChanged checks that an update without changes does not change the service's rollback target.
 func TestNothingChanged(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web"))
@@ -221,9 +221,9 @@ func TestNothingChanged(t *testing.T) {
 	}
 }
 
-// TestPreviousSpecAsClientsSeeIt: tools compare the previous spec with the current one
-// to find out whether their update changed anything. The target of a rollback is
-// independent of that.
+// TestPreviousSpecAsClientsSeeIt checks the previous spec that the API returns. Tools compare it with the
+// current spec to find out whether their update changed anything. The rollback target is independent of this
+// previous spec.
 func TestPreviousSpecAsClientsSeeIt(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web"))

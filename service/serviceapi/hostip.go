@@ -6,35 +6,37 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// validateHostIPs checks that the entries of a service's api.HostIPLabel concern ports of the service,
-// and addresses that published ports can have.
+// validateHostIPs checks that the entries of a service's api.HostIPLabel refer to ports that the service
+// publishes, and to IP addresses that ports can be published on.
 func validateHostIPs(s *swarm.ServiceSpec) error {
 	label := s.Labels[api.HostIPLabel]
 	all, err := api.ParseHostIPs(label)
 	if err != nil || len(all) == 0 {
-		return nil // validateSettings reports errors
+		return nil // validateSettings reports parse errors.
 	}
 	if s.EndpointSpec == nil || len(s.EndpointSpec.Ports) == 0 {
 		return control.Invalid("label %s=%s: the service publishes no port", api.HostIPLabel, label)
 	}
 	for _, e := range all {
 		if e.Addr.IsLinkLocalUnicast() && e.Addr.Is6() {
-			return control.Invalid("label %s: %s is a link-local address, whose clients cannot reach other networks: name another address of the nodes", api.HostIPLabel, e)
+			return control.Invalid("label %s: %s is a link-local address, whose clients cannot reach other networks: "+
+				"use another IP address of the nodes", api.HostIPLabel, e)
 		}
 		if !concerns(e, s.EndpointSpec.Ports) {
-			return control.Invalid("label %s: %s is no port that the service publishes: leave the entry out, or the port, if it applies to all", api.HostIPLabel, e)
+			return control.Invalid("label %s: %s does not name a port that the service publishes: "+
+				"remove the entry, or remove its port to apply it to all ports", api.HostIPLabel, e)
 		}
 	}
 	return nil
 }
 
-// validateIPv6HostIPs refuses IPv6 addresses while tasks have none on the network by which clients reach
-// them.
+// validateIPv6HostIPs rejects IPv6 host IPs if the ingress network, through which clients reach the tasks,
+// has no IPv6.
 func validateIPv6HostIPs(v *store.View, s *swarm.ServiceSpec) error {
 	if n := v.Ingress(); n == nil || n.IPv6.IsValid() || !api.PublishesIngress(s) {
 		return nil
@@ -47,10 +49,10 @@ func validateIPv6HostIPs(v *store.View, s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// withHostIPs returns a service's labels with the api.HostIPLabel for the ports of a revision: the
-// revision's. If that has none, the present one stays for the ports that it concerns: other
-// addresses of ingress ports make no new revision, so the label may be later than the revision, and
-// without it the ports would open to everybody.
+// withHostIPs returns a service's labels with api.HostIPLabel set for a rollback to a revision. It uses the
+// revision's label. If the revision has no such label, it keeps the current label's entries for the
+// revision's ports. Changing the host IPs of ingress ports creates no new revision, so the label may be newer
+// than the revision, and without it the ports would be open on all addresses.
 func withHostIPs(labels map[string]string, r *api.Revision) map[string]string {
 	label := r.Spec.Labels[api.HostIPLabel]
 	if label == "" && r.Spec.EndpointSpec != nil {
@@ -71,7 +73,7 @@ func withHostIPs(labels map[string]string, r *api.Revision) map[string]string {
 	return labels
 }
 
-// concerns reports whether an entry is for one of the ports.
+// concerns reports whether a host IP entry applies to any of the ports.
 func concerns(e api.HostIP, ports []swarm.PortConfig) bool {
 	return e.Port == 0 || slices.ContainsFunc(ports, func(p swarm.PortConfig) bool {
 		return p.PublishedPort == uint32(e.Port) && string(p.Protocol) == e.Protocol

@@ -8,15 +8,16 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
 	"shoal/service"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
-// checkKeptImage returns an error if the deployment of a stack file would give new privileges to an image that a caller
-// with fewer rights chose, and that is not the file's. Clients keep a service's image if api.StackImageLabel is
-// unchanged and they do not ask the registry, and whoever may update the service can write that label.
+// checkKeptImage returns an error if deploying a stack file would give new privileges to an image that is not
+// the file's image and that a less privileged caller chose. This can happen because clients that do not query
+// the registry keep a service's image if api.StackImageLabel is unchanged, and anyone who may update the
+// service can write that label.
 func checkKeptImage(c *control.Control, s, old *api.Service, ch *change) error {
 	isDeployment := old != nil && !ch.Rollback && ch.restored == nil && ch.promotes == "" && !wasRead(&ch.Spec)
 	if !isDeployment || !keepsOtherImage(&old.Spec, &s.Spec) {
@@ -32,18 +33,21 @@ func checkKeptImage(c *control.Control, s, old *api.Service, ch *change) error {
 		s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec.Image, gained[0].Field, s.Spec.Labels[api.StackImageLabel]))
 }
 
-// authorMayRun reports whether the author of a service's present spec could give the service all that the next one has.
+// authorMayRun reports whether the author of a service's current spec would be allowed to give the service
+// everything that the next spec has.
 func authorMayRun(c *control.Control, old, next *api.Service) bool {
 	requester, err := c.AsRequester(old)
 	if err != nil {
 		return false
 	}
-	// An administrator who has changed another field is the requester now, but the author's scope has stayed.
+	// If an administrator has since changed another field, the administrator is now the requester, but the
+	// original author's scope still applies.
 	hasOtherAuthor := old.Scope() != nil && requester.Grant().Scope(old.Scope().Stack) == nil
 	return !hasOtherAuthor && requester.MayReach(c.View(), next) == nil
 }
 
-// keepsOtherImage reports whether a spec keeps the service's image although its stack file names another one.
+// keepsOtherImage reports whether a spec keeps the service's current image although its stack file names a
+// different image.
 func keepsOtherImage(old, next *swarm.ServiceSpec) bool {
 	named := specs.ImageName(withoutDigest(next.Labels[api.StackImageLabel]))
 	image := next.TaskTemplate.ContainerSpec.Image
@@ -51,7 +55,7 @@ func keepsOtherImage(old, next *swarm.ServiceSpec) bool {
 		return false
 	}
 	kept := specs.ImageName(withoutDigest(image))
-	if next.Labels[api.FollowLabel] != "" { // automatic image updates change the tag
+	if next.Labels[api.FollowLabel] != "" { // Automatic image updates change the tag, so compare only the repository.
 		named, _ = api.SplitImage(named)
 		kept, _ = api.SplitImage(kept)
 		return kept != named

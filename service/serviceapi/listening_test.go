@@ -6,12 +6,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestExplainSilentPorts checks that a port is reported if no task listens on it, but not if one does.
+// TestExplainSilentPorts checks that the explanation of a service reports a published port only if no task
+// listens on that port.
 func TestExplainSilentPorts(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) {
@@ -30,10 +31,11 @@ func TestExplainSilentPorts(t *testing.T) {
 			t.Errorf("notes %q, %v; want %q", e.Notes, err, want)
 		}
 	}
-	run("t1", nil) // its node cannot tell, or need not
+	run("t1", nil) // This task has no information about listening ports, because its node cannot or does not need to check them.
 	expect()
 	run("t2", &api.Listening{Open: []uint16{80}, Closed: []uint16{81}})
 	expect("no task listens on port 81 (published as 8081) yet; if this lasts, name the port that the program uses, or have it listen on all addresses (0.0.0.0)")
+	run("stale", &api.Listening{Closed: []uint16{3000}}) // The service no longer publishes this port.
 	run("t3", &api.Listening{Open: []uint16{81}, Closed: []uint16{80}})
 	expect()
 }

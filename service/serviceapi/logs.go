@@ -3,9 +3,9 @@ package serviceapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
 // LogSource is a task that has, or had, a container and may have written logs.
@@ -13,18 +13,17 @@ type LogSource struct {
 	TaskID    string
 	NodeID    string
 	ServiceID string
-	Hostname  string // of the node; its ID if the node was removed
+	Hostname  string // the node's hostname, or the node's ID if the node was removed
 	TTY       bool
-	Down      bool // the node is not READY and will hardly answer
-	Starting  bool // its container may not have started yet
-	Ended     bool // the task writes nothing more
-	// Past is set for a task that ended and is not the last one of its slot. If any
-	// slot of the service is wanted, it is also set for ended tasks of slots that are
-	// not.
+	Down      bool // the node is not READY and is unlikely to respond
+	Starting  bool // the task's container may not have started yet
+	Ended     bool // the task has exited and writes no more logs
+	// Past is set for an exited task that is not the newest task in its slot. If at least one slot of the
+	// service should be running, Past is also set for exited tasks in slots that should not be running.
 	Past bool
 }
 
-// LogSources returns the sources of a service, ordered by task ID, and whether the
+// LogSources returns the tasks of a service that may have logs, ordered by task ID, and reports whether the
 // service still exists.
 func LogSources(c *control.Control, serviceID string) (sources []LogSource, exists bool) {
 	v := c.Visible()
@@ -36,7 +35,7 @@ func LogSources(c *control.Control, serviceID string) (sources []LogSource, exis
 	var tasks []*api.Task
 	for t := range v.Tasks.By(store.ByService, serviceID) {
 		if t.OneOff != nil && t.OneOff.Kind == api.OneOffRun {
-			continue // only its client gets its output
+			continue // the output of a one-off command goes only to the client that started the command
 		}
 		in := slot{t.Slot, t.Home}
 		if t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
@@ -59,8 +58,7 @@ func LogSources(c *control.Control, serviceID string) (sources []LogSource, exis
 	return sources, exists
 }
 
-// FindLogSource returns a single task as a source. ready is false if the task has no
-// container yet.
+// FindLogSource returns the log source for a single task. ready is false if the task has no container yet.
 func FindLogSource(c *control.Control, ref string) (s LogSource, ready bool, err error) {
 	v := c.Visible()
 	t, err := control.FindTask(v, ref)

@@ -7,16 +7,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestPastLogs: past tasks are recognized, so that the last lines of a service's log
-// are not those of all its former tasks.
+// TestPastLogs checks that replaced tasks are recognized as past tasks, so that the last lines of a service's
+// log do not include lines from every former task.
 func TestPastLogs(t *testing.T) {
 	for name, test := range map[string]struct {
-		wanted swarm.TaskState // of the newest task in slots 1 and 2
+		wanted swarm.TaskState // The desired state of the newest task in slots 1 and 2.
 		past   []string
 	}{
 		"runs":           {swarm.TaskStateRunning, []string{"1 old", "2 old", "3 old", "3 last"}},

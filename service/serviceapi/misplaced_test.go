@@ -6,11 +6,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/control/controltest"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestMisplacedSettings: clients show the warnings of the API, and some only those of updates.
+// TestMisplacedSettings checks that a service setting which is mistakenly set as a container label produces
+// both an API warning and a note in the explanation. Clients show API warnings, but some clients show them
+// only for updates.
 func TestMisplacedSettings(t *testing.T) {
 	w := controltest.New(t)
 	w.Create(controltest.Spec("web", label("shoal.ready=start"), func(s *swarm.ServiceSpec) {
@@ -21,7 +23,7 @@ func TestMisplacedSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, got := range map[string][]string{"warnings": serviceapi.Warnings(t.Context(), w.Control, "web"), "explanation": e.Notes} {
-		if len(got) != 1 || !strings.Contains(got[0], "shoal.autoscale=2-5 does nothing on a container") {
+		if len(got) != 1 || !strings.Contains(got[0], "shoal.autoscale=2-5 has no effect on a container") {
 			t.Errorf("%s: %q", what, got)
 		}
 	}

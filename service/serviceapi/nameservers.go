@@ -6,12 +6,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// validateNameservers refuses DNS servers that are no addresses: containers cannot use them, and
-// clients from API 1.52 on cannot read a list with such a service. Those of old, the service before
-// an update, were accepted by earlier releases and stay.
+// validateNameservers rejects DNS servers that are not IP addresses. Containers cannot use such servers, and
+// clients with API version 1.52 or later cannot parse a service list that contains such a service. Invalid
+// servers that are already in old, the spec before the update, remain allowed because earlier shoal releases
+// accepted them.
 func validateNameservers(s, old *swarm.ServiceSpec) error {
 	for _, server := range nameservers(s) {
 		if _, err := netip.ParseAddr(server); err != nil && (old == nil || !slices.Contains(nameservers(old), server)) {

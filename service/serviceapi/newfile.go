@@ -5,17 +5,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 )
 
-// maxData is Swarm's limit for a file's data, in bytes.
+// maxData holds Swarm's size limits, in bytes, for the data of a secret and of a config.
 var maxData = map[api.Kind]int{api.KindSecret: 500 << 10, api.KindConfig: 1000 << 10}
 
 // templateDriver is the only supported template driver.
 const templateDriver = "golang"
 
-// SecretDriver returns an error if a secret is to come from a driver.
+// SecretDriver returns an error if a secret spec names a secret driver, because secret drivers are not supported.
 func SecretDriver(s swarm.SecretSpec) error {
 	if s.Driver != nil {
 		return control.Unsupported("secret driver %q is", s.Driver.Name)
@@ -23,7 +23,7 @@ func SecretDriver(s swarm.SecretSpec) error {
 	return nil
 }
 
-// SecretSpec returns the spec of a secret as that of a config: both are stored alike.
+// SecretSpec converts a secret spec to a config spec, because secrets and configs are stored in the same form.
 func SecretSpec(s swarm.SecretSpec) swarm.ConfigSpec {
 	return swarm.ConfigSpec{Annotations: s.Annotations, Data: s.Data, Templating: s.Templating}
 }
@@ -38,13 +38,22 @@ func NewFile(kind api.Kind, spec swarm.ConfigSpec) *api.File {
 	return f
 }
 
-// ValidateFile returns what is wrong with the spec of a secret or config.
+// ValidateFile returns an error if the spec of a secret or config is invalid.
 func ValidateFile(kind api.Kind, spec *swarm.ConfigSpec) error {
-	switch most := maxData[kind]; {
+	most := maxData[kind]
+	if kind == api.KindSecret && spec.Labels[api.ProjectPathLabel] != "" {
+		most = api.MaxProjectPart
+	}
+	switch {
 	case spec.Name == "":
 		return control.Invalid("name must be provided: the %s has none", kind)
 	case len(spec.Name) > control.MaxFileName || !control.FileName.MatchString(spec.Name):
-		return control.Invalid("invalid name, only %d [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]: %s %q", control.MaxFileName, kind, spec.Name)
+		return control.Invalid(
+			"invalid name, only %d [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]: %s %q",
+			control.MaxFileName,
+			kind,
+			spec.Name,
+		)
 	case len(spec.Data) == 0 || len(spec.Data) >= most:
 		return control.Invalid("%s data must be larger than 0 and less than %d bytes: %s has %d", kind, most, spec.Name, len(spec.Data))
 	}
@@ -62,11 +71,11 @@ func ValidateFile(kind api.Kind, spec *swarm.ConfigSpec) error {
 	return nil
 }
 
-// ValidateFileLabels returns what is wrong with its labels.
+// ValidateFileLabels returns an error if the labels of a secret or config are invalid.
 func ValidateFileLabels(labels map[string]string) error {
 	for label := range labels {
 		if strings.HasPrefix(label, api.SettingPrefix) {
-			return control.Invalid("label %q: this version of shoal knows no such setting", label)
+			return control.Invalid("label %q: this version of shoal has no such setting", label)
 		}
 	}
 	return nil

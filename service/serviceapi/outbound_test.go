@@ -8,16 +8,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
-	"shoal/internal/outbound"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
 const loopbackImage = "127.0.0.1:5000/app:1"
 
-// checkingRegistry applies the limit of each request's context, and opens no connections.
+// checkingRegistry is a mock registry client. It enforces the outbound connection restriction in each
+// request's context, and opens no connections.
 type checkingRegistry struct{ *controltest.Facts }
 
 func (checkingRegistry) Current(ctx context.Context, image string, _ []string) (string, error) {
@@ -68,7 +69,8 @@ func TestImageGuardFollowsWhoChoseTheRegistry(t *testing.T) {
 	}
 }
 
-// TestImageUpdatesAreGuarded uses an administrator's webhook, which must not lift the guard of a token's image.
+// TestImageUpdatesAreGuarded triggers an image update with an administrator's webhook. The webhook must not
+// lift the outbound connection restriction on an image that was set by a token.
 func TestImageUpdatesAreGuarded(t *testing.T) {
 	for name, open := range map[string]func(*controltest.World){
 		"published port": func(w *controltest.World) {

@@ -10,53 +10,56 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
 	"shoal/service/admission"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
 // checkTimeout limits how long slow nodes can delay a request.
 const checkTimeout = 2 * time.Second
 
-// rechoose limits how often ports are chosen again because some node uses the chosen
-// ones.
-const rechoose = 8
+// maxPortAllocationRounds limits how often published ports are allocated again because an allocated port is already in use
+// on a node.
+const maxPortAllocationRounds = 8
 
-// reask limits how often others are asked again because a service changed while they were asked.
-const reask = 4
+// maxRechecks limits how often the checks with nodes, registries and image scanners are repeated because the
+// service changed during the checks.
+const maxRechecks = 4
 
-// outsideAnswers is what nodes, registries and scanners say about a change of a service.
-type outsideAnswers struct {
-	complete bool // they were asked about everything but ports that are chosen later
+// externalChecks holds the results of checking a service change with nodes, registries and image scanners.
+type externalChecks struct {
+	complete bool // all checks are done, except for ports that are allocated later
 	refused  error
 	admitted admission.Decision
 	images   admission.NodeImages
-	ports    service.BusyPorts // false: asked about, and free
-	rounds   int               // in which nodes were asked about ports
-	until    time.Time         // nodes can delay the request
-	merged   [2]uint64         // of a promotion: the versions of the two services that they are about
-	outdated int               // how often they were discarded
+	ports    service.BusyPorts // an entry with the value false means that the port was checked and is free
+	rounds   int               // number of times that the nodes were asked about ports
+	until    time.Time         // deadline for the nodes to respond
+	merged   [2]uint64         // for a canary promotion: the versions of the stable and canary services that were checked
+	outdated int               // number of times that the results were discarded as outdated
 }
 
-// keepFor discards the answers if they are about other versions of the services that a promotion merges:
-// these may have had other images and ports.
-func (a *outsideAnswers) keepFor(stable, canary *api.Service) error {
+// keepFor discards the check results of a canary promotion if the stable service or the canary has changed
+// since the checks, because the earlier versions may have had different images and ports.
+func (a *externalChecks) keepFor(stable, canary *api.Service) error {
 	merged := [2]uint64{stable.Version, canary.Version}
 	if a.complete && a.merged != merged {
-		if a.outdated == reask {
-			return errdefs.ErrConflict.WithMessage(fmt.Sprintf("service %s or its new version %s changed each time they were checked: try again", stable.Spec.Name, canary.Spec.Name))
+		if a.outdated == maxRechecks {
+			return errdefs.ErrConflict.WithMessage(fmt.Sprintf("service %s or its canary %s kept changing while they were being "+
+				"checked: try again", stable.Spec.Name, canary.Spec.Name))
 		}
-		*a = outsideAnswers{outdated: a.outdated + 1}
+		*a = externalChecks{outdated: a.outdated + 1}
 	}
 	a.merged = merged
 	return nil
 }
 
-// recall fills in the answers if they are known already, so that the transaction need not run twice.
-func recall(c *control.Control, v *store.View, old *api.Service, ch *change, spec *swarm.ServiceSpec) {
+// useKnownCheckResults fills in the results of the image and policy checks if they are already known, so that the
+// transaction does not have to run twice.
+func useKnownCheckResults(c *control.Control, v *store.View, old *api.Service, ch *change, spec *swarm.ServiceSpec) {
 	if ch.Rollback || ch.promotes != "" {
 		return
 	}
@@ -73,11 +76,12 @@ func recall(c *control.Control, v *store.View, old *api.Service, ch *change, spe
 	}
 }
 
-// ask finds out what a change has to know of others.
-func ask(ctx context.Context, c *control.Control, ch *change, made outcome) {
+// runExternalChecks runs the checks of a service change that need responses from nodes, registries or image scanners, and
+// stores the results in ch.
+func runExternalChecks(ctx context.Context, c *control.Control, ch *change, made outcome) {
 	a, sent, first := &ch.answers, ch.Spec.TaskTemplate.ContainerSpec, !ch.answers.complete
 	spec := specs.Copy(made.wanted.spec)
-	var nodes sync.WaitGroup // they get both questions in one message
+	var nodes sync.WaitGroup // run concurrently, so that nodes get the image query and the port query in one message
 	if first && !ch.Rollback {
 		nodes.Go(func() {
 			var r *api.Revision
@@ -98,14 +102,14 @@ func ask(ctx context.Context, c *control.Control, ch *change, made outcome) {
 	}
 	a.admitted, a.refused = admission.Admit(ctx, c, made.view, made.old, &spec, sent, ch.RegistryAuth)
 	if specs.ImageOf(&spec) != specs.ImageOf(&made.wanted.spec) {
-		a.images.Found = nil // it has a digest now, whatever nodes have under its name
+		a.images.Found = nil // the image is now pinned to a digest, so the images that nodes have under its tag do not matter
 	}
 }
 
-// askPorts asks the nodes whether the service's new ingress ports are free, because the
-// routing mesh would take them away from programs that listen there. It returns an error if a
-// port is taken that the user chose. If a program takes the port later, its node detects that.
-func askPorts(ctx context.Context, c *control.Control, a *outsideAnswers, made outcome) error {
+// askPorts asks the nodes whether the service's new ingress ports are free, because the routing mesh would
+// take over a port from a host program that listens on it. It returns an error if a port that the user
+// specified is in use. If a program starts to use the port later, the program's node detects the conflict.
+func askPorts(ctx context.Context, c *control.Control, a *externalChecks, made outcome) error {
 	if len(made.unasked) == 0 {
 		return nil
 	}
@@ -116,23 +120,23 @@ func askPorts(ctx context.Context, c *control.Control, a *outsideAnswers, made o
 	defer cancel()
 	owners, err := c.Ports.InUse(ctx, made.unasked)
 	if err != nil {
-		// A node that does not answer is no reason to reject the service.
+		// Do not reject the service just because a node does not respond.
 		c.Log.Warn("some nodes did not report whether the published ports are free", zap.Error(err))
 	}
 	for _, p := range made.unasked {
 		a.ports[store.PortKey(p.Protocol, uint32(p.Published))] = false
 	}
 	for _, o := range owners {
-		if asked(made.next.Spec.EndpointSpec, o) {
-			return portOwned(o, made.view.Cluster())
+		if isUserChosenPort(made.next.Spec.EndpointSpec, o) {
+			return portInUseError(o, made.view.Cluster())
 		}
 		a.ports[store.PortKey(o.Protocol, uint32(o.Port))] = true
 	}
 	return nil
 }
 
-// unasked returns those ports that the nodes have not been asked about.
-func (a *outsideAnswers) unasked(ports []api.Port) (out []api.Port) {
+// unasked returns the ports whose availability has not been checked with the nodes yet.
+func (a *externalChecks) unasked(ports []api.Port) (out []api.Port) {
 	for _, p := range ports {
 		if _, ok := a.ports[store.PortKey(p.Protocol, uint32(p.Published))]; !ok {
 			out = append(out, p)

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -84,7 +84,7 @@ func TestOverviewShowsPolicyWarningsToEveryRole(t *testing.T) {
 	}
 }
 
-// BenchmarkOverview looks at 1,000 services with 10,000 tasks.
+// BenchmarkOverview measures building the overview of 1,000 services with 10,000 tasks.
 func BenchmarkOverview(b *testing.B) {
 	w := controltest.New(b)
 	for i := range 1000 {

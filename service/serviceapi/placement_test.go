@@ -6,12 +6,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/control/controltest"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestPreferenceWithoutEffect: Swarm accepts any spread descriptor, although only
-// labels have an effect.
+// TestPreferenceWithoutEffect checks that any spread descriptor is accepted, as in Docker Swarm, although
+// only descriptors that name a label have an effect.
 func TestPreferenceWithoutEffect(t *testing.T) {
 	w := controltest.New(t)
 	w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) {

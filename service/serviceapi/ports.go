@@ -7,9 +7,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
 func validateEndpoint(e *swarm.EndpointSpec) error {
@@ -32,7 +32,10 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 		case p.PublishedPort > 65535:
 			return control.Invalid("EndpointSpec: invalid published port %d: must be between 1 and 65535", p.PublishedPort)
 		case e.Mode == swarm.ResolutionModeDNSRR && p.PublishMode == swarm.PortConfigPublishModeIngress:
-			return control.Invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode: publish %s with mode=host, or use --endpoint-mode vip", portName(p))
+			return control.Invalid(
+				"EndpointSpec: port published with ingress mode can't be used with dnsrr mode: publish %s with mode=host, or use --endpoint-mode vip",
+				portName(p),
+			)
 		case p.PublishedPort == 0:
 			continue
 		case seen[key{p.Protocol, p.PublishedPort}]:
@@ -43,7 +46,7 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 	return nil
 }
 
-// portName returns a port in the syntax for publishing it.
+// portName formats a port for error messages, in the syntax that is used to publish the port.
 func portName(p swarm.PortConfig) string {
 	if p.PublishedPort == 0 {
 		return fmt.Sprintf("port %d/%s", p.TargetPort, p.Protocol)
@@ -51,9 +54,9 @@ func portName(p swarm.PortConfig) string {
 	return fmt.Sprintf("port %d:%d/%s", p.PublishedPort, p.TargetPort, p.Protocol)
 }
 
-// checkHostPorts rejects ports in host mode that could not answer. For tasks on the
-// engine's own bridge, the engine serves them. For tasks on the cluster's networks the
-// node does, which needs a network that is not internal for the answers.
+// checkHostPorts rejects ports published in host mode on which the task could not reply to clients. For tasks
+// on the engine's own bridge network, the engine forwards the port. For tasks on cluster networks, the shoal
+// node forwards the port, and the replies need at least one network that is not internal.
 func checkHostPorts(v *store.View, spec *swarm.ServiceSpec) error {
 	on, out := api.PublishesIngress(spec), api.PublishesIngress(spec)
 	for _, a := range spec.TaskTemplate.Networks {
@@ -63,13 +66,15 @@ func checkHostPorts(v *store.View, spec *swarm.ServiceSpec) error {
 	}
 	for _, p := range spec.EndpointSpec.Ports {
 		if p.PublishMode == swarm.PortConfigPublishModeHost && on && !out {
-			return control.Invalid("EndpointSpec: port %d/%s is published in host mode, and all networks of the service are internal: nobody could be answered", cmp.Or(p.PublishedPort, p.TargetPort), p.Protocol)
+			return control.Invalid("EndpointSpec: port %d/%s is published in host mode, but all networks of the service are "+
+				"internal, so the service could not respond to clients", cmp.Or(p.PublishedPort, p.TargetPort), p.Protocol)
 		}
 	}
 	return nil
 }
 
-// newIngress returns the ingress ports that the service does not have yet, or not on these addresses.
+// newIngress returns the ingress ports of s that the old version of the service did not publish, or published
+// on different host IP addresses.
 func newIngress(s, old *api.Service) (wanted []api.Port) {
 	var had []api.Port
 	if old != nil {
@@ -96,21 +101,21 @@ func ingressPorts(s *api.Service) (out []api.Port) {
 	return out
 }
 
-// asked reports whether the user chose this port.
-func asked(spec *swarm.EndpointSpec, o control.NodePortOwner) bool {
+// isUserChosenPort reports whether the user specified this published port explicitly.
+func isUserChosenPort(spec *swarm.EndpointSpec, o control.NodePortOwner) bool {
 	return slices.ContainsFunc(spec.Ports, func(p swarm.PortConfig) bool {
 		return string(p.Protocol) == o.Protocol && p.PublishedPort == uint32(o.Port)
 	})
 }
 
-// portOwned names the owner of a port. The kernel has the socket of the tunnels between nodes,
-// so a node finds no process for it.
-func portOwned(o control.NodePortOwner, cl *api.Cluster) error {
+// portInUseError returns the error for a port that is in use, and names the port's owner. The UDP socket of the
+// tunnels between nodes belongs to the kernel, so a node finds no process that owns that port.
+func portInUseError(o control.NodePortOwner, cl *api.Cluster) error {
 	if cl != nil && o.Protocol == string(swarm.PortConfigProtocolUDP) && uint32(o.Port) == cl.DataPathPort {
-		return control.Invalid("port %d/udp carries the traffic between tasks, on every node: publish another one", o.Port)
+		return control.Invalid("port %d/udp is used on every node for the traffic between tasks: publish another port", o.Port)
 	}
 	if o.Owner == "" {
 		return control.Invalid("port %d/%s is already in use on node %s: free it there, or publish another port", o.Port, o.Protocol, o.Node)
 	}
-	return control.Invalid("port %d/%s is already in use on node %s by %s: stop that, or publish another port", o.Port, o.Protocol, o.Node, o.Owner)
+	return control.Invalid("port %d/%s is already in use on node %s by %s: stop that program, or publish another port", o.Port, o.Protocol, o.Node, o.Owner)
 }

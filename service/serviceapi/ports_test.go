@@ -11,9 +11,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -42,7 +42,7 @@ func TestPortConflicts(t *testing.T) {
 	}
 }
 
-// TestHostPortsLead: a port in host mode either reaches the task or is rejected.
+// TestHostPortsLead checks that a port published in host mode either can reach the task or is rejected.
 func TestHostPortsLead(t *testing.T) {
 	w := controltest.New(t)
 	w.CreateNetwork(controltest.Overlay("open"))
@@ -63,8 +63,8 @@ func TestHostPortsLead(t *testing.T) {
 		"overlay":          {[]string{"open"}, []swarm.PortConfig{controltest.Host(80, 7001)}, ""},
 		"overlay-any":      {[]string{"open"}, []swarm.PortConfig{controltest.Host(80, 0)}, ""},
 		"mesh-any":         {nil, []swarm.PortConfig{controltest.Host(80, 0), controltest.Ingress(81, 7002)}, ""},
-		"internal-any":     {[]string{"shut"}, []swarm.PortConfig{controltest.Host(80, 0)}, "port 80/tcp is published in host mode, and all networks of the service are internal"},
-		"internal":         {[]string{"shut"}, []swarm.PortConfig{controltest.Host(80, 7003)}, "port 7003/tcp is published in host mode, and all networks of the service are internal"},
+		"internal-any":     {[]string{"shut"}, []swarm.PortConfig{controltest.Host(80, 0)}, "port 80/tcp is published in host mode, but all networks of the service are internal"},
+		"internal":         {[]string{"shut"}, []swarm.PortConfig{controltest.Host(80, 7003)}, "port 7003/tcp is published in host mode, but all networks of the service are internal"},
 		"internal-mesh":    {[]string{"shut"}, []swarm.PortConfig{controltest.Host(80, 7004), controltest.Ingress(81, 7005)}, ""},
 		"internal-overlay": {[]string{"shut", "open"}, []swarm.PortConfig{controltest.Host(80, 7006)}, ""},
 	} {
@@ -105,7 +105,7 @@ func TestPortsHeldByOthersOnNodes(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsInvalidArgument, "port 8081/tcp is already in use on node n1")
 	w.Ports.Taken["udp/4789"] = "another process"
 	_, err = serviceapi.Create(t.Context(), w.Control, controltest.Spec("a", controltest.Publish(swarm.PortConfig{Protocol: "udp", TargetPort: 80, PublishedPort: 4789, PublishMode: swarm.PortConfigPublishModeIngress})), "")
-	controltest.WantError(t, err, errdefs.IsInvalidArgument, "port 4789/udp carries the traffic between tasks")
+	controltest.WantError(t, err, errdefs.IsInvalidArgument, "port 4789/udp is used on every node for the traffic between tasks")
 	if s := w.Create(controltest.Spec("auto", controltest.Publish(controltest.Ingress(80, 0)))); s.Endpoint.Ports[0].PublishedPort != 30001 {
 		t.Fatalf("chose %+v", s.Endpoint.Ports)
 	}

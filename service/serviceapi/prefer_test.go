@@ -6,13 +6,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestPreferWithoutEffect: a value that names no label of nodes is refused, and one that no node
-// has is pointed out.
+// TestPreferWithoutEffect checks that a shoal.prefer value which does not name a node label is rejected, and
+// that the user is told if no node has the named label.
 func TestPreferWithoutEffect(t *testing.T) {
 	w := controltest.New(t)
 	prefers := func(label string) swarm.ServiceSpec {
@@ -20,7 +20,7 @@ func TestPreferWithoutEffect(t *testing.T) {
 	}
 	for _, bad := range []string{"", "zone", "node.labels.", "node.hostname", "node.labels.zone,engine.labels.rack", "spread=node.labels.zone"} {
 		_, err := serviceapi.Create(t.Context(), w.Control, prefers(bad), "")
-		if err == nil || !strings.Contains(err.Error(), "label shoal.prefer="+bad+": must be a label of nodes, such as node.labels.zone") {
+		if err == nil || !strings.Contains(err.Error(), "label shoal.prefer="+bad+": must be a node label, such as node.labels.zone") {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}

@@ -10,22 +10,22 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/lb/routeapi"
-	"shoal/network/networkapi"
 	"shoal/service"
 	"shoal/service/admission"
+	"shoal/service/control"
+	"shoal/service/networkapi"
+	"shoal/service/routeapi"
+	"shoal/service/specs"
 	"shoal/service/volumeapi"
 )
 
-// Preview returns what would happen to services if they were created or updated:
-// whether the requests would be rejected, and where the tasks would run. It writes and
-// reserves nothing.
+// Preview does a dry run of creating or updating services. It reports whether the requests would be rejected
+// and where the tasks would run. It does not write or reserve anything.
 func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewRequest) ([]api.Preview, error) {
 	if len(wishes) > api.MaxPreviews {
-		return nil, control.Invalid("at most %d services can be looked at together, not %d: ask about some of them first", api.MaxPreviews, len(wishes))
+		return nil, control.Invalid("a dry run can check at most %d services at once, not %d: check fewer services at a time", api.MaxPreviews, len(wishes))
 	}
 	changes := make([]*change, len(wishes))
 	for i, w := range wishes {
@@ -35,7 +35,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		changes[i] = newService(w.Spec, w.RegistryAuth.Reveal())
 		changes[i].ref, changes[i].remove, changes[i].anyVersion, changes[i].ahead = w.ID, w.Remove, true, w.New
 	}
-	r := rehearse(ctx, c, changes)
+	r := dryRunChanges(ctx, c, changes)
 	notes := deploymentNotes(ctx, c, r)
 	planned := make([]service.PlannedChange, len(changes))
 	for i, made := range r.made {
@@ -58,7 +58,8 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 	return out, nil
 }
 
-// withoutNewIDs removes the IDs of services that only the rehearsal created: no user can look them up.
+// withoutNewIDs removes from an error text the IDs of services that exist only in the dry run, because users
+// cannot look up these IDs.
 func withoutNewIDs(text string, made []outcome) string {
 	for _, o := range made {
 		if o.old == nil && o.next != nil {
@@ -68,52 +69,104 @@ func withoutNewIDs(text string, made []outcome) string {
 	return text
 }
 
-// rehearsal is what changes would lead to.
-type rehearsal struct {
+// dryRunResult is the result of a dry run of service changes.
+type dryRunResult struct {
 	before, after *store.View
-	last          *store.Tx // its view is after
+	last          *store.Tx // the last transaction of the dry run; the "after" field holds its resulting cluster state
 	made          []outcome
-	refused       []error // that the requests would get; nil for those that succeed
+	refused       []error // the error that each request would get, or nil if the request would succeed
 }
 
-// rehearse makes changes one after the other, because two may want the same port, or one may
-// want a port that another gives up. It commits nothing.
-func rehearse(ctx context.Context, c *control.Control, changes []*change) rehearsal {
+// dryRunChanges applies service changes in a dry run and commits nothing. It applies the changes one after the
+// other, because two changes may request the same port, or one change may request a port that another change
+// releases.
+func dryRunChanges(ctx context.Context, c *control.Control, changes []*change) dryRunResult {
 	for {
 		tx := c.Store.Rehearse()
-		r := rehearsal{before: &tx.View, made: make([]outcome, len(changes)), refused: make([]error, len(changes))}
+		r := dryRunResult{before: &tx.View, made: make([]outcome, len(changes)), refused: make([]error, len(changes))}
 		var open []int
+		var versions []*api.File
 		for i, ch := range changes {
-			tx = createAhead(tx, ch.ahead)
+			var added []*api.File
+			tx, added = replaceAhead(tx, ch.ahead)
+			versions = append(versions, added...)
+			useVersions(&tx.View, &ch.Spec, versions)
+			tx = createPrerequisites(tx, ch.ahead)
 			next := tx.Next()
-			if r.made[i], r.refused[i] = apply(c, next, ch); r.refused[i] != nil {
+			r.made[i], r.refused[i] = apply(c, next, ch)
+			if r.refused[i] != nil {
 				continue
 			}
 			tx = next
 			if r.made[i].open {
 				open = append(open, i)
 			} else {
-				// One that is refused here counts all the same: the last refusal then has what all need.
+				// A change that is refused here stays applied in the dry run, so that the last refusal
+				// reports what all changes need together.
 				r.refused[i] = c.Permit(next)
 			}
 		}
-		if r.last, r.after = tx, &tx.View; len(open) == 0 {
+		r.last, r.after = tx, &tx.View
+		if len(open) == 0 {
 			return r
 		}
 		var others errgroup.Group
 		others.SetLimit(admission.TestsAtOnce)
 		for _, i := range open {
 			others.Go(func() error {
-				ask(ctx, c, changes[i], r.made[i])
+				runExternalChecks(ctx, c, changes[i], r.made[i])
 				return nil
 			})
 		}
-		_ = others.Wait() // no request fails the others
+		_ = others.Wait() // the goroutines never return an error, so one failed request does not fail the other requests
 	}
 }
 
-// createAhead creates the objects that services need. Refusals says what would be refused of them.
-func createAhead(tx *store.Tx, o *api.NewObjects) *store.Tx {
+// replaceAhead creates, in a dry run, a new version of each existing secret and config for which the request
+// includes data, and returns these versions. Clients send all other secrets and configs without data.
+func replaceAhead(tx *store.Tx, o *api.NewObjects) (*store.Tx, []*api.File) {
+	if o == nil {
+		return tx, nil
+	}
+	var versions []*api.File
+	replace := func(kind api.Kind, spec swarm.ConfigSpec) {
+		old, exists := tx.Files(kind).One(store.ByName, spec.Name)
+		if !exists || len(spec.Data) == 0 {
+			return
+		}
+		retired := api.Clone(old)
+		retired.Retired = true
+		version := NewFile(kind, spec)
+		version.ID = spec.Name // Use the name as the ID, so that the ID is the same each time the dry run is repeated.
+		next := tx.Next()
+		if next.Put(retired) == nil && next.Put(version) == nil {
+			tx = next
+			versions = append(versions, version)
+		}
+	}
+	for _, spec := range o.Secrets {
+		replace(api.KindSecret, SecretSpec(spec))
+	}
+	for _, spec := range o.Configs {
+		replace(api.KindConfig, spec)
+	}
+	return tx, versions
+}
+
+// useVersions makes a spec refer to new versions of the secrets and configs that it uses.
+func useVersions(v *store.View, spec *swarm.ServiceSpec, versions []*api.File) {
+	if len(versions) == 0 || spec.TaskTemplate.ContainerSpec == nil {
+		return
+	}
+	*spec = specs.Copy(*spec)
+	for _, version := range versions {
+		control.Repoint(spec.TaskTemplate.ContainerSpec, version, control.OtherVersions(v, version))
+	}
+}
+
+// createPrerequisites creates, in the dry-run transaction, the networks, secrets and configs that services need. It
+// ignores errors, because the function Refusals reports which of these objects would be rejected.
+func createPrerequisites(tx *store.Tx, o *api.NewObjects) *store.Tx {
 	if o == nil {
 		return tx
 	}
@@ -124,7 +177,7 @@ func createAhead(tx *store.Tx, o *api.NewObjects) *store.Tx {
 	}
 	file := func(kind api.Kind, spec swarm.ConfigSpec) {
 		f := NewFile(kind, spec)
-		f.ID = f.Spec.Name // by which services refer to it
+		f.ID = f.Spec.Name // in a dry run, services refer to a new secret or config by its name
 		try(func(tx *store.Tx) error { return tx.Put(f) })
 	}
 	for _, n := range o.Networks {
@@ -142,9 +195,8 @@ func createAhead(tx *store.Tx, o *api.NewObjects) *store.Tx {
 	return tx
 }
 
-// deploymentNotes returns what users should know of services that are being deployed, though it is
-// no error.
-func deploymentNotes(ctx context.Context, c *control.Control, r rehearsal) [][]string {
+// deploymentNotes returns the warnings for each service that is being deployed.
+func deploymentNotes(ctx context.Context, c *control.Control, r dryRunResult) [][]string {
 	notes := make([][]string, len(r.made))
 	owner, routes := routeapi.WebPortOwner(r.after), routeapi.Compile(c, r.after)
 	var asked sync.WaitGroup
@@ -154,10 +206,11 @@ func deploymentNotes(ctx context.Context, c *control.Control, r rehearsal) [][]s
 		}
 		s, ok := r.after.Services.Get(made.next.ID)
 		if !ok {
-			continue // a later request removes it
+			continue // a later request in the same dry run removes the service
 		}
 		notes[i] = slices.Concat(admission.Warnings(r.after, s.Problems), routes.Warnings(s), absentClients(r.after, s), volumeapi.Warnings(r.after, s))
-		if owner != nil && asksForRoutes(s.Spec.Labels) { // one line about the user's own router is enough
+		notes[i] = slices.Concat(notes[i], routeapi.UnreadLabelWarnings(r.after, s), emptyVolumeWarnings(&s.Spec))
+		if owner != nil && asksForRoutes(s.Spec.Labels) { // mention the user's own reverse proxy in only one warning
 			notes[i] = append(notes[i], api.OwnRouter(owner.Spec.Name, owner.WebPorts()[0]))
 			owner = nil
 		}
@@ -176,8 +229,8 @@ func asksForRoutes(labels map[string]string) bool {
 	return api.RoutesHTTP(labels) || api.TraefikRoutes(labels)
 }
 
-// Refusals checks objects in order, as the requests that create them would, and writes
-// nothing.
+// Refusals does a dry run of creating secrets, configs and networks in order, and returns the objects that
+// would be rejected. It writes nothing.
 func Refusals(ctx context.Context, c *control.Control, o api.NewObjects) ([]api.Refusal, error) {
 	files := []api.Refusal{}
 	check := func(kind api.Kind, spec swarm.ConfigSpec, err error) {

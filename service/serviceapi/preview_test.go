@@ -8,13 +8,12 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestPreviewRefuses: a preview reports the errors that the requests would get, and
-// writes nothing.
+// TestPreviewRefuses checks that a dry run reports the errors that the real requests would get, and writes nothing.
 func TestPreviewRefuses(t *testing.T) {
 	w := controltest.New(t)
 	web := w.Create(controltest.Spec("web", controltest.Publish(controltest.Ingress(80, 8080))))
@@ -47,7 +46,8 @@ func TestPreviewRefuses(t *testing.T) {
 	}
 }
 
-// TestPreviewInOrder: later requests can use what an earlier one gives up.
+// TestPreviewInOrder checks that in a dry run, a later request can use a port or name that an earlier request
+// releases.
 func TestPreviewInOrder(t *testing.T) {
 	w := controltest.New(t)
 	old := w.Create(controltest.Spec("old", controltest.Publish(controltest.Ingress(80, 8080))))
@@ -59,7 +59,7 @@ func TestPreviewInOrder(t *testing.T) {
 	gone := api.PreviewRequest{ID: old.ID, Remove: true}
 	for name, test := range map[string]struct {
 		wishes  []api.PreviewRequest
-		refused string // expected for the last request
+		refused string // The expected error for the last request.
 	}{
 		"removed":         {[]api.PreviewRequest{gone, takes("new", 8080)}, ""},
 		"not removed":     {[]api.PreviewRequest{takes("new", 8080)}, "already in use by service 'old'"},
@@ -89,8 +89,8 @@ func TestPreviewInOrder(t *testing.T) {
 	}
 }
 
-// TestRefusals: the objects that a stack needs before its services are checked without
-// being created.
+// TestRefusals checks that the objects which a stack needs before its services, such as networks, can be
+// validated without being created.
 func TestRefusals(t *testing.T) {
 	w := controltest.New(t)
 	w.CreateNetwork(controltest.Overlay("there", controltest.InSubnet(network.IPAMConfig{Subnet: "10.1.0.0/24"})))
@@ -116,7 +116,7 @@ func TestRefusals(t *testing.T) {
 	}
 	want := []string{
 		`secret vault: secret driver "vault" is not supported`, "secret large: secret data must be", "config a b: invalid name",
-		"network there: network with name there already exists", "network wide: subnet 10.0.0.0/8 has the address of node n1", "network two: invalid pool request",
+		"network there: network with name there already exists", "network wide: subnet 10.0.0.0/8 contains the IP address of node n1", "network two: invalid pool request",
 	}
 	for i, r := range got {
 		if text := fmt.Sprintf("%s %s: %s", r.Kind, r.Name, r.Reason); i >= len(want) || !strings.HasPrefix(text, want[i]) {
@@ -128,8 +128,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestPreviewWithNewObjects: what services use that is created before them counts, although it has no
-// ID yet.
+// TestPreviewWithNewObjects checks that a dry run takes into account the networks and secrets that would be
+// created before the services, although these objects have no ID yet.
 func TestPreviewWithNewObjects(t *testing.T) {
 	w := controltest.New(t)
 	inner := controltest.Overlay("st_inner")

@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -28,7 +28,7 @@ func memory(bytes int64) func(*swarm.ServiceSpec) {
 	}
 }
 
-// newVersion starts a new version of a service, as service update --canary does.
+// newVersion starts a canary of a service, as "service update --canary" does.
 func newVersion(w *controltest.World, of *api.Service, change func(*swarm.ServiceSpec)) *api.Service {
 	w.T.Helper()
 	next := specs.Copy(of.Spec)
@@ -38,8 +38,9 @@ func newVersion(w *controltest.World, of *api.Service, change func(*swarm.Servic
 	return w.Create(next)
 }
 
-// TestPromotionKeepsOtherChanges: the present version gets what the new one changed, and keeps what was
-// changed on it meanwhile. What both changed is named.
+// TestPromotionKeepsOtherChanges checks that promoting a canary applies the canary's changes to the main
+// service, and keeps changes that were made to the main service in the meantime. Fields that were changed in
+// both are reported as conflicts.
 func TestPromotionKeepsOtherChanges(t *testing.T) {
 	w := controltest.New(t)
 	web := w.Create(controltest.Spec("web", controltest.Image("app:1"), env("A=1", "B=1")))
@@ -67,11 +68,12 @@ func TestPromotionKeepsOtherChanges(t *testing.T) {
 	}
 
 	w.Change(web.ID, controltest.Image("app:3"))
-	controltest.WantError(t, promote(), errdefs.IsFailedPrecondition, "service web and its new version web-canary have both changed since that was started: image; give both")
-	controltest.WantError(t, serviceapi.Promote(t.Context(), w.Control, "web", "web"), errdefs.IsInvalidArgument, "service web is no new version of web")
+	controltest.WantError(t, promote(), errdefs.IsFailedPrecondition, "service web and its canary web-canary have both changed since the canary was started: image; give both")
+	controltest.WantError(t, serviceapi.Promote(t.Context(), w.Control, "web", "web"), errdefs.IsInvalidArgument, "service web is not a canary of web")
 }
 
-// interrupted are nodes that are asked about images while something else happens.
+// interrupted mocks nodes that run a callback while they are being queried for images, to simulate a
+// concurrent change.
 type interrupted struct {
 	times int
 	by    func()
@@ -80,7 +82,7 @@ type interrupted struct {
 func (i *interrupted) NodeImages(context.Context, string, []string) []api.NodeImage {
 	if i.times > 0 {
 		times := i.times - 1
-		i.times = 0 // for the requests that it makes
+		i.times = 0 // Set the counter to zero so that the callback's own requests do not trigger the callback again.
 		i.by()
 		i.times = times
 	}
@@ -89,14 +91,15 @@ func (i *interrupted) NodeImages(context.Context, string, []string) []api.NodeIm
 
 func (*interrupted) KnownImages(string, []string) ([]api.NodeImage, bool) { return nil, false }
 
-// TestPromotionWhileOthersChange: what changes while nodes and registries are asked is not undone by
-// their answers, which are about the services as they were.
+// TestPromotionWhileOthersChange changes a service while a canary promotion is querying nodes and registries.
+// Their responses describe the old state of the services, and must not undo the change.
 func TestPromotionWhileOthersChange(t *testing.T) {
 	for name, test := range map[string]struct {
-		canary func(*swarm.ServiceSpec) // what the new version changes
-		change string                   // which of the two services changes meanwhile
+		canary func(*swarm.ServiceSpec) // The change that the canary makes.
+		// The name of the service that is changed during the promotion: the main service or the canary.
+		change string
 		times  int
-		want   string // the image
+		want   string // The expected image.
 	}{
 		"the service":     {env("A=2"), "web", 1, "app:3"},
 		"the new version": {controltest.Image("app:2"), "web-canary", 1, "app:3"},
@@ -116,7 +119,7 @@ func TestPromotionWhileOthersChange(t *testing.T) {
 			}}
 			err := serviceapi.Promote(t.Context(), w.Control, "web", canary.ID)
 			if test.want == "" {
-				controltest.WantError(t, err, errdefs.IsConflict, "service web or its new version web-canary changed each time")
+				controltest.WantError(t, err, errdefs.IsConflict, "service web or its canary web-canary kept changing")
 				return
 			}
 			if err != nil {
@@ -130,7 +133,8 @@ func TestPromotionWhileOthersChange(t *testing.T) {
 	}
 }
 
-// TestPromotionOfEarlierReleases: these did not store what a new version was made from.
+// TestPromotionOfEarlierReleases covers canaries created by earlier shoal releases, which did not store the
+// spec that a canary was based on.
 func TestPromotionOfEarlierReleases(t *testing.T) {
 	w := controltest.New(t)
 	web := w.Create(controltest.Spec("web", controltest.Image("app:1"), env("A=1")))
@@ -141,24 +145,25 @@ func TestPromotionOfEarlierReleases(t *testing.T) {
 		t.Errorf("nothing else has changed: %v", err)
 	}
 	w.Change(web.ID, env("A=2"))
-	controltest.WantError(t, serviceapi.Promote(t.Context(), w.Control, "web", canary.ID), errdefs.IsFailedPrecondition, "service web has changed since its new version web-canary was started")
+	controltest.WantError(t, serviceapi.Promote(t.Context(), w.Control, "web", canary.ID), errdefs.IsFailedPrecondition, "service web has changed since its canary web-canary was started")
 }
 
 type noFigures struct{}
 
-func (noFigures) CanaryFigures(context.Context, api.CanaryQuestion) map[string]api.CanaryFigures {
+func (noFigures) CanaryFigures(context.Context, api.CanaryQuestion) map[string]api.CanaryMetrics {
 	return nil
 }
 
-// TestPromotionByItself is the same without a user: a conflict ends the new version.
+// TestPromotionByItself checks that the automatic promotion of a canary keeps other changes to the service,
+// and that a conflicting change aborts the canary.
 func TestPromotionByItself(t *testing.T) {
 	for name, test := range map[string]struct {
 		meanwhile func(*swarm.ServiceSpec)
-		image     string // afterwards
-		why       string // the new version ended
+		image     string // The expected image of the service afterwards.
+		why       string // The expected reason why the canary was aborted.
 	}{
 		"others":   {env("A=2"), "app:2", ""},
-		"conflict": {controltest.Image("app:3"), "app:3", "both changed since that was started: image"},
+		"conflict": {controltest.Image("app:3"), "app:3", "both changed since the canary was started: image"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := controltest.New(t)
@@ -187,7 +192,7 @@ func TestPromotionByItself(t *testing.T) {
 	}
 }
 
-// TestPromotionRolledBack: a new version whose promotion failed ends, and is not promoted again.
+// TestPromotionRolledBack checks that a canary whose promotion failed is aborted and is not promoted again.
 func TestPromotionRolledBack(t *testing.T) {
 	w := controltest.New(t)
 	w.Canaries = noFigures{}
@@ -214,7 +219,7 @@ func TestPromotionRolledBack(t *testing.T) {
 		t.Error("the new version ended during the rollback")
 	}
 	follow(swarm.UpdateStateRollbackCompleted)
-	if _, runs := w.View().Services.Get(canary.ID); runs || !strings.Contains(w.Service(web.ID).UpdateStatus.Message, "was rolled back: it failed") {
+	if _, runs := w.View().Services.Get(canary.ID); runs || !strings.Contains(w.Service(web.ID).UpdateStatus.Message, "and then rolled back: it failed") {
 		t.Errorf("the new version runs: %v; %+v", runs, w.Service(web.ID).UpdateStatus)
 	}
 }

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 	"shoal/service/quota"
 )
 
-// SetQuota creates or changes the quota of a stack, which need not exist yet. It returns
-// warnings about what exceeds it already.
+// SetQuota creates or changes the quota of a stack. The stack does not have to exist yet. SetQuota returns
+// warnings if the stack's current usage already exceeds the quota.
 func SetQuota(ctx context.Context, c *control.Control, change api.QuotaChange) (warnings []string, err error) {
 	if !control.ServiceName.MatchString(change.Stack) {
 		return nil, control.Invalid("invalid stack %q: must be a name as in 'shoal stack deploy'", change.Stack)
@@ -36,7 +36,7 @@ func SetQuota(ctx context.Context, c *control.Control, change api.QuotaChange) (
 			return control.Invalid("quota of stack %s: must limit CPUs, memory, tasks or ports", q.Stack)
 		}
 		q.QuotaLimits = limits
-		warnings = exceeding(service.QuotaStatus(&tx.View, q))
+		warnings = overQuotaWarnings(service.QuotaStatus(&tx.View, q))
 		if err := tx.Put(q); err != nil {
 			return err
 		}
@@ -70,27 +70,35 @@ func changedLimits(l api.QuotaLimits, change api.QuotaChange) (api.QuotaLimits, 
 	}
 	for _, r := range change.Ports {
 		if r.First == 0 || r.Last < r.First {
-			return l, control.Invalid("invalid quota: ports %s: must begin with 1 at least, and not end before", r)
+			return l, control.Invalid("invalid quota: ports %s: the first port must be at least 1, and must not be higher than the last port", r)
 		}
 	}
 	l.Ports = slices.Clone(change.Ports)
 	return l, nil
 }
 
-// exceeding says what a stack uses beyond its quota. It goes on to run.
-func exceeding(s api.QuotaStatus) (warnings []string) {
+// overQuotaWarnings returns warnings about the usage of a stack that is above the stack's quota. The stack's services
+// keep running.
+func overQuotaWarnings(s api.QuotaStatus) (warnings []string) {
 	if over := quota.Exceeded(s.Limits, s.Used); over != "" {
-		warnings = append(warnings, fmt.Sprintf("stack %s uses more already (%s): all of it goes on, and nothing more is accepted until it uses less", s.Stack, over))
+		warnings = append(warnings, fmt.Sprintf("stack %s already exceeds this quota (%s): "+
+			"its services keep running, but it cannot grow until its usage is below the quota", s.Stack, over))
 	}
 	for _, use := range s.Services {
 		for _, port := range use.Ports {
 			if len(s.Limits.Ports) > 0 && !quota.Allows(s.Limits.Ports, port) {
-				warnings = append(warnings, fmt.Sprintf("service %s publishes port %d, which is not among %s: it keeps it", use.Name, port, api.PortRanges(s.Limits.Ports)))
+				warnings = append(
+					warnings,
+					fmt.Sprintf("service %s publishes port %d, which is not among %s: the service keeps the port", use.Name, port, api.PortRanges(s.Limits.Ports)),
+				)
 			}
 		}
 	}
 	if unknown := quota.Unknown(s); len(unknown) > 0 {
-		warnings = append(warnings, fmt.Sprintf("the quota does not count CPUs or memory that a service neither reserves nor limits, until it is scaled up: %s", strings.Join(unknown, ", ")))
+		warnings = append(
+			warnings,
+			fmt.Sprintf("the quota does not count CPUs or memory that a service neither reserves nor limits, until it is scaled up: %s", strings.Join(unknown, ", ")),
+		)
 	}
 	return warnings
 }
@@ -109,7 +117,7 @@ func RemoveQuota(ctx context.Context, c *control.Control, stack string) error {
 	})
 }
 
-// Quotas returns all quotas in order of their stacks, with what is used of them.
+// Quotas returns all quotas with their current usage, sorted by stack name.
 func Quotas(c *control.Control) []api.QuotaStatus {
 	v, out := c.Visible(), []api.QuotaStatus{}
 	for q := range v.Quotas.All() {

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -25,7 +25,7 @@ func ofStack(stack string) func(*swarm.ServiceSpec) {
 	}
 }
 
-// sized gives a service replicas that reserve so many CPUs each.
+// sized returns an option that sets a service's replica count and the number of CPUs that each replica reserves.
 func sized(replicas uint64, cpus float64) func(*swarm.ServiceSpec) {
 	return func(s *swarm.ServiceSpec) {
 		s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
@@ -44,7 +44,7 @@ func limit(w *controltest.World, change api.QuotaChange) []string {
 
 func cpus(n float64) *int64 { return new(int64(n * 1e9)) }
 
-// refusedBy fails the test unless an error is the refusal of a quota and says all of this.
+// refusedBy fails the test unless err is a quota error that contains all of the given strings.
 func refusedBy(t *testing.T, err error, says ...string) {
 	t.Helper()
 	if !errdefs.IsFailedPrecondition(err) {
@@ -68,11 +68,11 @@ func TestQuota(t *testing.T) {
 	_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("shop_db", ofStack("shop"), sized(2, 1.5)), "")
 	refusedBy(t, err, "stack shop", "service shop_db", "CPUs: 6 of 8 used, 3 more wanted", "shoal quota set shop --cpus 9")
 	_, err = serviceapi.Create(t.Context(), w.Control, controltest.Spec("shop_db", ofStack("shop")), "")
-	refusedBy(t, err, "says nothing about them", "--reserve-cpu or --limit-cpu")
+	refusedBy(t, err, "sets no reservation or limit for them", "--reserve-cpu or --limit-cpu")
 	db := w.Create(controltest.Spec("shop_db", ofStack("shop"), sized(1, 2)))
-	w.Change(other.ID, sized(40, 2)) // another stack
+	w.Change(other.ID, sized(40, 2)) // This service belongs to another stack, so the quota does not apply.
 
-	// Below what is used, it stops only what grows.
+	// A quota that is set below the current usage blocks only changes that increase usage.
 	if warnings := limit(w, api.QuotaChange{Stack: "shop", NanoCPUs: cpus(4), Tasks: new(9)}); len(warnings) != 1 || !strings.Contains(warnings[0], "CPUs: 8 of 4") {
 		t.Errorf("warnings: %q", warnings)
 	}
@@ -97,7 +97,7 @@ func TestQuota(t *testing.T) {
 	w.Change(db.ID, sized(100, 1))
 }
 
-// tryChange is like change, and returns the error.
+// tryChange applies a change to a service's spec, and returns the error instead of failing the test.
 func tryChange(w *controltest.World, id string, change func(*swarm.ServiceSpec)) error {
 	s := w.Service(id)
 	next := specs.Copy(s.Spec)
@@ -105,7 +105,7 @@ func tryChange(w *controltest.World, id string, change func(*swarm.ServiceSpec))
 	return serviceapi.Update(w.T.Context(), w.Control, id, serviceapi.UpdateRequest{Version: s.Version, Spec: next})
 }
 
-// TestQuotaTogether: requests that fit one by one, but not together, do not all pass.
+// TestQuotaTogether checks that concurrent requests which each fit the quota cannot exceed the quota together.
 func TestQuotaTogether(t *testing.T) {
 	w := controltest.New(t)
 	limit(w, api.QuotaChange{Stack: "shop", Tasks: new(40)})
@@ -157,9 +157,9 @@ func TestQuotaPorts(t *testing.T) {
 	}
 	w.Change(old.ID, func(s *swarm.ServiceSpec) { s.Labels["unrelated"] = "yes" })
 	for want, port := range map[string]swarm.PortConfig{
-		"asks for 7999/tcp":              controltest.Ingress(80, 7999),
-		"asks for 8002/tcp":              controltest.Host(80, 8002),
-		"leaves that of 80/tcp to its n": controltest.Host(80, 0),
+		"asks for 7999/tcp": controltest.Ingress(80, 7999),
+		"asks for 8002/tcp": controltest.Host(80, 8002),
+		"lets the nodes choose the published port for 80/tcp": controltest.Host(80, 0),
 	} {
 		_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("shop_new", ofStack("shop"), controltest.Publish(port)), "")
 		refusedBy(t, err, "stack shop", "8000-8001", want)
@@ -176,7 +176,7 @@ func TestQuotaPorts(t *testing.T) {
 	}
 }
 
-// TestQuotaPreview: a plan sees all services of a deployment together.
+// TestQuotaPreview checks that a dry run applies the quota to all services of a deployment together.
 func TestQuotaPreview(t *testing.T) {
 	w := controltest.New(t)
 	old := w.Create(controltest.Spec("shop_old", ofStack("shop"), sized(4, 1)))
@@ -201,11 +201,11 @@ func TestQuotaPreview(t *testing.T) {
 func TestQuotaInput(t *testing.T) {
 	w := controltest.New(t)
 	for want, change := range map[string]api.QuotaChange{
-		"invalid stack":                    {Stack: "a b", Tasks: new(1)},
-		"must limit CPUs, memory":          {Stack: "shop", Tasks: new(0)},
-		"-3 tasks: must not be negative":   {Stack: "shop", Tasks: new(-3)},
-		"ports 5-4: must begin with 1":     {Stack: "shop", Ports: []api.PortRange{{First: 5, Last: 4}}},
-		"-1 bytes of memory: must not be ": {Stack: "shop", MemoryBytes: new(int64(-1))},
+		"invalid stack":                                {Stack: "a b", Tasks: new(1)},
+		"must limit CPUs, memory":                      {Stack: "shop", Tasks: new(0)},
+		"-3 tasks: must not be negative":               {Stack: "shop", Tasks: new(-3)},
+		"ports 5-4: the first port must be at least 1": {Stack: "shop", Ports: []api.PortRange{{First: 5, Last: 4}}},
+		"-1 bytes of memory: must not be ":             {Stack: "shop", MemoryBytes: new(int64(-1))},
 	} {
 		if _, err := serviceapi.SetQuota(t.Context(), w.Control, change); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", change, err, want)

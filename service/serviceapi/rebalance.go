@@ -8,13 +8,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 )
 
-// movesPerWrite is the number of tasks that one transaction marks; each is small.
+// movesPerWrite is the number of tasks that one transaction marks for moving to another node. The number can
+// be high because task objects are small.
 const movesPerWrite = 500
 
 // Rebalance moves tasks of the named services, or of all, to the nodes that the
@@ -38,7 +39,7 @@ func Rebalance(ctx context.Context, c *control.Control, refs []string, dryRun bo
 	out := api.Rebalance{Moves: []api.Move{}}
 	for _, s := range services {
 		if !service.Movable(s) && (len(refs) > 0 || s.Spec.Mode.Replicated != nil) {
-			out.Notes = append(out.Notes, s.Spec.Name+" stays as it is: "+whyNotMovable(s))
+			out.Notes = append(out.Notes, s.Spec.Name+" is not rebalanced: "+whyNotMovable(s))
 		}
 	}
 	moves := service.Balance(v, services)
@@ -53,7 +54,7 @@ func Rebalance(ctx context.Context, c *control.Control, refs []string, dryRun bo
 			for _, m := range part {
 				t, ok := tx.Tasks.Get(m.Task.ID)
 				if !ok || t.DesiredState != swarm.TaskStateRunning || t.Leave {
-					continue // it was stopped or marked in the meantime
+					continue // the task was stopped or marked for moving in the meantime
 				}
 				t = api.Clone(t)
 				t.Leave = true
@@ -69,7 +70,8 @@ func Rebalance(ctx context.Context, c *control.Control, refs []string, dryRun bo
 	return out, nil
 }
 
-// Moving returns the tasks that are still to move. Their new nodes are not known yet.
+// Moving returns the tasks that rebalancing has marked but that have not moved yet. Their target nodes are
+// not known yet.
 func Moving(c *control.Control) api.Rebalance {
 	v := c.Visible()
 	out := api.Rebalance{Moves: []api.Move{}}
@@ -100,9 +102,9 @@ func whyNotMovable(s *api.Service) string {
 	case s.Settings().Stopped:
 		return "it is stopped"
 	case s.Spec.Mode.Replicated == nil:
-		return "only replicated services move, and it is " + modeNames(s.Spec.Mode)[0]
+		return "only replicated services are rebalanced, and this service is " + modeNames(s.Spec.Mode)[0]
 	case s.UpdateStatus != nil:
 		return fmt.Sprintf("its update is %s", strings.ReplaceAll(string(s.UpdateStatus.State), "_", " "))
 	}
-	return "something else is going on"
+	return "another operation is in progress"
 }

@@ -4,31 +4,34 @@ import (
 	"fmt"
 	"slices"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service"
 	"shoal/service/admission"
 	"shoal/service/specs"
 )
 
-// UpdateRevision is setRevision for a change that runs no command before it, such as new data of a
-// secret. A service that waits for one goes on waiting.
+// UpdateRevision sets the revision for the tasks of a changed service, like setRevision. It is for changes
+// that do not run the pre-update command, such as new data in a secret. A service that is already waiting for
+// its pre-update command keeps waiting.
 func UpdateRevision(tx *store.Tx, s *api.Service, now admission.NodeImages) error {
 	if old, ok := tx.Services.Get(s.ID); ok && old.Hold != nil {
 		keepPrevious(s, old)
-		s.UpdateStatus = old.UpdateStatus
+		s.UpdateStatus, s.UpdateReason = old.UpdateStatus, old.UpdateReason
 	}
 	return setRevision(tx, s, now)
 }
 
-// setRevision sets the revision that a changed service's tasks should have: the
-// current one if it still matches, otherwise a new one.
+// setRevision sets the revision for the tasks of a changed service. It keeps the current revision if that
+// revision still matches the spec, and creates a new revision otherwise.
 func setRevision(tx *store.Tx, s *api.Service, now admission.NodeImages) error {
 	if r, ok := tx.Revisions.Get(s.Revision); ok {
 		if !now.Rebuilt && specs.SameButPlacement(&r.Spec, &s.Spec) {
-			now.Found = nil // the images do not matter if nothing else changed
+			now.Found = nil // ignore the images found on nodes if at most the placement changed
 		}
-		if !now.Rebuilt && specs.ImageOf(&r.Spec) == specs.ImageOf(&s.Spec) { // another name asks for whatever it refers to
+		// Exclude the images of earlier revisions only if the image name is unchanged. A new image name uses
+		// whichever image it currently refers to.
+		if !now.Rebuilt && specs.ImageOf(&r.Spec) == specs.ImageOf(&s.Spec) {
 			now.Found = withoutEarlier(tx, s, r, now.Found)
 		}
 		_, rebuilt := r.NextImages(now.Found)
@@ -44,9 +47,9 @@ func setRevision(tx *store.Tx, s *api.Service, now admission.NodeImages) error {
 	return nil
 }
 
-// withoutEarlier leaves out what nodes have under the image's name if another revision of the service
-// had it, and the present one r does not: after a rollback, a change of something else must not
-// bring the build back that was rolled back.
+// withoutEarlier filters the images found on nodes. It drops images that another revision of the service used
+// and that the current revision r does not use. Otherwise, an unrelated change after a rollback would bring
+// back the build that was rolled back.
 func withoutEarlier(tx *store.Tx, s *api.Service, r *api.Revision, found []api.NodeImage) (out []api.NodeImage) {
 	earlier := map[string]bool{}
 	for o := range tx.Revisions.By(store.ByService, s.ID) {

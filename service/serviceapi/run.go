@@ -12,26 +12,28 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
 	"shoal/service/admission"
+	"shoal/service/compose"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
 const (
-	// RunLease is how long the task of a client stays after its last renewal: a manager that is lost cannot
-	// remove it.
+	// RunLease is how long the task of a client's one-off command is kept after its last renewal. The lease
+	// is needed because the manager that serves the client cannot remove the task if that manager fails.
 	RunLease = 30 * time.Second
-	// maxClientRuns limits these tasks of one service.
+	// maxClientRuns limits how many one-off commands of clients can run at the same time for one service.
 	maxClientRuns = 32
 )
 
-// RunVerbs returns what a caller must be allowed to do with a service to run a command like it: to create
-// another one with that command, and to have it known by this one's name. Only exec gives a way to type into
-// a container.
+// RunVerbs returns the permissions that a caller needs on a service to run a one-off command with the
+// service's spec. Running the command is equivalent to creating another service with that command under this
+// service's name. Attaching stdin also requires the exec permission, because only that permission allows
+// sending input to a container.
 func RunVerbs(o api.RunOptions) []access.Verb {
 	verbs := []access.Verb{access.Read, access.Create, access.Update}
 	if o.Stdin {
@@ -40,8 +42,9 @@ func RunVerbs(o api.RunOptions) []access.Verb {
 	return verbs
 }
 
-// NewRun stores a one-off task that runs a client's command in a container like those of a service. It is
-// prepared, and waits for StartRun. The caller has to renew it, and to end it.
+// NewRun stores a one-off task that runs a client's command in a container that is configured like the
+// containers of a service. The task is prepared but does not start until StartRun is called. The caller must
+// renew the task with RenewRun and end it with EndRun.
 func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOptions) (*api.Task, error) {
 	v := c.View()
 	s, err := control.FindService(c.Sees(v), ref)
@@ -64,7 +67,7 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 		return nil, err
 	}
 	if specs.ImageOf(&spec) != named {
-		images = api.ImageSet{} // it has a digest now, whatever nodes have under its name
+		images = api.ImageSet{} // the image is now pinned to a digest, so the images that nodes have under its tag do not matter
 	}
 	var t *api.Task
 	c.References.RLock()
@@ -77,13 +80,14 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 		tx.Check(now)
 		if n := service.ClientRuns(&tx.View, s.ID); len(n) >= maxClientRuns {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-				"%d commands run like service %s, which is the limit: wait for one to end; 'shoal service ps %[2]s' lists them", len(n), s.Spec.Name))
+				"%d one-off commands are already running for service %s, which is the limit: wait for one to exit; "+
+					"'shoal service ps %[2]s' lists them", len(n), s.Spec.Name))
 		}
 		own := api.OneOff{Kind: api.OneOffRun, Until: c.Now().Add(RunLease).UTC(), Size: o.Size, Scope: c.ScopeIn(&tx.View, service.StackOf(&tx.View, s.Spec.Labels))}
 		own.GuardedImages = c.GuardsImages(&tx.View, s, &spec)
 		var r *api.Revision
 		r, t = service.NewOneOff(s.ID, spec, images, own, c.Now().UTC())
-		// The output is the client's alone, and may be a dump of any size.
+		// Disable logging, because the command's output is meant only for the client and may be a dump of any size.
 		r.Spec.TaskTemplate.LogDriver = &swarm.Driver{Name: "none"}
 		if err := c.MayReach(&tx.View, &api.Service{Meta: s.Meta, Spec: r.Spec}); err != nil {
 			return err
@@ -99,12 +103,12 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 	return t, err
 }
 
-// runSpec returns the spec of a service with what a client asks for.
+// runSpec returns the spec for a one-off command, which is the service's spec with the client's options applied.
 func runSpec(s *api.Service, o api.RunOptions) swarm.ServiceSpec {
-	spec := specs.Copy(service.WithCronjobCapabilities(s.Spec))
+	spec := specs.Copy(compose.WithNewAnonymousVolumes(service.WithCronjobCapabilities(s.Spec)))
 	c := spec.TaskTemplate.ContainerSpec
 	if o.Entrypoint != nil {
-		c.Command, c.Args = []string{*o.Entrypoint}, nil // for engines, one empty word is none
+		c.Command, c.Args = []string{*o.Entrypoint}, nil // engines treat a single empty string as no entrypoint
 	}
 	if len(o.Cmd) > 0 {
 		c.Args = o.Cmd
@@ -113,7 +117,7 @@ func runSpec(s *api.Service, o api.RunOptions) swarm.ServiceSpec {
 		c.Image, _ = specs.CutRebuilt(o.Image)
 		if p := spec.TaskTemplate.Placement; p != nil {
 			spec.TaskTemplate.Placement = api.Clone(p)
-			spec.TaskTemplate.Placement.Platforms = nil // they are those of the service's image
+			spec.TaskTemplate.Placement.Platforms = nil // the platforms describe the service's image, not the image given here
 		}
 	}
 	c.User, c.Dir, c.TTY, c.OpenStdin = cmp.Or(o.User, c.User), cmp.Or(o.Dir, c.Dir), o.TTY, o.Stdin
@@ -130,7 +134,8 @@ func envName(variable string) string {
 	return name
 }
 
-// mayRun returns why a command with a spec cannot run beside a service, as far as no one else has to be asked.
+// mayRun returns an error if a one-off command with the given spec cannot run for a service. It does only the
+// checks that need no response from nodes, registries or image scanners.
 func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.ServiceSpec, o api.RunOptions) error {
 	for _, verb := range RunVerbs(o) {
 		if err := c.May(verb, access.Services, s.Spec.Name, service.StackOf(v, s.Spec.Labels)); err != nil {
@@ -139,7 +144,8 @@ func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.Servi
 	}
 	if n := control.Without(v, api.FeatureStacks); n != nil {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"node %s runs an older version of shoal, which would take the command for a replica: upgrade it first, or remove it if it is gone: shoal node rm %[1]s", control.NodeName(v, n.ID)))
+			"node %s runs an older version of shoal, which would treat the one-off command as a replica: "+
+				"upgrade the node first, or remove it if it is gone: shoal node rm %[1]s", control.NodeName(v, n.ID)))
 	}
 	if why := noOneOff(spec); why != "" {
 		return control.Invalid("service %s %s", s.Spec.Name, why)
@@ -153,7 +159,8 @@ func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.Servi
 	return allowSettings(v, spec, nil)
 }
 
-// runFacts returns what the audit log says of a command. Its words and variables may be secrets.
+// runFacts returns the details of a one-off command for the audit log. The command's arguments and
+// environment variables are omitted, because they may contain secrets.
 func runFacts(spec *swarm.ServiceSpec, o api.RunOptions) []string {
 	facts := []string{"image " + specs.ImageOf(spec)}
 	if o.User != "" {
@@ -165,10 +172,10 @@ func runFacts(spec *swarm.ServiceSpec, o api.RunOptions) []string {
 	return facts
 }
 
-// errRunGone is for a task that was removed while its client is connected.
+// errRunGone is returned when the task of a one-off command was removed while its client is still connected.
 var errRunGone = errdefs.ErrConflict.WithMessage("its task was stopped or removed")
 
-// StartRun lets the task of NewRun start.
+// StartRun starts the one-off task that NewRun created.
 func StartRun(ctx context.Context, c *control.Control, taskID string) error {
 	return editRun(ctx, c, taskID, func(tx *store.Tx, t *api.Task) error {
 		if t.DesiredState != swarm.TaskStateReady {
@@ -182,7 +189,7 @@ func StartRun(ctx context.Context, c *control.Control, taskID string) error {
 	})
 }
 
-// RenewRun keeps the task of NewRun for another RunLease.
+// RenewRun extends the lease of the one-off task that NewRun created, so that it expires after another RunLease.
 func RenewRun(ctx context.Context, c *control.Control, taskID string) error {
 	return editRun(ctx, c, taskID, func(_ *store.Tx, t *api.Task) error {
 		t.OneOff = api.Clone(t.OneOff)
@@ -191,7 +198,7 @@ func RenewRun(ctx context.Context, c *control.Control, taskID string) error {
 	})
 }
 
-// EndRun has the task of NewRun stopped and removed.
+// EndRun marks the one-off task that NewRun created to be stopped and removed.
 func EndRun(ctx context.Context, c *control.Control, taskID string) error {
 	err := editRun(ctx, c, taskID, func(_ *store.Tx, t *api.Task) error {
 		t.DesiredState = swarm.TaskStateRemove
@@ -203,7 +210,8 @@ func EndRun(ctx context.Context, c *control.Control, taskID string) error {
 	return err
 }
 
-// editRun writes past the caller's rights: a task has to end also when these are taken away.
+// editRun modifies a one-off task without checking the caller's permissions, because the task must be stopped
+// even if these permissions have been revoked.
 func editRun(ctx context.Context, c *control.Control, taskID string, edit func(*store.Tx, *api.Task) error) error {
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
 		t, ok := tx.Tasks.Get(taskID)
@@ -218,27 +226,32 @@ func editRun(ctx context.Context, c *control.Control, taskID string, edit func(*
 	})
 }
 
-// RunResult returns how the task of NewRun has ended, with the exit codes of "docker run". ended is false
-// while it has not.
-func RunResult(v *store.View, taskID string) (r api.ExecResult, ended bool) {
+// lostRunWait is how long the node of a one-off command may be down before the command is reported as failed.
+const lostRunWait = 30 * time.Second
+
+// RunResult returns the result of the one-off task that NewRun created, with the same exit codes as "docker
+// run". ended is false while the task has not finished.
+func RunResult(v *store.View, taskID string, now time.Time) (r api.ExecResult, ended bool) {
 	failed := func(code int, why string) (api.ExecResult, bool) {
 		return api.ExecResult{ExitCode: code, Error: why}, true
 	}
 	t, ok := v.Tasks.Get(taskID)
 	if !ok || t.DesiredState == swarm.TaskStateRemove {
-		return failed(api.ExitNotRun, "the command was stopped: its service was removed, or the managers did not hear from this request in time")
+		return failed(api.ExitNotRun, "the command was stopped: its service was removed, or the managers lost contact with this client")
 	}
 	why := t.Status.Err
 	if !api.Terminal(t.Status.State) {
-		if n, ok := v.Nodes.Get(t.NodeID); t.NodeID != "" && (!ok || n.Status.State == swarm.NodeStateDown) {
-			return failed(api.ExitNotRun, "node "+control.NodeName(v, t.NodeID)+" is down: how the command ended is not known")
+		n, ok := v.Nodes.Get(t.NodeID)
+		lost := !ok || n.Status.State == swarm.NodeStateDown && now.Sub(n.DownSince) >= lostRunWait
+		if t.NodeID != "" && lost {
+			return failed(api.ExitNotRun, "node "+control.NodeName(v, t.NodeID)+" is down: the result of the command is unknown")
 		}
 		return r, false
 	}
 	has := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(why, text) })
 	}
-	notStarted, container := strings.HasPrefix(why, "starting container failed: "), t.Status.ContainerStatus
+	notStarted, container := t.StatusReason().Code == api.ReasonStartFailed, t.Status.ContainerStatus
 	switch {
 	case notStarted && has("executable file not found", "no such file or directory"):
 		return failed(api.ExitNotFound, why)
@@ -247,8 +260,9 @@ func RunResult(v *store.View, taskID string) (r api.ExecResult, ended bool) {
 	case notStarted || container == nil || t.Status.State == swarm.TaskStateRejected:
 		return failed(api.ExitNotRun, cmp.Or(why, "the command was stopped before it began"))
 	case t.Status.State == swarm.TaskStateShutdown:
-		return failed(api.ExitNotRun, "the command was stopped: its volumes have left its node")
-	case container.ExitCode != 0 || t.Status.State == swarm.TaskStateComplete || has("stopped outside of shoal"): // as by the client's signal
+		return failed(api.ExitNotRun, "the command was stopped: its volumes were moved to another node")
+	// The command ran and exited, or was stopped outside of shoal, for example by a signal that the client sent.
+	case container.ExitCode != 0 || t.Status.State == swarm.TaskStateComplete || has("stopped outside of shoal"):
 		return api.ExecResult{ExitCode: container.ExitCode}, true
 	}
 	return failed(api.ExitNotRun, why)

@@ -10,15 +10,15 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 	"shoal/service/scheduler"
 	"shoal/service/specs"
 )
 
-// Run starts a job by hand.
+// Run starts a run of a job manually.
 func Run(ctx context.Context, c *control.Control, ref string) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
 		old, err := control.FindService(c.Sees(&tx.View), ref)
@@ -28,7 +28,8 @@ func Run(ctx context.Context, c *control.Control, ref string) error {
 		name := old.Spec.Name
 		switch {
 		case old.JobStatus == nil:
-			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s is no job: 'shoal service restart %s' replaces its tasks", name, name))
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s is not a job: use 'shoal service restart "+
+				"%s' to replace its tasks", name, name))
 		case old.Settings().Stopped:
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s is stopped: 'shoal service start %s' starts it", name, name))
 		}
@@ -40,7 +41,11 @@ func Run(ctx context.Context, c *control.Control, ref string) error {
 		for t := range tx.Tasks.By(store.ByService, old.ID) {
 			if !beside && specs.InRun(old, t) && scheduler.Wanted(t) && !api.Terminal(t.Status.State) {
 				return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-					"service %s is running since %s: wait for it, or start it over with 'shoal service restart %s'", name, clock(old.JobStatus.LastExecution), name))
+					"service %s has been running since %s: wait for the run to finish, or start it over with 'shoal service restart %s'",
+					name,
+					formatScheduleTime(old.JobStatus.LastExecution),
+					name,
+				))
 			}
 		}
 		s := api.Clone(old)
@@ -49,7 +54,7 @@ func Run(ctx context.Context, c *control.Control, ref string) error {
 	})
 }
 
-// Runs returns the last runs of a service with a schedule, newest first.
+// Runs returns the recent runs of a scheduled job, newest first.
 func Runs(c *control.Control, ref string) ([]api.RunSummary, error) {
 	v := c.Visible()
 	s, err := control.FindService(v, ref)
@@ -68,7 +73,7 @@ func Runs(c *control.Control, ref string) ([]api.RunSummary, error) {
 	return out, nil
 }
 
-// tasksOfRuns returns the tasks of a job by the number of their run.
+// tasksOfRuns returns the tasks of a job, grouped by run number.
 func tasksOfRuns(v *store.View, s *api.Service) map[uint64][]*api.Task {
 	tasks := map[uint64][]*api.Task{}
 	for t := range v.Tasks.By(store.ByService, s.ID) {
@@ -93,9 +98,9 @@ func runSummary(c *control.Control, v *store.View, r api.Run, tasks map[uint64][
 	return sum
 }
 
-// scheduleStatus describes a service with a schedule as an update that is complete:
-// clients then do not wait for its tasks. While a run lasts that a user has started, it has
-// no state, only the message. It is nil for other services.
+// scheduleStatus reports a scheduled job as having a completed update, so that clients do not wait for the
+// job's tasks. While a manually started run is in progress, the status has only a message and no state.
+// scheduleStatus returns nil for services without a schedule.
 func scheduleStatus(c *control.Control, v *store.View, s *api.Service) *swarm.UpdateStatus {
 	if s.Schedule == nil || s.Settings().Stopped {
 		return nil
@@ -108,12 +113,20 @@ func scheduleStatus(c *control.Control, v *store.View, s *api.Service) *swarm.Up
 	return st
 }
 
-// scheduleNote says when the next run of a service is due, what those do that have not
-// ended, or how the last one ended.
+// scheduleReason returns the reason for the status that scheduleStatus returns.
+func scheduleReason(s *api.Service) *api.Reason {
+	if service.NextRun(s).IsZero() && !service.Scheduled(&s.Spec) {
+		return &api.Reason{Code: api.ReasonNoSchedule}
+	}
+	return &api.Reason{Code: api.ReasonScheduled}
+}
+
+// scheduleNote describes when the next run of a scheduled job is due, followed by the progress of unfinished
+// runs or the result of the last run.
 func scheduleNote(c *control.Control, v *store.View, s *api.Service) string {
 	var parts []string
 	if next := service.NextRun(s); !next.IsZero() {
-		parts = append(parts, "next run at "+clock(next))
+		parts = append(parts, "next run at "+formatScheduleTime(next))
 	} else if !service.Scheduled(&s.Spec) {
 		parts = append(parts, "no schedule")
 	}
@@ -133,14 +146,19 @@ func describeRun(r api.RunSummary) string {
 	var text string
 	switch {
 	case r.State == api.RunRetrying:
-		text = fmt.Sprintf("%d failed since %s, next attempt at %s", r.Failures, clock(r.StartedAt), clock(r.RetryAt.UTC().Truncate(time.Second)))
+		text = fmt.Sprintf(
+			"%d failed since %s, next attempt at %s",
+			r.Failures,
+			formatScheduleTime(r.StartedAt),
+			formatScheduleTime(r.RetryAt.UTC().Truncate(time.Second)),
+		)
 	case r.Result == "":
-		text = fmt.Sprintf("%s since %s", r.State, clock(r.StartedAt))
+		text = fmt.Sprintf("%s since %s", r.State, formatScheduleTime(r.StartedAt))
 		if r.Failures > 0 {
 			text += fmt.Sprintf(", %d failed", r.Failures)
 		}
 	case r.Result == api.RunMissed:
-		text = "missed the run at " + clock(r.Due)
+		text = "missed the run at " + formatScheduleTime(r.Due)
 	default:
 		text = fmt.Sprintf("last run %s after %s", r.Result, r.EndedAt.Sub(r.StartedAt).Round(time.Second))
 	}
@@ -155,5 +173,5 @@ func describeRun(r api.RunSummary) string {
 	return text
 }
 
-// clock writes times of schedules, which are whole seconds and mostly whole minutes.
-func clock(t time.Time) string { return t.Format("2006-01-02 15:04:05 MST") }
+// formatScheduleTime formats the time of a scheduled run. Such times are always whole seconds, and usually whole minutes.
+func formatScheduleTime(t time.Time) string { return t.Format("2006-01-02 15:04:05 MST") }

@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -20,7 +20,7 @@ func job(s *swarm.ServiceSpec) {
 	s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
 }
 
-// labels sets labels that are written as name=value.
+// labels returns an option that sets a service's labels from name=value strings.
 func labels(list ...string) func(*swarm.ServiceSpec) {
 	return func(s *swarm.ServiceSpec) {
 		s.Labels = map[string]string{}
@@ -39,18 +39,18 @@ func TestScheduleIsChecked(t *testing.T) {
 		labels, want string
 		mode         func(*swarm.ServiceSpec)
 	}{
-		{"shoal.schedule=0 3 * *", "label shoal.schedule=0 3 * *: it has 4 fields", job},
+		{"shoal.schedule=0 3 * *", "label shoal.schedule=0 3 * *: the schedule has 4 fields", job},
 		{"shoal.schedule=0 24 * * *", `hour "24": "24" must be 0 to 23, as in "8-18"`, job},
-		{"shoal.schedule=0 0 31 2 *", `the schedule "0 0 31 2 *" never comes`, job},
+		{"shoal.schedule=0 0 31 2 *", `the schedule "0 0 31 2 *" never matches`, job},
 		{"shoal.schedule=@daily|shoal.schedule.timezone=Mars", `label shoal.schedule.timezone=Mars: time zone "Mars" is not known: use a name such as Europe/Berlin`, job},
 		{"shoal.schedule=TZ=Mars @daily", `label shoal.schedule=TZ=Mars @daily: time zone "Mars" is not known`, job},
 		{"shoal.schedule=@daily|shoal.schedule.overlap=twice", "must be skip, replace or allow", job},
-		{"shoal.schedule=@daily", "only a job runs by a schedule: use --mode replicated-job", nil},
-		{"shoal.schedule.overlap=skip", "does nothing without a schedule", job},
+		{"shoal.schedule=@daily", "only jobs can have a schedule: use --mode replicated-job", nil},
+		{"shoal.schedule.overlap=skip", "has no effect without a schedule", job},
 		{"shoal.schedule=@daily|swarm.cronjob.enable=true", "a service has one schedule", job},
-		{"shoal.autoscale=1-3|swarm.cronjob.enable=true|swarm.cronjob.schedule=@daily", "runs by a schedule, not all the time", nil},
+		{"shoal.autoscale=1-3|swarm.cronjob.enable=true|swarm.cronjob.schedule=@daily", "a service with a schedule cannot be autoscaled", nil},
 		{"swarm.cronjob.enable=yes", "must be true or false", nil},
-		{"swarm.cronjob.enable=true", "label swarm.cronjob.schedule=: it has 0 fields", nil},
+		{"swarm.cronjob.enable=true", "label swarm.cronjob.schedule=: the schedule has 0 fields", nil},
 		{"swarm.cronjob.enable=true|swarm.cronjob.schedule=@daily|swarm.cronjob.replicas=0", "must be a number from 1", nil},
 	} {
 		s := controltest.Spec("backup", labels(strings.Split(c.labels, "|")...))
@@ -87,11 +87,12 @@ func TestScheduledService(t *testing.T) {
 	if err := serviceapi.Run(t.Context(), w.Control, "backup"); err != nil {
 		t.Fatal(err)
 	}
-	const runs = ": next run at 2026-12-20 03:30:00 CET; running since 2026-12-19 12:00:00 UTC" // no state: clients wait for its tasks
+	// The update status has no state during a run, so that clients wait for the run's tasks.
+	const runs = ": next run at 2026-12-20 03:30:00 CET; running since 2026-12-19 12:00:00 UTC"
 	expect("run by hand", 1, runs)
 	one := uint64(1)
 	w.Put(&api.Task{Meta: api.Meta{ID: "t1"}, ServiceID: s.ID, Iteration: &one, DesiredState: swarm.TaskStateRunning})
-	controltest.WantError(t, serviceapi.Run(t.Context(), w.Control, "backup"), errdefs.IsFailedPrecondition, "is running since 2026-12-19 12:00:00 UTC")
+	controltest.WantError(t, serviceapi.Run(t.Context(), w.Control, "backup"), errdefs.IsFailedPrecondition, "has been running since 2026-12-19 12:00:00 UTC")
 	w.Change(s.ID, force)
 	expect("forced", 2, runs)
 	list, err := serviceapi.Runs(w.Control, "backup")
@@ -108,7 +109,8 @@ func TestScheduledService(t *testing.T) {
 	w.Change(s.ID, func(s *swarm.ServiceSpec) { s.Labels = api.SetStopped(s.Labels, false) })
 	expect("stopped and started again", 2, "completed: no schedule; last run stopped after 0s")
 	w.Change(s.ID, func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = "busybox:3" })
-	expect("updated", 3, ": no schedule; running since 2026-12-19 12:00:00 UTC") // an update starts an ordinary job
+	// Without a schedule, an update starts the job like any regular job.
+	expect("updated", 3, ": no schedule; running since 2026-12-19 12:00:00 UTC")
 	if list, err := serviceapi.Runs(w.Control, "backup"); err != nil || len(list) != 3 {
 		t.Errorf("runs %+v, %v", list, err)
 	}
@@ -118,7 +120,8 @@ func TestScheduledService(t *testing.T) {
 	}
 }
 
-// TestRunsAtOnce: a user may start a run beside others, up to a limit, and all count.
+// TestRunsAtOnce checks that a user can start a job run while other runs are in progress, up to a limit, and
+// that the service's task counts include all runs.
 func TestRunsAtOnce(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("backup", job, labels("shoal.schedule=@daily", "shoal.schedule.overlap=allow")))
@@ -136,14 +139,14 @@ func TestRunsAtOnce(t *testing.T) {
 	if err != nil || all[0].ServiceStatus.RunningTasks != 10 || all[0].ServiceStatus.DesiredTasks != 10 {
 		t.Errorf("status %+v, %v", all[0].ServiceStatus, err)
 	}
-	w.Change(s.ID, force) // starts it over
+	w.Change(s.ID, force) // A forced update replaces the runs in progress with a new run.
 	if runs, err := serviceapi.Runs(w.Control, "backup"); err != nil || len(runs) != api.MaxRuns || runs[0].Result != "" || runs[9].Result != api.RunReplaced {
 		t.Errorf("runs %+v, %v", runs, err)
 	}
 }
 
-// TestRunThatFails: a run whose tasks only fail says how often they did, why, and when the
-// next attempt begins.
+// TestRunThatFails checks the status of a job run whose tasks always fail. The status must say how often the
+// tasks failed, why, and when the next attempt starts.
 func TestRunThatFails(t *testing.T) {
 	w := controltest.New(t)
 	now := time.Date(2026, 12, 19, 12, 0, 0, 0, time.UTC)
@@ -182,7 +185,8 @@ func TestRunThatFails(t *testing.T) {
 	expect(api.RunWaiting, 4, "; waiting since 2026-12-19 12:00:00 UTC, 4 failed: an earlier task has not ended yet")
 }
 
-// TestRunOutdatesNoPlan: the index of a stack changes with its jobs, not with their runs.
+// TestRunOutdatesNoPlan checks that a stack's change index is updated when its jobs are changed, but not when
+// the jobs run. A job run therefore does not invalidate a deployment plan.
 func TestRunOutdatesNoPlan(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("backup", job, labels("shoal.schedule=@daily", api.StackLabel+"=shop")))
@@ -204,7 +208,7 @@ func TestCronjobAddOn(t *testing.T) {
 	zero := uint64(0)
 	s := w.Create(controltest.Spec("backup", labels("swarm.cronjob.enable=true", "swarm.cronjob.schedule=0 0 3 * * *", "swarm.cronjob.capabilities=net_admin, SYS_TIME"),
 		func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &zero} }))
-	// The label's capabilities are in what tasks get, not in the user's spec.
+	// The capabilities from the label must be in the revision that the tasks use, but not in the user's spec.
 	capabilities := func(want string) {
 		t.Helper()
 		now := w.Service(s.ID)
@@ -229,7 +233,7 @@ func TestCronjobAddOn(t *testing.T) {
 	}
 	capabilities("CAP_SYS_TIME")
 	s = w.Service(s.ID)
-	// The add-on itself also runs, and wants to start the job.
+	// Simulate that the swarm-cronjob add-on is also running and tries to start the job.
 	addon := w.Change(s.ID, func(next *swarm.ServiceSpec) {
 		next.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 		next.TaskTemplate.ForceUpdate = s.Version
@@ -242,8 +246,8 @@ func TestCronjobAddOn(t *testing.T) {
 	}
 }
 
-// TestCronjobIsTakenOver: the add-on goes on starting a service that an earlier release
-// stored, until a user updates it.
+// TestCronjobIsTakenOver checks that the swarm-cronjob add-on keeps starting a service that an earlier shoal
+// release stored. shoal takes over the schedule once a user updates the service.
 func TestCronjobIsTakenOver(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("backup", labels("swarm.cronjob.enable=true", "swarm.cronjob.schedule=@daily")))
@@ -266,10 +270,12 @@ func TestCronjobIsTakenOver(t *testing.T) {
 			t.Errorf("%s: schedule %+v", step.what, now.Schedule)
 		}
 		e, err := serviceapi.Explain(w.Control, "backup")
-		if note := strings.Join(e.Notes, "; "); err != nil || strings.Contains(note, "only swarm-cronjob starts it") == step.taken {
+		if note := strings.Join(e.Notes, "; "); err != nil || strings.Contains(note, "only swarm-cronjob starts this job") == step.taken {
 			t.Errorf("%s: notes %q, %v", step.what, note, err)
 		}
-		run := api.Clone(w.Service(s.ID)) // changes the service, too: --force would otherwise count to its version
+		// Simulate a run, which also increases the service's version. Otherwise the counter set by --force
+		// would equal the version, which is how the add-on's updates are recognized.
+		run := api.Clone(w.Service(s.ID))
 		run.UpdateStatus = nil
 		w.Put(run)
 	}

@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/specs"
 )
 
-// The labels of services to scrape that existing stack files have, and the port that
-// Prometheus's own discovery assumes for tasks without a published one.
+// These are the labels that existing stack files use to mark services for scraping by Prometheus. The default
+// port is the port that Prometheus's own service discovery assumes for tasks without a published port.
 const (
 	jobLabel          = "prometheus-job"
 	scrapeLabel       = "metrics.scrape"
@@ -24,16 +24,17 @@ const (
 	defaultScrapePort = "80"
 )
 
-// scrape says how to scrape the tasks of a service.
+// scrape describes how Prometheus scrapes the metrics of a service's tasks.
 type scrape struct {
 	job, path string
-	ports     []string // inside the containers; none if there is nothing to scrape
-	onHost    bool     // the tasks listen on the addresses of their nodes
+	ports     []string // container ports; empty if the service is not scraped
+	onHost    bool     // the tasks use the host network, so they listen on the IP addresses of their nodes
 }
 
-// scrapeOf reads the labels of a service, or else of its containers, and says for users what is
-// wrong with them. Nothing is refused: other programs may use the same labels. Without
-// metrics.port, it has the published TCP ports, as Prometheus's discovery of Swarm does.
+// scrapeOf reads the Prometheus scrape settings from the labels of a service, falling back to its container
+// labels, and returns warnings for invalid labels. Invalid labels are not errors, because other programs may
+// use the same labels. Without metrics.port, the published TCP ports are scraped, as in Prometheus's Swarm
+// service discovery.
 func scrapeOf(v *store.View, spec *swarm.ServiceSpec) (s scrape, problems []string) {
 	label := func(name string) string {
 		value := spec.Labels[name]
@@ -45,11 +46,11 @@ func scrapeOf(v *store.View, spec *swarm.ServiceSpec) (s scrape, problems []stri
 	s.job, s.path = label(jobLabel), label(scrapePathLabel)
 	port, wanted := label(scrapePortLabel), label(scrapeLabel)
 	asked := ""
-	switch strings.ToLower(wanted) {
-	case "":
-	case "false", "0", "no", "off":
+	switch on, err := parse.Bool(wanted); {
+	case wanted == "":
+	case err == nil && !on:
 		return s, nil
-	case "true", "1", "yes", "on":
+	case on:
 		asked = scrapeLabel + "=" + wanted
 	default:
 		problems = append(problems, fmt.Sprintf("label %s=%s is ignored: it must be true or false", scrapeLabel, wanted))
@@ -58,7 +59,8 @@ func scrapeOf(v *store.View, spec *swarm.ServiceSpec) (s scrape, problems []stri
 		asked = scrapePortLabel + "=" + port
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || n == 0 {
-			return s, append(problems, fmt.Sprintf("label %s: Prometheus does not scrape the service, as this is no port: it must be a number from 1 to 65535", asked))
+			return s, append(problems, fmt.Sprintf("label %s: Prometheus does not scrape the service, because the value is not a "+
+				"port: it must be a number from 1 to 65535", asked))
 		}
 		port = strconv.FormatUint(n, 10)
 	}
@@ -79,20 +81,33 @@ func scrapeOf(v *store.View, spec *swarm.ServiceSpec) (s scrape, problems []stri
 	case port == "" && addressed:
 		s.ports = []string{defaultScrapePort}
 	case s.onHost:
-		problems = append(problems, fmt.Sprintf("label %s: Prometheus does not scrape the service, as tasks on network host publish no port: add the port of their metrics, such as %s=9100", asked, scrapePortLabel))
+		problems = append(
+			problems,
+			fmt.Sprintf(
+				"label %s: Prometheus does not scrape the service, as tasks on network host publish no port: add the port of their metrics, such as %s=9100",
+				asked,
+				scrapePortLabel,
+			),
+		)
 	default:
-		problems = append(problems, fmt.Sprintf("label %s: Prometheus does not scrape the service, as it cannot reach the tasks: attach them to a network that Prometheus is on, or publish the port of their metrics", asked))
+		problems = append(
+			problems,
+			fmt.Sprintf(
+				"label %s: Prometheus does not scrape the service, as it cannot reach the tasks: attach them to a network that Prometheus is on, or publish the port of their metrics",
+				asked,
+			),
+		)
 	}
 	return s, problems
 }
 
-// scrapeProblems returns what is wrong with the labels that ask Prometheus to scrape a service.
+// scrapeProblems returns warnings about invalid Prometheus scrape labels of a service.
 func scrapeProblems(v *store.View, s *api.Service) []string {
 	_, problems := scrapeOf(v, &s.Spec)
 	return problems
 }
 
-// hasAddresses reports whether a service's tasks get addresses of the cluster.
+// hasAddresses reports whether a service's tasks get IP addresses on a cluster network.
 func hasAddresses(v *store.View, spec *swarm.ServiceSpec) bool {
 	t := &spec.TaskTemplate
 	return specs.InputsOf(spec).Ingress || len(t.Networks) > len(api.PredefinedOf(t))+len(api.NodeLocalNetworks(t, v.Networks.Get))

@@ -11,78 +11,87 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/rolledback"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/lb/routeapi"
 	"shoal/service"
 	"shoal/service/admission"
 	"shoal/service/autoscale"
+	"shoal/service/control"
+	"shoal/service/routeapi"
 	"shoal/service/specs"
 	"shoal/service/volumeapi"
 )
 
-// Every change of a service takes the same way, except the steps of service.Autoscaler. apply decides everything that depends on the
-// cluster's state, in one transaction: a request commits it, a preview does not. What only
-// nodes, registries and scanners know, they are asked outside the transaction, which then runs
-// again with their answers.
+// Every change to a service goes through the code in this file, except the scaling done by
+// service.Autoscaler. The function apply makes all decisions that depend on the cluster state in one
+// transaction. A real request commits that transaction, and a dry run does not. Information that only nodes,
+// registries and image scanners have is fetched outside the transaction, which then runs again with the
+// results.
 
 // UpdateRequest describes a change of a service.
 type UpdateRequest struct {
-	Version          uint64 // version of the service that the change is based on
-	Spec             swarm.ServiceSpec
-	RegistryAuth     string // "" keeps the current one
-	RegistryAuthFrom string // "spec" or "previous-spec"; no effect, as a service keeps the credentials of both
+	Version      uint64 // version of the service that the change is based on
+	Spec         swarm.ServiceSpec
+	RegistryAuth string // "" keeps the current registry credentials
+	// RegistryAuthFrom is "spec" or "previous-spec". It has no effect, because a service keeps the registry
+	// credentials of both its current and its previous spec.
+	RegistryAuthFrom string
 	Rollback         bool   // return to the previous spec and ignore Spec
 	To               string // with Rollback: the revision to return to, by number or name
-	SkipBefore       bool   // the command of api.BeforeLabel does not run
+	SkipBefore       bool   // skip the pre-update command that is set in api.BeforeLabel
 }
 
-// change is a change of one service, with what is known of it beyond the cluster's state.
+// change is a request to create, update or remove one service, together with the information about the
+// request that is not in the cluster state.
 type change struct {
 	UpdateRequest
-	ref        string // the service, as the client names it; "" for a new one
-	id         string // of a new service
+	ref        string // the service's name or ID as given by the client; "" for a new service
+	id         string // the ID for a new service
 	remove     bool
-	promotes   string          // the new version whose changes the service gets, instead of Spec
-	anyVersion bool            // Version does not matter
-	followed   *api.Followed   // set if the cluster makes it, for a newer image
-	ahead      *api.NewObjects // what is created before it, in a preview
-	restored   *Restored       // set if a stack returns to a release
+	promotes   string          // the canary whose changes are applied to the service; if set, the request's Spec is not used
+	anyVersion bool            // skip the check that Version matches the stored service
+	followed   *api.Followed   // set if the change is an automatic image update
+	ahead      *api.NewObjects // in a dry run, the networks, secrets and configs to create before this change
+	restored   *Restored       // set if the change is part of rolling a stack back to an earlier release
+	// inDeployment is set if the change is part of a stack deployment.
+	inDeployment bool
 
-	answers outsideAnswers
+	answers externalChecks
 }
 
 func newService(spec swarm.ServiceSpec, auth string) *change {
 	if spec.Name == "" {
-		spec.Name = specs.RandomName() // once: the transaction may run again
+		spec.Name = specs.RandomName() // choose the name only once, because the transaction may run several times
 	}
 	return &change{id: api.NewID(), UpdateRequest: UpdateRequest{Spec: spec, RegistryAuth: auth}}
 }
 
-// outcome is what a change came to in a transaction.
+// outcome is the result of applying a service change in a transaction.
 type outcome struct {
-	old, next *api.Service // nil for a new and for a removed one
+	old, next *api.Service // old is nil for a new service, and next is nil for a removed service
 	wanted    wanted
-	unasked   []api.Port  // ports that the nodes have not been asked about
-	open      bool        // others have to be asked
-	view      *store.View // the state after the change
+	unasked   []api.Port  // ports whose availability has not been checked with the nodes yet
+	open      bool        // checks with nodes, registries or image scanners are still needed
+	view      *store.View // the cluster state after the change
 }
 
-// errOpen ends a transaction that lacks the answers of others.
-var errOpen = errors.New("others have to be asked first")
+// errChecksPending aborts a transaction that still needs the results of checks with nodes, registries or image scanners.
+var errChecksPending = errors.New("checks outside the cluster state must run first")
 
-// changeService carries out a change.
+// changeService applies and commits a service change. It runs any required checks with nodes, registries and
+// image scanners, and then retries the transaction.
 func changeService(ctx context.Context, c *control.Control, ch *change) error {
+	_, ch.inDeployment = control.DeploymentOf(ctx)
 	for {
 		made, err := commit(ctx, c, ch)
-		if errors.Is(err, errOpen) {
-			ask(ctx, c, ch, made)
+		if errors.Is(err, errChecksPending) {
+			runExternalChecks(ctx, c, ch, made)
 			continue
 		}
 		if err == nil && made.old != nil && made.next != nil && service.LeftToCronjob(made.old) && made.next.Schedule != nil {
-			c.Log.Warn("this cluster starts the job itself from here on, not swarm-cronjob; without the label "+
-				api.ScheduleLabel+".timezone its times are in UTC", zap.String("service", made.next.Spec.Name))
+			c.Log.Warn("the cluster now schedules this job instead of swarm-cronjob; without the label "+api.ScheduleLabel+
+				".timezone its times are in UTC", zap.String("service", made.next.Spec.Name))
 		}
 		return err
 	}
@@ -94,14 +103,15 @@ func commit(ctx context.Context, c *control.Control, ch *change) (made outcome, 
 	err = c.Update(ctx, func(tx *store.Tx) error {
 		var err error
 		if made, err = apply(c, tx, ch); err == nil && made.open {
-			return errOpen
+			return errChecksPending
 		}
 		return err
 	})
 	return made, err
 }
 
-// apply makes a change in a transaction. The caller must share c.references if it commits that.
+// apply applies a service change in a transaction. A caller that commits the transaction must hold a read
+// lock on c.References.
 func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	v := &tx.View
 	var old *api.Service
@@ -114,15 +124,15 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	if ch.remove {
 		return outcome{old: old}, removeService(tx, old)
 	}
-	if err := ch.fits(v, old); err != nil {
+	if err := ch.checkPreconditions(v, old); err != nil {
 		return outcome{}, err
 	}
-	w, err := want(c, v, old, ch)
+	w, err := resultingSpec(c, v, old, ch)
 	if err != nil || w.ignored {
 		return outcome{old: old, next: old}, err
 	}
 	if !ch.answers.complete {
-		recall(c, v, old, ch, &w.spec)
+		useKnownCheckResults(c, v, old, ch, &w.spec)
 	}
 	s := &api.Service{Meta: api.Meta{ID: ch.id}}
 	if old != nil {
@@ -136,19 +146,20 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	if err := ch.answers.refused; err != nil {
 		return outcome{}, err
 	}
-	if err := complete(c, tx, s, old, ch, &w); err != nil {
+	if err := setDerivedFields(c, tx, s, old, ch, &w); err != nil {
 		return outcome{}, err
 	}
 	made := outcome{old: old, next: s, wanted: w, view: v}
-	if c.Ports != nil && ch.answers.rounds < rechoose {
+	if c.Ports != nil && ch.answers.rounds < maxPortAllocationRounds {
 		made.unasked = ch.answers.unasked(newIngress(s, old))
 	}
 	made.open = !ch.answers.complete || len(made.unasked) > 0
 	return made, tx.Put(s)
 }
 
-// fits returns an error unless the service is as the client takes it to be.
-func (ch *change) fits(v *store.View, old *api.Service) error {
+// checkPreconditions returns an error if the stored service does not match what the client expects, for example if the name
+// is already taken or the version is out of date.
+func (ch *change) checkPreconditions(v *store.View, old *api.Service) error {
 	switch {
 	case old == nil:
 		return nameFree(v, ch.Spec.Name)
@@ -158,18 +169,19 @@ func (ch *change) fits(v *store.View, old *api.Service) error {
 	return validateAuthFrom(ch.RegistryAuthFrom, old)
 }
 
-// wanted is the spec that a service gets.
+// wanted holds the spec that a service will have after a change.
 type wanted struct {
 	spec     swarm.ServiceSpec
-	revision string // with a rollback: the one to return to
-	message  string // and what the update's status says
-	accepted bool   // policies accepted the spec when it was new
-	toAddon  bool   // swarm-cronjob starts a run, and goes on doing so
-	ignored  bool   // nothing changes, and it is no error
+	revision string // for a rollback: the revision to roll back to
+	message  string // for a rollback: the message for the service's update status
+	accepted bool   // admission policies already accepted this spec when it was first submitted
+	toAddon  bool   // the update comes from swarm-cronjob, which starts a run and remains in charge of the schedule
+	ignored  bool   // the request succeeds without changing anything
 }
 
-// want returns the spec that a change leads to, with defaults, or why it cannot be.
-func want(c *control.Control, v *store.View, old *api.Service, ch *change) (w wanted, err error) {
+// resultingSpec returns the spec, with defaults filled in, that results from a service change. It returns an error if
+// the change is not allowed.
+func resultingSpec(c *control.Control, v *store.View, old *api.Service, ch *change) (w wanted, err error) {
 	var before *swarm.ServiceSpec
 	if old != nil {
 		before = &old.Spec
@@ -180,9 +192,9 @@ func want(c *control.Control, v *store.View, old *api.Service, ch *change) (w wa
 		}
 	}
 	if ch.Rollback {
-		w, err = earlier(c, v, old, ch)
+		w, err = specForRollback(c, v, old, ch)
 	} else {
-		w.spec, err = sent(c, v, old, ch)
+		w.spec, err = specFromRequest(c, v, old, ch)
 		w.toAddon = err == nil && old != nil && service.SentByCronjob(old, &w.spec, ch.Version)
 	}
 	if err != nil {
@@ -196,8 +208,8 @@ func want(c *control.Control, v *store.View, old *api.Service, ch *change) (w wa
 	return w, allowSettings(v, &w.spec, before)
 }
 
-// sent returns the spec that a client sent, with defaults.
-func sent(c *control.Control, v *store.View, old *api.Service, ch *change) (swarm.ServiceSpec, error) {
+// specFromRequest returns the spec that a client sent, with defaults.
+func specFromRequest(c *control.Control, v *store.View, old *api.Service, ch *change) (swarm.ServiceSpec, error) {
 	spec := ch.Spec
 	if old != nil {
 		spec = changedNetworks(old, spec)
@@ -223,27 +235,43 @@ func sent(c *control.Control, v *store.View, old *api.Service, ch *change) (swar
 	return spec, validateNameservers(&spec, before)
 }
 
-// earlier returns the spec that a rollback leads to.
-func earlier(c *control.Control, v *store.View, old *api.Service, ch *change) (wanted, error) {
+// rolledBackByDeployment is the status message of a rollback that a deployment has requested. Its first three words mark
+// an automatic rollback for readers that have only the text.
+const rolledBackByDeployment = "update rolled back by its deployment, because a task exited or a published port was closed"
+
+// specForRollback returns the spec that a rollback restores.
+func specForRollback(c *control.Control, v *store.View, old *api.Service, ch *change) (wanted, error) {
 	if ch.To == "" {
 		if old.Previous == nil {
 			return wanted{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s does not have a previous spec", ch.ref))
 		}
-		return wanted{spec: autoscale.Keep(*old.Previous, &old.Spec, c.Now()), revision: old.PreviousRevision, message: "manually requested rollback", accepted: true}, nil
+		w := wanted{
+			spec:     autoscale.Keep(*old.Previous, &old.Spec, c.Now()),
+			revision: old.PreviousRevision,
+			message:  "manually requested rollback",
+			accepted: true,
+		}
+		// A deployment requests a rollback only for its own failed update. A rollback of a stack sends specs instead.
+		if ch.inDeployment {
+			w.message = rolledBackByDeployment
+		}
+		return w, nil
 	}
 	r, err := findRevision(v, old, ch.To)
 	if err != nil {
 		return wanted{}, err
 	}
 	if r.ID == old.Revision {
-		return wanted{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s is at revision %s already", ch.ref, ch.To))
+		return wanted{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s is already at revision %s", ch.ref, ch.To))
 	}
 	w := wanted{spec: specOf(r, &old.Spec), revision: r.ID, message: fmt.Sprintf("manually requested rollback to revision %d", r.Number)}
-	w.accepted = r.Spec.Labels[api.StackLabel] == w.spec.Labels[api.StackLabel] // other policies may apply in another stack
+	// different admission policies may apply if the service is now in another stack
+	w.accepted = r.Spec.Labels[api.StackLabel] == w.spec.Labels[api.StackLabel]
 	return w, nil
 }
 
-// resolve finds what a service's spec names, and what it takes from others: ports, routes and volumes.
+// resolve looks up the networks, secrets and configs that a service's spec names, and checks and assigns the
+// resources that the service could compete for with other services: ports, routes and volumes.
 func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) error {
 	if err := resolveNetworks(tx, &s.Spec); err != nil {
 		return err
@@ -251,7 +279,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := resolveFiles(tx, &s.Spec); err != nil {
 		return err
 	}
-	c.SetRequester(&tx.View, s, old) // compares specs, in which networks now have their IDs
+	c.SetRequester(&tx.View, s, old) // must come after resolveNetworks, because it compares specs that refer to networks by ID
 	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)
 	var err error
@@ -267,8 +295,8 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	return routeapi.CheckFree(c, &tx.View, s, old)
 }
 
-// complete sets what follows from a service's new spec: its revision, and what it says of itself.
-func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change, w *wanted) error {
+// setDerivedFields sets the fields that are derived from a service's new spec, such as its revision and its status.
+func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change, w *wanted) error {
 	now := c.Now()
 	if ch.Rollback {
 		s.Revision = w.revision
@@ -282,7 +310,8 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 	if s.Spec.Labels[api.AutoscaleLabel] == "" {
 		s.Scaled = nil
 	}
-	if s.Followed = cmp.Or(ch.followed, s.Followed); s.Spec.Labels[api.FollowLabel] == "" {
+	s.Followed = cmp.Or(ch.followed, s.Followed)
+	if s.Spec.Labels[api.FollowLabel] == "" {
 		s.Followed = nil
 	}
 	s.CanaryBase = canaryBase(&tx.View, s, old)
@@ -295,34 +324,42 @@ func complete(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change,
 	if err := checkKeptImage(c, s, old, ch); err != nil {
 		return err
 	}
-	starts := false // a run of a job
-	if old != nil {
+	starts := false // whether the change starts a run of a job
+	switch {
+	case ch.onlyBookkeeping(&tx.View, s, old):
+	case old != nil:
+		s.RolledBackImages = rolledback.AfterChange(old.RolledBackImages, &old.Spec, &s.Spec, ch.Rollback || ch.restored != nil)
 		starts = recordUpdate(s, old, ch.Rollback, w.message, now)
-	} else if api.Job(s.Spec.Mode) {
+	case api.Job(s.Spec.Mode):
 		s.JobStatus = &swarm.JobStatus{LastExecution: now.UTC()}
 	}
 	if err := hold(c, tx, s, old, ch); err != nil {
 		return err
 	}
-	s.SetRegistryAuths(admission.Credentials(&tx.View, old, &s.Spec, ch.RegistryAuth)) // keeps those of the previous spec, too
+	// This call also keeps the registry credentials of the service's previous spec.
+	s.SetRegistryAuths(admission.Credentials(&tx.View, old, &s.Spec, ch.RegistryAuth))
 	if err := ch.answers.admitted.Record(tx, s); err != nil {
 		return err
 	}
 	if !w.toAddon {
 		service.SetSchedule(s, old, starts, now)
 	}
+	if ch.restored != nil && ch.restored.Completed {
+		return skipRun(tx, s)
+	}
 	return nil
 }
 
-// recordUpdate sets a service's previous spec and its status, and reports whether an update
-// starts a run of a job that has a record of them.
+// recordUpdate sets a service's previous spec and its update status. It reports whether the update starts a
+// run of a job that has a run history.
 func recordUpdate(s, old *api.Service, rollback bool, message string, now time.Time) (starts bool) {
-	s.UpdateStatus = nil
+	s.ClearUpdate()
+	service.MarkRouteChange(s, &old.Spec)
 	if old.Settings().Stopped && !s.Settings().Stopped && !api.Job(s.Spec.Mode) {
-		s.UpdateStatus = service.Starting(now.UTC())
+		service.SetStarting(s, now.UTC())
 	}
-	// Stopping and starting does not change the target of a rollback. Neither does
-	// an update without changes, unless there is no target yet.
+	// Stopping or starting a service does not change the spec that a rollback restores. An update without
+	// changes does not change that spec either, unless the service has no previous spec yet.
 	paused := !rollback && specs.SameButStopped(&old.Spec, &s.Spec)
 	same := specs.Same(&old.Spec, &s.Spec) && s.Revision == old.Revision
 	s.Unchanged = same && !rollback
@@ -333,7 +370,12 @@ func recordUpdate(s, old *api.Service, rollback bool, message string, now time.T
 		s.JobStatus = specs.NextRun(old, now)
 	}
 	if rollback && !api.Job(s.Spec.Mode) {
-		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(now.UTC()), Message: message}
+		status := &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(now.UTC()), Message: message}
+		why := api.Reason{Code: api.ReasonRollbackRequested}
+		if message == rolledBackByDeployment {
+			why.Code = api.ReasonTaskFailed
+		}
+		s.SetUpdate(status, why)
 	}
 	forced := !rollback && s.Spec.TaskTemplate.ForceUpdate != old.Spec.TaskTemplate.ForceUpdate
 	return forced || !paused && service.StartsOnUpdate(old, &s.Spec)

@@ -13,22 +13,22 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/fileapi"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// newID matches the ID of an object. That of a new one is another in each request.
+// newID matches the ID of an object. A new object gets a different ID in each request.
 var newID = regexp.MustCompile(`\b[0-9a-z]{25}\b`)
 
-// TestPreviewAgrees has two callers deploy random services: whatever a preview says of the requests
-// comes true, to the word, up to the first that is refused. There a deployment ends.
+// TestPreviewAgrees deploys random services as two different callers. The result of each real request must
+// match the dry run word for word, up to the first rejected request, where a deployment stops.
 func TestPreviewAgrees(t *testing.T) {
 	const steps = 600
-	reasons := map[string]bool{} // why something was refused, without names and numbers
+	reasons := map[string]bool{} // The reasons why requests were rejected, with names and numbers removed.
 	for seed := range uint64(3) {
 		w, facts := controltest.NewPolicyWorld(t)
 		random := rand.New(rand.NewPCG(seed, 2))
@@ -71,13 +71,13 @@ func TestPreviewAgrees(t *testing.T) {
 	}
 }
 
-// withoutIDs removes what differs between a preview and the request: the IDs of new services, which a
-// preview leaves out if they are in brackets.
+// withoutIDs removes the IDs of new services from a message, because they differ between a dry run and the
+// real request. A dry run omits IDs that are in parentheses.
 func withoutIDs(text string) string {
 	return strings.ReplaceAll(newID.ReplaceAllString(text, "ID"), " (ID)", "")
 }
 
-// deploy sends the request that a preview was asked about.
+// deploy sends the real request that corresponds to a dry run request.
 func deploy(c *control.Control, t *testing.T, w *controltest.World, wish api.PreviewRequest) error {
 	if wish.Remove {
 		return serviceapi.Remove(t.Context(), c, wish.ID)
@@ -93,7 +93,8 @@ func deploy(c *control.Control, t *testing.T, w *controltest.World, wish api.Pre
 	return serviceapi.Update(t.Context(), c, wish.ID, u)
 }
 
-// randomSurroundings makes what services use, and returns the IDs of secrets.
+// randomSurroundings creates the networks, secrets and other objects that the random services use, and
+// returns the IDs of the secrets.
 func randomSurroundings(w *controltest.World) []string {
 	w.Ports.Taken = map[string]string{"tcp/9999": "process 1 (sshd)", "tcp/30001": "x", "udp/30000": "y"}
 	inner := controltest.Overlay("inner")
@@ -120,7 +121,8 @@ func randomSurroundings(w *controltest.World) []string {
 	return secrets
 }
 
-// requests makes random requests. Each part is mostly left out, so that many are accepted.
+// requests generates random service requests. Each optional setting is usually omitted, so that many requests
+// are accepted.
 type requests struct {
 	*rand.Rand
 	secrets []string
@@ -143,7 +145,7 @@ func (g *requests) wish(w *controltest.World) api.PreviewRequest {
 	if !g.rarely() {
 		wish.Spec.Mode = s.Spec.Mode
 	}
-	if g.IntN(3) == 0 { // as clients that read it
+	if g.IntN(3) == 0 { // Start from the stored spec, like a client that reads the service before updating it.
 		wish.Spec = specs.Copy(s.Spec)
 		wish.Spec.TaskTemplate.ForceUpdate += uint64(g.IntN(2))
 	}

@@ -4,21 +4,25 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/network/networkapi"
+	"shoal/service/control"
+	"shoal/service/networkapi"
 )
 
 // resolveNetworks replaces the names of networks with their IDs.
 func resolveNetworks(tx *store.Tx, spec *swarm.ServiceSpec) error {
+	if err := validateNoNetwork(spec); err != nil {
+		return err
+	}
 	seen := map[string]bool{}
 	for i, a := range spec.TaskTemplate.Networks {
 		n, own := api.Predefined(a.Target)
 		if !own {
 			var err error
 			if n, err = control.FindNetwork(&tx.View, a.Target); errdefs.IsNotFound(err) {
-				// It may be one of the asked node's engine: docker stack deploy makes those of driver bridge there.
+				// The network may exist only in the engine of the node that got the request: docker stack
+				// deploy creates networks with the bridge driver there.
 				return errdefs.ErrNotFound.WithMessage(err.Error() + ": services need a network of the swarm, such as one of driver overlay")
 			} else if err != nil {
 				return err
@@ -28,7 +32,7 @@ func resolveNetworks(tx *store.Tx, spec *swarm.ServiceSpec) error {
 		case n.Spec.Ingress:
 			return control.Invalid("Service cannot be explicitly attached to the ingress network %q", n.Spec.Name)
 		case own && len(a.Aliases) > 0:
-			return control.Invalid("network %s knows no names: alias %s is for networks of the cluster", n.Spec.Name, a.Aliases[0])
+			return control.Invalid("network %s has no DNS service discovery: alias %s works only on networks of the cluster", n.Spec.Name, a.Aliases[0])
 		case seen[n.ID]:
 			return control.Invalid("network %s is given more than once", n.Spec.Name)
 		}
@@ -39,24 +43,43 @@ func resolveNetworks(tx *store.Tx, spec *swarm.ServiceSpec) error {
 		spec.TaskTemplate.Networks[i].Target = n.ID
 	}
 	if seen[api.HostNetwork] {
-		return onHost(spec)
+		return validateHostNetwork(spec)
 	}
 	return nil
 }
 
-// onHost checks a service whose tasks share their node's network. No engine accepts
-// another network beside it, and there are no ports to publish.
-func onHost(spec *swarm.ServiceSpec) error {
+// validateNoNetwork refuses everything that would give a network to a service that asks for none.
+func validateNoNetwork(spec *swarm.ServiceSpec) error {
+	var conflict string
+	switch {
+	case spec.Labels[api.NetworkModeLabel] == "":
+		return nil
+	case len(spec.TaskTemplate.Networks) > 0:
+		conflict = "be attached to networks"
+	case spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0:
+		conflict = "publish ports"
+	case api.OnIngress(spec.Labels):
+		conflict = "have HTTP routes or be a canary"
+	default:
+		return nil
+	}
+	return control.Invalid("label %s=none: a service without a network cannot %s", api.NetworkModeLabel, conflict)
+}
+
+// validateHostNetwork validates a service whose tasks use the host network. No engine allows combining the host network
+// with another network, and such a service cannot publish ports.
+func validateHostNetwork(spec *swarm.ServiceSpec) error {
 	switch {
 	case len(spec.TaskTemplate.Networks) > 1:
 		return control.Invalid("network host cannot be combined with other networks")
 	case spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0:
-		return control.Invalid("ports cannot be published with network host: what the tasks listen on are ports of their nodes already")
+		return control.Invalid("ports cannot be published with network host: the tasks already listen directly on the ports of their nodes")
 	}
 	return nil
 }
 
-// enginesAttachments returns the networks of a task whose addresses its engine assigns.
+// enginesAttachments returns the networks of a task on which the node's engine, rather than the cluster,
+// assigns the IP address.
 func enginesAttachments(v *store.View, t *swarm.TaskSpec) (out []swarm.NetworkAttachment) {
 	for _, n := range api.NodeLocalNetworks(t, v.Networks.Get) {
 		out = append(out, swarm.NetworkAttachment{Network: networkapi.DockerNetwork(n)})

@@ -9,16 +9,16 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/network/networkapi"
+	"shoal/service/control/controltest"
+	"shoal/service/networkapi"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
 
-// TestPredefinedNetworks: a service can use the engines' own networks by name or ID,
-// unless no engine supports the rest of its spec there.
+// TestPredefinedNetworks checks that a service can use the Docker Engine's predefined networks, such as host
+// and bridge, by name or ID. The exception is a spec with settings that no engine supports on such a network.
 func TestPredefinedNetworks(t *testing.T) {
 	w := controltest.New(t)
 	if _, err := networkapi.Create(t.Context(), w.Control, network.CreateRequest{Name: "front", CreateOptions: network.CreateOptions{Driver: "overlay"}}); err != nil {
@@ -50,7 +50,7 @@ func TestPredefinedNetworks(t *testing.T) {
 			controltest.OnNetworks("host")(s)
 			controltest.Publish(controltest.Host(80, 80))(s)
 		},
-		"network bridge knows no names: alias www": func(s *swarm.ServiceSpec) {
+		"network bridge has no DNS service discovery: alias www": func(s *swarm.ServiceSpec) {
 			controltest.OnNetworks("bridge")(s)
 			s.TaskTemplate.Networks[0].Aliases = []string{"www"}
 		},
@@ -62,8 +62,8 @@ func TestPredefinedNetworks(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsNotFound, "network none not found")
 }
 
-// TestNetworksWhereTheClientPutThem: a client that lists networks outside the task
-// template finds them there again, and can change them in either place.
+// TestNetworksWhereTheClientPutThem checks that networks which a client lists outside the task template are
+// returned in the same place, and that the client can change them either there or in the task template.
 func TestNetworksWhereTheClientPutThem(t *testing.T) {
 	w := controltest.New(t)
 	a, b := w.CreateNetwork(controltest.Overlay("a")).ID, w.CreateNetwork(controltest.Overlay("b")).ID
@@ -78,7 +78,7 @@ func TestNetworksWhereTheClientPutThem(t *testing.T) {
 		name     string
 		change   func(*swarm.ServiceSpec)
 		want     []swarm.NetworkAttachmentConfig
-		template bool // shown only in the template
+		template bool // If set, the networks are expected only in the task template.
 	}{
 		{"created", func(*swarm.ServiceSpec) {}, attach(a), false},
 		{"beside the template", func(s *swarm.ServiceSpec) { s.Networks = attach(a, b) }, attach(a, b), false},

@@ -1,4 +1,4 @@
-// Package serviceapi has the operations of the cluster's API on services and their tasks.
+// Package serviceapi implements the cluster API operations on services and their tasks.
 package serviceapi
 
 import (
@@ -12,11 +12,11 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/lb/routeapi"
 	"shoal/service"
+	"shoal/service/control"
+	"shoal/service/routeapi"
 	"shoal/service/specs"
 )
 
@@ -48,8 +48,7 @@ func Update(ctx context.Context, c *control.Control, ref string, u UpdateRequest
 	return changeService(ctx, c, &change{ref: ref, UpdateRequest: u})
 }
 
-// Remove removes a service, and a new version that runs beside it. The orchestrator
-// then removes their tasks and revisions.
+// Remove removes a service and its canary, if there is one. The orchestrator then removes their tasks and revisions.
 func Remove(ctx context.Context, c *control.Control, ref string) error {
 	return changeService(ctx, c, &change{ref: ref, remove: true})
 }
@@ -66,12 +65,19 @@ func removeService(tx *store.Tx, s *api.Service) error {
 // Get returns a service by ID, name or prefix of the ID. withDefaults fills in the
 // defaults that the spec leaves out.
 func Get(c *control.Control, ref string, withDefaults bool) (swarm.Service, error) {
+	s, err := GetWithReason(c, ref, withDefaults)
+	return s.Service, err
+}
+
+// GetWithReason returns a service by ID, name or ID prefix, like Get, together with the reason for its update status.
+func GetWithReason(c *control.Control, ref string, withDefaults bool) (api.ServiceWithReason, error) {
 	v := c.Visible()
 	s, err := control.FindService(v, ref)
 	if err != nil {
-		return swarm.Service{}, err
+		return api.ServiceWithReason{}, err
 	}
 	out := dockerService(c, v, s)
+	out.Route = routeapi.Health(v, s).Status()
 	if withDefaults {
 		out.Spec = specs.WithDefaults(out.Spec)
 	}
@@ -81,13 +87,27 @@ func Get(c *control.Control, ref string, withDefaults bool) (swarm.Service, erro
 // List returns the services that match the filters, with counts of their tasks if
 // status is set.
 func List(c *control.Control, f filters.Args, status bool) ([]swarm.Service, error) {
+	found, err := ListWithReasons(c, f, status)
+	if err != nil {
+		return nil, err
+	}
+	services := make([]swarm.Service, len(found))
+	for i := range found {
+		services[i] = found[i].Service
+	}
+	return services, nil
+}
+
+// ListWithReasons returns the services that match the filters, like List, each with the reason for its update status.
+func ListWithReasons(c *control.Control, f filters.Args, status bool) ([]api.ServiceWithReason, error) {
 	if err := control.CheckFilters(f, "name", "id", "label", "mode", "runtime"); err != nil {
 		return nil, err
 	}
 	v := c.Visible()
-	services := []swarm.Service{}
+	services := []api.ServiceWithReason{}
 	for s := range v.Services.All() {
-		if !control.AnyPrefix(f, "name", s.Spec.Name) || !control.AnyPrefix(f, "id", s.ID) || !control.AllLabels(f, "label", routeapi.WithoutMark(v, s, s.Spec).Labels) ||
+		if !control.AnyPrefix(f, "name", s.Spec.Name) || !control.AnyPrefix(f, "id", s.ID) ||
+			!control.AllLabels(f, "label", routeapi.WithoutMark(v, s, s.Spec).Labels) ||
 			!control.AnyValue(f, "mode", func(m string) bool { return slices.Contains(modeNames(s.Spec.Mode), m) }) ||
 			!control.AnyValue(f, "runtime", func(r string) bool { return r == string(swarm.RuntimeContainer) }) {
 			continue
@@ -119,7 +139,8 @@ func fillEndpoint(v *store.View, s, old *api.Service, busy service.BusyPorts) er
 	return nil
 }
 
-// validateAuth accepts the base64url encoding of a JSON object, as clients send it.
+// validateAuth checks that an X-Registry-Auth header is a base64url-encoded JSON object, which is the form
+// that clients send.
 func validateAuth(header string) error {
 	if header == "" {
 		return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -60,7 +60,7 @@ func TestRevisionChangesOnlyWithWhatTasksDependOn(t *testing.T) {
 			t.Errorf("%s: new revision: %v, want %v", step.name, renewed, step.renewed)
 		}
 		previous, revision := &before.Spec, before.Revision
-		if specs.Same(after.Spec, before.Spec) { // an unchanged spec does not replace the previous one
+		if specs.Same(after.Spec, before.Spec) { // An unchanged spec does not replace the stored previous spec.
 			previous, revision = before.Previous, before.PreviousRevision
 		}
 		if after.PreviousRevision != revision || !specs.Same(after.Previous, previous) {
@@ -75,8 +75,8 @@ func TestRevisionChangesOnlyWithWhatTasksDependOn(t *testing.T) {
 	}
 }
 
-// TestAlikeRevisions: revisions that differ only in placement are recognized, even if
-// others were created in between.
+// TestAlikeRevisions checks that revisions which differ only in placement are recognized as equivalent, even
+// if other revisions were created in between.
 func TestAlikeRevisions(t *testing.T) {
 	w := controltest.New(t)
 	id := w.Create(controltest.Spec("web")).ID
@@ -88,7 +88,7 @@ func TestAlikeRevisions(t *testing.T) {
 	}
 	managers := &swarm.Placement{Constraints: []string{"node.role==manager"}}
 	first, _ := w.View().Revisions.Get(w.Service(id).Revision)
-	seen := map[*api.Revision]string{first: "first"} // the expected Like of each
+	seen := map[*api.Revision]string{first: "first"} // The map holds the expected value of each revision's Like field.
 	for _, step := range []struct {
 		name   string
 		change func(*swarm.ServiceSpec)
@@ -249,7 +249,7 @@ func args(filter string) filters.Args {
 	return filters.NewArgs(filters.Arg(k, v))
 }
 
-// TestDesiredState: the desired state that clients see for a task that is RUNNING here.
+// TestDesiredState checks the desired state that API clients see for a task whose internal desired state is RUNNING.
 func TestDesiredState(t *testing.T) {
 	run := uint64(0)
 	for _, c := range []struct {

@@ -3,8 +3,11 @@ package serviceapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
+	"shoal/service/control"
+	"shoal/service/health"
+	"shoal/service/routeapi"
 	"shoal/service/specs"
 )
 
@@ -19,7 +22,7 @@ func serviceStatus(v *store.View, s *api.Service) *swarm.ServiceStatus {
 		home string
 	}
 	done := map[place]bool{}
-	lasting := map[uint64]bool{} // runs that have not ended
+	lasting := map[uint64]bool{} // job runs that have not finished
 	open := s.Schedule.AllOpen()
 	for _, r := range open {
 		lasting[r.Iteration] = true
@@ -36,8 +39,8 @@ func serviceStatus(v *store.View, s *api.Service) *swarm.ServiceStatus {
 			}
 		case swarm.TaskStateComplete:
 			if api.Job(mode) {
-				// Two tasks of a slot may complete if the first one's node was
-				// disconnected.
+				// Count each slot only once. Two tasks in the same slot can both complete if the node of the
+				// first task was disconnected.
 				if last {
 					done[place{t.Slot, t.Home}] = true
 				}
@@ -51,7 +54,7 @@ func serviceStatus(v *store.View, s *api.Service) *swarm.ServiceStatus {
 	status.CompletedTasks = uint64(len(done))
 	switch {
 	case s.Settings().Stopped:
-	case s.Schedule != nil && !api.Job(mode): // swarm-cronjob's labels: it has tasks while a run lasts
+	case s.Schedule != nil && !api.Job(mode): // a service scheduled with swarm-cronjob labels has tasks only during a run
 		status.DesiredTasks = status.RunningTasks
 	case mode.Replicated != nil && mode.Replicated.Replicas != nil:
 		status.DesiredTasks = *mode.Replicated.Replicas
@@ -67,4 +70,38 @@ func serviceStatus(v *store.View, s *api.Service) *swarm.ServiceStatus {
 		status.DesiredTasks = uint64(len(homes))
 	}
 	return status
+}
+
+// Observe returns the state of a service as a client that waits for it sees it.
+func Observe(c *control.Control, v *store.View, s *api.Service) health.Observation {
+	var tasks []api.TaskWithReason
+	down := map[string]bool{}
+	for t := range v.Tasks.By(store.ByService, s.ID) {
+		if isRemovedOnDownNode(v, t) || !upToDate(v, t) {
+			continue
+		}
+		tasks = append(tasks, dockerTaskWithReason(v, t))
+		if n, ok := v.Nodes.Get(nodeOf(t)); ok && n.Status.State == swarm.NodeStateDown {
+			down[n.ID] = true
+		}
+	}
+	o := health.NewObservation(dockerService(c, v, s), tasks)
+	o.Down, o.Routes = down, routeapi.Health(v, s).Status()
+	return o
+}
+
+// taskHealth converts a task to the form that package health evaluates, and adds the managers' information
+// about the task's node and restart policy.
+func taskHealth(v *store.View, t *api.Task) health.Task {
+	h := health.StoredTask(t)
+	if n, ok := v.Nodes.Get(t.NodeID); ok && n.Status.State == swarm.NodeStateDown {
+		h.DownNode = control.NodeName(v, n.ID)
+	}
+	switch {
+	case v.StaysOnDownNode(t):
+		h.Status.Err, h.Reason = stayReason(v, t), api.Reason{Code: api.ReasonStaysOnNode}
+	case api.Terminal(t.Status.State):
+		h.Status.Err = taskReason(v, t).Why
+	}
+	return h
 }

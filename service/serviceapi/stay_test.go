@@ -8,14 +8,15 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// TestStayingTaskIsShown: lists and explanations say why it has no replacement, also after an update.
+// TestStayingTaskIsShown covers a task that stays assigned to a down node. Task lists and the service's
+// explanation must say why the task has no replacement, even after an update.
 func TestStayingTaskIsShown(t *testing.T) {
 	w := controltest.New(t)
 	w.Upgraded("node1", true)
@@ -42,7 +43,8 @@ func TestStayingTaskIsShown(t *testing.T) {
 	}
 }
 
-// TestStayNeedsUpgradedNodes: a leader of the last release would replace the tasks.
+// TestStayNeedsUpgradedNodes checks that the label which keeps tasks on a down node can be set only after an
+// upgrade. A leader running the previous release would replace these tasks.
 func TestStayNeedsUpgradedNodes(t *testing.T) {
 	w := controltest.New(t)
 	label := func() error {

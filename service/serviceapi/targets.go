@@ -10,16 +10,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// Targets returns what Prometheus should scrape: the daemons that serve metrics over the
-// network, and the tasks of services with labels for that. from is where Prometheus asks
-// from: if that is a task, other tasks get their address on a network that both are on.
-// Otherwise it is the one on ingress, which hosts reach on every node, as does a Prometheus
-// that publishes a port.
+// Targets returns the scrape targets for Prometheus: the daemons that serve metrics over the network, and the
+// tasks of services that have scrape labels. from is the IP address that Prometheus's request came from. If
+// that address belongs to a task, each target task is listed with its address on a network that it shares
+// with the Prometheus task. Otherwise, the address on the ingress network is used, which is reachable from
+// the host on every node and from a Prometheus service that publishes a port.
 func Targets(c *control.Control, from netip.Addr) []api.TargetGroup {
 	v := c.Visible()
 	out := daemonTargets(v)
@@ -49,7 +49,7 @@ func Targets(c *control.Control, from netip.Addr) []api.TargetGroup {
 					continue
 				}
 				own := maps.Clone(labels)
-				if i > 0 { // two targets must not have the same labels
+				if i > 0 { // two Prometheus targets must not have identical labels
 					own["instance"] += ":" + port
 				}
 				out = append(out, api.TargetGroup{Targets: []string{addr}, Labels: own})
@@ -77,7 +77,7 @@ func daemonTargets(v *store.View) []api.TargetGroup {
 	return out
 }
 
-// networksAt returns the networks of the task that has an address; none if it is no task's.
+// networksAt returns the networks of the task that has the given IP address, or nil if no task has that address.
 func networksAt(v *store.View, from netip.Addr) []string {
 	if !from.IsValid() {
 		return nil
@@ -96,9 +96,10 @@ func networksAt(v *store.View, from netip.Addr) []string {
 	return nil
 }
 
-// scrapeAddr returns the address of a task's port: on a network that Prometheus is on, on
-// another one, or on its node if the task is on no network of the cluster. It is "" if the task
-// has none there: that port of the node may be another service's.
+// scrapeAddr returns the address at which Prometheus can scrape a task's port. It prefers a network that
+// Prometheus is attached to, then any other network of the task. If the task is on no cluster network, it
+// uses the address of the task's node. It returns "" if the task does not expose the port on its node,
+// because that node port may belong to another service.
 func scrapeAddr(t *api.Task, n *api.Node, port string, near []string, onHost bool) string {
 	if len(t.Networks) == 0 {
 		if onHost {

@@ -10,12 +10,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// put adds a running task of a service on a node.
+// taskOn returns a running task of a service on a node.
 func taskOn(node, service string, slot int, addrs ...string) *api.Task {
 	t := &api.Task{Meta: api.Meta{ID: service + node}, ServiceID: service, Slot: slot, NodeID: node, DesiredState: swarm.TaskStateRunning}
 	t.Status.State = swarm.TaskStateRunning
@@ -74,14 +74,15 @@ func TestTargets(t *testing.T) {
 	}
 }
 
-// TestScrapeLabels: what asks for scraping but cannot be scraped, or is wrong, gives no target
-// but a reason, when the service is created and later.
+// TestScrapeLabels covers Prometheus scrape labels that are invalid or belong to a service that cannot be
+// scraped. Such labels produce no scrape target, and the reason is reported both when the service is created
+// and later.
 func TestScrapeLabels(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		changes []func(*swarm.ServiceSpec)
-		addr    string             // of the task on the network ingress; "" for none
-		ports   []swarm.PortConfig // that its node published for it
+		addr    string             // The task's IP address on the ingress network. Empty means that the task has no such address.
+		ports   []swarm.PortConfig // The ports that the task's node has published for the task.
 		target  string
 		says    string
 	}{
@@ -91,7 +92,7 @@ func TestScrapeLabels(t *testing.T) {
 		{"a port on the node, not yet open", []func(*swarm.ServiceSpec){label("metrics.scrape=true"), controltest.Publish(controltest.Host(80, 8080))}, "", nil, "", ""},
 		{"network host", []func(*swarm.ServiceSpec){label("metrics.scrape=yes"), controltest.OnNetworks("host")}, "", nil, "", "label metrics.scrape=yes: Prometheus does not scrape the service, as tasks on network host publish no port: add"},
 		{"network host with a port", []func(*swarm.ServiceSpec){label("metrics.port=9100"), controltest.OnNetworks("host")}, "", nil, "192.0.2.1:9100", ""},
-		{"no port", []func(*swarm.ServiceSpec){label("metrics.port=99999"), controltest.Publish(controltest.Ingress(80, 0))}, "10.0.0.5/24", nil, "", "label metrics.port=99999: Prometheus does not scrape the service, as this is no port"},
+		{"no port", []func(*swarm.ServiceSpec){label("metrics.port=99999"), controltest.Publish(controltest.Ingress(80, 0))}, "10.0.0.5/24", nil, "", "label metrics.port=99999: Prometheus does not scrape the service, because the value is not a port"},
 		{"neither true nor false", []func(*swarm.ServiceSpec){label("metrics.scrape=maybe"), controltest.Publish(controltest.Ingress(80, 0))}, "10.0.0.5/24", nil, "", "label metrics.scrape=maybe is ignored: it must be true or false"},
 		{"neither, but a job", []func(*swarm.ServiceSpec){label("metrics.scrape=maybe", "prometheus-job=shop"), controltest.Publish(controltest.Ingress(80, 0))}, "10.0.0.5/24", nil, "10.0.0.5:80", "label metrics.scrape=maybe is ignored"},
 		{"switched off", []func(*swarm.ServiceSpec){label("metrics.scrape=off", "metrics.port=99999")}, "", nil, "", ""},
@@ -128,7 +129,7 @@ func TestScrapeLabels(t *testing.T) {
 	}
 }
 
-// usageOf answers for some nodes.
+// usageOf mocks the usage metrics of some nodes, keyed by node ID.
 type usageOf map[string]api.NodeFigures
 
 func (u usageOf) NodeUsage(_ context.Context, ids []string) map[string]api.NodeFigures {
@@ -145,7 +146,7 @@ func (usageOf) UsageHistory(context.Context, api.UsageHistoryQuestion, []string)
 	return nil
 }
 
-// TestUsage: tasks and nodes without figures are listed, too.
+// TestUsage checks that tasks and nodes without metrics are also listed.
 func TestUsage(t *testing.T) {
 	w := controltest.New(t)
 	w.Usage = usageOf{
@@ -175,7 +176,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestUsageOfDeadEngine: a node's daemon measures it without its engine.
+// TestUsageOfDeadEngine checks that a node's daemon still reports the node's metrics while its Docker Engine is down.
 func TestUsageOfDeadEngine(t *testing.T) {
 	w := controltest.New(t)
 	w.Usage = usageOf{"node2": {Usage: &api.NodeUsage{}}}

@@ -6,15 +6,24 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/specs"
 )
 
 // Tasks returns the tasks that match the filters. A filter for a service or node that
 // does not exist is an error.
 func Tasks(c *control.Control, f filters.Args) ([]swarm.Task, error) {
+	return listTasks(c, f, dockerTask)
+}
+
+// TasksWithReasons returns the tasks that match the filters, like Tasks, each with the reason for its status.
+func TasksWithReasons(c *control.Control, f filters.Args) ([]api.TaskWithReason, error) {
+	return listTasks(c, f, dockerTaskWithReason)
+}
+
+func listTasks[T any](c *control.Control, f filters.Args, convert func(*store.View, *api.Task) T) ([]T, error) {
 	if err := control.CheckFilters(f, "name", "id", "label", "service", "node", "desired-state", "_up-to-date", "runtime"); err != nil {
 		return nil, err
 	}
@@ -40,10 +49,10 @@ func Tasks(c *control.Control, f filters.Args) ([]swarm.Task, error) {
 		nodes[n.ID] = true
 	}
 
-	tasks := []swarm.Task{}
+	tasks := []T{}
 	add := func(t *api.Task) {
-		if !forgotten(v, t) && (len(nodes) == 0 || nodes[nodeOf(t)]) && taskFits(v, t, f) {
-			tasks = append(tasks, dockerTask(v, t))
+		if !isRemovedOnDownNode(v, t) && (len(nodes) == 0 || nodes[nodeOf(t)]) && taskFits(v, t, f) {
+			tasks = append(tasks, convert(v, t))
 		}
 	}
 	if len(services) == 0 {
@@ -60,9 +69,9 @@ func Tasks(c *control.Control, f filters.Args) ([]swarm.Task, error) {
 	return tasks, nil
 }
 
-// forgotten reports whether a task was removed but is still stored, because its node is
-// DOWN and may still run it.
-func forgotten(v *store.View, t *api.Task) bool {
+// isRemovedOnDownNode reports whether a task was removed but is still stored, because its node is DOWN and may still be
+// running the task.
+func isRemovedOnDownNode(v *store.View, t *api.Task) bool {
 	n, ok := v.Nodes.Get(t.NodeID)
 	return t.DesiredState == swarm.TaskStateRemove && ok && n.Status.State == swarm.NodeStateDown
 }
@@ -76,8 +85,9 @@ func taskFits(v *store.View, t *api.Task, f filters.Args) bool {
 		(len(f.Get("_up-to-date")) == 0 || upToDate(v, t))
 }
 
-// upToDate reports whether a task has its service's current revision, and belongs to
-// the current run of a job. One that stays on a node that is DOWN counts, too: no update waits for it.
+// upToDate reports whether a task has its service's current revision and, for a job, belongs to the current
+// run. A task that stays on a DOWN node also counts as up to date, because updates do not wait for such a
+// task.
 func upToDate(v *store.View, t *api.Task) bool {
 	s, ok := v.Services.Get(t.ServiceID)
 	return ok && s.Revision == t.Revision && (t.Iteration == nil || specs.InRun(s, t)) || v.StaysOnDownNode(t)
@@ -93,7 +103,7 @@ func Task(c *control.Control, ref string) (swarm.Task, error) {
 	return dockerTask(v, t), nil
 }
 
-// TaskSwap returns the settings for swap that a task was created with.
+// TaskSwap returns the memory swap settings that a task was created with.
 func TaskSwap(c *control.Control, taskID string) (s api.Settings) {
 	v := c.View()
 	if t, ok := v.Tasks.Get(taskID); ok {

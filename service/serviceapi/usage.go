@@ -8,13 +8,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 )
 
-// Usage returns what the cluster's nodes and tasks use: all of them, or the tasks of one
-// service and the nodes that run them.
+// Usage returns the resource usage of all nodes and tasks in the cluster. If serviceRef is set, it returns
+// only the tasks of that service and the nodes that run them.
 func Usage(ctx context.Context, c *control.Control, serviceRef string) (api.ClusterUsage, error) {
 	v := c.Visible()
 	out := api.ClusterUsage{Nodes: []api.NodeFigures{}, Tasks: []api.TaskFigures{}}
@@ -31,7 +31,7 @@ func Usage(ctx context.Context, c *control.Control, serviceRef string) (api.Clus
 		if !t.Expected() {
 			continue
 		}
-		out.Tasks = append(out.Tasks, taskFigures(v, t))
+		out.Tasks = append(out.Tasks, taskMetrics(v, t))
 		nodes[t.NodeID] = true
 	}
 	var ids []string
@@ -59,7 +59,7 @@ func Usage(ctx context.Context, c *control.Control, serviceRef string) (api.Clus
 			f.Error = "no figures"
 		}
 		if n, ok := v.Nodes.Get(id); ok && f.Error == "" {
-			f.Error = unwell(n)
+			f.Error = nodeStatusProblem(n)
 		}
 		out.Nodes = append(out.Nodes, f)
 	}
@@ -72,16 +72,16 @@ func Usage(ctx context.Context, c *control.Control, serviceRef string) (api.Clus
 	return out, nil
 }
 
-// unwell returns what is wrong with a node that gives figures: its daemon may run without its
-// engine.
-func unwell(n *api.Node) string {
+// nodeStatusProblem returns the problem of a node that reports metrics but is unhealthy, or "" if there is no problem.
+// For example, the node's daemon may be running while its engine is down.
+func nodeStatusProblem(n *api.Node) string {
 	if n.Status.Message == "" && n.Status.State == swarm.NodeStateDown {
 		return "down"
 	}
 	return n.Status.Message
 }
 
-func taskFigures(v *store.View, t *api.Task) api.TaskFigures {
+func taskMetrics(v *store.View, t *api.Task) api.TaskFigures {
 	service := t.ServiceID
 	if s, ok := v.Services.Get(service); ok {
 		service = s.Spec.Name

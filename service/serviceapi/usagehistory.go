@@ -8,20 +8,20 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 )
 
-// overviewSteps is how many steps the history of all services has: with 1,000 services, the answer
-// has less than half a megabyte.
+// overviewSteps is the number of data points in the usage history when all services are requested. With 1,000
+// services, the response stays below half a megabyte.
 const overviewSteps = 30
 
-// UsageHistory returns what services used over the last hour: of one service everything, of all only
-// CPU and memory in longer steps.
+// UsageHistory returns the resource usage of services over the last hour. For a single service, it returns
+// all metrics. For all services, it returns only CPU and memory, at a lower resolution.
 func UsageHistory(ctx context.Context, c *control.Control, serviceRef string) (api.UsageHistory, error) {
 	v := c.Visible()
 	q := api.UsageHistoryQuestion{Steps: overviewSteps, Step: api.HistorySpan / overviewSteps}
-	h := historyOf{}
+	h := historyByService{}
 	if serviceRef != "" {
 		s, err := control.FindService(v, serviceRef)
 		if err != nil {
@@ -34,7 +34,8 @@ func UsageHistory(ctx context.Context, c *control.Control, serviceRef string) (a
 			h.add(s, q)
 		}
 	}
-	// Steps begin at the same times in each answer, or peaks would change their form.
+	// Align the intervals to the same times in every response, so that peaks in a graph do not change shape
+	// between requests.
 	now := c.Now()
 	end := now.Truncate(api.HistoryStep)
 	q.Ended = now.Sub(end)
@@ -42,7 +43,8 @@ func UsageHistory(ctx context.Context, c *control.Control, serviceRef string) (a
 
 	joined := map[string]time.Time{}
 	var ids []string
-	for n := range c.View().Nodes.All() { // a service may run on nodes that the caller does not see
+	// query all nodes, because a service may run on nodes that the caller is not allowed to see
+	for n := range c.View().Nodes.All() {
 		joined[n.ID] = n.CreatedAt
 		ids = append(ids, n.ID)
 	}
@@ -51,7 +53,7 @@ func UsageHistory(ctx context.Context, c *control.Control, serviceRef string) (a
 		answers = c.Usage.UsageHistory(ctx, q, ids)
 	}
 	ended := func(step int) time.Time { return out.Start.Add(time.Duration(step+1) * q.Step) }
-	partly := make([]bool, q.Steps) // whether some node did not measure
+	partly := make([]bool, q.Steps) // for each interval, whether the metrics of at least one node are missing
 	for _, id := range ids {
 		a, ok := answers[id]
 		if !ok {
@@ -74,7 +76,7 @@ func UsageHistory(ctx context.Context, c *control.Control, serviceRef string) (a
 		for step := range q.Steps {
 			s.finish(step, !partly[step] && ended(step).After(s.created))
 			if serviceRef == "" {
-				s.CPU[step] = math.Round(s.CPU[step]*1000) / 1000 // which makes the answer shorter
+				s.CPU[step] = math.Round(s.CPU[step]*1000) / 1000 // rounding makes the response smaller
 			}
 		}
 		if !s.routed {
@@ -88,21 +90,21 @@ func UsageHistory(ctx context.Context, c *control.Control, serviceRef string) (a
 	return out, nil
 }
 
-// historyOf has the services that are asked for, by ID.
-type historyOf map[string]*serviceHistory
+// historyByService holds the usage history of the requested services, keyed by service ID.
+type historyByService map[string]*serviceHistory
 
 type serviceHistory struct {
 	api.ServiceUsageHistory
 	created time.Time
-	routed  bool // whether it has or had HTTP routes
+	routed  bool // whether the service has or had reverse proxy routes
 }
 
-// series returns all series of a service. Nodes send the same ones.
+// series returns all metric time series of a service. Nodes report the same set of series.
 func series(s *api.ServiceUsageHistory) []*api.Series {
 	return []*api.Series{&s.CPU, &s.Memory, &s.Tasks, &s.Connections, &s.Requests, &s.Errors, &s.Latency}
 }
 
-func (h historyOf) add(s *api.Service, q api.UsageHistoryQuestion) {
+func (h historyByService) add(s *api.Service, q api.UsageHistoryQuestion) {
 	to := &serviceHistory{created: s.CreatedAt, routed: len(api.HTTPLabels(s.Spec.Labels)) > 0}
 	to.ID, to.Name = s.ID, s.Spec.Name
 	for i, values := range series(&to.ServiceUsageHistory) {
@@ -113,11 +115,12 @@ func (h historyOf) add(s *api.Service, q api.UsageHistoryQuestion) {
 	h[s.ID] = to
 }
 
-// merge adds a node's figures. Until finish, the latency is multiplied by the requests.
-func (h historyOf) merge(from *api.ServiceUsageHistory) {
+// merge adds one node's metrics to a service's totals. Latency is summed weighted by the number of requests,
+// and finish later divides it to get the average.
+func (h historyByService) merge(from *api.ServiceUsageHistory) {
 	to := h[from.ID]
 	if to == nil {
-		return // removed, or not for the caller
+		return // the service was removed, or the caller is not allowed to see it
 	}
 	for step := range min(len(from.Latency), len(from.Requests)) {
 		from.Latency[step] *= from.Requests[step]
@@ -133,8 +136,9 @@ func (h historyOf) merge(from *api.ServiceUsageHistory) {
 	}
 }
 
-// finish completes a step. idle says that no node had a task of the service, or answered a request for
-// it, unless one said so: otherwise that is unknown.
+// finish computes the final values of one interval in a service's usage history. If idle is true, a missing
+// value means that no node ran a task of the service or served a request for it, so the value is set to 0.
+// Otherwise, a missing value remains unknown.
 func (s *serviceHistory) finish(step int, idle bool) {
 	if s.Latency != nil {
 		s.Latency[step] /= s.Requests[step]

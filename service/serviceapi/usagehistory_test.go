@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/access"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
-// pastOf answers for some nodes, and keeps the question.
+// pastOf mocks the usage history of some nodes, and records the last query.
 type pastOf struct {
 	usageOf
 	answers map[string]api.NodeUsageHistory
@@ -37,7 +37,7 @@ func (p *pastOf) UsageHistory(_ context.Context, q api.UsageHistoryQuestion, ids
 	return out
 }
 
-// clone returns what arrives of an answer.
+// clone returns a node's response as it would arrive over the network, by encoding and decoding it as JSON.
 func clone(a api.NodeUsageHistory) (out api.NodeUsageHistory) {
 	text, err := json.Marshal(a)
 	if err == nil {
@@ -49,7 +49,7 @@ func clone(a api.NodeUsageHistory) (out api.NodeUsageHistory) {
 	return out
 }
 
-// until returns a series that ends with values; what is before them is unknown.
+// until returns a time series that ends with the given values. All earlier values are unknown.
 func until(steps int, last ...float64) api.Series {
 	return append(api.NewSeries(steps-len(last)), last...)
 }
@@ -68,7 +68,8 @@ func testUsageHistory(t *testing.T) {
 	time.Sleep(7 * time.Second)
 	w.Put(&api.Node{Meta: api.Meta{ID: "node3"}})
 	time.Sleep(35 * time.Second)
-	// The last step ended 7 s ago. node2 did not measure in the one before, and node3 joined in it.
+	// The last sampling interval ended 7 s ago. In the interval before that, node2 took no measurements and
+	// node3 joined the cluster.
 	past := &pastOf{answers: map[string]api.NodeUsageHistory{
 		"node1": {Services: []api.ServiceUsageHistory{
 			{ID: "web", CPU: until(240, 1, unknown, 1), Memory: until(240, 10, unknown, 10), Tasks: until(240, 2, unknown, 1), Requests: until(240, 30, 10, 10), Errors: until(240, 1, 0, 0), Latency: until(240, 0.2, 0.1, 0.1)},
@@ -114,7 +115,7 @@ func testUsageHistory(t *testing.T) {
 		t.Errorf("an unknown service: %v", err)
 	}
 
-	// Of all services.
+	// Now query the usage history of all services.
 	past.answers = map[string]api.NodeUsageHistory{"node1": {Services: []api.ServiceUsageHistory{{ID: "shop", CPU: until(30, 2)}}}}
 	got, err = serviceapi.UsageHistory(t.Context(), w.Control, "")
 	if err != nil || len(got.Services) != 3 || got.Services[1].Name != "shop" || got.Services[1].CPU[29] != 2 || !math.IsNaN(got.Services[2].CPU[29]) || got.Services[2].Tasks != nil || got.Services[2].Requests != nil {
@@ -132,7 +133,7 @@ func testUsageHistory(t *testing.T) {
 	}
 }
 
-// BenchmarkUsageHistory merges the history of 1,000 services from 20 nodes.
+// BenchmarkUsageHistory measures merging the usage history of 1,000 services from 20 nodes.
 func BenchmarkUsageHistory(b *testing.B) {
 	w := controltest.New(&testing.T{})
 	past := &pastOf{answers: map[string]api.NodeUsageHistory{}}

@@ -14,19 +14,19 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/lb/routeapi"
 	"shoal/service"
+	"shoal/service/control"
+	"shoal/service/routeapi"
 	"shoal/service/specs"
 )
 
 const (
 	minCPU    = 1e6
 	minMemory = 4 << 20
-	// MaxSpec limits an encoded spec. An update writes it up to three times in one
-	// transaction (current, previous, revision), whose size store.MaxTxn limits.
+	// MaxSpec limits the size of an encoded service spec. An update writes the spec up to three times
+	// (current, previous, revision) in one transaction, and store.MaxTxn limits the size of that transaction.
 	MaxSpec = 128 << 10
 	// minHealth is the shortest duration that the engine accepts in a health check.
 	minHealth = time.Millisecond
@@ -34,8 +34,8 @@ const (
 
 var hostname = regexp.MustCompile(`^[A-Za-z0-9](?:[-._]*[A-Za-z0-9]+)*\.?$`)
 
-// validateSpec validates a normalized spec without looking at the store. Unsupported
-// fields are errors: none is ignored.
+// validateSpec validates a normalized service spec without reading the store. Unsupported fields cause errors
+// and are never silently ignored.
 func validateSpec(s *swarm.ServiceSpec) error {
 	for _, check := range []func(*swarm.ServiceSpec) error{
 		validateName, validateAutoscale, validateSettings, routeapi.Validate, validateMode, validateExclusive, validateBefore, validateFollow, validateSize,
@@ -73,13 +73,18 @@ func validateSettings(s *swarm.ServiceSpec) error {
 		return control.Invalid("%v", err)
 	}
 	if scheduled && s.Labels[api.AutoscaleLabel] != "" {
-		return control.Invalid("label %s=%s: the service runs by a schedule, not all the time: leave one of the two out", api.AutoscaleLabel, s.Labels[api.AutoscaleLabel])
+		return control.Invalid(
+			"label %s=%s: a service with a schedule cannot be autoscaled: remove this label or the schedule",
+			api.AutoscaleLabel,
+			s.Labels[api.AutoscaleLabel],
+		)
 	}
 	if r := s.TaskTemplate.Resources; settings.Swap != nil && (r == nil || r.Limits == nil || r.Limits.MemoryBytes == 0) {
 		return control.Invalid("memory swap provided, but no memory-limit was set: set one (--limit-memory), or leave out the limit for swap")
 	}
 	if settings.ProxyProtocol && !publishesTCP(s.EndpointSpec) {
-		return control.Invalid("label %s: the service publishes no TCP port through the routing mesh, and nothing else can carry it", api.ProxyProtocolLabel)
+		return control.Invalid("label %s: the service publishes no TCP port through the routing mesh, and the PROXY protocol "+
+			"works only on such ports", api.ProxyProtocolLabel)
 	}
 	return nil
 }
@@ -99,7 +104,11 @@ func validateMode(s *swarm.ServiceSpec) error {
 	case api.Job(s.Mode) && s.RollbackConfig != nil:
 		return control.Invalid("Jobs may not have a rollback config: leave the --rollback-* flags (rollback_config) out of a %s", modes[0])
 	case api.Global(s.Mode) && s.TaskTemplate.Placement != nil && s.TaskTemplate.Placement.MaxReplicas > 0:
-		return control.Invalid("replicas-max-per-node can only be used with replicated or replicated-job mode, and this service is %s: leave the %d out", modes[0], s.TaskTemplate.Placement.MaxReplicas)
+		return control.Invalid(
+			"replicas-max-per-node can only be used with replicated or replicated-job mode, and this service is %s: leave the %d out",
+			modes[0],
+			s.TaskTemplate.Placement.MaxReplicas,
+		)
 	}
 	if err := validateCounts(s); err != nil {
 		return err
@@ -110,7 +119,8 @@ func validateMode(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// validateCounts limits the numbers of tasks.
+// validateCounts checks that the task counts in a service spec, such as replicas, do not exceed the maximum
+// number of tasks.
 func validateCounts(s *swarm.ServiceSpec) error {
 	var replicas, total, concurrent *uint64
 	if r := s.Mode.Replicated; r != nil {
@@ -198,7 +208,7 @@ func validateResources(r *swarm.ResourceRequirements) error {
 	if res := r.Reservations; res != nil {
 		for _, g := range res.GenericResources {
 			if d := g.DiscreteResourceSpec; g.NamedResourceSpec != nil || d == nil || d.Kind == "" || d.Value <= 0 {
-				return control.Invalid("generic resources: %s: a service reserves a number of a kind, as in gpu=2", genericName(g))
+				return control.Invalid("generic resources: %s: a service must reserve a number of a resource, as in gpu=2", genericName(g))
 			}
 		}
 		return validateAmounts("reserve", res.NanoCPUs, res.MemoryBytes)
@@ -267,8 +277,8 @@ func validateUpdate(what string, u *swarm.UpdateConfig) error {
 	return nil
 }
 
-// validateHostname checks the length of a hostname with its placeholders filled in,
-// which needs the service's name.
+// validateHostname checks the length of a container hostname after its template placeholders are expanded.
+// The expansion needs the service's name.
 func validateHostname(s *swarm.ServiceSpec) error {
 	if err := api.CheckHostname(s); err != nil {
 		return control.Invalid("ContainerSpec: %v", err)
@@ -285,7 +295,11 @@ func validateContainer(c *swarm.ContainerSpec) error {
 	}
 	// A hostname with a template can only be checked on the node.
 	if c.Hostname != "" && !strings.Contains(c.Hostname, "{{") && (len(c.Hostname) > control.MaxNameLen || !hostname.MatchString(c.Hostname)) {
-		return control.Invalid("ContainerSpec: %q is not valid hostname: --hostname takes up to %d letters and digits, with -, _ or . between them", c.Hostname, control.MaxNameLen)
+		return control.Invalid(
+			"ContainerSpec: %q is not valid hostname: --hostname takes up to %d letters and digits, with -, _ or . between them",
+			c.Hostname,
+			control.MaxNameLen,
+		)
 	}
 	if c.StopGracePeriod != nil && *c.StopGracePeriod < 0 {
 		return control.Invalid("ContainerSpec: stop-grace-period cannot be negative: %s", *c.StopGracePeriod)
@@ -294,7 +308,7 @@ func validateContainer(c *swarm.ContainerSpec) error {
 		return control.Invalid("ContainerSpec: invalid stop-signal %q: must be a signal's name or number, such as SIGTERM or 15", c.StopSignal)
 	}
 	for i, e := range c.Env {
-		if name, _, _ := strings.Cut(e, "="); name == "" { // the rest may be a secret
+		if name, _, _ := strings.Cut(e, "="); name == "" { // the error omits the variable's value, which may be a secret
 			return control.Invalid("ContainerSpec: invalid environment variable: number %d has no name", i+1)
 		}
 	}
@@ -386,7 +400,8 @@ func validateMounts(mounts []mount.Mount) error {
 // validateChange rejects changes that an update must not make.
 func validateChange(old, spec *swarm.ServiceSpec) error {
 	if o, n := modeNames(old.Mode), modeNames(spec.Mode); len(n) == 1 && o[0] != n[0] {
-		return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("service mode change is not allowed: service %s is %s, not %s; remove it and make it anew", old.Name, o[0], n[0]))
+		return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("service mode change is not allowed: service %s is %s, not %s; "+
+			"remove the service and create it again", old.Name, o[0], n[0]))
 	}
 	if old.Name != spec.Name {
 		return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("renaming services is not supported: service %s cannot become %s", old.Name, spec.Name))
@@ -394,14 +409,15 @@ func validateChange(old, spec *swarm.ServiceSpec) error {
 	return nil
 }
 
-// allowSettings checks a service's settings against the cluster's policy. Settings that
-// the service already has are always allowed, so that a stricter policy does not
-// prevent it from being scaled down.
+// allowSettings checks a service's settings against the cluster's policy. Settings that the service already
+// has are always allowed, so that a stricter policy does not prevent the service from being scaled down.
 func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 	if _, err := api.ReadSettings(spec.Labels); err != nil {
 		return control.Invalid("%v", err)
 	}
-	if err := validateHostIPs(spec); err != nil { // a rollback leads to a spec that no client has sent
+	// The host IPs are validated again here, because the spec that a rollback restores skips the validation
+	// of client requests.
+	if err := validateHostIPs(spec); err != nil {
 		return err
 	}
 	if err := validateIPv6HostIPs(v, spec); err != nil {
@@ -413,6 +429,9 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 	var had map[string]string
 	if old != nil {
 		had = old.Labels
+	}
+	if err := control.ValuesKnown(v, api.NewerServiceValues(spec.Labels), had); err != nil {
+		return err
 	}
 	if err := control.LabelsKnown(v, spec.Labels, had); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/control/controltest"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 )
@@ -38,11 +38,11 @@ func TestValidateSpec(t *testing.T) {
 		name   string
 		change func(*swarm.ServiceSpec)
 		kind   func(error) bool
-		want   string // "" if valid
+		want   string // The expected error message. Empty means that the spec is valid.
 	}{
 		{"plain", func(*swarm.ServiceSpec) {}, ok, ""},
 		{"no name is given one", func(s *swarm.ServiceSpec) { s.Name = "" }, ok, ""},
-		{"bad name", func(s *swarm.ServiceSpec) { s.Name = "a.b" }, bad, `name must be valid as a DNS name component: "a.b" is not: use letters and digits, with - or _ between them`},
+		{"bad name", func(s *swarm.ServiceSpec) { s.Name = "a.b" }, bad, `name must be valid as a DNS name component: "a.b" is not valid: use letters and digits, with - or _ between them`},
 		{"long name", func(s *swarm.ServiceSpec) { s.Name = strings.Repeat("a", 64) }, bad, `name must be 63 characters or fewer: "aaaa`},
 		{"reserved label", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{"shoal.wings": "2"} }, bad, `label "shoal.wings"`},
 		{"unknown value of a setting", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{"shoal.proxy-protocol": "v1"} }, bad, "must be v2"},
@@ -86,7 +86,7 @@ func TestValidateSpec(t *testing.T) {
 		{"image by ID", in(func(c *swarm.ContainerSpec) { c.Image = "sha256:" + strings.Repeat("a", 64) }), ok, ""},
 		{"hostname with _", in(func(c *swarm.ContainerSpec) { c.Hostname = "my_host" }), ok, ""},
 		{"bad hostname", in(func(c *swarm.ContainerSpec) { c.Hostname = "-x-" }), bad, `ContainerSpec: "-x-" is not valid hostname: --hostname takes up to 63 letters and digits`},
-		{"template too long as hostname", in(func(c *swarm.ContainerSpec) { c.Hostname = "{{.Task.Name}}-{{.Task.ID}}-{{.Service.Name}}.example" }), bad, "and Linux takes 64: shorten"},
+		{"template too long as hostname", in(func(c *swarm.ContainerSpec) { c.Hostname = "{{.Task.Name}}-{{.Task.ID}}-{{.Service.Name}}.example" }), bad, "but Linux allows at most 64: shorten"},
 		{"template as hostname", in(func(c *swarm.ContainerSpec) { c.Hostname = "{{.Node.Hostname}}-x" }), ok, ""},
 		{"negative grace", in(func(c *swarm.ContainerSpec) { c.StopGracePeriod = new(-time.Second) }), bad, "stop-grace-period cannot be negative: -1s"},
 		{"unknown signal", in(func(c *swarm.ContainerSpec) { c.StopSignal = "SIGFOO" }), bad, `invalid stop-signal "SIGFOO": must be a signal's name or number, such as SIGTERM or 15`},
@@ -144,7 +144,7 @@ func TestValidateSpec(t *testing.T) {
 		{"negative pids", limits(swarm.Limit{Pids: -1}), bad, "invalid pids limit -1: Must not be negative (--limit-pids; 0 is no limit)"},
 		{"generic resources", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{GenericResources: make([]swarm.GenericResource, 1)}}
-		}, bad, "generic resources: one without a kind: a service reserves a number of a kind"},
+		}, bad, "generic resources: one without a kind: a service must reserve a number of a resource"},
 		{"restart condition", func(s *swarm.ServiceSpec) { s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: "often"} }, bad, `invalid RestartCondition: "often": --restart-condition must be any, on-failure or none`},
 		{"restart delay", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Delay: new(-time.Second)}
@@ -162,17 +162,17 @@ func TestValidateSpec(t *testing.T) {
 		{"constraint without operator", constraint("node.role=manager"), bad, `constraint "node.role=manager" is not of the form field==value or field!=value`},
 		{"constraint key", constraint("no-de$==a"), bad, "is not of the form"},
 		{"constraint value", constraint("node.role=="), bad, "is not of the form"},
-		{"constraint nobody meets", constraint("node.color==red"), bad, "no node has a node.color"},
-		{"constraint on no label", constraint("node.labels.==red"), bad, "no node has a node.labels."},
+		{"constraint nobody meets", constraint("node.color==red"), bad, "nodes have no field node.color"},
+		{"constraint on no label", constraint("node.labels.==red"), bad, "nodes have no field node.labels."},
 		{"preference", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Placement = &swarm.Placement{Preferences: []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: "node.labels.az"}}}}
 		}, ok, ""},
 		{"null preference", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Placement = &swarm.Placement{Preferences: make([]swarm.PlacementPreference, 1)}
-		}, bad, "only spread is known"},
+		}, bad, "only spread is supported"},
 		{"preference for something else", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Placement = &swarm.Placement{Preferences: []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: "datacenter"}}}}
-		}, ok, ""}, // accepted as in Swarm; see TestPreferenceWithoutEffect
+		}, ok, ""}, // This preference is accepted, as in Docker Swarm. See TestPreferenceWithoutEffect.
 		{"preference for nodes", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Placement = &swarm.Placement{Preferences: []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: "node.id"}}}}
 		}, ok, ""},

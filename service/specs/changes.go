@@ -9,11 +9,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Changes lists for users how the tasks of two specs differ. It shows no values but the
-// image, because they may be secrets.
+// Changes returns human-readable descriptions of how the tasks of two service specs differ. The only values
+// that it includes are image names, because other values may be secret.
 func Changes(old, now *swarm.ServiceSpec) []string {
 	var out []string
 	a, b := old.TaskTemplate, now.TaskTemplate
@@ -37,14 +37,14 @@ func Changes(old, now *swarm.ServiceSpec) []string {
 	return out
 }
 
-// replacingLabels returns the labels that only new tasks can apply.
+// replacingLabels returns the service labels whose changes take effect only when the tasks are replaced.
 func replacingLabels(labels map[string]string) map[string]string {
 	out := maps.Clone(labels)
 	maps.DeleteFunc(out, func(label, _ string) bool { return api.EffectOf("Labels."+label) != api.Replaced })
 	return out
 }
 
-// EnvChanges names the variables that were added, removed or changed.
+// EnvChanges lists the names of the environment variables that were added, removed or changed.
 func EnvChanges(old, now []string) (out []string) {
 	read := func(env []string) map[string]string {
 		m := map[string]string{}
@@ -86,7 +86,7 @@ func FieldChanges(old, now any, but ...string) (out []string) {
 	return out
 }
 
-// Words returns "stop grace period" for StopGracePeriod.
+// Words converts a Go field name to lower-case words, for example StopGracePeriod to "stop grace period".
 func Words(name string) string {
 	var b strings.Builder
 	runes := []rune(name)
@@ -99,8 +99,8 @@ func Words(name string) string {
 	return b.String()
 }
 
-// NameChanges names the entries of a map that were added, removed or changed, but those whose
-// values are shown.
+// NameChanges lists the keys of a map that were added, removed or changed. It skips the keys in shown, whose
+// values are displayed elsewhere.
 func NameChanges(what string, was, is map[string]string, shown ...string) []string {
 	all := maps.Clone(is)
 	if all == nil {

@@ -3,11 +3,11 @@ package specs
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// WithDefaults returns a copy of a spec with all defaults, to be shown. The stored
-// spec stays as the user wrote it.
+// WithDefaults returns a copy of a service spec with all defaults filled in, for display. The stored spec
+// stays as the user wrote it.
 func WithDefaults(in swarm.ServiceSpec) swarm.ServiceSpec {
 	s := Copy(in)
 	t := &s.TaskTemplate
@@ -33,7 +33,8 @@ func WithDefaults(in swarm.ServiceSpec) swarm.ServiceSpec {
 		t.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny}
 	}
 	if t.RestartPolicy.Delay == nil {
-		t.RestartPolicy.Delay = new(api.RestartDelay(t.RestartPolicy)) // not Swarm's 5 s: this is the delay that applies
+		// show the restart delay that shoal really uses, not Swarm's default of 5 s
+		t.RestartPolicy.Delay = new(api.RestartDelay(t.RestartPolicy))
 	}
 	if t.RestartPolicy.MaxAttempts == nil {
 		t.RestartPolicy.MaxAttempts = new(uint64)
@@ -41,7 +42,7 @@ func WithDefaults(in swarm.ServiceSpec) swarm.ServiceSpec {
 	if t.Placement == nil {
 		t.Placement = &swarm.Placement{}
 	}
-	if !api.Job(s.Mode) { // jobs must not have them, and clients send back what they read
+	if !api.Job(s.Mode) { // jobs must not have an update or rollback config, and clients send back the spec that they read
 		s.UpdateConfig = updateDefaults(s.UpdateConfig)
 		s.RollbackConfig = updateDefaults(s.RollbackConfig)
 	}

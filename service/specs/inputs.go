@@ -3,12 +3,12 @@ package specs
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service"
 )
 
-// SameButScale reports whether two specs differ only in what scaling, restarting, stopping
-// and starting change.
+// SameButScale reports whether two service specs are equal apart from the fields that change when a service
+// is scaled, restarted, stopped or started.
 func SameButScale(a, b *swarm.ServiceSpec) bool {
 	still := func(s swarm.ServiceSpec) swarm.ServiceSpec {
 		s.Labels = api.SetStopped(s.Labels, false)
@@ -21,17 +21,18 @@ func SameButScale(a, b *swarm.ServiceSpec) bool {
 	return Same(still(*a), still(*b))
 }
 
-// taskInputs contains everything in a service's spec that a running task depends on, as api.ServiceFields
-// and api.KnownSettings say. As long as it does not change, the service keeps its revision and no task is
-// replaced.
+// taskInputs contains all parts of a service's spec that a running task depends on, as defined by
+// api.ServiceFields and api.KnownSettings. As long as these parts do not change, the service keeps its
+// revision and no task is replaced.
 type taskInputs struct {
 	Template swarm.TaskSpec
 	api.TaskPorts
 	Container api.Settings
 }
 
-// InputsOf treats missing fields like their defaults: some clients, such as docker-py,
-// read a spec with all defaults and send it back.
+// InputsOf returns the parts of a service spec that running tasks depend on. It treats a missing field as
+// equal to its default, because some clients, such as docker-py, read a spec with all defaults filled in and
+// send it back.
 func InputsOf(spec *swarm.ServiceSpec) taskInputs {
 	return taskInputs{
 		Template:  WithDefaults(service.WithCronjobCapabilities(*spec)).TaskTemplate,
@@ -40,14 +41,14 @@ func InputsOf(spec *swarm.ServiceSpec) taskInputs {
 	}
 }
 
-// withoutPlacement returns the inputs that a task can only adopt by being replaced.
+// withoutPlacement returns the task inputs without the placement settings. A change to any of the remaining
+// inputs requires replacing the task.
 func (in taskInputs) withoutPlacement() taskInputs {
 	in.Template.Placement = nil
 	return in
 }
 
-// SameButPlacement reports whether the tasks of two specs differ only in where they are
-// placed.
+// SameButPlacement reports whether the tasks of two service specs are identical apart from their placement settings.
 func SameButPlacement(a, b *swarm.ServiceSpec) bool {
 	return Same(InputsOf(a).withoutPlacement(), InputsOf(b).withoutPlacement())
 }

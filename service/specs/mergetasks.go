@@ -10,8 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Merge returns theirs with what ours changed since both were base, and names what both changed
-// to different values. It merges specs as JSON, so that fields of newer Docker versions are included.
+// Merge does a three-way merge of task specs. It applies the changes between "base" and "ours" to "theirs",
+// and lists the fields that both sides changed to different values. It merges the specs as JSON, so that
+// fields added in newer Docker versions are included.
 func Merge(base, ours, theirs *swarm.TaskSpec) (out swarm.TaskSpec, conflicts []string, err error) {
 	var trees [3]any
 	for i, t := range []*swarm.TaskSpec{base, ours, theirs} {
@@ -22,7 +23,7 @@ func Merge(base, ours, theirs *swarm.TaskSpec) (out swarm.TaskSpec, conflicts []
 	var m merger
 	merged := m.merge("", "", trees[0], trees[1], trees[2])
 	if reflect.DeepEqual(merged, trees[2]) {
-		return *theirs, m.conflicts, nil // also in what a tree leaves out
+		return *theirs, m.conflicts, nil // return the original spec, which keeps the empty values that the JSON tree omits
 	}
 	raw, err := json.Marshal(merged)
 	if err == nil {
@@ -31,14 +32,15 @@ func Merge(base, ours, theirs *swarm.TaskSpec) (out swarm.TaskSpec, conflicts []
 	return out, m.conflicts, err
 }
 
-// treeOf returns a value as JSON has it, without what is empty: clients send that or leave it out.
+// treeOf converts a value to a generic JSON tree and drops empty values, because some clients send empty
+// values and others omit them.
 func treeOf(value any) (tree any, err error) {
 	raw, err := json.Marshal(value)
 	if err != nil {
 		return nil, err
 	}
 	d := json.NewDecoder(bytes.NewReader(raw))
-	d.UseNumber() // amounts of memory may not fit into a float
+	d.UseNumber() // memory sizes may be too large to be represented exactly as a float
 	err = d.Decode(&tree)
 	return withoutEmpty(tree), err
 }
@@ -64,7 +66,7 @@ func withoutEmpty(tree any) any {
 
 type merger struct{ conflicts []string }
 
-// merge merges the values of one field; shown is its name for users.
+// merge does a three-way merge of one field. shown is the field name that users see in a conflict message.
 func (m *merger) merge(field, shown string, base, ours, theirs any) any {
 	switch {
 	case reflect.DeepEqual(base, ours), reflect.DeepEqual(ours, theirs):
@@ -87,9 +89,9 @@ func (m *merger) merge(field, shown string, base, ours, theirs any) any {
 	for _, key := range unionOf(t.order, o.order, b.order) {
 		within, name := key, key
 		switch {
-		case isList: // each element is one value
+		case isList: // each list element is merged as a single value
 			within = wholeValue
-		case field != "Labels" && field != "Sysctls": // the fields of a struct
+		case field != "Labels" && field != "Sysctls": // the keys are struct field names, not user-defined map keys
 			name = Words(key)
 		}
 		if key == "ContainerSpec" {
@@ -106,10 +108,10 @@ func (m *merger) merge(field, shown string, base, ours, theirs any) any {
 	return object
 }
 
-// wholeValue is the field of values that are merged as a whole.
-const wholeValue = "LogDriver" // the options of one driver mean nothing to another
+// wholeValue is the name of the field whose value is merged as a whole instead of key by key.
+const wholeValue = "LogDriver" // the options of one log driver are meaningless to another log driver
 
-// parts are those of a value that can change independently of each other.
+// parts holds the components of a JSON value that can be changed and merged independently of each other.
 type parts struct {
 	order  []string
 	values map[string]any
@@ -142,8 +144,8 @@ func partsOf(field string, value any) (p parts, ok bool) {
 	return p, true
 }
 
-// elementName returns what distinguishes an element of a list from the others. Lists whose order
-// matters, such as arguments, have no such names.
+// elementName returns the key that identifies an element of a list during a merge. Elements of lists whose
+// order matters, such as command arguments, have no key.
 func elementName(field string, element any) (name string, ok bool) {
 	object, _ := element.(map[string]any)
 	switch field {
@@ -163,7 +165,7 @@ func elementName(field string, element any) (name string, ok bool) {
 	return name, ok
 }
 
-// unionOf returns the elements of all lists in order, each once.
+// unionOf returns the elements of all lists in order, without duplicates.
 func unionOf(lists ...[]string) (out []string) {
 	for _, s := range slices.Concat(lists...) {
 		if !slices.Contains(out, s) {

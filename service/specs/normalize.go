@@ -1,4 +1,4 @@
-// Package specs fills in the defaults of service specs, and says how two of them differ.
+// Package specs fills in the defaults of service specs and describes the differences between two specs.
 package specs
 
 import (
@@ -68,7 +68,7 @@ func Normalize(in swarm.ServiceSpec) swarm.ServiceSpec {
 			u.Order = swarm.UpdateOrderStopFirst
 		}
 	}
-	// Traefik and others skip a service whose spec has no endpoint mode.
+	// Traefik and other tools skip a service whose spec has no endpoint mode, so always set the mode.
 	if s.EndpointSpec == nil {
 		s.EndpointSpec = &swarm.EndpointSpec{}
 	}
@@ -87,8 +87,8 @@ func Normalize(in swarm.ServiceSpec) swarm.ServiceSpec {
 	return s
 }
 
-// Copy copies the parts of a spec that Normalize, resolveNetworks and others
-// modify.
+// Copy returns a copy of a service spec. It also clones the nested fields that Normalize, resolveNetworks and
+// other functions modify, so that the original spec stays unchanged.
 func Copy(s swarm.ServiceSpec) swarm.ServiceSpec {
 	s.Labels = maps.Clone(s.Labels)
 	s.TaskTemplate.ContainerSpec = clone(s.TaskTemplate.ContainerSpec)
@@ -112,20 +112,38 @@ func clone[T any](p *T) *T {
 	return new(*p)
 }
 
-// Same compares values as clients see them: nil and empty lists are equal.
+// Same reports whether two values have the same JSON encoding, which is how API clients see them. Nil and
+// empty lists that the encoding omits are equal.
 func Same(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
 	return errX == nil && errY == nil && string(x) == string(y)
 }
 
-// Words for the names of services that were created without one.
+// These words are combined into random names for services that were created without a name.
 var (
-	nameLeft  = []string{"amber", "brisk", "calm", "deft", "eager", "fair", "glad", "keen", "lucid", "mellow", "nimble", "quiet", "rapid", "solid", "tidy", "vivid"}
+	nameLeft = []string{
+		"amber",
+		"brisk",
+		"calm",
+		"deft",
+		"eager",
+		"fair",
+		"glad",
+		"keen",
+		"lucid",
+		"mellow",
+		"nimble",
+		"quiet",
+		"rapid",
+		"solid",
+		"tidy",
+		"vivid",
+	}
 	nameRight = []string{"bream", "carp", "cod", "dory", "eel", "gar", "hake", "herring", "ling", "perch", "pike", "roach", "shad", "smelt", "tench", "trout"}
 )
 
-// RandomName returns a name for a service that was created without one.
+// RandomName returns a random name for a service that was created without a name.
 func RandomName() string {
 	return fmt.Sprintf("%s_%s%03d", nameLeft[rand.IntN(len(nameLeft))], nameRight[rand.IntN(len(nameRight))], rand.IntN(1000))
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // InRun reports whether a task belongs to the current run of its job.
@@ -13,8 +13,8 @@ func InRun(s *api.Service, t *api.Task) bool {
 	return t.Iteration != nil && s.JobStatus != nil && *t.Iteration == s.JobStatus.JobIteration.Index
 }
 
-// NextRun returns the status that starts another run of a job; nil if the service is
-// not a job. A change does not start a job that has a schedule.
+// NextRun returns the job status that starts another run of a job, or nil if the service is not a job. For a
+// job with a cron schedule it returns the current status, because updating such a job does not start a run.
 func NextRun(s *api.Service, now time.Time) *swarm.JobStatus {
 	if s.JobStatus == nil || s.Schedule != nil {
 		return s.JobStatus

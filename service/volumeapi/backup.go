@@ -7,25 +7,30 @@ import (
 	"strings"
 	"time"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/secret"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
 const (
-	// minPassphrase is the length in bytes from which on a passphrase is accepted, as for the cluster's backups.
+	// minPassphrase is the minimum length in bytes of the passphrase for a volume backup. Cluster backups
+	// have the same minimum.
 	minPassphrase = 8
-	// minBackupEvery keeps a mistyped unit from having a node do nothing else.
+	// minBackupEvery is the shortest allowed backup interval. It prevents a mistyped time unit from keeping a
+	// node constantly busy with backups.
 	minBackupEvery = 10 * time.Second
-	// maxCredential bounds each text of a plan, which is stored. A bundle of all public roots has 220 kB.
+	// maxCredential limits the size of each string in a backup plan, because plans are kept in the cluster
+	// state. For comparison, a bundle of all public root certificates has 220 kB.
 	maxCredential = 64 << 10
-	// maxSpellings bounds the forms of a passphrase, because a node needs a second to try each.
+	// maxSpellings limits the number of alternative spellings of a passphrase, because a node needs a second
+	// to try each spelling.
 	maxSpellings = 4
 )
 
-// planOf returns the plan that a request means: its own, or without a target that of a volume, which may be nil.
+// planOf validates a backup request and returns its backup plan. If the request names no target, the target
+// and passphrase come from the stored plan of the volume u, which may be nil.
 func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, error) {
 	plan, t := r.BackupPlan, r.Target
 	var known *api.BackupPlan
@@ -37,7 +42,7 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 	}
 	switch {
 	case t.URL == "" && known == nil:
-		return nil, control.Invalid("volume %s has had no backup in this swarm: name the TARGET", name)
+		return nil, control.Invalid("volume %s has never been backed up in this swarm: specify the TARGET", name)
 	case t.URL == "":
 		plan.Target = known.Target
 		plan.Passphrase = known.Passphrase
@@ -50,7 +55,8 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 	case plan.Passphrase.IsZero():
 		return nil, control.Invalid("no passphrase")
 	case api.HasPassword(t.URL):
-		return nil, control.Invalid("the target's URL has a password, which lists and logs would show: SSH takes a key, and S3 an access key")
+		return nil, control.Invalid("the target's URL contains a password, which would appear in lists and logs: " +
+			"use a key for SSH, or an access key for S3")
 	case r.Every != 0 && r.Every < minBackupEvery:
 		return nil, control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minBackupEvery)
 	case len(r.Spellings) > maxSpellings || slices.ContainsFunc(r.Spellings, func(s secret.Value) bool { return s.IsZero() || len(s.Reveal()) > maxCredential }):
@@ -64,13 +70,13 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 	return &plan, nil
 }
 
-// BackUp begins a backup of a volume. A schedule in the request applies once that has succeeded.
+// BackUp starts a backup of a volume. A schedule in the request takes effect after this backup has succeeded.
 func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.Started, error) {
 	started := api.Started{ID: api.NewID(), Volumes: []string{name}}
 	err := update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, name)
 		if err == nil {
-			err = idle(u)
+			err = checkIdle(u)
 		}
 		if err != nil {
 			return nil, err
@@ -80,11 +86,12 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		case err != nil:
 			return nil, err
 		case len(plan.Passphrase.Reveal()) < minPassphrase && r.Target.URL != "":
-			return nil, control.Invalid("the passphrase is too short: whoever guesses it has the data; use %d characters or more", minPassphrase)
+			return nil, control.Invalid("the passphrase is too short, and anyone who guesses it can read the backup: "+
+				"use %d characters or more", minPassphrase)
 		case !u.Created:
 			return nil, refuse("volume %s has no data yet: no task has run with it", name)
 		case !survey.Up(u.Home):
-			return nil, refuse("volume %s cannot be backed up: %s", name, survey.Away(u.Home))
+			return nil, refuse("volume %s cannot be backed up: %s", name, survey.WhyUnavailable(u.Home))
 		}
 		if err := control.BackupTargetKnown(v, plan.Target); err != nil {
 			return nil, err
@@ -119,9 +126,10 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 	return started, err
 }
 
-// reader returns the node that reads a target: the one that a user has named, or else the home of the first
-// volume whose home is up, or else the best one for the first. Volumes may be nil.
-func reader(c *control.Control, v *store.View, survey *volumes.Survey, ref string, of ...*volumes.Use) (string, error) {
+// backupReaderNode chooses the node that reads from a backup target. It prefers the node that the user named, then the
+// home node of the first volume whose home node is up, and finally the most suitable node for the first
+// volume. The volumes may be nil.
+func backupReaderNode(c *control.Control, v *store.View, survey *volumes.Survey, ref string, of ...*volumes.Use) (string, error) {
 	if ref != "" {
 		return findNode(v, survey, ref)
 	}
@@ -137,7 +145,7 @@ func reader(c *control.Control, v *store.View, survey *volumes.Survey, ref strin
 	return nextHome(v, survey, g, "")
 }
 
-// Backups returns those that a target has of a volume, the oldest first.
+// Backups returns the backups of a volume that are stored at a backup target, oldest first.
 func Backups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) ([]api.VolumeSnapshot, error) {
 	survey := volumes.NewSurvey(c.View())
 	plan, all, err := listBackups(ctx, c, survey, name, r)
@@ -150,7 +158,8 @@ func Backups(ctx context.Context, c *control.Control, name string, r api.BackupR
 	return mergeListings(survey, all), nil
 }
 
-// listBackups has the node of a request, or else each node that has backups, list them. At least one has succeeded.
+// listBackups lists the backups of a volume on the node named in the request or, if no node is named, on
+// every node that has backups. It returns an error unless the listing succeeds on at least one node.
 func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey, name string, r api.BackupRequest) (*api.BackupPlan, []listing, error) {
 	if !validName(name) {
 		return nil, nil, control.NotFound(api.KindVolume, name)
@@ -163,7 +172,7 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	if err != nil {
 		return nil, nil, err
 	}
-	nodeID, err := reader(c, c.View(), survey, r.Node, u)
+	nodeID, err := backupReaderNode(c, c.View(), survey, r.Node, u)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -176,7 +185,8 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	return plan, all, listingError(survey, all, locations)
 }
 
-// Restore begins to make a backup the data of a volume, which need not exist. What it has is set aside.
+// Restore starts restoring a backup into a volume, which does not have to exist yet. Any existing data of the
+// volume is kept under another name.
 func Restore(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.Started, error) {
 	v := c.View()
 	survey, source := volumes.NewSurvey(v), cmp.Or(r.Source, name)
@@ -194,7 +204,7 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 	if err != nil {
 		return api.Started{}, err
 	}
-	to, err := reader(c, v, survey, r.Node, u, survey.Volume(source))
+	to, err := backupReaderNode(c, v, survey, r.Node, u, survey.Volume(source))
 	if err != nil {
 		return api.Started{}, err
 	}
@@ -231,27 +241,41 @@ func Restore(ctx context.Context, c *control.Control, name string, r api.BackupR
 		if err != nil {
 			return nil, err
 		}
-		if u.Operation != nil { // else tasks would run on a home where no data has arrived
-			volumes.Group{u}.Fail("a restore took its place", c.Now().UTC())
+		// End the unfinished operation first. Otherwise tasks would run on a new home node that has not
+		// received the data.
+		if u.Operation != nil {
+			volumes.Group{u}.Fail("the operation was replaced by a restore", c.Now().UTC())
 		}
 		u.Edit().State = api.VolumeReady
-		op := api.VolumeOperation{ID: started.ID, Kind: api.OperationRestore, From: u.Home, To: to, Limit: r.Limit, Backup: plan, Source: source, Snapshot: r.Snapshot}
+		op := api.VolumeOperation{
+			ID:       started.ID,
+			Kind:     api.OperationRestore,
+			From:     u.Home,
+			To:       to,
+			Limit:    r.Limit,
+			Backup:   plan,
+			Source:   source,
+			Snapshot: r.Snapshot,
+		}
 		op.Partial = r.Partial
 		volumes.Group{u}.Begin(op, c.Now())
 		return volumes.Group{u}, nil
 	})
 }
 
-// isOnDisk begins the refusal to replace the data of a volume, which a node does by renaming its directory.
+// isOnDisk is the prefix of the error for a volume whose directory is a mount point. A node replaces the data
+// of a volume by renaming that directory, which is impossible for a mount point.
 const isOnDisk = "a disk is mounted on the directory of volume %s on node %s, so shoal cannot replace its data: "
 
 const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; its services then stop for a moment, and the data is kept under another name"
 
-// toRestore returns the volume that a restore writes. With force, its data may be anywhere, or not arrive.
+// toRestore returns the volume that a restore writes to, or an error if the volume is busy. With force, it
+// also accepts a volume with a problem, for example when the location of its data is unknown or a transfer is
+// stuck.
 func toRestore(v *store.View, survey *volumes.Survey, name string, force bool) (*volumes.Use, error) {
 	u, err := findOrAdd(v, survey, name)
 	if err != nil || u.Version == 0 || force && u.Problem != "" && u.State != api.VolumeRemoving {
 		return u, err
 	}
-	return u, idle(u)
+	return u, checkIdle(u)
 }

@@ -11,14 +11,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/volumeapi"
 	"shoal/service/volumes"
 )
 
-// directories are nodes that each have their own directory of backups.
+// directories simulates nodes that each have their own backup directory.
 type directories struct {
 	*world
 	backups map[string][]api.VolumeSnapshot
@@ -36,7 +36,8 @@ func (d directories) RunVolumeJob(_ context.Context, nodeID string, job api.Volu
 	return r, nil
 }
 
-// afterMove returns a cluster whose volume data is on n1. The nodes have one backup each, the oldest first.
+// afterMove returns a cluster in which the volume "data" is on n1. Each of the given nodes has one backup of
+// the volume, and the first node has the oldest backup.
 func afterMove(t *testing.T, nodeIDs ...string) *world {
 	w := newWorld(t)
 	service("db", mounts("data"))(w)

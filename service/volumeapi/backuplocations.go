@@ -9,17 +9,18 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// Each node may have its own directory at the path of a target. The backups of a volume that has moved are then
-// on several nodes, and only the node that has a backup can read it.
+// If a backup target is a local path, each node may have its own directory at that path. The backups of a
+// volume that has moved are then spread over several nodes, and each backup can be read only by the node that
+// has it.
 
 const timeFormat = time.DateTime + " MST"
 
-// locationsOf returns the nodes that have written backups of a volume to a directory. The volume may be nil.
+// locationsOf returns the nodes that have written backups of a volume to a directory target. The volume may be nil.
 func locationsOf(u *volumes.Use, plan *api.BackupPlan) []api.BackupLocation {
 	if u == nil {
 		return nil
@@ -30,7 +31,8 @@ func locationsOf(u *volumes.Use, plan *api.BackupPlan) []api.BackupLocation {
 	return nil
 }
 
-// backupWarningsForMove says which backups stay behind when volumes get the node to as their home.
+// backupWarningsForMove returns warnings about backups that stay in local directories of other nodes when a
+// group of volumes moves to a new home node.
 func backupWarningsForMove(survey *volumes.Survey, g volumes.Group, to string) (warnings []string) {
 	for _, u := range g {
 		for _, b := range u.Backups() {
@@ -45,20 +47,25 @@ func backupWarningsForMove(survey *volumes.Survey, g volumes.Group, to string) (
 			}
 			warnings = append(warnings, fmt.Sprintf(
 				"the backups of volume %s in %s stay on node %s, unless the nodes share that directory; new backups go to %[2]s on node %[4]s, where the directory must exist",
-				u.Name, b.Plan.Target.URL, strings.Join(nodes, ", "), survey.NodeName(to)))
+				u.Name,
+				b.Plan.Target.URL,
+				strings.Join(nodes, ", "),
+				survey.NodeName(to),
+			))
 		}
 	}
 	return warnings
 }
 
-// listing is what one node finds at a target.
+// listing is the list of backups that one node found at a backup target.
 type listing struct {
 	nodeID    string
 	snapshots []api.VolumeSnapshot
 	err       error
 }
 
-// listOnNodes has the node first, and each other location that is up, list the backups of a volume.
+// listOnNodes lists the backups of a volume in parallel on several nodes: the node in the "first" parameter,
+// and each node in the "others" parameter that is up.
 func listOnNodes(
 	ctx context.Context,
 	c *control.Control,
@@ -87,7 +94,8 @@ func listOnNodes(
 	return all
 }
 
-// listingError returns an error if no node could list backups. It says which other nodes have some.
+// listingError returns an error if the listing of backups failed on every node that was asked. The error also
+// names the other nodes that have backups.
 func listingError(survey *volumes.Survey, all []listing, locations []api.BackupLocation) error {
 	var reasons []string
 	for _, l := range all {
@@ -96,25 +104,26 @@ func listingError(survey *volumes.Survey, all []listing, locations []api.BackupL
 		}
 		reasons = append(reasons, l.err.Error())
 	}
-	return refuse("%s", strings.Join(append(reasons, unread(survey, all, locations)...), "; "))
+	return refuse("%s", strings.Join(append(reasons, unlistedLocationNotes(survey, all, locations)...), "; "))
 }
 
-// unread describes the locations that were not asked.
-func unread(survey *volumes.Survey, all []listing, locations []api.BackupLocation) (notes []string) {
+// unlistedLocationNotes returns a note for each node that has backups of the volume but was not asked to list them.
+func unlistedLocationNotes(survey *volumes.Survey, all []listing, locations []api.BackupLocation) (notes []string) {
 	for _, l := range locations {
 		if slices.ContainsFunc(all, func(asked listing) bool { return asked.nodeID == l.NodeID }) {
 			continue
 		}
 		note := fmt.Sprintf("backups up to %s are on node %s", l.At.UTC().Format(timeFormat), survey.NodeName(l.NodeID))
 		if !survey.Up(l.NodeID) {
-			note += ", but " + survey.Away(l.NodeID)
+			note += ", but " + survey.WhyUnavailable(l.NodeID)
 		}
 		notes = append(notes, note)
 	}
 	return notes
 }
 
-// mergeListings returns each backup once, the oldest first, with the nodes that have it.
+// mergeListings merges the backup lists of several nodes. Each backup appears once, oldest first, with the
+// nodes that have it.
 func mergeListings(survey *volumes.Survey, all []listing) []api.VolumeSnapshot {
 	merged := []api.VolumeSnapshot{}
 	position := map[string]int{}
@@ -133,14 +142,16 @@ func mergeListings(survey *volumes.Survey, all []listing) []api.VolumeSnapshot {
 			sources++
 		}
 	}
-	// Within one repository, the order depends on no clock. Between repositories, there is only the time.
+	// The backups of one repository are already ordered, independently of any clock. Backups from different
+	// repositories can only be ordered by their timestamps.
 	if sources > 1 {
 		slices.SortStableFunc(merged, func(a, b api.VolumeSnapshot) int { return a.At.Compare(b.At) })
 	}
 	return merged
 }
 
-// holderOf returns the first node that has the backup with an ID, or the newest backup if id is "".
+// holderOf returns the backup with the given ID and the first node that has it. If id is empty, it looks for
+// the newest backup.
 func holderOf(all []listing, id string) (nodeID string, found api.VolumeSnapshot) {
 	for _, l := range all {
 		if len(l.snapshots) == 0 {
@@ -159,7 +170,7 @@ func holderOf(all []listing, id string) (nodeID string, found api.VolumeSnapshot
 	return nodeID, found
 }
 
-// notListed returns the error for a backup that no node has listed.
+// notListed returns the error for a backup that was not found on any node.
 func notListed(survey *volumes.Survey, all []listing, locations []api.BackupLocation, name, id string) error {
 	if err := listingError(survey, all, locations); err != nil {
 		return err
@@ -170,11 +181,11 @@ func notListed(survey *volumes.Survey, all []listing, locations []api.BackupLoca
 			reasons = append(reasons, l.err.Error())
 		}
 	}
-	return refuse("%s", strings.Join(append(reasons, unread(survey, all, locations)...), "; "))
+	return refuse("%s", strings.Join(append(reasons, unlistedLocationNotes(survey, all, locations)...), "; "))
 }
 
-// restoreNode returns the node that restores a backup into the volume u. That is the preferred node, unless only
-// another one has the backup. The warnings name newer backups that are not used.
+// restoreNode chooses the node that restores a backup into the volume u. It chooses the preferred node,
+// unless only another node has the backup. The warnings name newer backups that the restore does not use.
 func restoreNode(
 	ctx context.Context,
 	c *control.Control,
@@ -218,10 +229,12 @@ func restoreNode(
 	return nodeID, warnings, nil
 }
 
-// recordDelay is how much the cluster's record of a backup may differ from the time in the backup.
+// recordDelay is how much the time of a backup in the cluster state may differ from the time stored in the
+// backup itself.
 const recordDelay = time.Second
 
-// sharesDirectory reports whether a location is known to have a backup that another node has listed.
+// sharesDirectory reports whether the node at location l is known to see a backup that another node has
+// listed, which means that both nodes share the backup directory.
 func sharesDirectory(all []listing, l api.BackupLocation, s api.VolumeSnapshot) bool {
 	own := slices.DeleteFunc(slices.Clone(all), func(o listing) bool { return o.nodeID != l.NodeID })
 	holder, _ := holderOf(own, s.ID)

@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// RemoveBackups removes backups of a volume from a target, with the data that only they need.
+// RemoveBackups removes backups of a volume from a backup target, together with the data that no other backup needs.
 func RemoveBackups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.BackupsRemoved, error) {
 	var removed api.BackupsRemoved
 	if len(r.Remove) == 0 {
@@ -58,7 +58,8 @@ func RemoveBackups(ctx context.Context, c *control.Control, name string, r api.B
 	return removed, nil
 }
 
-// removeOnNode runs a job that removes backups, and adds its result to removed and to the volume's record.
+// removeOnNode runs a job on a node that removes backups. It adds the result to the argument removed, and
+// updates the volume in the cluster state.
 func removeOnNode(ctx context.Context, c *control.Control, nodeID string, job api.VolumeJob, removed *api.BackupsRemoved) error {
 	result, err := c.Volumes.RunVolumeJob(ctx, nodeID, job, func(uint64) {})
 	if err != nil {
@@ -66,7 +67,7 @@ func removeOnNode(ctx context.Context, c *control.Control, nodeID string, job ap
 	}
 	report := result.Repository
 	if report == nil {
-		return refuse("node %s did not say which backups it has removed: look into its log", control.NodeName(c.View(), nodeID))
+		return refuse("node %s did not report which backups it removed: check its log", control.NodeName(c.View(), nodeID))
 	}
 	removed.IDs = append(removed.IDs, report.Removed...)
 	removed.Freed += report.Freed

@@ -4,16 +4,17 @@ import (
 	"fmt"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// maxSchedules bounds the schedules of one volume. Each has credentials, which every change of the volume stores again.
+// maxSchedules limits the number of backup schedules per volume. Each schedule includes credentials, which
+// are stored again with every change of the volume.
 const maxSchedules = 8
 
-// needsUpgrade returns an error if a node runs a release that cannot do something.
+// needsUpgrade returns an error if a node runs a version of shoal that is too old for the given backup action.
 func needsUpgrade(survey *volumes.Survey, nodeID, action string) error {
 	if survey.GuardsBackups(nodeID) {
 		return nil
@@ -21,8 +22,8 @@ func needsUpgrade(survey *volumes.Survey, nodeID, action string) error {
 	return refuse("node %s runs an older version of shoal, which cannot %s: upgrade it first", survey.NodeName(nodeID), action)
 }
 
-// checkSchedule returns an error if a volume cannot get the schedule of a plan, and otherwise says what becomes of
-// the schedules that it has.
+// checkSchedule returns an error if the backup schedule in a plan cannot be added to a volume. Otherwise it
+// returns warnings that say which existing schedules are replaced or kept.
 func checkSchedule(v *store.View, u *volumes.Use, plan *api.BackupPlan) (warnings []string, _ error) {
 	if plan.Every == 0 {
 		return nil, nil
@@ -52,7 +53,8 @@ func checkSchedule(v *store.View, u *volumes.Use, plan *api.BackupPlan) (warning
 	return append(warnings, fmt.Sprintf("volume %s is still backed up to %s as well; %s ends a schedule", u.Name, strings.Join(others, " and "), end)), nil
 }
 
-// checkConfirmation returns an error if a backup cannot confirm that old backups may be removed.
+// checkConfirmation returns an error if --confirm-prune, which allows the removal of old backups, cannot be
+// used for this backup.
 func checkConfirmation(survey *volumes.Survey, u *volumes.Use, plan *api.BackupPlan) error {
 	if b := u.BackupTo(plan); b != nil && !b.EarlierAt.IsZero() && plan.Keep == 0 {
 		return control.Invalid("--confirm-prune needs --keep here: the number of backups to keep was reset when volume %s got other data", u.Name)
@@ -60,7 +62,7 @@ func checkConfirmation(survey *volumes.Survey, u *volumes.Use, plan *api.BackupP
 	return needsUpgrade(survey, u.Home, "record a confirmation")
 }
 
-// endSchedules ends the schedules that a change names.
+// endSchedules removes the backup schedules that a volume update asks to remove.
 func endSchedules(u *volumes.Use, change api.VolumeChange) error {
 	if !change.NoSchedule {
 		return nil

@@ -9,14 +9,15 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/nearest"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/nearest"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// update runs a transaction that changes volumes of a survey, and stores these.
+// update runs the change function in a transaction, with an up-to-date record of which services and tasks use
+// each volume (Survey). It stores the volumes that the function returns.
 func update(ctx context.Context, c *control.Control, change func(*store.View, *volumes.Survey) (volumes.Group, error)) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
 		g, err := change(&tx.View, volumes.NewSurvey(&tx.View))
@@ -29,7 +30,8 @@ func update(ctx context.Context, c *control.Control, change func(*store.View, *v
 	})
 }
 
-// find returns a volume that has a home, or why it has none.
+// find looks up a volume that has a home node. Otherwise the error explains that the volume does not exist or
+// why it has no home node.
 func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use, error) {
 	v := c.Visible()
 	if _, visible := v.Volumes.One(store.ByName, name); visible && survey.Volume(name) != nil {
@@ -40,26 +42,28 @@ func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use
 			switch {
 			case m.Name != name:
 			case m.Homeless != "":
-				return nil, refuse("volume %s has no home, as %s", name, m.Homeless)
+				return nil, refuse("volume %s has no home node, because %s", name, m.Homeless)
 			default:
-				return nil, refuse("volume %s has no home: each node has its own; \"shoal volume update --home NODE %[1]s\" chooses the one with the data", name)
+				return nil, refuse("volume %s has no home node: each node has its own volume of this name; "+
+					"\"shoal volume update --home NODE %[1]s\" chooses the node with the data", name)
 			}
 		}
 	}
 	return nil, notFound(v, name)
 }
 
-// notFound says that there is no volume of a name, and what its user may have meant.
+// notFound returns the error for an unknown volume name, with a hint at what the user may have meant.
 func notFound(v *store.View, name string) error {
 	var all, meant []string
 	err := control.NotFound(api.KindVolume, name)
 	if isHostname(v, name) {
-		return fmt.Errorf("%w: that is a node; the name of the volume comes first", err)
+		return fmt.Errorf("%w: that is the name of a node; the volume name must come first", err)
 	}
 	svc, isService := v.Services.One(store.ByName, name)
 	for vol := range v.Volumes.All() {
 		if i := slices.IndexFunc(vol.Former, func(h api.FormerHome) bool { return h.Aside == name }); i >= 0 && name != "" {
-			return fmt.Errorf("%w: only the engine of node %s has it, and \"docker volume\" there works with it; \"shoal volume undelete %s\" makes it a volume again",
+			return fmt.Errorf("%w: it exists only in the Docker engine of node %s, where \"docker volume\" can manage it; "+
+				"\"shoal volume undelete %s\" makes it a cluster volume again",
 				err, control.NodeName(v, vol.Former[i].NodeID), name)
 		}
 		if all = append(all, vol.Name); strings.HasSuffix(vol.Name, "_"+name) || isService && slices.Contains(vol.Services, svc.ID) {
@@ -74,17 +78,17 @@ func notFound(v *store.View, name string) error {
 	return err
 }
 
-// idle returns an error unless a volume is ready, and has no operation.
-func idle(u *volumes.Use) error {
+// checkIdle returns an error unless a volume is ready and has no operation in progress.
+func checkIdle(u *volumes.Use) error {
 	switch {
 	case u.Operation != nil && u.Operation.Phase == api.PhaseArriving && u.Problem != "":
-		return refuse("volume %s has not arrived at its new home: %s; %s", u.Name, u.Problem, notArrived(u.Name))
+		return refuse("volume %s has not arrived at its new home: %s; %s", u.Name, u.Problem, stuckTransferAdvice(u.Name))
 	case u.Operation != nil && u.Operation.Phase == api.PhaseArriving:
 		return refuse("volume %s is arriving at its new home: try again in a moment", u.Name)
 	case u.Operation != nil:
-		return refuse("volume %s is %s: wait for that, or end it with \"shoal volume cancel %[1]s\"", u.Name, doing[u.Operation.Kind])
+		return refuse("volume %s is %s: wait for that, or end it with \"shoal volume cancel %[1]s\"", u.Name, operationStates[u.Operation.Kind])
 	case u.State == api.VolumeShared:
-		return refuse("volume %s needs no home, and shoal does not copy it: its driver says where its data is", u.Name)
+		return refuse("volume %s needs no home node, and shoal does not replicate it: its volume driver manages where the data is stored", u.Name)
 	case len(u.Conflict) > 0:
 		return refuse("volume %s needs a decision: %s", u.Name, u.Problem)
 	case u.State == api.VolumeLocating && u.Problem != "":
@@ -95,18 +99,22 @@ func idle(u *volumes.Use) error {
 	return nil
 }
 
-// notArrived says what can be done about a volume whose new home cannot take its data.
-func notArrived(name string) string {
-	return fmt.Sprintf("if that lasts, \"shoal volume update --home NODE %s\" goes on with the data of an earlier home, and \"shoal volume failover %[1]s\" with another copy", name)
+// stuckTransferAdvice returns advice for a volume whose new home node cannot take over the data.
+func stuckTransferAdvice(name string) string {
+	return fmt.Sprintf("if this continues, \"shoal volume update --home NODE %s\" uses the data on a previous home node, and "+
+		"\"shoal volume failover %[1]s\" promotes a volume replica", name)
 }
 
-// engineName matches what engines accept as the name of a volume. A count in it would slow every start down.
+// engineName matches the volume names that Docker Engine accepts. The pattern has no length limit, because
+// compiling a counted repetition would slow down every program start.
 var engineName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]+$`)
 
-// validName reports whether a volume can have a name, with room for what is set aside.
+// validName reports whether name is a valid volume name. The length limit leaves room for the longer name
+// under which replaced data is kept.
 func validName(name string) bool { return len(name) <= 200 && engineName.MatchString(name) }
 
-// findOrAdd returns a volume with a home, or one that is to get one.
+// findOrAdd returns the named volume if it has a home node (primary). Otherwise it adds a new volume to the
+// in-memory list of volumes and their users (Survey), and checks that the volume may get a home node.
 func findOrAdd(v *store.View, survey *volumes.Survey, name string) (*volumes.Use, error) {
 	if u := survey.Volume(name); u != nil {
 		return u, nil
@@ -117,26 +125,29 @@ func findOrAdd(v *store.View, survey *volumes.Survey, name string) (*volumes.Use
 	return survey.Add(name), mayGetHome(v, name, nil)
 }
 
-// findNode returns a node that can work with volumes now.
+// findNode resolves a node name or ID to the node's ID. It returns an error if the node is not available for
+// volume operations.
 func findNode(v *store.View, survey *volumes.Survey, ref string) (string, error) {
 	n, err := control.FindNode(v, ref)
 	if err != nil {
 		return "", err
 	}
 	if !survey.Up(n.ID) {
-		return "", refuse("%s", survey.Away(n.ID))
+		return "", refuse("%s", survey.WhyUnavailable(n.ID))
 	}
 	return n.ID, nil
 }
 
-// inspect returns what some nodes find of volumes, or an error if one of them does not answer.
+// inspect asks the given nodes for the local state of some volumes. It returns an error if any of these nodes
+// does not answer.
 func inspect(ctx context.Context, c *control.Control, names []string, measure bool, nodeIDs ...string) (api.VolumeAnswers, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	return checkAnswers(c, c.Volumes.InspectVolumes(ctx, names, measure, nodeIDs...), names, nodeIDs...)
 }
 
-// inspectAll is like inspect for one node, but also returns what all other nodes find in time.
+// inspectAll asks all nodes for the local state of some volumes. Only the node nodeID must answer; the
+// answers of other nodes are included if they arrive before the timeout.
 func inspectAll(ctx context.Context, c *control.Control, names []string, nodeID string) (api.VolumeAnswers, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -147,18 +158,20 @@ func checkAnswers(c *control.Control, answers api.VolumeAnswers, names []string,
 	for _, id := range nodeIDs {
 		name := control.NodeName(c.View(), id)
 		if _, ok := answers[id]; !ok {
-			return nil, refuse("node %s does not say what its engine has of volume %s: \"shoal doctor\" there shows why", name, names[0])
+			return nil, refuse("node %s does not report the state of volume %s in its Docker engine: "+
+				"run \"shoal doctor\" on that node to see why", name, names[0])
 		}
 		for _, volume := range names {
 			if driver := answers[id].Volumes[volume].Driver; driver != "" {
-				return nil, refuse("volume %s on node %s is none of the engine's own directories: its driver (%s) says where its data is", volume, name, driver)
+				return nil, refuse("volume %s on node %s is not a local directory of the Docker engine: "+
+					"its driver (%s) manages where the data is stored", volume, name, driver)
 			}
 		}
 	}
 	return answers, nil
 }
 
-// Update changes the settings of a volume, or says which node has its data.
+// Update changes the settings of a volume, or sets its home node, which is the node that has the data.
 func Update(ctx context.Context, c *control.Control, name string, change api.VolumeChange) error {
 	var home string
 	var facts map[string]api.VolumeFacts
@@ -188,18 +201,18 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 		}
 		if home != "" {
 			if op := u.Operation; u.State == api.VolumeRemoving || op != nil && (op.Phase != api.PhaseArriving || u.Problem == "") {
-				return nil, idle(u)
+				return nil, checkIdle(u)
 			}
 			u.SetHome(home, facts, c.Now())
 		}
 		if err := endSchedules(u, change); err != nil {
 			return nil, err
 		}
-		return volumes.Group{u}, relabel(u, change)
+		return volumes.Group{u}, relabel(v, u, change)
 	})
 }
 
-func relabel(u *volumes.Use, change api.VolumeChange) error {
+func relabel(v *store.View, u *volumes.Use, change api.VolumeChange) error {
 	if len(change.AddLabels)+len(change.RemoveLabels) == 0 {
 		return nil
 	}
@@ -213,12 +226,20 @@ func relabel(u *volumes.Use, change api.VolumeChange) error {
 	}
 	for _, name := range []string{api.HomeLabel, api.BeforeBackupLabel, api.AfterBackupLabel} {
 		if _, given := change.AddLabels[name]; given || slices.Contains(change.RemoveLabels, name) {
-			return control.Invalid("label %s is about one service's tasks: set it in the stack file, or with volume-label in --mount", name)
+			return control.Invalid("label %s applies to the tasks of one service: set it in the stack file, or with volume-label in --mount", name)
 		}
 	}
 	maps.Copy(labels, change.AddLabels)
-	if _, err := api.ReadVolumeSettings(labels); err != nil {
-		return control.Invalid("%v", err)
+	// The volume may already have invalid labels that came from a service spec and that shoal ignores. These
+	// labels must not block other changes to the volume.
+	before := api.VolumeLabelProblems(u.Labels)
+	for _, problem := range api.VolumeLabelProblems(labels) {
+		if !slices.ContainsFunc(before, func(old error) bool { return old.Error() == problem.Error() }) {
+			return control.Invalid("%v", problem)
+		}
+	}
+	if err := control.ValuesKnown(v, api.NewerVolumeValues(labels), u.Labels); err != nil {
+		return err
 	}
 	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] {
 		volumes.Group{u}.RetryRefusedTransfers()
@@ -227,7 +248,8 @@ func relabel(u *volumes.Use, change api.VolumeChange) error {
 	return nil
 }
 
-// Cancel ends the operation of a volume, and of those that move with it. Tasks go on where they were.
+// Cancel cancels the operation in progress on a volume, and on all other volumes in the same operation. Tasks
+// continue on their previous node.
 func Cancel(ctx context.Context, c *control.Control, name string) error {
 	return update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, name)
@@ -235,9 +257,10 @@ func Cancel(ctx context.Context, c *control.Control, name string) error {
 		case err != nil:
 			return nil, err
 		case u.Operation == nil:
-			return nil, refuse("volume %s has no move, backup or restore under way", name)
+			return nil, refuse("volume %s has no move, backup or restore in progress", name)
 		case u.Operation.Phase == api.PhaseArriving:
-			return nil, refuse("volume %s has its new home already: if its data does not arrive there, \"shoal volume update --home NODE %[1]s\" chooses a node that has it", name)
+			return nil, refuse("volume %s already has its new home node: if the data does not arrive there, \"shoal volume update "+
+				"--home NODE %[1]s\" chooses a node that has the data", name)
 		}
 		id := u.Operation.ID
 		g := volumes.Group(slices.DeleteFunc(slices.Clone(survey.Volumes), func(o *volumes.Use) bool { return o.Operation == nil || o.Operation.ID != id }))
@@ -253,4 +276,51 @@ func isHostname(v *store.View, name string) bool {
 		}
 	}
 	return false
+}
+
+// Confirm accepts the current data of a volume, even though the volume is empty or much smaller than before.
+// Tasks then start with this data. The data also replaces the volume replicas, whose old contents go to the
+// trash.
+func Confirm(ctx context.Context, c *control.Control, name string) error {
+	survey := volumes.NewSurvey(c.View())
+	u, err := toConfirm(c, survey, name)
+	if err != nil {
+		return err
+	}
+	home := u.Home
+	answers, err := inspect(ctx, c, []string{name}, false, home)
+	if err != nil {
+		return err
+	}
+	facts := answers[home].Volumes[name]
+	return update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		u, err := toConfirm(c, survey, name)
+		if err != nil {
+			return nil, err
+		}
+		if u.Home != home {
+			return nil, refuse("volume %s has changed meanwhile: try again", name)
+		}
+		survey.Confirm(u, facts, c.Now())
+		return volumes.Group{u}, nil
+	})
+}
+
+func toConfirm(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use, error) {
+	u, err := find(c, survey, name)
+	if err != nil {
+		return nil, err
+	}
+	if op := u.Operation; op == nil || op.Kind != api.OperationBackup {
+		err = checkIdle(u)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case u.Home == "":
+		return nil, refuse("volume %s has no data yet", name)
+	case !survey.Up(u.Home):
+		return nil, refuse("the data of volume %s cannot be confirmed: %s", name, survey.WhyUnavailable(u.Home))
+	}
+	return u, nil
 }

@@ -6,17 +6,17 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// FailOver promotes the volume replicas on another node. What was written since they were made stays on
-// the old home, unused.
+// FailOver promotes the volume replicas on another node. Data written after the last replication stays on the
+// old home node and is not used.
 func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (started api.Started, err error) {
 	if len(m.Names) != 1 {
-		return started, control.Invalid("name one volume: those that are used with it go along")
+		return started, control.Invalid("name exactly one volume: volumes that are used together with it are failed over too")
 	}
 	v := c.View()
 	survey := volumes.NewSurvey(v)
@@ -52,7 +52,8 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 	})
 }
 
-// toFailOver returns the volumes that a request fails over, and the node whose replicas they become.
+// toFailOver returns the volumes that a failover request affects, and the node whose volume replicas will be
+// promoted.
 func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api.VolumeMove) (g volumes.Group, to string, err error) {
 	u, err := find(c, survey, m.Names[0])
 	if err != nil {
@@ -62,7 +63,7 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 	for _, o := range g {
 		stuck := o.Operation != nil && o.Operation.Phase == api.PhaseArriving && o.Problem != ""
 		undecided := o.Operation == nil && len(o.Conflict) > 0
-		if err := idle(o); err != nil && !stuck && !undecided {
+		if err := checkIdle(o); err != nil && !stuck && !undecided {
 			return nil, "", err
 		}
 	}
@@ -82,16 +83,17 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+
 			"if the data there is gone or damaged, --force promotes the volume replica", survey.NodeName(u.Home), u.Name)
 	case home != nil && home.HostUp:
-		err = refuse("the host of node %s answers, so nothing is lost: start its daemon; "+
+		err = refuse("the host of node %s is reachable, so no data is lost: start its daemon; "+
 			"with --force, the service goes back to the data of the volume replica", survey.NodeName(u.Home))
 	}
 	return g, to, err
 }
 
-// hasReplicas returns an error if a node does not have the replicas that the record lists, or cannot promote them.
+// hasReplicas returns an error if a node does not have the volume replicas that the cluster state lists for
+// it, or cannot promote them.
 func hasReplicas(v *store.View, answers api.VolumeAnswers, g volumes.Group, nodeID string) error {
 	if n, ok := v.Nodes.Get(nodeID); !ok || !slices.Contains(n.Features, api.FeatureDataSafety) {
-		return nil // release fffd74c does not report replicas
+		return nil // Nodes that run release fffd74c do not report their volume replicas, so skip the check.
 	}
 	for _, u := range g {
 		if answers[nodeID].Volumes[u.Name].Mounted {

@@ -1,5 +1,6 @@
-// Package volumeapi has the operations of the cluster's API on volumes that have a home. They check what
-// can be known beforehand, and store what is asked for; package volumes carries it out.
+// Package volumeapi implements the cluster API for volumes that have a home node (the node with the primary
+// data). Its functions validate a request as far as possible and store it. Package volumes then carries out
+// the request.
 package volumeapi
 
 import (
@@ -11,15 +12,17 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// Homes returns a service's Homes for its new spec, or why the labels of a volume are refused. old is nil for
-// a new service. Earlier releases ignored these labels, so only those that change can be wrong.
+// Homes returns the volumes in a service's new spec that get a home node (primary), for the service's Homes
+// field. It returns an error if the labels of a volume are rejected. old is nil for a new service. Earlier
+// releases ignored these labels, so only labels that change can cause an error. For the same reason, an
+// unknown or invalid label on a volume without a home node only causes a warning; see Warnings.
 func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 	var before []api.VolumeMount
 	if old != nil {
@@ -27,44 +30,83 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 	}
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		had := slices.IndexFunc(before, func(o api.VolumeMount) bool { return o.Source == m.Source })
-		settings, err := api.ReadVolumeSettings(m.Labels)
-		if err != nil {
-			err = control.Invalid("volume %s: %v", m.Source, err)
-		} else if settings.Home {
+		var hadLabels map[string]string
+		if had >= 0 {
+			hadLabels = before[had].Labels
+		}
+		if err := control.ValuesKnown(v, api.NewerVolumeValues(m.Labels), hadLabels); err != nil {
+			return nil, fmt.Errorf("volume %s: %w", m.Source, err)
+		}
+		if err := checkNewLabels(v, m, old, before); err != nil {
+			return nil, err
+		}
+		var err error
+		settings, _ := api.ReadVolumeSettings(m.Labels)
+		if settings.Home && !settings.NoHome {
 			err = mayHaveHome(v, s, m)
 		}
 		switch {
-		case err != nil && (had < 0 || !maps.Equal(before[had].Labels, m.Labels)):
+		case err != nil && (had < 0 || !maps.Equal(hadLabels, m.Labels)):
 			return nil, err
-		case !m.Follows() || slices.Contains(homes, m.Source):
+		case !m.RunsOnHomeNode() || slices.Contains(homes, m.Source):
 		case old != nil && slices.Contains(old.Homes, m.Source), settings.Home && err == nil,
-			had < 0 && suitsHome(&s.Spec, m) && v.Cluster() != nil && v.Cluster().GivesHomes() && mayHaveHome(v, s, m) == nil:
+			had < 0 && getsHomeByDefault(&s.Spec, m) && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes() && mayHaveHome(v, s, m) == nil:
 			homes = append(homes, m.Source)
 		}
 	}
 	return homes, nil
 }
 
-// suitsHome reports whether a volume gets a home without asking for it: one task writes it. Replicas that
-// mount the same name on several nodes, or only read it, rely on each node having its own.
-func suitsHome(spec *swarm.ServiceSpec, m api.VolumeMount) bool {
+// checkNewLabels refuses new label problems where ignoring the label would do harm. A typo in the label of a volume
+// that has a home node would reset the setting to its default, and for example remove the volume's replicas. Labels
+// that contradict each other would leave a volume without the replicas that the user asked for.
+func checkNewLabels(v *store.View, m api.VolumeMount, old *api.Service, before []api.VolumeMount) error {
+	vol, stored := v.Volumes.One(store.ByName, m.Name)
+	hasHome := stored || old != nil && slices.Contains(old.Homes, m.Source)
+	settings, _ := api.ReadVolumeSettings(m.Labels)
+	if contradictory := settings.Home && settings.NoHome; !hasHome && !contradictory {
+		return nil
+	}
+	var known []error
+	if stored { // The volume outlives its service, so the same stack file must deploy again after "stack rm".
+		known = api.VolumeLabelProblems(vol.SpecLabels)
+	}
+	for _, earlier := range before {
+		if earlier.Source == m.Source {
+			known = append(known, api.VolumeLabelProblems(earlier.Labels)...)
+		}
+	}
+	for _, problem := range api.VolumeLabelProblems(m.Labels) {
+		if !slices.ContainsFunc(known, func(had error) bool { return had.Error() == problem.Error() }) {
+			return control.Invalid("volume %s: %v", m.Source, problem)
+		}
+	}
+	return nil
+}
+
+// getsHomeByDefault reports whether a volume gets a home node by default, which is the case if a single task writes
+// to the volume. Service replicas that mount the same volume name on several nodes, or only read the volume,
+// rely on each node having its own volume.
+func getsHomeByDefault(spec *swarm.ServiceSpec, m api.VolumeMount) bool {
 	switch {
 	case m.ReadOnly:
 		return false
 	case spec.Mode.Replicated != nil:
 		return m.PerSlot || service.RunsOneTask(spec)
 	}
-	return service.RunsOneTask(spec) && service.Scheduled(spec) // each run continues with the data of the last one
+	// Each run of a scheduled job continues with the data of the previous run.
+	return service.RunsOneTask(spec) && service.Scheduled(spec)
 }
 
-func spreads(spec *swarm.ServiceSpec) bool {
+func runsSeveralReplicas(spec *swarm.ServiceSpec) bool {
 	return spec.Mode.Replicated != nil && !service.RunsOneTask(spec)
 }
 
-// mayHaveHome returns why a volume that a service mounts cannot have a home.
+// mayHaveHome returns an error if a volume that a service mounts cannot have a home node.
 func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
 	if m.Homeless != "" {
-		return control.Invalid("volume %s cannot have a home, copies or backups, as %s: remove its labels that begin with %q", m.Source, m.Homeless, api.SettingPrefix)
+		return control.Invalid("volume %s cannot have a home node, volume replicas or backups, because %s: "+
+			"remove its labels that begin with %q", m.Source, m.Homeless, api.SettingPrefix)
 	}
 	if _, has := v.Volumes.One(store.ByName, m.Name); has {
 		return nil
@@ -72,33 +114,44 @@ func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
 	return mayGetHome(v, m.Name, s)
 }
 
-// mayGetHome returns why a volume that has no home cannot get one. s asks for it; nil if a user does.
+// mayGetHome returns an error if a volume without a home node cannot be given a home node. The argument s is
+// the service that requests the home node, or nil if a user requests it directly.
 func mayGetHome(v *store.View, name string, s *api.Service) error {
 	if n := control.Without(v, api.FeatureVolumes); n != nil {
-		return refuse("volume %s cannot have a home while node %s runs an older version of shoal: upgrade it first, or remove it if it is gone: shoal node rm %[2]s", name, control.NodeName(v, n.ID))
+		return refuse(
+			"volume %s cannot have a home while node %s runs an older version of shoal: upgrade it first, or remove it if it is gone: shoal node rm %[2]s",
+			name,
+			control.NodeName(v, n.ID),
+		)
 	}
 	for other := range v.Services.By(store.ByVolume, name) {
-		if s != nil && other.ID == s.ID || !spreads(&other.Spec) {
+		if s != nil && other.ID == s.ID || !runsSeveralReplicas(&other.Spec) {
 			continue
 		}
 		if slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), func(m api.VolumeMount) bool {
-			return m.Name == name && !m.PerSlot && m.Follows() && !slices.Contains(other.Homes, m.Source)
+			return m.Name == name && !m.PerSlot && m.RunsOnHomeNode() && !slices.Contains(other.Homes, m.Source)
 		}) {
-			return refuse("volume %s cannot have a home: the replicas of %s each use the one of their node; give the volume another name in one of them, or the label %s=true in that service first", name, serviceName(other, s), api.HomeLabel)
+			return refuse("volume %s cannot have a home node: each replica of %s uses the volume on its own node; "+
+				"rename the volume in one of the services, or first give it the label %s=true in that service", name, serviceName(other, s), api.HomeLabel)
 		}
 	}
 	return nil
 }
 
-// Warnings returns what users should know about the volumes of a service, though it is no error.
+// Warnings returns warnings about the volumes of a service, for configurations that are valid but may
+// surprise the user.
 func Warnings(v *store.View, s *api.Service) (out []string) {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+		for _, problem := range api.VolumeLabelProblems(m.Labels) {
+			out = append(out, fmt.Sprintf("volume %s has a label that shoal ignores: %v", m.Source, problem))
+		}
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
-		if !m.Follows() || m.PerSlot || !stored && !slices.Contains(s.Homes, m.Source) || stored && vol.State == api.VolumeShared {
+		if !m.RunsOnHomeNode() || m.PerSlot || !stored && !slices.Contains(s.Homes, m.Source) || stored && vol.State == api.VolumeShared {
 			continue
 		}
-		if settings, _ := api.ReadVolumeSettings(m.Labels); spreads(&s.Spec) && !settings.Home {
-			out = append(out, fmt.Sprintf("volume %s has a home, so all replicas run on one node and share it: write {{.Task.Slot}} in its name for one each, or give it the label %s=false for one on each node", m.Name, api.HomeLabel))
+		if settings, _ := api.ReadVolumeSettings(m.Labels); runsSeveralReplicas(&s.Spec) && !settings.Home {
+			out = append(out, fmt.Sprintf("volume %s has a home node, so all replicas run on that node and share the volume: "+
+				"put {{.Task.Slot}} in its name to get one volume per replica, or give it the label %s=false to get one volume per node", m.Name, api.HomeLabel))
 		}
 		if others := otherWriters(v, s, m.Name); len(others) > 0 && !m.ReadOnly {
 			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
@@ -107,8 +160,8 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 	return slices.Concat(out, startFirstWarnings(v, s), imageVolumeWarnings(v, s))
 }
 
-// Notes returns which data of a service does not follow its tasks, and what can be done about its volumes whose
-// home is down.
+// Notes returns notes for the user about a service's data: which data does not move with the tasks, and what
+// to do about volumes whose home node is down.
 func Notes(v *store.View, s *api.Service) []string {
 	out := imageVolumeWarnings(v, s)
 	if left := leftBehind(v, s); len(left) > 0 {
@@ -124,7 +177,7 @@ func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 	survey := volumes.NewSurvey(v)
 	for _, u := range survey.Volumes {
 		if u.Home != "" && u.Operation == nil && !survey.Up(u.Home) && slices.Contains(u.Services, s.ID) {
-			out = append(out, fmt.Sprintf("volume %s: %s; %s", u.Name, survey.Away(u.Home), survey.Remedy(volumes.GroupOf(u))))
+			out = append(out, fmt.Sprintf("volume %s: %s; %s", u.Name, survey.WhyUnavailable(u.Home), survey.Remedy(volumes.GroupOf(u))))
 		}
 	}
 	return out
@@ -132,7 +185,7 @@ func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 
 func otherWriters(v *store.View, s *api.Service, name string) (names []string) {
 	for other := range v.Services.By(store.ByVolume, name) {
-		writes := func(m api.VolumeMount) bool { return m.Name == name && !m.ReadOnly && m.Follows() }
+		writes := func(m api.VolumeMount) bool { return m.Name == name && !m.ReadOnly && m.RunsOnHomeNode() }
 		if other.ID != s.ID && slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), writes) {
 			names = append(names, serviceName(other, s))
 		}
@@ -141,8 +194,9 @@ func otherWriters(v *store.View, s *api.Service, name string) (names []string) {
 	return slices.Compact(names)
 }
 
-// serviceName names a service to the author of another one, who may not be allowed to see other stacks.
-// Without that other one, the caller may see all.
+// serviceName returns the name to use for the service s in a message. The message is for the owner of another
+// service (the "to" parameter), who may not be allowed to see other stacks, so names from other stacks are
+// hidden. If "to" is nil, the name is always shown.
 func serviceName(s, to *api.Service) string {
 	if to != nil && s.Spec.Labels[api.StackLabel] != to.Spec.Labels[api.StackLabel] {
 		return "a service of another stack"

@@ -9,13 +9,28 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/clusterapi"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
+
+// TestIgnoredVolumeLabelsAreWarnings covers labels that release 51ccca4 accepted, as they meant nothing to it.
+func TestIgnoredVolumeLabelsAreWarnings(t *testing.T) {
+	for _, labels := range [][]string{
+		{"shoal.team=x", "shoal.owner=y"}, {"shoal.copies=two"}, {"shoal.home=/srv"}, {"shoal.stopped=true"},
+	} {
+		w := newWorld(t)
+		warnings := volumeapi.Warnings(w.View(), w.Create(controltest.Spec("db", mounts("data", labels...))))
+		for _, label := range labels {
+			if want := "volume data has a label that shoal ignores: label " + label; !strings.Contains(strings.Join(warnings, "\n"), want) {
+				t.Errorf("the warnings %q do not have %q", warnings, want)
+			}
+		}
+	}
+}
 
 func TestWhichVolumesGetHomes(t *testing.T) {
 	oldCluster := func(w *world) { w.editCluster(func(c *api.Cluster) { c.VolumeHomes = false }) }
@@ -27,6 +42,9 @@ func TestWhichVolumesGetHomes(t *testing.T) {
 		}
 	}
 	oldNode := func(w *world) { w.editNode("node2", older) }
+	noDays := func(w *world) {
+		w.editNode("node2", func(n *api.Node) { n.Features = []api.Feature{api.FeatureLabels, api.FeatureVolumes} })
+	}
 	perNode := func(w *world) { w.Create(controltest.Spec("cache", mounts("data"), replicas(3))) }
 	data, asks := mounts("data"), mounts("data", "shoal.home=true")
 	readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }
@@ -51,11 +69,15 @@ func TestWhichVolumesGetHomes(t *testing.T) {
 		"job":                      {spec: []option{data, job}},
 		"job that asks":            {spec: []option{asks, job}, home: true},
 		"global":                   {spec: []option{data, global}},
-		"global that asks":         {spec: []option{asks, global}, refusal: "as the service is global"},
+		"global that asks":         {spec: []option{asks, global}, refusal: "because the service is global"},
 		"share":                    {spec: []option{data, nfs}},
-		"share that asks":          {spec: []option{asks, nfs}, refusal: "as its driver says where its data is"},
+		"share that asks":          {spec: []option{asks, nfs}, refusal: "because the volume's driver determines where its data is stored"},
 		"per task that asks":       {spec: []option{mounts("{{.Task.ID}}", "shoal.copies=2")}, refusal: "depends on the node or the task"},
-		"bad label":                {spec: []option{mounts("data", "shoal.copies=two")}, refusal: "volume data: label shoal.copies=two"},
+		"bad label":                {spec: []option{mounts("data", "shoal.copies=two")}, home: true},
+		"bad limit":                {spec: []option{mounts("data", "shoal.copies.limit=x"), replicas(2)}},
+		"unknown label, and asks":  {spec: []option{mounts("data", "shoal.team=x", "shoal.copies=2"), replicas(2)}, home: true},
+		"days":                     {spec: []option{mounts("data", "shoal.copies.every=1d"), replicas(2)}, home: true},
+		"days, older node":         {cluster: noDays, spec: []option{mounts("data", "shoal.trash=1w")}, refusal: `write "168h" instead`},
 		"old cluster":              {cluster: oldCluster, spec: []option{data}},
 		"old cluster, with copies": {cluster: oldCluster, spec: []option{mounts("data", "shoal.copies=2")}, home: true},
 		"old cluster that asks":    {cluster: says("true"), spec: []option{data}, home: true},
@@ -63,7 +85,7 @@ func TestWhichVolumesGetHomes(t *testing.T) {
 		"older node":               {cluster: oldNode, spec: []option{data}},
 		"older node, asked":        {cluster: oldNode, spec: []option{asks}, refusal: "while node n2 runs an older version"},
 		"used per node":            {cluster: perNode, spec: []option{data}},
-		"used per node, asked":     {cluster: perNode, spec: []option{asks}, refusal: "the replicas of service cache each use the one of their node"},
+		"used per node, asked":     {cluster: perNode, spec: []option{asks}, refusal: "each replica of service cache uses the volume on its own node"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -85,7 +107,8 @@ func TestHomesInUpdates(t *testing.T) {
 	w := newWorld(t)
 	w.editCluster(func(c *api.Cluster) { c.VolumeHomes = false })
 	s := api.Clone(w.Create(controltest.Spec("db", mounts("old"))))
-	s.Spec.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels = map[string]string{"shoal.of-mine": "1"} // an earlier release took that
+	// an earlier shoal release accepted this unknown label
+	s.Spec.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels = map[string]string{"shoal.of-mine": "1"}
 	w.Put(s)
 	w.editCluster(func(c *api.Cluster) { c.VolumeHomes = true })
 	for i, step := range []struct {
@@ -118,12 +141,14 @@ func TestWarnings(t *testing.T) {
 	}
 	w.follow()
 	got := volumeapi.Warnings(w.View(), w.Create(controltest.Spec("web", mounts("data"), replicas(2))))
-	if len(got) != 2 || !strings.Contains(got[0], "all replicas run on one node") || !strings.Contains(got[1], "also written by service db") {
+	if len(got) != 2 || !strings.Contains(got[0], "all replicas run on that node") || !strings.Contains(got[1], "also written by service db") {
 		t.Errorf("shared: %q", got)
 	}
 }
 
-// A manager of the last release could not read the state, and would place tasks away from their data.
+// TestOlderManager checks that a node of the last release cannot become a manager while volumes have a home
+// node. Such a manager could not read the cluster state, and would schedule tasks on nodes that do not have
+// their data.
 func TestOlderManager(t *testing.T) {
 	w := newWorld(t)
 	controltest.WithRoot(t, w.Control)
@@ -133,12 +158,12 @@ func TestOlderManager(t *testing.T) {
 		n, _ := w.View().Nodes.Get("node2")
 		spec := n.Spec
 		spec.Role = swarm.NodeRoleManager
-		controltest.WantError(t, clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec), errdefs.IsFailedPrecondition, "volumes with a home, a feature which node n2 does not know")
+		controltest.WantError(t, clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec), errdefs.IsFailedPrecondition, "volumes with a home node, a feature which node n2 does not support")
 		csr, _ := controltest.CertificateRequest(t)
 		_, err := clusterapi.Admit(t.Context(), w.Control, clusterapi.JoinRequest{
 			Token: secret.New(w.View().Cluster().JoinTokens.Manager), Request: csr, Addr: "10.255.0.9:2377", Features: n.Features,
 		})
-		controltest.WantError(t, err, errdefs.IsFailedPrecondition, "volumes with a home, a feature which the shoal of this machine does not know")
+		controltest.WantError(t, err, errdefs.IsFailedPrecondition, "volumes with a home node, a feature which the version of shoal on this machine does not support")
 		w.follow()
 	}
 }

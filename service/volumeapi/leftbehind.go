@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 	"shoal/service/volumes"
 )
 
-// Bind mounts and volumes without a home belong to one node. A task that starts on another node does not find
-// their data.
+// Bind mounts and volumes without a home node are local to one node. A task that starts on another node
+// cannot access their data.
 
 // leftBehind names the data that a task of a service would leave behind if it were replaced on another node.
 func leftBehind(v *store.View, s *api.Service) []string {
@@ -23,7 +23,7 @@ func leftBehind(v *store.View, s *api.Service) []string {
 	return data
 }
 
-// hostData names the directories and devices of the host that a service writes.
+// hostData lists the host directories and devices that a service writes to, through bind mounts or volumes.
 func hostData(v *store.View, s *api.Service) (out []string) {
 	out = bindMounts(s)
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
@@ -47,8 +47,9 @@ func bindMounts(s *api.Service) (out []string) {
 	return out
 }
 
-// hostPath returns the directory or device of the host that a volume stands for; "" if there is none. The
-// options are in the mount, or in the engine's volume if a user created that. vol may be nil.
+// hostPath returns the host directory or device that backs a volume, or "" if there is none. The path comes
+// from the driver options of the mount, or from the Docker volume if a user created that volume manually. vol
+// may be nil.
 func hostPath(m api.VolumeMount, vol *api.Volume) string {
 	if m.HostPath == "" && vol != nil && vol.State == api.VolumeShared {
 		return vol.HostPath
@@ -56,27 +57,29 @@ func hostPath(m api.VolumeMount, vol *api.Volume) string {
 	return m.HostPath
 }
 
-// volumesWithoutHome names the volumes that would get a home in a new cluster, but have none. Their service is
-// older than that rule, or had several replicas when it was created.
+// volumesWithoutHome lists the volumes of a service that have no home node, although they would get a home
+// node in a new cluster. This happens if the service was created before home nodes became the default, or had
+// several replicas when it was created.
 func volumesWithoutHome(v *store.View, s *api.Service) (out []string) {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		_, stored := v.Volumes.One(store.ByName, m.Name)
-		if !stored && m.Follows() && suitsHome(&s.Spec, m) && !slices.Contains(s.Homes, m.Source) {
+		if !stored && m.RunsOnHomeNode() && getsHomeByDefault(&s.Spec, m) && !slices.Contains(s.Homes, m.Source) {
 			out = append(out, fmt.Sprintf("volume %s (no home node)", m.Source))
 		}
 	}
 	return out
 }
 
-// mayChangeNode reports whether the cluster may replace a task of a service on another node. It does not if the
-// service is global, if a volume keeps it on its home node, or if only one node meets its constraints.
+// mayChangeNode reports whether a task of a service may be rescheduled to another node. That cannot happen if
+// the service is global, if a volume pins the service to the volume's home node, or if only one node meets
+// the placement constraints.
 func mayChangeNode(v *store.View, s *api.Service) bool {
 	if api.Global(s.Spec.Mode) || followsHome(v, s) {
 		return false
 	}
 	var constraints []scheduler.Constraint
 	if p := s.Spec.TaskTemplate.Placement; p != nil {
-		constraints, _ = scheduler.ParseConstraints(p.Constraints) // validated when the service was stored
+		constraints, _ = scheduler.ParseConstraints(p.Constraints) // The constraints were validated when the service was stored.
 	}
 	allowed := 0
 	for n := range v.Nodes.All() {
@@ -94,13 +97,14 @@ func mayChangeNode(v *store.View, s *api.Service) bool {
 func followsHome(v *store.View, s *api.Service) bool {
 	return slices.ContainsFunc(api.VolumeMounts(s.ID, &s.Spec, 1), func(m api.VolumeMount) bool {
 		if vol, stored := v.Volumes.One(store.ByName, m.Name); stored {
-			return m.Follows() && vol.State != api.VolumeShared
+			return m.RunsOnHomeNode() && vol.State != api.VolumeShared
 		}
 		return slices.Contains(s.Homes, m.Source)
 	})
 }
 
-// leftByMove returns a warning for the data that stays on the old home node when the services of a group move.
+// leftByMove returns warnings about data that stays on the old home node when a group of volumes moves
+// together with its services.
 func leftByMove(v *store.View, g volumes.Group, node string) (out []string) {
 	for _, s := range g.Users() {
 		for _, data := range slices.Concat(hostData(v, s), volumesWithoutHome(v, s)) {

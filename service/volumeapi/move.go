@@ -9,10 +9,10 @@ import (
 
 	"github.com/docker/go-units"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service"
+	"shoal/service/control"
 	"shoal/service/scheduler"
 	"shoal/service/volumes"
 )
@@ -27,7 +27,7 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	}
 	from, to := g[0].Home, ""
 	if !survey.Up(from) {
-		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.Away(from), survey.Remedy(g))
+		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.WhyUnavailable(from), survey.Remedy(g))
 	}
 	if to, err = nextHome(v, survey, g, m.Node); err != nil {
 		return api.Started{}, err
@@ -59,7 +59,8 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	})
 }
 
-// toMove returns the volumes that a request moves, unless it would surprise its user.
+// toMove returns the volumes that a move request affects. It returns an error if the move would include
+// volumes or services that the user may not expect, unless the request has --all.
 func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volumes.Group, error) {
 	if len(m.Names) == 0 {
 		return nil, control.Invalid("no volume is named")
@@ -77,26 +78,31 @@ func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volum
 			return nil, control.Invalid("volumes %s and %s are not used together on one node: name one at a time", u.Name, name)
 		}
 	}
-	// No service needs unused volumes on one node.
+	// Volumes that no service uses do not have to stay on the same node, so they move only if the request names them.
 	g = slices.DeleteFunc(g, func(o *volumes.Use) bool { return len(o.Users) == 0 && !slices.Contains(m.Names, o.Name) })
 	for _, o := range g {
-		if err := idle(o); err != nil {
+		if err := checkIdle(o); err != nil {
 			return nil, err
 		}
 		switch {
 		case o.Home == "":
-			return nil, refuse("volume %s has no data yet: the node of its first task becomes its home", o.Name)
+			return nil, refuse("volume %s has no data yet: the node of its first task becomes its home node", o.Name)
 		case m.All:
 		case !slices.Contains(m.Names, o.Name):
 			return nil, refuse("service %s also mounts volume %s, and needs both on one node: name it, too, or add --all", strings.Join(names(o.Users), ", "), o.Name)
 		case len(o.Writers) > 1:
-			return nil, refuse("volume %s is written by the services %s: all of them have to stop and move; --all does that", o.Name, strings.Join(names(o.Writers), " and "))
+			return nil, refuse(
+				"volume %s is written by the services %s: all of them must stop and move, which --all does",
+				o.Name,
+				strings.Join(names(o.Writers), " and "),
+			)
 		}
 	}
 	return g, nil
 }
 
-// nextHome returns the node that a user has named, or else the best one, if the services of a group can run there.
+// nextHome chooses the new home node for a group of volumes: the node that the user named, or else the best
+// candidate. The services that use the volumes must be able to run on that node.
 func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string) (string, error) {
 	refusal := refusals(v, g)
 	if ref != "" {
@@ -105,7 +111,7 @@ func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string
 			return "", err
 		}
 		if id == g[0].Home {
-			return "", refuse("volume %s is on node %s already", g[0].Name, survey.NodeName(id))
+			return "", refuse("volume %s is already on node %s", g[0].Name, survey.NodeName(id))
 		}
 		if why := refusal(id); why != "" {
 			return "", refuse("on node %s, %s", survey.NodeName(id), why)
@@ -118,12 +124,13 @@ func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string
 		if why == "" {
 			return n.ID, nil
 		}
-		first = cmp.Or(first, fmt.Sprintf("on node %s, for one, %s", survey.NodeName(n.ID), why))
+		first = cmp.Or(first, fmt.Sprintf("on node %s, for example, %s", survey.NodeName(n.ID), why))
 	}
-	return "", refuse("no node can take volume %s: %s", g[0].Name, cmp.Or(first, "no other one is ready and active"))
+	return "", refuse("no node can take volume %s: %s", g[0].Name, cmp.Or(first, "no other node is ready and active"))
 }
 
-// refusals returns a function that says why one of the services of a group cannot run on a node.
+// refusals returns a function that explains why a service that uses the given volumes cannot run on a node.
+// The function returns "" if all these services can run there.
 func refusals(v *store.View, g volumes.Group) func(nodeID string) string {
 	users := g.Users()
 	asks := make([]func(string) string, len(users))
@@ -140,8 +147,9 @@ func refusals(v *store.View, g volumes.Group) func(nodeID string) string {
 	}
 }
 
-// refuseOtherTasks returns an error if a task on one of the nodes mounts a volume of the group without following
-// its home, as the task of a global service does. Nothing stops that task, so the data could not be exchanged.
+// refuseOtherTasks returns an error if a task on one of the nodes mounts one of the volumes but is not pinned
+// to the volume's home node, such as a task of a global service. A volume operation does not stop such a
+// task, so the data could not be replaced.
 func refuseOtherTasks(v *store.View, survey *volumes.Survey, g volumes.Group, nodeIDs ...string) error {
 	for _, nodeID := range nodeIDs {
 		for t := range v.Tasks.By(store.ByNode, nodeID) {
@@ -164,7 +172,8 @@ func refuseOtherTasks(v *store.View, survey *volumes.Survey, g volumes.Group, no
 	return nil
 }
 
-// mayMove asks both nodes for what would make a move fail, or lose data.
+// mayMove queries the source and destination nodes, and returns an error if moving the volumes would fail or
+// lose data.
 func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g volumes.Group, to string) error {
 	from := g[0].Home
 	answers, err := inspect(ctx, c, g.Names(), true, from, to)
@@ -173,7 +182,11 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 	}
 	source, target, needed := answers[from], answers[to], uint64(0)
 	if source.Owners != target.Owners {
-		return refuse("the engines of nodes %s and %s map users differently (userns-remap), so the files would belong to others", survey.NodeName(from), survey.NodeName(to))
+		return refuse(
+			"the Docker engines of nodes %s and %s map users differently (userns-remap), so the files would get the wrong owners",
+			survey.NodeName(from),
+			survey.NodeName(to),
+		)
 	}
 	for _, u := range g {
 		here, there := source.Volumes[u.Name], target.Volumes[u.Name]
@@ -189,11 +202,12 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 		case len(here.Others) > 0:
 			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first", u.Name, here.Others[0], survey.NodeName(from))
 		case len(there.Others) > 0:
-			return refuse("container %s on node %s uses a volume %s of its own: stop it first", there.Others[0], survey.NodeName(to), u.Name)
+			return refuse("container %s on node %s uses its own volume named %s: stop the container first", there.Others[0], survey.NodeName(to), u.Name)
 		case there.Mounted:
 			return refuse(isOnDisk+"unmount the disk, or choose another node", u.Name, survey.NodeName(to))
 		case there.HasData && !wasHome:
-			return refuse("node %s has a volume %s already, and it is not empty: look into it there, and remove it with \"docker volume rm %[2]s\"", survey.NodeName(to), u.Name)
+			return refuse("node %s already has a volume %s, and it is not empty: "+
+				"check its contents on that node, and remove it with \"docker volume rm %[2]s\"", survey.NodeName(to), u.Name)
 		}
 		if _, has := u.CopyOn(to); !has && !wasHome && here.Bytes != nil {
 			needed += *here.Bytes

@@ -7,13 +7,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service"
 )
 
-// startFirstWarnings says that the start-first order of a service does not apply because of its volumes, or
-// that it lets two tasks write data that shoal does not manage.
+// startFirstWarnings returns warnings for a service with the update order start-first. Either the service's
+// volumes force stop-first instead, or start-first lets two tasks write at the same time to data that shoal
+// does not manage.
 func startFirstWarnings(v *store.View, s *api.Service) []string {
 	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
 	if !startsFirst(s.Spec.UpdateConfig) && !startsFirst(s.Spec.RollbackConfig) {
@@ -35,13 +36,14 @@ func startFirstWarnings(v *store.View, s *api.Service) []string {
 	return out
 }
 
-// unguardedData names the local data that a service writes, and that has no home and so no limit on its writers.
+// unguardedData lists the bind mounts and local volumes that a service writes to and that have no home node.
+// Nothing limits the number of tasks that write to such data at the same time.
 func unguardedData(v *store.View, s *api.Service) []string {
 	out := bindMounts(s)
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		settings, _ := api.ReadVolumeSettings(m.Labels)
-		withoutHome := vol == nil && m.Follows() && !slices.Contains(s.Homes, m.Source)
+		withoutHome := vol == nil && m.RunsOnHomeNode() && !slices.Contains(s.Homes, m.Source)
 		if !m.ReadOnly && !settings.Overlap && (withoutHome || hostPath(m, vol) != "") {
 			out = append(out, "volume "+m.Source)
 		}
@@ -49,8 +51,9 @@ func unguardedData(v *store.View, s *api.Service) []string {
 	return out
 }
 
-// CheckCanary refuses a canary that would be a second writer of a volume. old is nil for a new service. A canary
-// that already has this conflict can still be changed; its new tasks wait.
+// CheckCanary rejects a canary whose tasks would write to a volume that allows only one writer. The argument
+// old is nil for a new service. A canary that already has this conflict can still be updated, but its new
+// tasks stay pending.
 func CheckCanary(v *store.View, s, old *api.Service) error {
 	why := service.CanaryConflict(v, s)
 	if why == "" || old != nil && service.CanaryConflict(v, old) != "" {

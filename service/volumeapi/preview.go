@@ -6,17 +6,17 @@ import (
 	"slices"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// previewTimeout bounds how long a preview waits for the nodes.
-const previewTimeout = 2 * time.Second
+// dryRunTimeout limits how long a dry run waits for answers from the nodes.
+const dryRunTimeout = 2 * time.Second
 
-// Rehearse finds the homes that volumes would get in a transaction that is never committed, and returns
-// the state with them.
+// Rehearse determines, for a dry run, which home nodes the volumes would get. It returns a view of the
+// cluster state that includes these home nodes. The transaction is never committed.
 func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View {
 	survey := volumes.NewSurvey(&tx.View)
 	var unknown []string
@@ -27,7 +27,7 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 	}
 	var answers api.VolumeAnswers
 	if len(unknown) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+		ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
 		defer cancel()
 		answers = c.Volumes.InspectVolumes(ctx, unknown, false)
 	}
@@ -36,16 +36,19 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 		if u.State == api.VolumeLocating {
 			survey.Locate(u, answers.Of(u.Name), c.Now())
 		}
-		_ = u.Put(next) // its name is its own, and a preview can do without it
+		// The volume's name cannot conflict with another volume, and a dry run can do without the volume, so
+		// ignore errors.
+		_ = u.Put(next)
 	}
 	return &next.View
 }
 
-// Describe says what becomes of each named volume and writable bind mount of a service, in a state from Rehearse.
+// Describe explains, for a dry run, what will happen to each named volume and writable bind mount of a
+// service. The view must come from Rehearse.
 func Describe(v *store.View, s *api.Service, removed bool) (out []string) {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
-		text := fate(v, s, m, vol)
+		text := describeMountOutcome(v, s, m, vol)
 		if removed {
 			if text = "stays where it is"; vol != nil && vol.Home != "" && !m.PerSlot {
 				text = "stays on node " + control.NodeName(v, vol.Home)
@@ -57,13 +60,13 @@ func Describe(v *store.View, s *api.Service, removed bool) (out []string) {
 	}
 	if binds := bindMounts(s); len(binds) > 0 && !removed && mayChangeNode(v, s) {
 		for _, bind := range binds {
-			out = append(out, bind+": each node has its own, so a task that moves leaves its data behind")
+			out = append(out, bind+": each node has its own directory, so a task that moves leaves its data behind")
 		}
 	}
 	return out
 }
 
-func fate(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (text string) {
+func describeMountOutcome(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (text string) {
 	settings, _ := api.ReadVolumeSettings(m.Labels)
 	switch {
 	case hostPath(m, vol) != "" && !m.ReadOnly && mayChangeNode(v, s):
@@ -71,23 +74,24 @@ func fate(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (te
 	case hostPath(m, vol) != "":
 		return "is " + hostPath(m, vol) + " on each node"
 	case m.Homeless != "":
-		return "has no home, as " + m.Homeless
+		return "has no home node, because " + m.Homeless
 	case settings.NoHome:
 		return "each node has its own"
 	case vol == nil && !slices.Contains(s.Homes, m.Source):
-		return "each node has its own, so a task that moves leaves its data behind; the label " + api.HomeLabel + "=true keeps them together"
+		return "each node has its own volume, so a task that moves leaves its data behind; the label " + api.HomeLabel +
+			"=true keeps the task on the node with its data"
 	case m.PerSlot:
-		text = "each slot has its own, and its task stays with it"
+		text = "each slot has its own volume, and its task stays on the node of that volume"
 	case vol == nil || vol.State == api.VolumeRemoving:
 		text = "gets a home"
 	case vol.State == api.VolumeShared:
-		return "needs no home, as its driver says where its data is"
+		return "needs no home node, because its driver manages where the data is stored"
 	case vol.Problem != "":
 		return "tasks wait: " + vol.Problem
 	case vol.Home == "" && vol.Backup != nil:
-		text = "starts empty, as no node has its data; its backups stay, and \"shoal volume restore\" brings one back"
+		text = "starts empty, because no node has its data; its backups are kept, and \"shoal volume restore\" restores one"
 	case vol.Home == "":
-		text = "is new, and the node of its first task becomes its home"
+		text = "is new, and the node of its first task becomes its home node"
 	default:
 		text = "is on node " + control.NodeName(v, vol.Home) + ", and tasks run there"
 	}
@@ -95,7 +99,7 @@ func fate(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) (te
 		settings = vol.Settings()
 	}
 	if settings.Copies > 1 {
-		text += fmt.Sprintf("; %d nodes are to have its data, copied every %s", settings.Copies, settings.CopyEvery)
+		text += fmt.Sprintf("; its data will be on %d nodes, replicated every %s", settings.Copies, settings.CopyEvery)
 	}
 	return text
 }

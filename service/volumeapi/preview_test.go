@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 )
 
@@ -16,11 +16,11 @@ func TestPreview(t *testing.T) {
 	w.answers["node3"].Volumes["share"] = api.VolumeFacts{Exists: true, Driver: "nfs"}
 	before := w.View().Index
 	for want, mount := range map[string]option{
-		"new: is new, and the node of its first task becomes its home":                              mounts("new"),
-		"once: is on node n2, and tasks run there; 2 nodes are to have its data, copied every 5m0s": mounts("once", "shoal.copies=2"),
-		"once: each node has its own":                                        mounts("once", "shoal.home=false"),
-		"share: needs no home, as its driver says where its data is":         mounts("share"),
-		"d{{.Task.Slot}}: each slot has its own, and its task stays with it": mounts("d{{.Task.Slot}}"),
+		"new: is new, and the node of its first task becomes its home node":                            mounts("new"),
+		"once: is on node n2, and tasks run there; its data will be on 2 nodes, replicated every 5m0s": mounts("once", "shoal.copies=2"),
+		"once: each node has its own": mounts("once", "shoal.home=false"),
+		"share: needs no home node, because its driver manages where the data is stored":                                                          mounts("share"),
+		"d{{.Task.Slot}}: each slot has its own volume, and its task stays on the node of that volume":                                            mounts("d{{.Task.Slot}}"),
 		`twice: tasks wait: it has data on n2 and n3: choose with "shoal volume update --home NODE twice", or give it the label shoal.home=false`: mounts("twice"),
 	} {
 		got, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{Spec: controltest.Spec("db", mount)}})

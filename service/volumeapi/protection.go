@@ -6,11 +6,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// LostProtection returns a warning for each protection of a volume that a service has with its old spec, and not
-// with its new one. A rollback removes such settings although the user did not ask for that.
+// LostProtection returns a warning for each data protection setting, such as volume replication, that a
+// service has in its old spec but not in its new spec. A rollback can remove such settings without the user
+// intending it.
 func LostProtection(serviceID string, old, next *swarm.ServiceSpec) (out []string) {
 	mounts, hasData := api.VolumeMounts(serviceID, next, 1), false
 	for _, was := range api.VolumeMounts(serviceID, old, 1) {
@@ -42,8 +43,20 @@ func lostSettings(before, after api.VolumeSettings) (out []string) {
 		}
 	}
 	replicated := before.Copies > 1 && after.Copies > 1
-	note(after.Copies < before.Copies, "loses volume replicas: %s goes from %d to %d, and the extra replicas are removed", api.CopiesLabel, before.Copies, after.Copies)
-	note(replicated && after.CopyEvery > before.CopyEvery, "is replicated less often: %s goes from %s to %s", api.CopyEveryLabel, before.CopyEvery, after.CopyEvery)
+	note(
+		after.Copies < before.Copies,
+		"loses volume replicas: %s goes from %d to %d, and the extra replicas are removed",
+		api.CopiesLabel,
+		before.Copies,
+		after.Copies,
+	)
+	note(
+		replicated && after.CopyEvery > before.CopyEvery,
+		"is replicated less often: %s goes from %s to %s",
+		api.CopyEveryLabel,
+		before.CopyEvery,
+		after.CopyEvery,
+	)
 	note(replicated && before.Manual && !after.Manual, "fails over automatically: it loses %s=manual", api.FailoverLabel)
 	note(after.NoHome && !before.NoHome, "no longer keeps the service on the node with its data: it gets %s=false", api.HomeLabel)
 	note(after.NoPause && !before.NoPause, "is replicated and backed up while its files change: it gets %s=false", api.PauseLabel)

@@ -8,14 +8,15 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
 
-// The requests, and what may be in their way. Service db has volume data on n1.
+// A request is a volume operation, and an obstacle is a condition that may cause the request to be refused.
+// In these tests, the service db has the volume "data" on n1.
 type (
 	request  func(*world) error
 	obstacle func(*world)
@@ -106,22 +107,22 @@ func TestRefusals(t *testing.T) {
 	for _, c := range []struct {
 		request   request
 		obstacles in
-		want      string // "" if it is accepted
+		want      string // "" if the request is accepted
 	}{
 		{toN2, nil, ""},
 		{move("", "data"), nil, ""},
 		{move("n2"), nil, "no volume is named"},
 		{move("n2", "other"), nil, "volume other not found"},
 		{move("n9", "data"), nil, "n9 not found"},
-		{move("n1", "data"), nil, "is on node n1 already"},
+		{move("n1", "data"), nil, "is already on node n1"},
 		{move("n2", "cache"), in{service("web", mounts("cache"), replicas(2))}, "each node has its own"},
-		{move("n2", "cache"), in{service("web", mounts("cache"), func(s *swarm.ServiceSpec) { s.Mode.Global = &swarm.GlobalService{} })}, "has no home, as the service is global"},
+		{move("n2", "cache"), in{service("web", mounts("cache"), func(s *swarm.ServiceSpec) { s.Mode.Global = &swarm.GlobalService{} })}, "has no home node, because the service is global"},
 		{move("n2", "data", "log"), in{service("web", mounts("log"))}, "are not used together"},
 		{move("n2", "log"), in{service("web", mounts("log"), mounts("tmp"))}, "also mounts volume tmp"},
 		{toN2, in{service("web", mounts("data"))}, "written by the services db and web"},
 		{toN2, in{moving}, `is moving: wait for that, or end it with "shoal volume cancel data"`},
 		{toN2, in{operation(api.OperationFailover, api.PhaseArriving)}, "is arriving at its new home"},
-		{toN2, in{operation(api.OperationFailover, api.PhaseArriving), volume(func(v *api.Volume) { v.Problem = "why" })}, "why; if that lasts, "},
+		{toN2, in{operation(api.OperationFailover, api.PhaseArriving), volume(func(v *api.Volume) { v.Problem = "why" })}, "why; if this continues, "},
 		{toN2, in{volume(func(v *api.Volume) { v.State = api.VolumeShared })}, "needs no home"},
 		{toN2, in{volume(func(v *api.Volume) { v.State = api.VolumeLocating })}, "try again in a moment"},
 		{toN2, in{volume(func(v *api.Volume) { v.State, v.Problem = api.VolumeLocating, "why" })}, "has no home: why"},
@@ -131,8 +132,8 @@ func TestRefusals(t *testing.T) {
 		{toN2, in{node("node2", down)}, "node n2 is down"},
 		{toN2, in{node("node2", older)}, "node n2 runs an older version"},
 		{toN2, in{node("node2", drained)}, "on node n2, service db cannot run"},
-		{move("", "data"), in{node("node2", drained), node("node3", down)}, "no other one is ready and active"},
-		{toN2, in{func(w *world) { delete(w.answers, "node2") }}, "node n2 does not say what its engine has"},
+		{move("", "data"), in{node("node2", drained), node("node3", down)}, "no other node is ready and active"},
+		{toN2, in{func(w *world) { delete(w.answers, "node2") }}, "node n2 does not report the state of volume"},
 		{toN2, in{func(w *world) { w.answers["node2"] = api.NodeVolumes{Owners: "1.1"} }}, "map users differently"},
 		{toN2, in{finds("node1", api.VolumeFacts{})}, "nothing to move"},
 		{toN2, in{finds("node1", api.VolumeFacts{Exists: true, Others: []string{"shell"}})}, "in use by container shell on node n1"},
@@ -144,12 +145,12 @@ func TestRefusals(t *testing.T) {
 
 		{failOver("", "data"), in{homeDown, copied, finds("node2", api.VolumeFacts{Replica: &api.ReplicaFacts{Complete: true}})}, ""},
 		{failOver("", "data"), in{homeDown, copied}, "the replica of volume data on node n2 was removed or damaged"},
-		{failOver(""), nil, "name one volume"},
+		{failOver(""), nil, "name exactly one volume"},
 		{failOver("", "data"), in{homeDown}, "no node that is up has a complete copy"},
 		{failOver("", "data"), in{homeDown, copied, node("node2", down)}, "no node that is up has a complete copy"},
 		{failOver("n3", "data"), in{homeDown, copied}, "node n3 has no complete copy"},
 		{failOver("", "data"), in{copied}, `is up: "shoal volume move" loses nothing`},
-		{failOver("", "data"), in{copied, homeDown, node("node1", func(n *api.Node) { n.HostUp = true })}, "the host of node n1 answers"},
+		{failOver("", "data"), in{copied, homeDown, node("node1", func(n *api.Node) { n.HostUp = true })}, "the host of node n1 is reachable"},
 		{failOver("", "data"), in{copied, moving}, "is moving"},
 
 		{label("shoal.copies", "2"), nil, ""},
@@ -164,17 +165,17 @@ func TestRefusals(t *testing.T) {
 		{update("new", api.VolumeChange{Home: "n2", Force: true}), in{node("node3", older)}, "while node n3 runs an older version"},
 
 		{cancel, in{moving}, ""},
-		{cancel, nil, "has no move, backup or restore under way"},
-		{cancel, in{operation(api.OperationMove, api.PhaseArriving)}, "has its new home already"},
+		{cancel, nil, "has no move, backup or restore in progress"},
+		{cancel, in{operation(api.OperationMove, api.PhaseArriving)}, "already has its new home node"},
 		{remove, in{unused}, ""},
 		{remove, nil, "in use by service db"},
 		{remove, in{unused, moving}, "is moving"},
 
 		{backUp(), nil, ""},
-		{backUp(func(r *backup) { r.Target.URL = "" }), nil, "name the TARGET"},
+		{backUp(func(r *backup) { r.Target.URL = "" }), nil, "specify the TARGET"},
 		{backUp(func(r *backup) { r.Passphrase = secret.Value{} }), nil, "no passphrase"},
 		{backUp(func(r *backup) { r.Passphrase = secret.New("short") }), nil, "too short"},
-		{backUp(func(r *backup) { r.Target.URL = "ssh://ann:pw@host/dir" }), nil, "has a password"},
+		{backUp(func(r *backup) { r.Target.URL = "ssh://ann:pw@host/dir" }), nil, "contains a password"},
 		{backUp(func(r *backup) { r.Every = time.Second }), nil, "--every 1s: must be 10s or more"},
 		{backUp(func(r *backup) { r.Keep = -1 }), nil, "--keep -1"},
 		{backUp(func(r *backup) { r.Target.SSHKey = secret.New(strings.Repeat("x", 65<<10)) }), nil, "more than 64 KiB"},

@@ -4,33 +4,35 @@ import (
 	"context"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// Remove has the data of a volume deleted, with its copies. With force, it is forgotten at once if a node
-// with such data cannot be reached. Backups stay.
+// Remove starts deleting the data of a volume and its volume replicas. With force, the volume is removed from
+// the cluster state immediately if a node with such data is unreachable. Backups are kept.
 func Remove(ctx context.Context, c *control.Control, name string, force bool) error {
 	return remove(ctx, c, name, removal{force: force, purge: true})
 }
 
-// Forget is like Remove, but the home keeps the data, as a volume of that node alone.
+// Forget removes a volume and its volume replicas from the cluster, like Remove, but the home node (primary)
+// keeps the volume's data as an ordinary local Docker volume.
 func Forget(ctx context.Context, c *control.Control, name string, force bool) error {
 	return remove(ctx, c, name, removal{force: force, keepData: true})
 }
 
-// Discard is like Remove for a removal that no user has asked for. The data goes to the trash.
+// Discard is like Remove, but for automatic removals of a volume. The data goes to the trash instead of being
+// deleted permanently.
 func Discard(ctx context.Context, c *control.Control, name string) error {
 	return remove(ctx, c, name, removal{})
 }
 
-// removal says how a volume is removed.
+// removal holds the options for removing a volume.
 type removal struct {
 	force    bool
 	keepData bool
-	purge    bool // the data does not go to the trash
+	purge    bool // Delete the data permanently instead of moving it to the trash.
 }
 
 func remove(ctx context.Context, c *control.Control, name string, how removal) error {
@@ -41,18 +43,22 @@ func remove(ctx context.Context, c *control.Control, name string, how removal) e
 		case err != nil:
 			return err
 		case len(u.Users) > 0:
-			return refuse("volume %s is in use by service %s: remove that first, or its mount", name, strings.Join(names(u.Users), ", "))
+			return refuse("volume %s is in use by service %s: remove the service or its mount first", name, strings.Join(names(u.Users), ", "))
 		case u.Operation != nil && (u.Problem == "" || !how.force):
-			return idle(u)
+			return checkIdle(u)
 		case how.force && (u.State == api.VolumeRemoving && u.Problem != "" || u.Operation != nil):
 			return tx.Delete(api.KindVolume, u.ID)
 		case u.Unverified && u.State == api.VolumeLocating && u.Problem == "":
-			return idle(u) // the nodes are about to say where its data is
+			return checkIdle(u) // The nodes are about to report where the volume's data is, so the user should retry.
 		case !how.keepData || u.Home == "":
 		case u.State == api.VolumeRemoving:
 			return refuse("the data of volume %s is being deleted already", name)
 		case !survey.Up(u.Home):
-			return refuse("%s, so the copies of volume %s may be all that is left: fail over first, or wait for it", survey.Away(u.Home), name)
+			return refuse(
+				"%s, so the replicas of volume %s may be the only data that is left: fail over first, or wait for the node",
+				survey.WhyUnavailable(u.Home),
+				name,
+			)
 		case u.Lost != "":
 			return refuse("the home of volume %s has lost the data, so its volume replicas may be all that is left: fail over first", name)
 		default:
@@ -60,7 +66,8 @@ func remove(ctx context.Context, c *control.Control, name string, how removal) e
 		}
 		v := u.Edit()
 		v.State = api.VolumeRemoving
-		// If the record is in doubt, the user may not have meant the data that the nodes have.
+		// If the volume's record has not been verified against the nodes, the nodes may hold data that the
+		// user did not mean to delete. Move the data to the trash in that case.
 		v.Purge = how.purge && !v.Unverified
 		if len(v.Conflict) > 0 {
 			v.Data = v.Data.Next(c.Now(), conflicting(v)...)

@@ -10,19 +10,19 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
-	"shoal/internal/audit"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
+	"shoal/cluster/lib/secret"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
 
 func of(stack string) string { return api.StackLabel + "=" + stack }
 
-// twoStacks has the stacks shop and blog, each with a volume.
+// twoStacks returns a cluster with the stacks shop and blog, each of which has a volume.
 func twoStacks(t *testing.T) *world {
 	w := newWorld(t)
 	w.Create(controltest.Spec("blog_secret", controltest.InStack("blog"), mounts("blog_data", of("blog"), "shoal.copies=2")))
@@ -63,7 +63,7 @@ func TestTokenSeesItsStack(t *testing.T) {
 		if err != nil || previews[0].Refused == "" {
 			t.Fatalf("preview with %s: %+v, %v", name, previews, err)
 		}
-		// The token's name is random, and may contain the node's.
+		// The token's name is random and could contain the node's name by chance.
 		previews[0].Refused = strings.ReplaceAll(previews[0].Refused, shop.Caller().Name, "NAME")
 		lacks(t, "a preview", previews, "blog_secret", "n1")
 	}
@@ -100,7 +100,7 @@ func TestMoveAndCancelNeedTheRightToUpdateServices(t *testing.T) {
 func TestTokenUsesVolumeOfOtherStack(t *testing.T) {
 	w := twoStacks(t)
 	before := w.volume("blog_data").Labels
-	// Of several services, the first by name counts.
+	// If several services set labels for a volume, the labels of the first service in name order apply.
 	app := w.LimitedTo("app", "volume:blog_data")
 	id := controltest.MustCreate(t, app, controltest.Spec("app_dump", controltest.InStack("app"), mounts("blog_data", of("app"), "shoal.copies=1", "shoal.copies.failover=0s")))
 	controltest.MustCreate(t, app, controltest.Spec("app_web", controltest.InStack("app"), mounts("blog_data"), replicas(2)))
@@ -120,7 +120,8 @@ func TestTokenUsesVolumeOfOtherStack(t *testing.T) {
 	}
 }
 
-// Only its volume is left of stack shop_b, whose names look like those of stack shop.
+// TestTokenAndRemovedStack tests a token for stack shop after stack shop_b was removed and only its volume is
+// left. The object names of shop_b look as if they belonged to stack shop.
 func TestTokenAndRemovedStack(t *testing.T) {
 	w := newWorld(t)
 	w.Create(controltest.Spec("shop_b_db", controltest.InStack("shop_b"), mounts("shop_b_data", of("shop_b"))))

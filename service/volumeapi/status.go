@@ -8,17 +8,18 @@ import (
 	"strings"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// askTimeout bounds how long a request waits for what nodes find of volumes.
+// askTimeout limits how long an API request waits for nodes to report the state of their volumes.
 const askTimeout = 5 * time.Second
 
-// List returns the volumes with a home, and the other named ones that services mount. With measure, their
-// homes are asked for their sizes; otherwise, and if that takes long, they are those of the last copy or backup.
+// List returns the volumes that have a home node, and all other named volumes that services mount. If measure
+// is true, the home nodes are asked for the current sizes. Otherwise, or if a node answers too slowly, the
+// size from the last replication or backup is used.
 func List(ctx context.Context, c *control.Control, measure bool) []api.VolumeStatus {
 	v := c.Visible()
 	survey, out := volumes.NewSurvey(v), []api.VolumeStatus{}
@@ -32,14 +33,15 @@ func List(ctx context.Context, c *control.Control, measure bool) []api.VolumeSta
 		}
 	}
 	if measure {
-		measured(ctx, c, out)
+		measureSizes(ctx, c, out)
 	}
 	out = append(out, perNode(v, c.View(), survey)...)
 	slices.SortFunc(out, func(a, b api.VolumeStatus) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
-// In returns the volumes with a home in a state, without asking nodes.
+// In returns the status of all volumes with a home node in the given view of the cluster state, without
+// contacting any node.
 func In(v *store.View) (out []api.VolumeStatus) {
 	if v.Volumes.Len() == 0 {
 		return nil
@@ -51,7 +53,8 @@ func In(v *store.View) (out []api.VolumeStatus) {
 	return out
 }
 
-// Get is like List for one volume.
+// Get returns the status of one volume. If measure is true, the volume's home node is asked for the current
+// size, as in List.
 func Get(ctx context.Context, c *control.Control, name string, measure bool) (api.VolumeStatus, error) {
 	all := List(ctx, c, false)
 	i := slices.IndexFunc(all, func(s api.VolumeStatus) bool { return s.Name == name })
@@ -59,12 +62,12 @@ func Get(ctx context.Context, c *control.Control, name string, measure bool) (ap
 		return api.VolumeStatus{}, notFound(c.Visible(), name)
 	}
 	if measure {
-		measured(ctx, c, all[i:i+1])
+		measureSizes(ctx, c, all[i:i+1])
 	}
 	return all[i], nil
 }
 
-func measured(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
+func measureSizes(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
 	var names, homes []string
 	for _, s := range all {
 		if s.NodeID != "" {
@@ -90,7 +93,7 @@ func measured(ctx context.Context, c *control.Control, all []api.VolumeStatus) {
 	}
 }
 
-// markMissing changes a status to that of a volume whose home has lost the data.
+// markMissing updates a volume's status to show that the home node has lost the data.
 func markMissing(s *api.VolumeStatus, problem string) {
 	s.State = api.VolumeStateMissing
 	s.Problem = problem
@@ -106,7 +109,10 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	settings := volumes.GroupOf(u).Settings()
 	s := api.VolumeStatus{
 		Name: u.Name, Stack: u.Labels[api.StackLabel], Labels: u.Labels, Services: names(u.Users), NodeID: u.Home, Node: survey.NodeName(u.Home),
-		State: cmp.Or(string(u.State), stateReady), Problem: u.Problem, Notice: u.Notice, FailedOverAt: u.FailedOverAt, WantedCopies: settings.Copies, Outcome: u.Outcome, Starting: u.Fresh, CreatedAt: u.CreatedAt,
+		State: cmp.Or(
+			string(u.State),
+			stateReady,
+		), Problem: u.Problem, Notice: u.Notice, FailedOverAt: u.FailedOverAt, WantedCopies: settings.Copies, Outcome: u.Outcome, Starting: u.Fresh, CreatedAt: u.CreatedAt,
 	}
 	s.Prunable = u.Prunable
 	if settings.Copies > 1 {
@@ -139,9 +145,9 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	switch op := u.Operation; {
 	case op != nil:
-		s.State, s.Operation = doing[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}
+		s.State, s.Operation = operationStates[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}
 		if op.Phase == api.PhaseArriving && u.Problem != "" {
-			s.Problem += "; " + notArrived(u.Name)
+			s.Problem += "; " + stuckTransferAdvice(u.Name)
 		}
 	case len(u.Conflict) > 0:
 		s.State = api.VolumeStateConflict
@@ -149,19 +155,20 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	case u.Home == "":
 		s.State = "empty"
 	case !survey.Up(u.Home):
-		s.State, s.Problem = "down", survey.Away(u.Home)+"; "+survey.Remedy(volumes.GroupOf(u))
+		s.State, s.Problem = "down", survey.WhyUnavailable(u.Home)+"; "+survey.Remedy(volumes.GroupOf(u))
 	case u.Lost != "":
 		markMissing(&s, survey.DescribeLoss(u, u.Lost))
 	}
 	return s
 }
 
-// doing are the states of volumes with an operation.
-var doing = map[api.OperationKind]string{
+// operationStates maps each kind of volume operation to the state that the volume shows during the operation.
+var operationStates = map[api.OperationKind]string{
 	api.OperationMove: "moving", api.OperationFailover: "failing over", api.OperationBackup: "backing up", api.OperationRestore: "restoring",
 }
 
-// perNode returns the named volumes of services in v that have no home. all also has those that the caller may not see.
+// perNode returns the named volumes without a home node that the services visible to the caller (v) mount.
+// The "all" parameter is the complete cluster state, including objects that the caller is not allowed to see.
 func perNode(v, all *store.View, survey *volumes.Survey) []api.VolumeStatus {
 	found := map[string]api.VolumeStatus{}
 	for svc := range v.Services.By(store.ByVolume, store.AnyVolume) {
@@ -194,4 +201,40 @@ func names(services []*api.Service) []string {
 		out = append(out, s.Spec.Name)
 	}
 	return out
+}
+
+// backupStatus returns the status, without credentials, of a volume's default backup target and of all its
+// backup targets. It returns nil if the volume has no backup target.
+func backupStatus(survey *volumes.Survey, u *volumes.Use) (*api.BackupStatus, []api.BackupStatus) {
+	var all []api.BackupStatus
+	for _, b := range u.Backups() {
+		s := api.BackupStatus{
+			Target:       b.Plan.Target.URL,
+			Every:        b.Plan.Every,
+			Keep:         b.Plan.Keep,
+			Verify:       b.Plan.Verify,
+			At:           b.At,
+			VerifiedAt:   b.VerifiedAt,
+			EarlierAt:    b.EarlierAt,
+			Problem:      b.Problem,
+			Warning:      b.Warning,
+			Incomplete:   b.Incomplete,
+			PruneProblem: b.PruneProblem,
+			Shrunk:       b.Shrunk,
+		}
+		for _, l := range b.Locations {
+			s.Locations = append(s.Locations, api.BackupLocationStatus{
+				Node:    survey.NodeName(l.NodeID),
+				At:      l.At,
+				Storage: l.Storage,
+				Down:    !survey.Up(l.NodeID),
+				Removed: !survey.IsMember(l.NodeID),
+			})
+		}
+		all = append(all, s)
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	return &all[0], all
 }

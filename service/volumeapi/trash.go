@@ -9,13 +9,13 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// Trash returns what is in the trash of the nodes that answer, oldest first.
+// Trash returns the deleted volume data in the trash of all nodes that respond, oldest first.
 func Trash(ctx context.Context, c *control.Control) []api.TrashEntry {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -49,7 +49,8 @@ func findInTrash(ctx context.Context, c *control.Control, name string) (api.Tras
 	return api.TrashEntry{}, errdefs.ErrNotFound.WithMessage(text)
 }
 
-// findDeleted returns data in the trash, or data that was set aside.
+// findDeleted looks up deleted volume data by name. The data is either in the trash, or was kept under
+// another name when it was replaced.
 func findDeleted(ctx context.Context, c *control.Control, name string) (api.TrashEntry, error) {
 	survey := volumes.NewSurvey(c.View())
 	var aside []api.TrashEntry
@@ -65,7 +66,7 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 	}
 	for _, entry := range aside {
 		if !survey.Up(entry.NodeID) {
-			return entry, refuse("%s", survey.Away(entry.NodeID))
+			return entry, refuse("%s", survey.WhyUnavailable(entry.NodeID))
 		}
 		answers, err := inspect(ctx, c, []string{name}, false, entry.NodeID)
 		if err != nil || answers[entry.NodeID].Volumes[name].HasData {
@@ -75,7 +76,7 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 	return api.TrashEntry{}, refuse("node %s no longer has data in volume %s", aside[0].Node, name)
 }
 
-// RemoveFromTrash deletes data in the trash for good.
+// RemoveFromTrash permanently deletes volume data that is in the trash.
 func RemoveFromTrash(ctx context.Context, c *control.Control, name string) error {
 	entry, err := findInTrash(ctx, c, name)
 	if err != nil {
@@ -88,8 +89,8 @@ func RemoveFromTrash(ctx context.Context, c *control.Control, name string) error
 	return nil
 }
 
-// Undelete begins to make data in the trash, or data that was set aside, the data of a volume. Its node becomes
-// the home. What the volume has is set aside.
+// Undelete starts restoring a volume from data that is in the trash or was kept under another name. The node
+// with that data becomes the volume's home node. Any current data of the volume is kept under another name.
 func Undelete(ctx context.Context, c *control.Control, name string, r api.Undelete) (api.Started, error) {
 	entry, err := findDeleted(ctx, c, name)
 	if err != nil {
@@ -108,13 +109,13 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		g := volumes.Group{u}
 		started.Warnings = nil
 		if why := refusals(v, g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
-			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data on", entry.Node, why))
+			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data to another node", entry.Node, why))
 		}
 		if split := splitWarning(u, entry); split != "" {
 			started.Warnings = append(started.Warnings, split)
 		}
 		if u.Operation != nil {
-			g.Fail("an undelete took its place", c.Now().UTC())
+			g.Fail("the operation was replaced by an undelete", c.Now().UTC())
 		}
 		u.Edit().State = api.VolumeReady
 		if u.Version == 0 && to == entry.Volume {
@@ -127,7 +128,7 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 	return started, err
 }
 
-// mayUndelete returns why deleted data cannot become a volume.
+// mayUndelete returns an error if deleted data cannot be restored into the given volume.
 func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, to string, force bool) error {
 	v := c.View()
 	survey := volumes.NewSurvey(v)
@@ -139,7 +140,7 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	case older != nil:
 		return refuse("node %s runs an older version of shoal, which cannot undelete data: upgrade it first", survey.NodeName(older.ID))
 	case to == entry.Name || strings.HasPrefix(to, api.TrashPrefix):
-		return control.Invalid("--to %s: must be the name of a volume, not that of deleted data", to)
+		return control.Invalid("--to %s: must be the name of a volume, not the name of data in the trash", to)
 	}
 	u, err := toRestore(v, survey, to, force)
 	if err != nil {
@@ -176,7 +177,8 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	return nil
 }
 
-// splitWarning says how to continue if an undelete takes a volume away from the other volumes of its service.
+// splitWarning returns a warning with next steps if an undelete would put a volume on a different node than
+// the other volumes of its service.
 func splitWarning(u *volumes.Use, entry api.TrashEntry) string {
 	others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(name string) bool { return name == u.Name })
 	if len(others) == 0 || len(u.Users) == 0 || entry.NodeID == u.Home {

@@ -5,16 +5,18 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/scheduler"
 	"shoal/service/volumes"
 )
 
-// An image's VOLUME below a mount point keeps data out of the mounted volume; see api.ImageVolume.
+// If an image declares a VOLUME below the mount point of a named volume, data written to that path does not
+// end up in the named volume. See api.ImageVolume.
 
-// imageVolumes returns what the nodes have reported about tasks. A task that has been replaced counts only
-// if the service still has its revision, as a job does between two runs.
+// imageVolumes returns the image-declared VOLUME paths that nodes have reported for the given tasks. A task
+// that is no longer running counts only if it has the service's current revision, as is the case for a job
+// between two runs.
 func imageVolumes(tasks []*api.Task, services ...*api.Service) (all []api.ImageVolume) {
 	for _, t := range tasks {
 		current := slices.ContainsFunc(services, func(s *api.Service) bool { return s.Revision == t.Revision })
@@ -32,13 +34,14 @@ func imageVolumes(tasks []*api.Task, services ...*api.Service) (all []api.ImageV
 	return all
 }
 
-// imageVolumeWarning describes the problem and its remedy.
+// imageVolumeWarning explains that the data in an image-declared VOLUME is not replicated, backed up or
+// moved, and how to fix that.
 func imageVolumeWarning(found api.ImageVolume) string {
 	return fmt.Sprintf("%s. Volume replicas, backups and moves do not include it. To keep it, %s", found, found.Remedy())
 }
 
-// unprotectedWarnings returns a warning for each path below the volume's mount points whose data is not in
-// the volume, and therefore in none of its replicas, backups and moves.
+// unprotectedWarnings returns a warning for each path below a volume's mount points whose data is stored
+// outside the volume. Volume replicas, backups and moves do not include such data.
 func unprotectedWarnings(u *volumes.Use) (out []string) {
 	for _, found := range imageVolumes(u.Tasks, u.Users...) {
 		if found.Mount == u.Name {
@@ -48,7 +51,8 @@ func unprotectedWarnings(u *volumes.Use) (out []string) {
 	return out
 }
 
-// imageVolumeWarnings is like unprotectedWarnings for all mounts of a service, with or without a home.
+// imageVolumeWarnings warns about image-declared VOLUME paths below any mount of a service, whether or not
+// the mounted volume has a home node. See unprotectedWarnings.
 func imageVolumeWarnings(v *store.View, s *api.Service) (out []string) {
 	for _, found := range imageVolumesOfService(v, s) {
 		out = append(out, imageVolumeWarning(found))
@@ -63,7 +67,8 @@ func imageVolumesOfService(v *store.View, s *api.Service) []api.ImageVolume {
 	return imageVolumes(slices.Collect(v.Tasks.By(store.ByService, s.ID)), s)
 }
 
-// Unprotected returns the data of all services that is lost or left behind when a task is replaced.
+// Unprotected lists, for all services, the data that would be lost or left behind on the old node when a task
+// is replaced.
 func Unprotected(v *store.View) (out []api.UnprotectedData) {
 	for s := range v.Services.All() {
 		if !api.WritesMounts(&s.Spec) {

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 )
@@ -52,7 +52,7 @@ func (w *world) runTask(s *api.Service, nodeID string, found ...api.ImageVolume)
 	})
 }
 
-// wantLine checks that exactly one line has a text, or that there are no lines if the text is empty.
+// wantLine checks that exactly one line contains text. If text is empty, it checks that there are no lines.
 func wantLine(t *testing.T, what string, lines []string, text string) {
 	t.Helper()
 	matching := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.Contains(line, text) })
@@ -92,7 +92,7 @@ func TestHomesOfServicesThatDoNotAlwaysRun(t *testing.T) {
 				return
 			}
 			s = api.Clone(s)
-			s.Homes = nil // as an earlier release stored it
+			s.Homes = nil // as an earlier shoal release would have stored the service
 			w.Put(s)
 			wantLine(t, "doctor", volumeapi.Unprotected(w.View())[0].LeftBehind, "volume data (no home node)")
 		})
@@ -199,7 +199,7 @@ func TestDataThatIsLeftBehind(t *testing.T) {
 	}
 }
 
-// The options of an external volume are not in the service.
+// TestExternalVolumeWithBindOption tests an external volume, whose bind options are not part of the service spec.
 func TestExternalVolumeWithBindOption(t *testing.T) {
 	w := newWorld(t)
 	s := w.Create(controltest.Spec("db", mounts("data")))

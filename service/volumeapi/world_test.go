@@ -12,14 +12,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/service/control/controltest"
 	"shoal/service/volumes"
 )
 
-// world is a cluster of the nodes n1, n2 and n3 in which nothing happens by itself. Package volumes has the
-// tests of what follows from the operations.
+// world is a test cluster with the nodes n1, n2 and n3, in which no controller runs. Package volumes has the
+// tests for the effects of volume operations.
 type world struct {
 	*controltest.World
 	answers api.VolumeAnswers
@@ -50,12 +50,13 @@ func (*world) RunVolumeJob(context.Context, string, api.VolumeJob, func(uint64))
 	return api.JobResult{}, errors.New("wrong passphrase")
 }
 
-// follow stores volumes as the Controller would. New ones have data on n1.
+// follow stores volume objects as the volume Controller would. New volumes get their data on n1.
 func (w *world) follow() {
 	for _, u := range volumes.NewSurvey(w.View()).Volumes {
 		u.Follow()
 		v := api.Clone(u.Volume)
-		if v.State = api.VolumeReady; v.ID == "" {
+		v.State = api.VolumeReady
+		if v.ID == "" {
 			v.ID, v.Home, v.Created = api.NewID(), "node1", true
 			w.answers["node1"].Volumes[v.Name] = api.VolumeFacts{Exists: true, HasData: true}
 		}
@@ -89,14 +90,14 @@ func (w *world) editCluster(change func(*api.Cluster)) {
 
 func down(n *api.Node) { n.Status.State, n.DownSince = swarm.NodeStateDown, time.Now() }
 
-// older makes a node one of the last release.
+// older makes a node look as if it ran the last shoal release.
 func older(n *api.Node) {
 	n.Features = slices.DeleteFunc(api.Features(), func(f api.Feature) bool { return f == api.FeatureVolumes })
 }
 
 type option = func(*swarm.ServiceSpec)
 
-// mounts mounts a volume with labels, each as NAME=VALUE.
+// mounts returns an option that mounts a volume with the given labels, each written as NAME=VALUE.
 func mounts(name string, labels ...string) option {
 	return func(s *swarm.ServiceSpec) {
 		c, o := s.TaskTemplate.ContainerSpec, &mount.VolumeOptions{Labels: map[string]string{}}

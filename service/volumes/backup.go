@@ -6,33 +6,35 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// backupRetry is the first wait after a scheduled backup that failed, and backupRetryMax the last: each
-// attempt may pause the service.
+// backupRetry is the initial delay before a failed scheduled backup is retried, and backupRetryMax is the
+// maximum delay. The delays are long because each attempt may pause the service.
 const backupRetry, backupRetryMax = 15 * time.Minute, 2 * time.Hour
 
-// noSnapshot is for an answer that no node should give, and that must not crash each leader in turn.
-const noSnapshot = "the node did not name the backup: look into its log"
+// noSnapshot is the error text for a node's result that names no backup. This should never happen, but
+// without the check such a result would crash one leader after another.
+const noSnapshot = "the node did not report the ID of the backup: check its log"
 
-// backUp begins the backups that a volume's plan asks for, and has its home make them.
+// backUp starts a volume's scheduled backups when they are due, and runs the backup in progress on the
+// volume's home node.
 func (p *planner) backUp(u *Use) {
 	if u.Operation == nil {
 		u.noteLocations()
 		p.schedule(u)
-		return // the job begins when the operation is stored
+		return // The backup job starts after the operation has been stored.
 	}
 	op := u.Operation
 	if !p.Up(u.Home) {
-		Group{u}.Fail(p.Away(u.Home), p.now)
+		Group{u}.Fail(p.WhyUnavailable(u.Home), p.now)
 		return
 	}
-	if u.Lost == api.VolumeRolledBack { // the home itself notices other losses
+	if u.Lost == api.VolumeRolledBack { // The home node detects other kinds of data loss itself.
 		Group{u}.Fail(api.VolumeMissing(u.Name, p.NodeName(u.Home), u.Lost), p.now)
 		return
 	}
-	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: u.Home, patience: longPatience, routine: op.Scheduled, job: api.VolumeJob{
+	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: u.Home, retryTimeout: longRetryTimeout, routine: op.Scheduled, job: api.VolumeJob{
 		Kind: api.JobBackup, Volumes: Group{u}.jobVolumes(), Backup: p.planForJob(u, op), Limit: op.Backup.Limit,
 		Pause: !u.Settings().NoPause, ClusterID: p.view.Cluster().ID, TakeOver: op.TakeOver, ConfirmPrune: op.ConfirmPrune,
 	}})
@@ -47,26 +49,28 @@ func (p *planner) backUp(u *Use) {
 	}
 }
 
-// GuardsBackups reports whether a node's release checks the size of a backup before it removes old ones. Such a
-// node also knows confirmations, partial restores and the removal of single backups.
+// GuardsBackups reports whether a node's version of shoal checks the size of a new backup before it removes
+// old backups. Such a node also supports --confirm-prune, partial restores and the removal of individual
+// backups.
 func (s *Survey) GuardsBackups(nodeID string) bool { return s.hasDataSafety(nodeID) }
 
 // IsMember reports whether a node belongs to the cluster.
 func (s *Survey) IsMember(nodeID string) bool { return s.node(nodeID) != nil }
 
-// endsSparing reports whether a person accepts, with this backup, that the backups of earlier data are removed.
-// --keep alone does not count, because a script passes it every time.
-func endsSparing(op *api.VolumeOperation) bool {
+// confirmsPruning reports whether the user confirms with this backup that backups of the volume's previous data
+// may be pruned. The flag --keep alone is not a confirmation, because scripts pass it every time.
+func confirmsPruning(op *api.VolumeOperation) bool {
 	return !op.Scheduled && op.Backup.Keep > 0 && (op.ConfirmPrune || op.Backup.Every > 0)
 }
 
-// planForJob returns the plan of a backup, without Keep if old backups must stay and the node cannot know that.
+// planForJob returns the backup plan to send to the node. It clears the retention count Keep if old backups
+// must not be pruned and the node has no way to know that.
 func (p *planner) planForJob(u *Use, op *api.VolumeOperation) *api.BackupPlan {
 	b := u.BackupTo(op.Backup)
 	if b == nil {
 		return op.Backup
 	}
-	isSpared := !b.EarlierAt.IsZero() && !endsSparing(op)
+	isSpared := !b.EarlierAt.IsZero() && !confirmsPruning(op)
 	isUnguarded := b.Shrunk != "" && !p.GuardsBackups(u.Home)
 	plan := api.Clone(op.Backup)
 	if isSpared || isUnguarded {
@@ -75,8 +79,8 @@ func (p *planner) planForJob(u *Use, op *api.VolumeOperation) *api.BackupPlan {
 	return plan
 }
 
-// schedule begins a backup to the target that is due. If several are, the one that has waited longest goes first,
-// so that a short interval does not starve the others.
+// schedule starts a scheduled backup if a backup target is due. If several targets are due, the target that
+// has waited longest goes first, so that a target with a short interval does not starve the others.
 func (p *planner) schedule(u *Use) {
 	if !u.Created || !p.Up(u.Home) {
 		return
@@ -96,7 +100,8 @@ func (p *planner) isBackupDue(b *api.VolumeBackup) bool {
 	if b.Plan.Every == 0 {
 		return false
 	}
-	late := b.FailedAt.Sub(b.DueFrom.Add(b.Plan.Every)) // waiting for as long again doubles the waits
+	// Waiting as long as the backup is already overdue doubles the retry delay after each failure.
+	late := b.FailedAt.Sub(b.DueFrom.Add(b.Plan.Every))
 	return p.due(b.DueFrom, b.Plan.Every) && p.due(b.FailedAt, min(b.Plan.Every, max(backupRetry, late), backupRetryMax))
 }
 
@@ -107,7 +112,7 @@ func lastAttempt(b *api.VolumeBackup) time.Time {
 	return b.DueFrom
 }
 
-// backedUp records a complete backup.
+// backedUp records a completed backup in the volume and ends the backup operation.
 func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	b := recordAfter(*cmp.Or(u.BackupTo(op.Backup), &api.VolumeBackup{}), op, r, u.Home)
 	saved := r.Snapshots[0]
@@ -118,7 +123,7 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	for _, warning := range r.Warnings {
 		text += "; but " + warning
 	}
-	// Older clients show only this text, so it must say that pruning failed.
+	// Older clients show only this text, so the text must say that old backups were not pruned.
 	if b.PruneProblem != "" || b.Shrunk != "" || !b.EarlierAt.IsZero() {
 		text += "; but old backups were not removed"
 	}
@@ -127,8 +132,8 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	u.end(text, false, p.now)
 }
 
-// recordAfter returns the record of a target after a complete backup by a node. The plan of that backup becomes
-// the target's, unless that would end a schedule.
+// recordAfter returns the updated record of a backup target after a node has completed a backup. The plan of
+// a manual backup replaces the target's stored plan, unless that would remove an existing schedule.
 func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID string) api.VolumeBackup {
 	report := cmp.Or(r.Repository, &api.RepositoryReport{})
 	if !op.Scheduled && (op.Backup.Every > 0 || b.Plan.Every == 0) {
@@ -137,7 +142,7 @@ func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID s
 	}
 	switch {
 	case b.EarlierAt.IsZero():
-	case endsSparing(op):
+	case confirmsPruning(op):
 		b.EarlierAt = time.Time{}
 		b.Plan.Keep = op.Backup.Keep
 	default:
@@ -159,24 +164,28 @@ func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID s
 		b.PruneProblem = report.PruneProblem
 	}
 	if r.Repository == nil {
-		return b // An older node neither compares sizes nor tries several spellings.
+		return b // A node with an older version neither compares backup sizes nor tries several spellings of the passphrase.
 	}
 	b.Shrunk = report.Shrunk
 	if report.Spelling >= 0 && report.Spelling < len(op.Backup.Spellings) {
-		b.Plan.Passphrase = op.Backup.Spellings[report.Spelling] // for older nodes
+		// Store the spelling that worked, because older nodes try only this field.
+		b.Plan.Passphrase = op.Backup.Spellings[report.Spelling]
 	}
 	return b
 }
 
-// download has the next home restore a backup beside the volume, which stays in use meanwhile.
+// download makes the volume's future home node restore a backup into a separate location. The volume stays in
+// use during the download.
 func (p *planner) download(u *Use, op *api.VolumeOperation) {
 	if c, _ := u.CopyOn(op.To); c.Unwanted {
-		return // what is left of an earlier attempt goes first
+		return // Wait until the leftovers of an earlier attempt have been removed.
 	}
-	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: op.To, patience: longPatience, job: api.VolumeJob{
+	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: op.To, retryTimeout: longRetryTimeout, job: api.VolumeJob{
 		Kind: api.JobRestore, Volumes: Group{u}.jobVolumes(), Version: op.ID, Backup: op.Backup, Limit: op.Limit, Source: op.Source, Snapshot: op.Snapshot,
-		Partial:   op.Partial,
-		ClusterID: p.view.Cluster().ID, // with it, the node marks damaged data, and the next backup sends that data again
+		Partial: op.Partial,
+		// With the cluster ID, the node can mark damaged backup data, so that the next backup uploads that
+		// data again.
+		ClusterID: p.view.Cluster().ID,
 	}})
 	switch {
 	case !done:
@@ -185,7 +194,8 @@ func (p *planner) download(u *Use, op *api.VolumeOperation) {
 	case len(r.Snapshots) == 0:
 		Group{u}.Fail(noSnapshot, p.now)
 	case r.Snapshots[0].Shrunk != "" && op.Snapshot == "" && len(u.Users) > 0:
-		// After a loss of data, the last backup is often one of the emptied volume. A service must not get it by default.
+		// After a data loss, the latest backup is often a backup of the already empty volume. Do not restore
+		// such a backup by default into a volume that a service uses.
 		Group{u}.Fail(r.Snapshots[0].Shrunk+": choose the backup to restore with --backup", p.now)
 	default:
 		next, from := api.Clone(op), r.Snapshots[0]
@@ -195,7 +205,8 @@ func (p *planner) download(u *Use, op *api.VolumeOperation) {
 	}
 }
 
-// restoreNotice says which backup a volume has got, and what is wrong with that backup.
+// restoreNotice returns a notice that names the backup from which a volume was restored, and any problems
+// with that backup.
 func restoreNotice(from api.VolumeSnapshot, missing string) string {
 	notice := fmt.Sprintf("backup %s of %s", from.ID, from.At.UTC().Format(timeFormat))
 	if missing != "" {

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumeapi"
 )
 
-// backedUp deploys db on n1, and backs its volume up.
+// backedUp deploys the service db on n1 and backs up its volume.
 func (w *world) backedUp(every time.Duration, labels ...string) {
 	w.t.Helper()
 	w.deploy("db", "n1", mounts("data", labels...))
@@ -25,7 +25,8 @@ func (w *world) hasBackups(want int) {
 	}
 }
 
-// restored checks that the volume of a name in a node's engine comes from the first backup, and lacks what was written since.
+// restored checks that the named volume on a node was restored from the first backup, and does not contain
+// data that was written after that backup.
 func (w *world) restored(nodeID, name string) {
 	w.t.Helper()
 	w.locked(func() {
@@ -55,7 +56,7 @@ func TestBackups(t *testing.T) {
 		"one that fails is tried again": func(w *world) {
 			w.backedUp(24 * time.Hour)
 			w.failJobs(api.JobBackup, false)
-			time.Sleep(25*time.Hour + time.Minute) // attempts after 0, 15, 30 and 60 minutes
+			time.Sleep(25*time.Hour + time.Minute) // the failing backup is attempted after 0, 15, 30 and 60 minutes
 			if b := w.volume("data").Backup; !strings.Contains(b.Problem, "no space") {
 				w.t.Fatalf("problem: %q", b.Problem)
 			}
@@ -119,7 +120,7 @@ func TestRestore(t *testing.T) {
 		"on the same node": func(w *world) {
 			w.backedUp(0)
 			w.must(w.restore("data", api.BackupRequest{Force: true}))
-			w.ends("data", false, "what was there before is in volume data.until-")
+			w.ends("data", false, "the data that was there before is in volume data.until-")
 			w.rest()
 			w.restored("n1", "data")
 			w.removeByHand("n1", w.volume("data").Former[0].Aside)

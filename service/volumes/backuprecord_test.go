@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestOnlyAPersonEndsSparing(t *testing.T) {
@@ -23,7 +23,7 @@ func TestOnlyAPersonEndsSparing(t *testing.T) {
 	} {
 		other := api.VolumeBackup{Plan: keep, At: time.Now()}
 		u := &Use{Volume: &api.Volume{Created: true, Backup: &api.VolumeBackup{}, OtherBackups: []api.VolumeBackup{other}}}
-		u.spareBackups()
+		u.suspendPruning()
 		job := new(planner).planForJob(u, &c.op)
 		after := recordAfter(*u.BackupTo(&keep), &c.op, result{}, "n1")
 		if (job.Keep == 2) != c.ends || (after.Plan.Keep == 2) != c.ends || after.EarlierAt.IsZero() != c.ends {
@@ -42,8 +42,9 @@ func TestRecordFollowsTheRepository(t *testing.T) {
 	}{
 		{"n1", &api.RepositoryReport{ID: "a", PruneProblem: "denied"}, "denied", "", []string{"n1"}},
 		{"n1", &api.RepositoryReport{ID: "a", Shrunk: "smaller"}, "denied", "smaller", []string{"n1"}},
-		{"n2", nil, "denied", "smaller", []string{"n1", "n2"}},                             // an older node
-		{"n3", &api.RepositoryReport{ID: "a", Pruned: true}, "", "", []string{"n2", "n3"}}, // it shares the directory of n1
+		// a node with an older shoal version sends no report
+		{"n2", nil, "denied", "smaller", []string{"n1", "n2"}},
+		{"n3", &api.RepositoryReport{ID: "a", Pruned: true}, "", "", []string{"n2", "n3"}}, // n3 shares its backup directory with n1
 	} {
 		op := api.VolumeOperation{Backup: &b.Plan, Scheduled: true}
 		b = recordAfter(b, &op, result{JobResult: api.JobResult{Repository: step.report}}, step.node)
@@ -80,7 +81,7 @@ func TestBackupsOfAnEarlierReleaseGetTheirLocation(t *testing.T) {
 func TestEndingAScheduleConfirmsNothing(t *testing.T) {
 	plan := api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Every: time.Hour, Keep: 2}
 	u := &Use{Volume: &api.Volume{Created: true, Backup: &api.VolumeBackup{Plan: plan, At: time.Now()}}}
-	u.spareBackups()
+	u.suspendPruning()
 	u.EndSchedules("")
 	script := api.BackupPlan{Target: plan.Target, Keep: 2}
 	if job := new(planner).planForJob(u, &api.VolumeOperation{Backup: &script}); job.Keep != 0 {

@@ -4,14 +4,16 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// maxUnscheduled bounds the further targets without a schedule that a volume remembers, with their credentials.
+// maxUnscheduled limits how many backup targets without a schedule are stored for a volume, with their
+// credentials, in addition to the default target.
 const maxUnscheduled = 4
 
-// setBackups stores the records of all targets. The first one with a schedule, or else the first one, becomes
-// the default target. That is the only one that an older manager keeps.
+// setBackups stores the records of all backup targets of a volume. The first target with a schedule, or else
+// the first target, becomes the default target. A manager with an older version keeps only the default
+// target.
 func (u *Use) setBackups(all []api.VolumeBackup) {
 	v := u.Edit()
 	v.Backup = nil
@@ -31,8 +33,9 @@ func (u *Use) setBackups(all []api.VolumeBackup) {
 	}
 }
 
-// putBackup stores the record of one target. A target that is new or has no schedule goes before the others
-// without a schedule, so that a command without a TARGET means the one that was used last.
+// putBackup stores the record of one backup target. A target that is new or has no schedule is placed before
+// the other unscheduled targets, so that a command without a TARGET argument uses the most recently used
+// target.
 func (u *Use) putBackup(b api.VolumeBackup) {
 	all := u.Backups()
 	i := slices.IndexFunc(all, func(o api.VolumeBackup) bool { return o.Plan.SameTarget(&b.Plan) })
@@ -51,7 +54,7 @@ func (u *Use) putBackup(b api.VolumeBackup) {
 	u.setBackups(slices.Insert(all, at, b))
 }
 
-// editBackups changes the record of each target.
+// editBackups applies a change to the record of each backup target of the volume.
 func (u *Use) editBackups(change func(*api.VolumeBackup)) {
 	all := u.Backups()
 	for i := range all {
@@ -60,9 +63,9 @@ func (u *Use) editBackups(change func(*api.VolumeBackup)) {
 	u.setBackups(all)
 }
 
-// spareBackups is for a volume that goes on with other data, or with none: backups of that must not
-// displace those of the earlier data until a user says so.
-func (u *Use) spareBackups() {
+// suspendPruning turns off the pruning of old backups when a volume's data has been replaced or lost. Backups
+// of the new data must not push out backups of the previous data until a user confirms that.
+func (u *Use) suspendPruning() {
 	if !u.Created {
 		return
 	}
@@ -74,7 +77,7 @@ func (u *Use) spareBackups() {
 	})
 }
 
-// EndSchedules ends the schedule of the target with a URL, or of all targets if url is "".
+// EndSchedules removes the backup schedule of the target with the given URL, or of all targets if url is empty.
 func (u *Use) EndSchedules(url string) {
 	u.editBackups(func(b *api.VolumeBackup) {
 		if url == "" || api.SameBackupURL(url, b.Plan.Target.URL) {
@@ -95,7 +98,8 @@ func (u *Use) backupFailed(op *api.VolumeOperation, why string, now time.Time) {
 	})
 }
 
-// BackupsRemoved records that a node has removed backups from a target. r has the remaining backups.
+// BackupsRemoved records that a node has removed backups from a backup target. The result r lists the
+// remaining backups.
 func (u *Use) BackupsRemoved(plan *api.BackupPlan, nodeID string, r api.JobResult) {
 	var newest time.Time
 	for _, s := range r.Snapshots {
@@ -133,8 +137,9 @@ func (u *Use) BackupsRemoved(plan *api.BackupPlan, nodeID string, r api.JobResul
 	u.setBackups(slices.DeleteFunc(u.Backups(), isUnused))
 }
 
-// noteLocations records the home as the node that has the backups in a directory, if an earlier release made
-// them. After a move, nothing else would tell where they are.
+// noteLocations handles directory backups made by an earlier release, which did not record the node that has
+// them. It records the current home node as their location, because the backups could not be found after the
+// volume moves.
 func (u *Use) noteLocations() {
 	isUnknown := func(b api.VolumeBackup) bool { return b.Plan.IsDirectory() && len(b.Locations) == 0 && !b.At.IsZero() }
 	if u.Home == "" || !slices.ContainsFunc(u.Backups(), isUnknown) {
@@ -147,7 +152,8 @@ func (u *Use) noteLocations() {
 	})
 }
 
-// withLocation returns the locations with a new one at the end. It replaces those that are the same directory.
+// withLocation appends a backup location to a list, and removes earlier entries for the same node or the same
+// repository.
 func withLocation(all []api.BackupLocation, latest api.BackupLocation) []api.BackupLocation {
 	others := slices.DeleteFunc(slices.Clone(all), func(l api.BackupLocation) bool {
 		return l.NodeID == latest.NodeID || l.Repository != "" && l.Repository == latest.Repository

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumeapi"
 )
 
-// backUpTo makes one backup of the volume data, and waits for it.
+// backUpTo backs up the volume "data" to a target once, and waits for the backup to finish.
 func (w *world) backUpTo(url string, every time.Duration) {
 	w.t.Helper()
 	r := api.BackupRequest{BackupPlan: plan(every)}
@@ -32,7 +32,7 @@ func TestBackupTargets(t *testing.T) {
 			w.backUpTo("/far", 3*time.Hour)
 			w.backUpTo("/once", 0)
 			time.Sleep(6*time.Hour + 30*time.Minute)
-			w.hasBackups(3 + 6 + 2) // the simulated nodes have one list for all targets
+			w.hasBackups(3 + 6 + 2) // the simulated nodes keep the backups of all targets in one list
 			w.must(volumeapi.Update(w.ctx, w.Control, "data", api.VolumeChange{NoSchedule: true, ScheduleTarget: "/near/"}))
 			time.Sleep(3 * time.Hour)
 			w.hasBackups(3 + 6 + 3)

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// identified returns the data with an identity that nodes have reported, by node.
+// identified returns the volumes and complete volume replicas for which nodes have reported a data identity,
+// sorted by node ID.
 func identified(facts map[string]api.VolumeFacts) (found []api.FoundData) {
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		f := facts[id]
@@ -24,8 +25,8 @@ func identified(facts map[string]api.VolumeFacts) (found []api.FoundData) {
 	return found
 }
 
-// knownData returns the generations that a decision about the volume replaces: those that nodes report, and
-// those of a conflict.
+// knownData returns the generations of a volume's data that are superseded when a user chooses which data to
+// use. These are the related generations that nodes report, and the generations in a recorded conflict.
 func (u *Use) knownData(facts map[string]api.VolumeFacts) (known []api.DataIdentity) {
 	for _, found := range identified(facts) {
 		if u.Data.Related(found.Data) {
@@ -38,11 +39,12 @@ func (u *Use) knownData(facts map[string]api.VolumeFacts) (known []api.DataIdent
 	return known
 }
 
-// newest returns the data that no other data has replaced, with volumes before replicas. If it has more than
-// one identity, the data has diverged.
+// newest returns the copies of a volume's data that no later generation has superseded, with volumes sorted
+// before volume replicas. If the result has more than one data identity, the data has diverged.
 func (u *Use) newest(found []api.FoundData) []api.FoundData {
 	newest := slices.DeleteFunc(slices.Clone(found), func(f api.FoundData) bool {
-		// The home may not have stored the record's identity yet.
+		// The home node may not have stored the data identity from the cluster state yet, so its data does
+		// not count as superseded by that identity.
 		byRecord := u.Data.Replaces(f.Data) && (f.Replica || f.NodeID != u.Home)
 		return byRecord || slices.ContainsFunc(found, func(other api.FoundData) bool { return other.Data.Replaces(f.Data) })
 	})
@@ -59,9 +61,11 @@ func (u *Use) newest(found []api.FoundData) []api.FoundData {
 	return newest
 }
 
-// choose returns the location of the newest data, or the conflict that a user has to resolve. newest is not empty.
+// choose returns the location of a volume's newest data, or the conflict that a user has to resolve. The
+// argument newest must not be empty.
 func (s *Survey) choose(u *Use, newest []api.FoundData) location {
-	// One entry stands for each generation. Only volumes on several nodes, none of them the home, need more.
+	// Keep one candidate per generation of the data. A generation needs several candidates only if several
+	// nodes have it as a volume and none of them is the home node.
 	var rivals []api.FoundData
 	for _, f := range newest {
 		sameAs := func(r api.FoundData) bool { return r.Data.ID == f.Data.ID && (f.Replica || r.NodeID == u.Home) }
@@ -75,7 +79,8 @@ func (s *Survey) choose(u *Use, newest []api.FoundData) location {
 	return location{Problem: s.describeConflict(u, rivals), Conflict: rivals}
 }
 
-// describeConflict names the data that a user has to choose from, and the commands that choose.
+// describeConflict returns a message that lists the conflicting copies of a volume's data, and the command
+// with which a user selects each copy.
 func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 	var places, commands []string
 	for _, r := range rivals {
@@ -100,7 +105,7 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 	return fmt.Sprintf("its data has diverged: %s. Choose with %s; the other data is kept", strings.Join(places, ", and "), strings.Join(commands, " or "))
 }
 
-// inConflict reports whether a generation is one of those that a user has to choose from.
+// inConflict reports whether a generation of a volume's data is part of a conflict that a user has to resolve.
 func (u *Use) inConflict(data api.DataIdentity) bool {
 	return slices.ContainsFunc(u.Conflict, func(f api.FoundData) bool { return f.Data.ID == data.ID })
 }

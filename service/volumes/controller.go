@@ -4,43 +4,47 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/service/control"
 )
 
-// Controller carries out the plans for volumes while this manager leads.
+// Controller manages the cluster's volumes while this manager is the leader. It stores the planned changes to
+// the volumes and makes the nodes carry them out.
 type Controller struct {
-	store *store.Store
-	nodes control.VolumeNodes
-	log   *zap.Logger
-	crew  atomic.Pointer[crew] // nil while it does not run
+	store  *store.Store
+	nodes  control.VolumeNodes
+	log    *zap.Logger
+	runner atomic.Pointer[jobRunner] // nil while the controller is not running
 }
 
-// New returns a Controller; Run does the work.
+// New returns a Controller. Call Run to start it.
 func New(s *store.Store, nodes control.VolumeNodes, log *zap.Logger) *Controller {
 	return &Controller{store: s, nodes: nodes, log: log.Named("volumes")}
 }
 
 const (
-	// retryDelay is the pause after a write that failed.
+	// retryDelay is the delay before a failed write to the store is retried.
 	retryDelay = time.Second
-	// maxSleep is the longest time between two looks at the clock: a timer does not notice that it was set.
+	// maxSleep is the longest time between two plans. The limit is needed because a timer does not notice
+	// when the system clock is changed.
 	maxSleep = time.Minute
-	// restFactor is how many times as long as a plan took the next one waits. Each looks at all volumes.
+	// restFactor limits CPU use, because each plan looks at all volumes: after a plan, the controller sleeps
+	// restFactor times as long as the plan took.
 	restFactor = 10
-	// perWrite is the number of volumes from which on a transaction takes no more.
+	// perWrite is the batch size for writes. Once a transaction has this many volumes, no further group of
+	// volumes is added to it.
 	perWrite = 64
 )
 
-// Run works until ctx ends, which is when this manager stops leading. It may be called again.
+// Run manages volumes until ctx is canceled, which happens when this manager loses leadership. Run may be
+// called again afterwards.
 func (c *Controller) Run(ctx context.Context) error {
 	leading := time.Now()
 	if !c.awaitUse(ctx) {
@@ -48,11 +52,10 @@ func (c *Controller) Run(ctx context.Context) error {
 	}
 	feed := c.store.Watch(api.KindVolume, api.KindService, api.KindTask, api.KindNode)
 	defer feed.Close()
-	var jobs sync.WaitGroup
-	defer jobs.Wait()
-	crew := newCrew(c.nodes, &jobs, c.log)
-	c.crew.Store(crew)
-	defer c.crew.Store(nil)
+	crew := newJobRunner(c.nodes, c.log)
+	defer crew.wait()
+	c.runner.Store(crew)
+	defer c.runner.Store(nil)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -71,7 +74,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		if !p.wake.IsZero() {
 			wait = min(wait, time.Until(p.wake))
 		}
-		// Work begins only when what it is based on is stored, and still holds.
+		// Jobs are only started after the plan that they belong to has been stored without a conflict.
 		if err := c.commit(ctx, p); err == nil {
 			crew.assign(ctx, p.work)
 		} else if ctx.Err() == nil && !errors.Is(err, store.ErrConflict) {
@@ -83,8 +86,8 @@ func (c *Controller) Run(ctx context.Context) error {
 	}
 }
 
-// awaitUse returns true as soon as the cluster has a volume with a home, or a service that asks for one.
-// Until then, tasks and nodes are not even watched.
+// awaitUse blocks until the cluster has a volume with a home node, or a service that asks for such a volume,
+// and then returns true. Until then, the controller does not watch tasks and nodes.
 func (c *Controller) awaitUse(ctx context.Context) bool {
 	feed := c.store.Watch(api.KindVolume, api.KindService)
 	defer feed.Close()
@@ -103,7 +106,7 @@ func (c *Controller) awaitUse(ctx context.Context) bool {
 	}
 }
 
-// commit stores the changes of a plan. It returns store.ErrConflict if a volume has changed since.
+// commit stores the changes of a plan. It returns store.ErrConflict if a volume has changed since the plan was made.
 func (c *Controller) commit(ctx context.Context, p *planner) error {
 	var batch Group
 	for i, g := range p.together {
@@ -143,7 +146,8 @@ func (p *planner) write(tx *store.Tx, g Group) error {
 	return nil
 }
 
-// Put adds a volume to a transaction if it has changed, and otherwise makes that depend on it.
+// Put writes the volume in a transaction if the volume has changed. Otherwise it makes the transaction depend
+// on the volume's stored version.
 func (u *Use) Put(tx *store.Tx) error {
 	if !u.Changed() {
 		tx.Check(u.Volume)
@@ -156,20 +160,25 @@ func (u *Use) Put(tx *store.Tx) error {
 	return tx.Put(v)
 }
 
-// report logs what operators look for afterwards.
+// report logs the changes to a volume that operators may need to look up later, such as failovers and data loss.
 func (c *Controller) report(p *planner, u *Use) {
 	if u.stored == nil {
 		return
 	}
 	log := c.log.With(zap.String("volume", u.Name))
 	if op := u.Operation; op != nil && u.stored.Operation == nil && op.Kind == api.OperationFailover {
-		log.Warn("the volume's home is lost; a copy takes its place", zap.String("from", p.NodeName(op.From)), zap.String("to", p.NodeName(op.To)), zap.String("data", op.Notice))
+		log.Warn(
+			"the volume's home node is lost; promoting a volume replica",
+			zap.String("from", p.NodeName(op.From)),
+			zap.String("to", p.NodeName(op.To)),
+			zap.String("data", op.Notice),
+		)
 	}
 	if u.Lost != "" && u.stored.Lost == "" {
 		log.Error("volume has lost its data", zap.String("node", p.NodeName(u.Home)), zap.String("why", u.Lost))
 	}
 	if len(u.Conflict) > 0 && len(u.stored.Conflict) == 0 {
-		log.Error("a user has to choose the data of the volume", zap.String("why", u.Problem))
+		log.Error("a user must choose which data the volume uses", zap.String("why", u.Problem))
 	}
 	if u.stored.Unverified && u.Home != u.stored.Home && u.Operation == nil {
 		log.Warn("newer data found on another node", zap.String("from", p.NodeName(u.stored.Home)), zap.String("to", p.NodeName(u.Home)))
@@ -183,9 +192,9 @@ func (c *Controller) report(p *planner, u *Use) {
 	}
 }
 
-// Progress returns how many bytes the present phase of an operation has transferred.
+// Progress returns how many bytes the current phase of a volume operation has transferred.
 func (c *Controller) Progress(op *api.VolumeOperation) uint64 {
-	if crew := c.crew.Load(); crew != nil {
+	if crew := c.runner.Load(); crew != nil {
 		return crew.progress(key(op.ID, string(op.Phase)))
 	}
 	return 0

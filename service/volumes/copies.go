@@ -8,20 +8,21 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 )
 
 const (
-	// copyLostAfter is how long the node of a copy may be down until another gets one. A reboot takes less.
+	// copyLostAfter is how long the node of a volume replica may be down before a new replica is created on
+	// another node. It is longer than a reboot takes.
 	copyLostAfter = 15 * time.Minute
-	// copyRetry is the longest wait after a transfer that failed. It doubles with each further one, up to
-	// copyRetryMax: each may have paused the service.
+	// copyRetry is the longest delay after the first failed replication transfer. The delay doubles with each
+	// further failure, up to copyRetryMax, because each attempt may have paused the service.
 	copyRetry, copyRetryMax = time.Minute, 30 * time.Minute
 )
 
-// copies chooses the nodes that have copies of a group, and keeps these up to date.
+// copies chooses the nodes that store the replicas of a group of volumes, and keeps the replicas up to date.
 func (p *planner) copies(g Group) {
 	s := g.Settings()
 	keep, leaving := p.copyNodes(g, s.Copies-1)
@@ -34,11 +35,13 @@ func (p *planner) copies(g Group) {
 				u.Edit().Copies = append(u.Edit().Copies, api.VolumeCopy{NodeID: id})
 			}
 		}
-		// A copy goes only when it is not needed: while the home is down, it may be the last.
+		// A volume replica is only removed when it is not needed. While the home node is down, the replica
+		// may be the last copy of the data.
 		for i, c := range u.Copies {
 			awaitsConfirmation := c.Frozen && s.Copies > 1
 			spare := c.At.IsZero() || c.NodeID == u.Home && u.Lost == "" || complete && homeHasData && !awaitsConfirmation
-			// Those of a former home come one by one, and are judged when all are there.
+			// After a move, the old node turns its volumes into replicas one at a time. Wait for all of them
+			// before deciding which to keep.
 			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
 			if !c.Unwanted && !slices.Contains(keep, c.NodeID) && spare && !coming {
 				u.Edit().Copies[i].Unwanted = true
@@ -55,7 +58,8 @@ func (p *planner) copies(g Group) {
 	}
 }
 
-// copyNodes returns the nodes that are to have copies, and those whose copies are to go.
+// copyNodes returns the nodes that should have replicas of the group's volumes, and the nodes whose replicas
+// should be removed.
 func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 	var has []string
 	for _, u := range g {
@@ -73,7 +77,7 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 	for _, id := range has {
 		since, down := p.downSince(id)
 		mayReturn := func() bool {
-			return p.node(id).Status.Message != control.NodeLeft && !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)
+			return !p.node(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)
 		}
 		if len(keep) < want && suitable(p.node(id)) && (!down || mayReturn()) {
 			keep = append(keep, id)
@@ -90,29 +94,32 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 	return keep, slices.DeleteFunc(has, func(id string) bool { return slices.Contains(keep, id) })
 }
 
-// justMoved reports whether the last home of a volume is about to become a copy.
+// justMoved reports whether the volume has just moved, so that the data on its previous home node is about to
+// become a replica.
 func (u *Use) justMoved() bool {
 	return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.Moved && u.Fresh })
 }
 
-// mayCopyTo reports whether a node's copy may be written: nothing is left to tidy there.
+// mayCopyTo reports whether the volume's replica on a node may be written. This requires that no cleanup of
+// the volume is pending on that node.
 func (u *Use) mayCopyTo(nodeID string) bool {
 	c, has := u.CopyOn(nodeID)
 	return has && !c.Unwanted && u.Created && !u.isFormer(nodeID)
 }
 
-// PermitCopy returns an error unless a node may write the copy of a volume on another one: only its home
-// may, and so no former one.
+// PermitCopy returns an error unless the sending node may write the volume's replica on the receiving node.
+// Only the volume's current home node may do so, not a former home node.
 func PermitCopy(v *store.View, p api.CopyPermission, to string) error {
 	if vol, ok := v.Volumes.One(store.ByName, p.Volume); ok && vol.Home == p.From && vol.Home != to {
 		if c, has := vol.CopyOn(to); has && !c.Unwanted {
 			return nil
 		}
 	}
-	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("node %s is not to copy volume %s to this one", p.From, p.Volume))
+	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("node %s is not allowed to copy volume %s to this node", p.From, p.Volume))
 }
 
-// CopiedAt returns when the home had the data of a node's copies; zero unless the node has all, of one moment.
+// CopiedAt returns the point in time that the group's replicas on a node reflect. It returns the zero time
+// unless the node has replicas of all the volumes from the same point in time.
 func (g Group) CopiedAt(nodeID string) time.Time {
 	first, _ := g[0].CopyOn(nodeID)
 	for _, u := range g {
@@ -123,10 +130,10 @@ func (g Group) CopiedAt(nodeID string) time.Time {
 	return first.At
 }
 
-// refresh sends what has changed to the copies on a node, when that is due.
+// refresh sends the changed data to the group's replicas on a node, if a transfer is due.
 func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	last, _ := g[0].CopyOn(nodeID)
-	for _, u := range g { // a change of any volume may ask for another attempt
+	for _, u := range g { // any volume of the group can request a retry by resetting TriedAt
 		if c, _ := u.CopyOn(nodeID); c.TriedAt.IsZero() {
 			last.TriedAt = time.Time{}
 		}
@@ -134,7 +141,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	wait := s.CopyEvery
 	switch {
 	case last.Problem != "":
-		wait = min(min(wait, copyRetry)<<min(max(last.Failures-1, 0), 16), copyRetryMax)
+		wait = reconcile.Delay(min(wait, copyRetry), copyRetryMax, last.Failures-1)
 	case g.CopiedAt(nodeID).IsZero():
 		wait = 0
 	}
@@ -142,7 +149,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		return
 	}
 	r, done := p.do(work{
-		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, patience: shortPatience,
+		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, retryTimeout: shortRetryTimeout,
 		job: api.VolumeJob{
 			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr,
 			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true, SkipUnsupported: true,
@@ -166,7 +173,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		}
 		c.TriedAt = r.at.UTC()
 		if errdefs.IsUnavailable(r.err) && c.AwaitsConfirmation() {
-			continue // the user still needs the earlier message
+			continue // Keep the volume replica's earlier problem message, because that message asks the user for a confirmation.
 		}
 		c.Problem = r.err.Error()
 		c.Shrunk = strings.Contains(c.Problem, "volume "+u.Name+api.ShrunkMarker)
@@ -177,7 +184,8 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	}
 }
 
-// editCopy returns the copy on a node for writing, and adds one if there is none.
+// editCopy returns a modifiable pointer to the record of the volume's replica on a node. It adds a record if
+// there is none.
 func (u *Use) editCopy(nodeID string) *api.VolumeCopy {
 	v := u.Edit()
 	i := slices.IndexFunc(v.Copies, func(c api.VolumeCopy) bool { return c.NodeID == nodeID })

@@ -9,10 +9,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// withCopy deploys db with its volume on n1, and a copy on n2.
+// withCopy deploys the service db with its volume on n1 and a volume replica on n2.
 func (w *world) withCopy(options []option, labels ...string) {
 	w.t.Helper()
 	w.deploy("db", "n1", append(options, mounts("data", labels...))...)

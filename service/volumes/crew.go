@@ -9,44 +9,57 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/control"
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
+	"shoal/service/control"
 )
 
 const (
-	// routinePerNode bounds the copies and scheduled backups that a node makes at a time.
+	// routinePerNode limits how many replication transfers and scheduled backups a node runs at the same time.
 	routinePerNode = 2
-	// reachAgain is the pause before a job is repeated whose node could not be reached.
+	// reachAgain is the delay before a job is retried after its node was unreachable.
 	reachAgain = 250 * time.Millisecond
-	// askTimeout bounds how long nodes may take to answer a question.
+	// askTimeout is how long nodes may take to answer a query about their volumes.
 	askTimeout = 5 * time.Second
 )
 
-// crew does the work of plans, and keeps the results.
-type crew struct {
-	nodes    control.VolumeNodes
-	group    *sync.WaitGroup
+// jobRunner runs the jobs and queries that plans request, and stores their results.
+type jobRunner struct {
+	nodes control.VolumeNodes
+	// workers runs the volume jobs and the requests for node inventories, one goroutine per work key.
+	workers reconcile.Workers[string]
+	// asking tracks the queries to nodes about volumes that are in progress. One request to a node can answer
+	// several queries.
+	asking   sync.WaitGroup
 	log      *zap.Logger
 	finished notify.Chan
 
 	mu      sync.Mutex
-	running map[string]*attempt      // by key; finished ones included
-	slots   map[string]chan struct{} // for routine work, by node
+	running map[string]*attempt      // by work key; includes finished attempts
+	slots   map[string]chan struct{} // semaphores that limit routine jobs, by node ID
 }
 
-// attempt is work that was begun.
+// attempt is a job or query that has been started.
 type attempt struct {
 	work
-	cancel context.CancelFunc
+	// expiry is a timer that discards the result of the job or query, so that the work is done again. It is
+	// nil if no such timer is set.
+	expiry *time.Timer
 	bytes  atomic.Uint64
-	result *result // nil until it has finished, and while it is done again
+	result *result // nil until the work has finished, and while it is being repeated
 }
 
-func newCrew(nodes control.VolumeNodes, group *sync.WaitGroup, log *zap.Logger) *crew {
-	return &crew{nodes: nodes, group: group, log: log, finished: notify.NewChan(), running: map[string]*attempt{}, slots: map[string]chan struct{}{}}
+func newJobRunner(nodes control.VolumeNodes, log *zap.Logger) *jobRunner {
+	return &jobRunner{nodes: nodes, log: log, finished: notify.NewChan(), running: map[string]*attempt{}, slots: map[string]chan struct{}{}}
 }
 
-func (c *crew) results() map[string]result {
+// wait returns when all work has ended.
+func (c *jobRunner) wait() {
+	c.workers.Wait()
+	c.asking.Wait()
+}
+
+func (c *jobRunner) results() map[string]result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := map[string]result{}
@@ -58,7 +71,7 @@ func (c *crew) results() map[string]result {
 	return out
 }
 
-func (c *crew) progress(key string) uint64 {
+func (c *jobRunner) progress(key string) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.running[key]; a != nil {
@@ -67,42 +80,50 @@ func (c *crew) progress(key string) uint64 {
 	return 0
 }
 
-// assign begins the work that is new, and ends all that is not in the list.
-func (c *crew) assign(ctx context.Context, list []work) {
+// assign starts the work in list that is not running yet, and cancels all running work that is not in list.
+func (c *jobRunner) assign(ctx context.Context, list []work) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.running
 	c.running = make(map[string]*attempt, len(list))
-	questions := map[string][]*attempt{} // those for the same nodes are asked together
+	questions := map[string][]*attempt{} // queries to the same nodes are sent in one request
 	for _, w := range list {
 		a := before[w.key]
-		if delete(before, w.key); a == nil {
-			a = &attempt{work: w, cancel: func() {}}
+		delete(before, w.key)
+		if a == nil {
+			a = &attempt{work: w}
 			switch {
 			case w.inventory:
-				c.group.Go(func() { c.takeInventory(ctx, a) })
+				c.workers.Start(ctx, w.key, func(ctx context.Context) { c.takeInventory(ctx, a) })
 			case w.about != "":
 				questions[w.nodeID] = append(questions[w.nodeID], a)
 			default:
-				var job context.Context
-				job, a.cancel = context.WithCancel(ctx)
-				c.group.Go(func() { c.finish(job, a, c.run(job, a)) })
+				c.workers.Start(ctx, w.key, func(ctx context.Context) { c.finish(ctx, a, c.run(ctx, a)) })
 			}
 		}
 		c.running[w.key] = a
 	}
 	for _, a := range before {
-		a.cancel()
+		c.stop(a)
 	}
 	for nodeID, asked := range questions {
-		c.group.Go(func() { c.ask(ctx, nodeID, asked) })
+		c.asking.Go(func() { c.ask(ctx, nodeID, asked) })
 	}
 }
 
-// finish keeps the result of work. If that is to be done again, it is forgotten after a while.
-func (c *crew) finish(ctx context.Context, a *attempt, r result) {
+// stop cancels an attempt and frees its key. The caller holds c.mu.
+func (c *jobRunner) stop(a *attempt) {
+	c.workers.Stop(a.key)
+	if a.expiry != nil {
+		a.expiry.Stop()
+	}
+}
+
+// finish stores the result of a job or query. If the work is to be repeated, the result is dropped after the
+// repeat interval, so that the next plan starts the work again.
+func (c *jobRunner) finish(ctx context.Context, a *attempt, r result) {
 	if ctx.Err() != nil {
-		return // it says nothing about the node
+		return // Discard the result of a canceled job or query, because it says nothing about the state of the node.
 	}
 	r.at = time.Now()
 	c.mu.Lock()
@@ -112,20 +133,19 @@ func (c *crew) finish(ctx context.Context, a *attempt, r result) {
 	if a.again == 0 || a.job.Kind != "" && r.err == nil {
 		return
 	}
-	stop, timer := a.cancel, time.AfterFunc(a.again, func() {
+	a.expiry = time.AfterFunc(a.again, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.running[a.key] == a {
-			a.cancel()
+			c.stop(a)
 			delete(c.running, a.key)
 			c.finished.Notify()
 		}
 	})
-	a.cancel = func() { stop(); timer.Stop() }
 }
 
-// run does a job, and repeats it while its nodes cannot be reached, within its patience.
-func (c *crew) run(ctx context.Context, a *attempt) (r result) {
+// run runs a job. While the job's nodes are unreachable, run retries the job until its retry timeout has passed.
+func (c *jobRunner) run(ctx context.Context, a *attempt) (r result) {
 	if a.routine {
 		slots := c.slotsOf(a.nodeID)
 		select {
@@ -139,20 +159,27 @@ func (c *crew) run(ctx context.Context, a *attempt) (r result) {
 	for {
 		began := time.Now()
 		r.JobResult, r.err = c.nodes.RunVolumeJob(ctx, a.nodeID, a.job, a.bytes.Store)
-		if failing.IsZero() || time.Since(began) > a.patience { // it had worked again
+		// a long attempt means that the node was reachable in between, so restart the timeout
+		if failing.IsZero() || time.Since(began) > a.retryTimeout {
 			failing = time.Now()
 		}
-		if !errdefs.IsUnavailable(r.err) || time.Since(failing) >= a.patience || !notify.Sleep(ctx, reachAgain+time.Since(failing)/4) {
+		if !errdefs.IsUnavailable(r.err) || time.Since(failing) >= a.retryTimeout || !notify.Sleep(ctx, reachAgain+time.Since(failing)/4) {
 			break
 		}
 	}
 	if r.err != nil && ctx.Err() == nil {
-		c.log.Warn("a node could not do its job with a volume", zap.String("node", a.nodeID), zap.String("job", string(a.job.Kind)), zap.String("volume", a.job.Volumes[0].Name), zap.Error(r.err))
+		c.log.Warn(
+			"a volume operation failed on a node",
+			zap.String("node", a.nodeID),
+			zap.String("job", string(a.job.Kind)),
+			zap.String("volume", a.job.Volumes[0].Name),
+			zap.Error(r.err),
+		)
 	}
 	return r
 }
 
-func (c *crew) slotsOf(nodeID string) chan struct{} {
+func (c *jobRunner) slotsOf(nodeID string) chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.slots[nodeID] == nil {
@@ -161,8 +188,8 @@ func (c *crew) slotsOf(nodeID string) chan struct{} {
 	return c.slots[nodeID]
 }
 
-// ask puts questions to one node, or to all without one.
-func (c *crew) ask(ctx context.Context, nodeID string, asked []*attempt) {
+// ask queries one node for the state of volumes, or all nodes if nodeID is empty.
+func (c *jobRunner) ask(ctx context.Context, nodeID string, asked []*attempt) {
 	var names, only []string
 	for _, a := range asked {
 		names = append(names, a.about)
@@ -182,8 +209,8 @@ func (c *crew) ask(ctx context.Context, nodeID string, asked []*attempt) {
 	}
 }
 
-// takeInventory asks a node what it has of all volumes.
-func (c *crew) takeInventory(ctx context.Context, a *attempt) {
+// takeInventory asks a node for the list of all its volumes and volume replicas.
+func (c *jobRunner) takeInventory(ctx context.Context, a *attempt) {
 	limited, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var r result

@@ -6,11 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// write is the last thing that was written to some data, and so names all of it. nil is no data.
+// write represents the last write to a volume. It links to all earlier writes, so it identifies the volume's
+// entire data. nil means no data.
 type write struct {
 	number int
 	before *write
@@ -23,7 +24,7 @@ func (w *write) String() string {
 	return fmt.Sprint("write ", w.number)
 }
 
-// includes reports whether data has all of some other.
+// includes reports whether this volume data contains all writes of other.
 func (w *write) includes(other *write) bool {
 	for w != nil && w != other {
 		w = w.before
@@ -31,24 +32,24 @@ func (w *write) includes(other *write) bool {
 	return w == other
 }
 
-// dir is a volume of an engine.
+// dir is a simulated volume on a node's engine.
 type dir struct {
 	data    *write
-	torn    bool // it was read while a container wrote
+	torn    bool // the data was copied while a container was writing to it
 	damaged bool
 	version string
 	arrived time.Time
 	driver  string
-	mounted bool // a disk is mounted on it
-	hidden  bool // that disk has been missing
+	mounted bool // a disk is mounted on the volume's directory
+	hidden  bool // the disk that was mounted on the volume has been missing
 
-	// What the node has recorded next to the data.
+	// The following fields are the metadata that the node stores next to the volume's data.
 	identity api.DataIdentity
 	hadData  bool
-	at       time.Time // of a replica
+	at       time.Time // for a volume replica, the time of its data
 }
 
-// first returns the write that some data began with.
+// first returns the first write in the history of a volume's data.
 func (w *write) first() *write {
 	for w != nil && w.before != nil {
 		w = w.before
@@ -67,7 +68,7 @@ func (d *dir) loss() string {
 	return ""
 }
 
-// assign gives a volume the identity that the leader has for it.
+// assign gives a simulated volume the data identity that the leader has recorded for the volume.
 func (d *dir) assign(data api.DataIdentity) {
 	next := d.identity.Adopt(data)
 	if next.Line != d.identity.Line {
@@ -77,7 +78,8 @@ func (d *dir) assign(data api.DataIdentity) {
 	d.hadData = d.hadData || d.data != nil && !next.IsUnset()
 }
 
-// claim is what volume.Executor does before a container is created or started. It returns why it must not be.
+// claim simulates the volume check that volume.Executor runs before a container is created or started. It
+// returns the reason why the container must not use the volume, or "".
 func (n *node) claim(v api.TaskVolume) string {
 	d := n.dirs[v.Name]
 	switch {
@@ -117,7 +119,7 @@ const (
 	restorePrefix = "shoal-restore."
 )
 
-// dir returns a volume, which it creates if there is none.
+// dir returns a node's volume, and creates the volume if it does not exist.
 func (n *node) dir(name string) *dir {
 	if n.dirs[name] == nil {
 		n.dirs[name] = &dir{}
@@ -141,7 +143,7 @@ func (n *node) users(name string) (all []*container) {
 	return all
 }
 
-// homed returns a volume whose data the cluster looks after; nil if it does not.
+// homed returns the named volume if the cluster manages its data on a home node, and nil otherwise.
 func (w *world) homed(name string) *api.Volume {
 	if v, ok := w.View().Volumes.One(store.ByName, name); ok && v.State == api.VolumeReady {
 		return v
@@ -149,8 +151,8 @@ func (w *world) homed(name string) *api.Volume {
 	return nil
 }
 
-// write has a container write to its volumes. Containers do that whenever it matters: when they start and
-// end, and before and after their data is read.
+// write makes a container write to its volumes. Simulated containers write at every critical moment: when
+// they start and exit, and before and after their data is copied.
 func (n *node) write(c *container) {
 	w := n.w
 	for _, m := range c.mounts {
@@ -163,7 +165,8 @@ func (n *node) write(c *container) {
 		d.hadData = !d.identity.IsUnset()
 		switch v := w.homed(m.Name); {
 		case c.predatesRestore, v == nil && c.cutOff && w.latest[m.Name] != nil:
-			// The record is restored or being verified, and this container may be that of a former home.
+			// The volume's record was just restored or is being verified, so this container may be running on
+			// a former home node.
 			if d.data.includes(w.latest[m.Name]) {
 				w.latest[m.Name] = d.data
 			}
@@ -180,7 +183,8 @@ func (w *world) violation(format string, args ...any) {
 	w.t.Errorf(format, args...)
 }
 
-// checkStart fails the test unless a container finds the right data, and is alone with it.
+// checkStart fails the test unless a starting container finds the correct data in its volumes and no other
+// container is using that data.
 func (n *node) checkStart(c *container) {
 	w := n.w
 	for _, m := range c.mounts {
@@ -216,7 +220,8 @@ func (n *node) checkStart(c *container) {
 	}
 }
 
-// trash moves a directory with data of a volume to the trash. Unless something has gone wrong, it must not be needed.
+// trash moves a directory with a volume's data to the trash. Unless a fault has been injected, the trashed
+// data must not be needed any more.
 func (n *node) trash(name, volume string) {
 	d := n.dirs[name]
 	if d == nil || d.data == nil || n.older || !n.w.wasRestored && len(n.w.destroyed[volume]) == 0 {
@@ -228,7 +233,8 @@ func (n *node) trash(name, volume string) {
 	}
 }
 
-// discard deletes a directory with data of a volume. That must be on some node's volume, or set aside.
+// discard deletes a directory with a volume's data. It fails the test unless that data still exists in a
+// volume on some node or has been set aside.
 func (n *node) discard(name, volume string) {
 	gone := n.data(name)
 	delete(n.dirs, name)
@@ -237,14 +243,16 @@ func (n *node) discard(name, volume string) {
 	}
 	for _, other := range n.w.nodes {
 		for at, d := range other.dirs {
-			// A copy counts for another one, and while it is about to become the volume.
+			// A volume replica counts as a surviving copy when another replica is deleted, and while the
+			// replica is about to be promoted to the volume.
 			kept := at == volume || strings.HasPrefix(at, volume+".until-") || at == copyPrefix+volume && name != volume
 			if (kept || n.w.wasRestored && strings.HasPrefix(at, api.TrashPrefix)) && d.data.includes(gone) {
 				return
 			}
 		}
 	}
-	// A failover may go to an older replica than this one, and the only newer data may be destroyed.
+	// A failover may promote a replica that is older than the deleted one, and an injected fault may have
+	// destroyed the only newer data.
 	if n.w.record.wasSetBack(volume) && slices.ContainsFunc(n.w.destroyed[volume], func(w *write) bool { return w.includes(gone) }) {
 		return
 	}
@@ -262,7 +270,7 @@ func (w *world) plant(nodeID, name string) {
 	})
 }
 
-// removeByHand is "docker volume rm".
+// removeByHand simulates a user running "docker volume rm" on a node.
 func (w *world) removeByHand(nodeID, name string) {
 	w.record.note("%s: %s is removed by hand", nodeID, name)
 	w.locked(func() {
@@ -271,7 +279,8 @@ func (w *world) removeByHand(nodeID, name string) {
 	})
 }
 
-// empty deletes the files of a volume, as when its disk is not mounted. It returns a function that brings them back.
+// empty deletes the files of a volume, as happens when the volume's disk is not mounted. It returns a
+// function that restores the files.
 func (w *world) empty(nodeID, name string) (mount func()) {
 	w.record.note("%s: %s is emptied", nodeID, name)
 	var d, was dir
@@ -287,7 +296,8 @@ func (w *world) empty(nodeID, name string) (mount func()) {
 	return func() { w.locked(func() { at.data = was.data }) }
 }
 
-// damage changes a file of a replica, which its node notices only when it checks all files.
+// damage corrupts a file in a volume replica. The replica's node notices the corruption only when it verifies
+// all files.
 func (w *world) damage(nodeID, volume string) {
 	w.locked(func() { w.nodes[nodeID].dirs[copyPrefix+volume].damaged = true })
 }
@@ -297,10 +307,11 @@ func (w *world) noteDestroyed(n *node, name string) {
 	w.destroyed[volume] = append(w.destroyed[volume], n.data(name))
 }
 
-// forgetData lets tasks start with an empty volume, as its user wants.
+// forgetData allows tasks to start with an empty volume without failing the test, for cases where the user
+// has asked for that.
 func (w *world) forgetData(name string) { w.locked(func() { delete(w.latest, name) }) }
 
-// holders returns the nodes that have data under a name.
+// holders returns the nodes that have data in a volume with the given name.
 func (w *world) holders(name string) (ids []string) {
 	w.locked(func() {
 		for id, n := range w.nodes {

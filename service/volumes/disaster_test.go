@@ -8,15 +8,15 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 	"shoal/service/volumes"
 )
 
-// What happens to a whole world: its cluster is restored, and its machines join again.
+// This file simulates cluster-wide events: restoring the cluster from a backup, and machines that join the
+// cluster again.
 
-// saveCluster is "backup save".
+// saveCluster simulates "shoal backup save".
 func (w *world) saveCluster() []byte {
 	w.record.note("the cluster is saved")
 	var saved bytes.Buffer
@@ -25,15 +25,16 @@ func (w *world) saveCluster() []byte {
 	return saved.Bytes()
 }
 
-// restoreCluster is "backup restore". Machines that have joined since the backup join again.
+// restoreCluster simulates "shoal backup restore". Machines that joined after the backup was taken join the
+// cluster again.
 func (w *world) restoreCluster(saved []byte) {
 	w.stopLeader()
-	time.Sleep(5 * time.Second) // jobs that were canceled may still have their effect
+	time.Sleep(5 * time.Second) // wait, because canceled volume jobs may still take effect
 	w.record.note("the cluster is restored")
 	w.locked(func() {
 		w.wasRestored, w.leaderless = true, true
 	})
-	time.Sleep(2 * time.Second) // for the steps that nodes have begun
+	time.Sleep(2 * time.Second) // let nodes finish the steps that they have started
 	w.must(w.Store.Restore(bytes.NewReader(saved)))
 	w.edit(func(tx *store.Tx) error { return volumes.AfterRecovery(tx, time.Now()) })
 	w.locked(func() {
@@ -47,7 +48,7 @@ func (w *world) restoreCluster(saved []byte) {
 		}
 	})
 	w.lead()
-	time.Sleep(5 * time.Second) // until then, the state shows tasks that do not run any more
+	time.Sleep(5 * time.Second) // wait, because at first the restored state lists tasks that are no longer running
 	for _, id := range w.machines() {
 		if _, member := w.View().Nodes.Get(id); !member {
 			w.rejoin(id)
@@ -55,7 +56,7 @@ func (w *world) restoreCluster(saved []byte) {
 	}
 }
 
-// machines returns the IDs that the machines have now.
+// machines returns the current node IDs of the simulated machines.
 func (w *world) machines() (ids []string) {
 	w.locked(func() {
 		ids = slices.DeleteFunc(slices.Sorted(maps.Keys(w.nodes)), func(id string) bool { return w.nodes[id].left })
@@ -63,14 +64,15 @@ func (w *world) machines() (ids []string) {
 	return ids
 }
 
-// rejoin has a machine leave the swarm and join it again. It keeps its volumes, and gets the ID that is returned.
+// rejoin makes a machine leave the swarm and join it again. The machine keeps its volumes. rejoin returns the
+// machine's new node ID.
 func (w *world) rejoin(id string) string {
 	w.lose(id)
 	w.crash(id)
-	time.Sleep(2 * time.Second) // for the jobs and steps that it has begun
+	time.Sleep(2 * time.Second) // let the node finish the volume jobs and steps that it has started
 	w.crash(id)
 	w.editNode(id, func(n *api.Node) {
-		n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: control.NodeLeft}
+		n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: api.NodeLeft}
 		n.DownSince = time.Now()
 	})
 	next := newNode(w, id+"+")
@@ -86,7 +88,7 @@ func (w *world) rejoin(id string) string {
 	return next.id
 }
 
-// downgrade makes a node one of release fffd74c, before it has any data.
+// downgrade makes a node behave like shoal release fffd74c. It must be called before the node has any volume data.
 func (w *world) downgrade(id string) {
 	w.locked(func() { w.nodes[id].older = true })
 	w.editNode(id, func(n *api.Node) {

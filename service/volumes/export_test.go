@@ -3,9 +3,9 @@ package volumes
 import (
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// PlanOnce makes a plan, and drops it.
+// PlanOnce computes one plan for the volumes and discards it.
 func PlanOnce(v *store.View) { plan(v, nil, time.Now(), time.Now(), api.NewID) }

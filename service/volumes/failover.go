@@ -8,15 +8,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// failOver makes a copy the volume if its home has been lost for long enough, and reports whether it does.
-// A new leader counts from its own beginning: after a power cut, the home may be the last host to boot.
+// failOver promotes a volume replica if the group's home node has been down for long enough, and reports
+// whether it started a failover. A new leader also waits for a while after its own election, because after a
+// power outage the home node may be the last host to boot.
 func (p *planner) failOver(g Group) bool {
 	home, s := g[0].Home, g.Settings()
 	since, down := p.downSince(home)
-	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp { // its containers go on
+	// if the host is up, its containers are still running
+	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp {
 		return false
 	}
 	if p.stayingTask(g) != nil {
@@ -39,8 +41,8 @@ func (p *planner) failOver(g Group) bool {
 	return true
 }
 
-// confirmFailover reports whether a node really has the replicas that the record lists and can promote them, and
-// no other node has better data.
+// confirmFailover reports whether the target node really has the replicas that the stored volumes list,
+// whether it can promote them, and whether no other node has better data.
 func (p *planner) confirmFailover(g Group, to string) bool {
 	confirmed := true
 	for _, u := range g {
@@ -56,13 +58,15 @@ func (p *planner) confirmFailover(g Group, to string) bool {
 	return confirmed
 }
 
-// MayUseReplicaAtHome reports whether a replica on the home itself may be better than the home's volumes. A
-// restored record may name a former home, whose data has become a replica since.
+// MayUseReplicaAtHome reports whether a replica on the home node itself may be better than the volumes on
+// that node. After a cluster restore, the record may name a former home node, whose data has since become a
+// replica.
 func (g Group) MayUseReplicaAtHome() bool {
 	return slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" || len(u.Conflict) > 0 })
 }
 
-// whyStale returns why the replicas on a node may be too old to be promoted without a user; "" if they are not.
+// whyStale returns the reason why the volume replicas on a node may be too old for an automatic failover. It
+// returns "" if they are recent enough.
 func (s *Survey) whyStale(g Group, nodeID string) string {
 	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
 		return "replication stopped when the volume shrank"
@@ -74,7 +78,8 @@ func (s *Survey) whyStale(g Group, nodeID string) string {
 	return ""
 }
 
-// newestReplica returns the node with the newest complete replicas, even if it is down; "" if there is none.
+// newestReplica returns the node with the newest complete replicas of the group, even if that node is down.
+// It returns "" if no node has complete replicas.
 func (g Group) newestReplica() (nodeID string) {
 	for _, c := range g[0].Copies {
 		if g.CopiedAt(c.NodeID).After(g.CopiedAt(nodeID)) {
@@ -84,8 +89,8 @@ func (g Group) newestReplica() (nodeID string) {
 	return nodeID
 }
 
-// onDisk returns a volume whose replica on a node cannot be promoted, because a disk is mounted on the volume's
-// directory there; nil if there is none.
+// onDisk returns a volume whose replica on the given node cannot be promoted, because a disk is mounted on
+// the volume's directory on that node. It returns nil if there is no such volume.
 func (g Group) onDisk(nodeID string) *Use {
 	for _, u := range g {
 		if c, _ := u.CopyOn(nodeID); c.OnDisk {
@@ -95,8 +100,8 @@ func (g Group) onDisk(nodeID string) *Use {
 	return nil
 }
 
-// stayingTask returns a task that is taken to serve on, with the data of a group, while its node is cut off;
-// nil if there is none. A failover would discard what it writes.
+// stayingTask returns a task that is assumed to keep serving with the group's data while its node is cut off
+// from the cluster, or nil if there is none. A failover would discard the data that this task writes.
 func (s *Survey) stayingTask(g Group) *api.Task {
 	for _, t := range g.tasks() {
 		if t.NodeID == g[0].Home && s.view.StaysOnDownNode(t) {
@@ -106,8 +111,9 @@ func (s *Survey) stayingTask(g Group) *api.Task {
 	return nil
 }
 
-// BestCopy returns the node whose copies should take the place of a group's home: the newest among those
-// that can be promoted where its services may run, or else among all. It is "" if no node that is up has complete ones.
+// BestCopy returns the node whose replicas should be promoted in a failover of the group. It prefers nodes
+// where the replicas can be promoted and the services may run, and then the newest replicas. It returns "" if
+// no node that is up has complete replicas.
 func (s *Survey) BestCopy(g Group) (nodeID string) {
 	suitable, fits := s.suitable(g), false
 	for _, c := range g[0].Copies {
@@ -124,12 +130,12 @@ func (s *Survey) BestCopy(g Group) (nodeID string) {
 	return nodeID
 }
 
-// FailOver changes the volumes of a group so that the copies on a node take the place of their home. The
-// new generation replaces the data in answers, which may be nil.
+// FailOver starts a failover that promotes the group's replicas on a node to replace the home node. The new
+// data generation supersedes the data that the nodes reported in answers, which may be nil.
 func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers, now time.Time) {
 	from, at := g[0].Home, g.CopiedAt(nodeID)
 	if op := g[0].Operation; op != nil && op.Phase == api.PhaseArriving {
-		from = op.From // the present home has never had the data
+		from = op.From // the data never arrived on the current home node
 	}
 	until, what := now, "the failover from "+s.NodeName(from)
 	if from == "" {
@@ -140,16 +146,19 @@ func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers,
 	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
 	newest := g.newestReplica()
 	passesOver := g.CopiedAt(newest).After(at)
-	if passesOver && s.hasDataSafety(newest) && s.hasDataSafety(nodeID) { // release fffd74c overwrites it
+	// Mention that the newer volume replica goes to the trash only if both nodes support the volume trash. A
+	// node that runs release fffd74c overwrites the newer replica instead.
+	if passesOver && s.hasDataSafety(newest) && s.hasDataSafety(nodeID) {
 		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", s.NodeName(newest))
 	}
 	for _, u := range g {
 		u.abandonArrival()
 		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
 		u.arrive(now, until, u.knownData(answers.Of(u.Name))...)
-		// A restored record does not know how new the replica on a node that is down is.
+		// After a cluster restore, the record does not show how recent the replica on a node that is down is.
 		mayBeNewer := func(c api.VolumeCopy) bool { return u.Unverified && !c.At.IsZero() && !s.Up(c.NodeID) }
-		// On the same line, the next transfer would overwrite writes that no other node may have.
+		// Start a new line of data history. Otherwise the next transfer would overwrite the newer replica,
+		// which may have writes that no other node has.
 		if passesOver || slices.ContainsFunc(u.Copies, mayBeNewer) {
 			u.Operation.Data.Line = u.Operation.Data.ID
 		}

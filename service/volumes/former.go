@@ -4,16 +4,17 @@ import (
 	"slices"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// changeHome gives a volume another home, and lists the present one as a former. until is how long that had the
-// data, and moved says that the next one has all of it.
+// changeHome gives a volume a new home node, and records the current one as a former home node. until is the
+// time until which the old node had the current data. moved says that the new node has all of that data.
 func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 	v := u.Edit()
-	// If the next home was one before, that data is the volume's again, or is set aside as other data arrives.
-	// The node may have done that already, without the leader knowing: tidy finds out.
+	// If the volume's new home node was its home node once before, the old data on that node either becomes
+	// the volume again, or is set aside under another name when other data arrives. The node may already have
+	// set the data aside without the leader knowing. The later cleanup step (tidy) checks for that.
 	v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Moved })
 	for i, h := range v.Former {
 		if h.NodeID == nodeID && h.Aside == "" {
@@ -25,16 +26,17 @@ func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 		return
 	}
 	for i, h := range v.Former {
-		if h.Moved && !moved { // it may have what the next home lacks, and the present one may be lost
+		if h.Moved && !moved { // this former home node may have data that the new one lacks, and the current home node may be lost
 			v.Former[i].Moved = false
-			u.editCopy(h.NodeID) // in case it is just turning its data into one
+			u.editCopy(h.NodeID) // the node may be turning its data into a replica right now
 		}
 	}
 	u.addFormer(v.Home, until, moved)
 	v.Home = nodeID
 }
 
-// addFormer lists a node whose data under the volume's name is no longer the volume.
+// addFormer records a node as a former home node: the data that it has under the volume's name is no longer
+// the volume's current data.
 func (u *Use) addFormer(nodeID string, until time.Time, moved bool) {
 	v := u.Edit()
 	nameTaken := func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == api.AsideName(v.Name, until) }
@@ -44,24 +46,27 @@ func (u *Use) addFormer(nodeID string, until time.Time, moved bool) {
 	v.Former = append(v.Former, api.FormerHome{NodeID: nodeID, Until: until.UTC(), Moved: moved})
 }
 
-// abandonArrival notes what the new home may have done before its operation is given up: used up its copy, and
-// set its own data aside. tidy finds out whether it has.
+// abandonArrival handles an aborted move, failover or restore of a volume. It records what the target node
+// may already have done: the node may have turned its volume replica into the volume and set its own old data
+// aside. The later cleanup step (tidy) checks whether it did.
 func (u *Use) abandonArrival() {
 	op := u.Operation
 	if op == nil || op.Phase != api.PhaseArriving {
 		return
 	}
-	// If the data has arrived, it must not look newer than the volume's, unless the old home has lost its data.
+	// If the data has already arrived on the new node, it must not look newer than the volume's data, unless
+	// the old home node has lost its data.
 	if !op.Data.IsUnset() && u.Lost == "" {
 		u.setData(u.Data.Next(op.Since, api.DataIdentity{ID: op.Data.ID, Generation: op.Data.Generation}))
 	}
-	if op.Undelete == "" { // an undelete does not touch the node's replica
+	if op.Undelete == "" { // Restoring a volume from the trash (undelete) does not touch the node's volume replica.
 		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true}
 	}
 	u.Former = append(u.Former, api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)})
 }
 
-// inUse reports whether tasks may use volumes on a node that is up. Those of a removed service count, too.
+// inUse reports whether a node is up and has tasks that may be using the group's volumes. Tasks of removed
+// services count too.
 func (s *Survey) inUse(g Group, nodeID string) bool {
 	if !s.Up(nodeID) {
 		return false
@@ -72,10 +77,11 @@ func (s *Survey) inUse(g Group, nodeID string) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return atWork(t, nodeID) }) // some may be older than the home
+	// some tasks may have been created before the volume got a home node
+	return slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return atWork(t, nodeID) })
 }
 
-// isFormer reports whether a node still has the data of its time as the home, under the volume's name.
+// isFormer reports whether a node is a former home node that still has its old data under the volume's name.
 func (u *Use) isFormer(nodeID string) bool {
 	return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == "" })
 }

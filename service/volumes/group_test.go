@@ -6,11 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumeapi"
 )
 
-// TestReplicasOfTwoVolumes: only "data" asks for a replica, and a failover also needs that of "wal".
+// TestReplicasOfTwoVolumes tests a service with two volumes. Only the volume "data" is configured to have a
+// replica, but a failover also needs a replica of the volume "wal".
 func TestReplicasOfTwoVolumes(t *testing.T) {
 	loseData := func(w *world) {
 		w.withCopy([]option{mounts("wal")})
@@ -139,7 +140,8 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 	}.run(t)
 }
 
-// shrink gives a volume on n1 far less data, and lets its replica refuse that for three days.
+// shrink replaces a volume's data on n1 with much less data, and waits three days during which the volume's
+// replica refuses to accept the smaller data.
 func (w *world) shrink(name string) {
 	w.empty("n1", name)
 	w.plant("n1", name)
@@ -166,7 +168,8 @@ func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
 			w.shrink("data")
 			w.lose("n1")
 			time.Sleep(time.Minute)
-			// A node records when a transfer began, and the leader when its data was read.
+			// A node records when a replication transfer began, while the leader records when the data was
+			// read, so the node's time is slightly earlier.
 			w.locked(func() {
 				replica := w.nodes["n2"].dirs[copyPrefix+"data"]
 				replica.at = replica.at.Add(-time.Millisecond)

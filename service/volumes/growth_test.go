@@ -6,16 +6,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
+	"shoal/cluster/api"
 	"shoal/internal/test/growth"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
 	"shoal/service/volumes"
 )
 
-// crowd returns a cluster of one node with services that run there. Some have a volume each, which lacks
-// the copy that it asks for.
+// crowd returns a single-node cluster with running services. Some of the services have a volume that is
+// configured for a replica but has none.
 func crowd(t testing.TB, with, without int) *controltest.World {
 	w := controltest.New(t)
 	w.Upgraded("node1", true)
@@ -41,7 +41,8 @@ func planAll(t testing.TB, n int) func() {
 	return func() { volumes.PlanOnce(v) }
 }
 
-// createOne creates a service with a volume, with its warnings.
+// createOne returns a function that creates a service with a volume, computes the service's warnings, and
+// removes the service again.
 func createOne(t testing.TB, w *controltest.World) func() {
 	return func() {
 		s := w.Create(controltest.Spec("new", mounts("new")))

@@ -6,26 +6,26 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
 )
 
-// identifyAgain is the wait after a home could not store the identity of its data.
+// identifyAgain is the delay before a retry after a home node failed to store the identity of its data.
 const identifyAgain = time.Minute
 
-// identify has the home store the identity of the volume's data, and learns it if the home knows better.
+// identify makes the home node store the identity of the volume's data. If the home node reports a different
+// identity, the record gets a new generation that is based on it.
 func (p *planner) identify(u *Use, g Group) {
 	if u.Home == "" || u.Unverified {
 		return
 	}
-	if u.Data.IsUnset() { // release fffd74c has written the record
+	if u.Data.IsUnset() { // the record was written by release fffd74c, which has no data identities
 		u.setData(u.Data.Next(p.now))
 	}
 	if u.Identified || !u.Created || u.Lost != "" || !p.identifies(u.Home) {
 		return
 	}
 	job := api.VolumeJob{Kind: api.JobIdentify, Volumes: Group{u}.jobVolumes()}
-	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID), nodeID: u.Home, job: job, patience: shortPatience, again: identifyAgain})
+	r, done := p.do(work{key: key(u.ID, "identify", u.Home, u.Data.ID), nodeID: u.Home, job: job, retryTimeout: shortRetryTimeout, again: identifyAgain})
 	switch {
 	case !done || r.err != nil:
 	case r.Data.ID != u.Data.ID:
@@ -36,7 +36,8 @@ func (p *planner) identify(u *Use, g Group) {
 	}
 }
 
-// RetryRefusedTransfers repeats the transfers that waited for a confirmation, because a user may have given it.
+// RetryRefusedTransfers retries the replication transfers that were waiting for a confirmation, because a
+// user may have given it by now.
 func (g Group) RetryRefusedTransfers() {
 	for _, u := range g {
 		for i, c := range u.Copies {
@@ -47,7 +48,8 @@ func (g Group) RetryRefusedTransfers() {
 	}
 }
 
-// setLost records why the home does not have the data; "" if it has.
+// setLost records the reason why the home node does not have the volume's data. An empty reason means that
+// the node has the data.
 func (u *Use) setLost(why string, now time.Time) {
 	if why == u.Lost {
 		return
@@ -65,12 +67,12 @@ func (u *Use) setData(data api.DataIdentity) {
 	v.Identified = false
 }
 
-// Confirm accepts the data that the home has now, even if it is empty or far smaller than before. The new
-// line makes the nodes move their replicas to the trash.
+// Confirm accepts the data that the home node has now, even if the volume is empty or much smaller than
+// before. It starts a new line of data history, which makes the other nodes move their replicas to the trash.
 func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 	lost := s.LossAtHome(u, home) != ""
 	if lost {
-		u.spareBackups()
+		u.suspendPruning()
 		u.Edit().Created = home.Exists || home.Lost != ""
 	}
 	if lost || slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return c.Shrunk }) {
@@ -79,20 +81,24 @@ func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 	}
 }
 
-// identifies reports whether a node is up, and stores the identities of data.
+// identifies reports whether a node is up and runs a release that stores data identities.
 func (s *Survey) identifies(nodeID string) bool { return s.Up(nodeID) && s.hasDataSafety(nodeID) }
 
-// hasDataSafety reports whether a node runs a release with identities and a trash, even if it is down.
+// hasDataSafety reports whether a node runs a release that supports data identities and the volume trash. The
+// node may be down.
 func (s *Survey) hasDataSafety(nodeID string) bool {
 	n := s.node(nodeID)
 	return n != nil && slices.Contains(n.Features, api.FeatureDataSafety)
 }
 
-// LossAtHome returns why the home does not have the data that the volume had there; "" if it has.
+// LossAtHome returns the reason why the home node no longer has the volume's data. It returns "" if the node
+// still has the data.
 func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 	switch {
 	case home.Lost == api.VolumeEmptied && u.Settings().MayShrink:
-		return "" // the home learns of the label with the next task, transfer or backup
+		// An emptied volume is not a loss if the volume is allowed to shrink. The home node learns of that
+		// setting only with the next task, transfer or backup.
+		return ""
 	case home.Lost != "":
 		return home.Lost
 	case !u.Created:
@@ -107,11 +113,12 @@ func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 	return ""
 }
 
-// isRolledBack reports whether a node has an older generation than the home is known to have had.
+// isRolledBack reports whether a node has an older data generation than the home node is known to have had.
 func (u *Use) isRolledBack(f api.VolumeFacts) bool { return u.Identified && u.Data.Replaces(f.Data) }
 
-// hasRejoined reports whether a node may be the machine of a former node, which has joined again under a new
-// ID. A clone of that machine would have the same data, but only as of the time when it was made.
+// hasRejoined reports whether a node may be the same machine as a former node, which has rejoined the cluster
+// under a new ID. The check is needed because a clone of that machine would have the same data identity, but
+// only the data from the time of cloning.
 func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 	former, n := s.node(formerID), s.node(nodeID)
 	if former == nil {
@@ -120,7 +127,7 @@ func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 	if n == nil || former.Status.State != swarm.NodeStateDown {
 		return false
 	}
-	return former.Status.Message == control.NodeLeft || s.hasSameHostname(formerID, nodeID)
+	return former.HasLeft() || s.hasSameHostname(formerID, nodeID)
 }
 
 func (s *Survey) hasSameHostname(a, b string) bool {

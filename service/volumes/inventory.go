@@ -4,34 +4,34 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// The leader compares its records with the inventories of the nodes. An inventory may be older than the record,
-// so a difference only makes the leader ask that node about that volume. The answer belongs to one version of
-// the record, and only the answer changes anything.
+// The leader compares its volume records with the inventories that the nodes report. An inventory may be
+// older than the record, so a difference only makes the leader query that node about that volume. The answer
+// is valid for one version of the record, and only the answer can change the record.
 
 const (
-	// inventoryAgain is how often nodes with a home or a replica report what they have. Other nodes report
-	// when they connect, and every lookAgain.
+	// inventoryAgain is how often nodes that have a volume or a volume replica report their inventory. Other
+	// nodes report when they connect, and at the interval lookAgain.
 	inventoryAgain = time.Minute
-	// checkAgain is how often a node is asked about a volume while the record and its inventory differ.
+	// checkAgain is how often a node is queried about a volume while the volume's record and the node's
+	// inventory differ.
 	checkAgain = 10 * time.Second
-	// replicaGone is the problem of a replica that its node no longer has.
+	// replicaGone is the problem that is reported for a volume replica that its node no longer has.
 	replicaGone = "the volume replica was removed or damaged on its node"
 )
 
-// inventories are the last ones of the nodes.
+// inventories holds the latest volume inventory of each node.
 type inventories struct {
-	answered map[string]bool                       // by node
-	facts    map[string]map[string]api.VolumeFacts // by volume, then by node
-	aside    map[string][]api.FormerHome           // by volume
+	answered map[string]bool                       // by node ID
+	facts    map[string]map[string]api.VolumeFacts // by volume name, then by node ID
+	aside    map[string][]api.FormerHome           // data that was set aside, by volume name
 }
 
-// takeInventories asks the nodes what they have, and returns the answers so far.
+// takeInventories requests the volume inventory of each node, and returns the answers received so far.
 func (p *planner) takeInventories() inventories {
 	all := inventories{answered: map[string]bool{}, facts: map[string]map[string]api.VolumeFacts{}, aside: map[string][]api.FormerHome{}}
 	if len(p.Volumes) == 0 {
@@ -68,7 +68,7 @@ func (all inventories) add(nodeID string, inventory *api.NodeVolumes) {
 	}
 }
 
-// check corrects the record of a volume if nodes have other data than it says.
+// check corrects the record of a volume if the data on the nodes differs from the record.
 func (p *planner) check(u *Use) {
 	if u.stored == nil {
 		return
@@ -80,7 +80,7 @@ func (p *planner) check(u *Use) {
 		}
 	}
 	for _, found := range p.inventories.aside[u.Name] {
-		// A former home that is just setting its data aside counts as listed.
+		// A former home node that is still setting its data aside counts as already listed.
 		isListed := func(h api.FormerHome) bool {
 			return h.NodeID == found.NodeID && (h.Aside == "" || h.Aside == found.Aside)
 		}
@@ -94,10 +94,10 @@ func (p *planner) check(u *Use) {
 	}
 }
 
-// versionKey is part of the key of a question whose answer only holds for the stored version of a volume.
+// versionKey returns a part of the key for a query whose answer is only valid for the stored version of a volume.
 func (u *Use) versionKey() string { return key(u.ID, strconv.FormatUint(u.Version, 10)) }
 
-// nodesToCheck returns the nodes that seem to contradict the record of a volume.
+// nodesToCheck returns the nodes whose data seems to contradict the record of a volume.
 func (p *planner) nodesToCheck(u *Use) []string {
 	reported := p.inventories.facts[u.Name]
 	nodes := append(slices.Collect(maps.Keys(reported)), u.Home)
@@ -109,12 +109,14 @@ func (p *planner) nodesToCheck(u *Use) []string {
 			return true
 		}
 		trial := *u
-		trial.stored = u.Volume // so that Edit makes a copy
+		// Treat the current volume as the stored version, so that Edit makes a copy and this trial does not
+		// modify the original.
+		trial.stored = u.Volume
 		p.reconcile(&trial, nodeID, reported[nodeID])
 		return !trial.Changed()
 	})
 	rejected := func(t *api.Task) bool {
-		return strings.Contains(t.Status.Err, api.VolumeGoneMarker) && p.now.Sub(t.UpdatedAt) < inventoryAgain
+		return t.StatusReason().Involves(api.ReasonVolumeMissing) && p.now.Sub(t.UpdatedAt) < inventoryAgain
 	}
 	if p.Up(u.Home) && len(u.Users) > 0 && (u.Lost != "" || slices.ContainsFunc(u.Tasks, rejected)) {
 		nodes = append(nodes, u.Home)
@@ -123,13 +125,13 @@ func (p *planner) nodesToCheck(u *Use) []string {
 	return slices.Compact(nodes)
 }
 
-// reconcile changes the record of a volume to agree with what one node has.
+// reconcile updates the record of a volume to match the data that one node reports.
 func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	if p.contradicts(u, nodeID, f) {
 		u.unverify(p.now)
 		return
 	}
-	// A failover that fails gives up its replica, which may be all that is left.
+	// A failed failover marks its replica for removal. Keep that replica, because it may be the only data left.
 	if c, _ := u.CopyOn(nodeID); c.Unwanted && u.Lost != "" && f.Replica != nil && f.Replica.Complete && !f.Replica.At.IsZero() {
 		*u.editCopy(nodeID) = api.VolumeCopy{NodeID: nodeID, At: f.Replica.At}
 	}
@@ -139,7 +141,7 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	case u.isFormer(nodeID):
 		return
 	case f.Exists && !u.Identified && u.Data.Replaces(f.Data) && p.hasSameHostname(u.Home, nodeID) && p.hasRejoined(u.Home, nodeID):
-		u.Edit().Home = nodeID // the machine left before it had stored the record's identity
+		u.Edit().Home = nodeID // the machine left the cluster before it had stored the record's data identity
 		u.unverify(p.now)
 		return
 	case f.HasData && u.Identified && u.Data.Replaces(f.Data):
@@ -153,7 +155,8 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	}
 }
 
-// reconcileReplica changes the record of a volume to agree with the replica that a node has; nil for none.
+// reconcileReplica updates the record of a volume to match the replica that a node reports. r is nil if the
+// node has no replica.
 func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 	c, listed := u.CopyOn(nodeID)
 	complete := r != nil && r.Complete
@@ -166,17 +169,19 @@ func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 		lost.Frozen = false
 	case listed || r == nil:
 	case u.Data.Related(r.Data) && complete:
-		u.editCopy(nodeID).At = r.At // it is used again, or removed like any spare replica
+		u.editCopy(nodeID).At = r.At // the replica is then either used again or removed like any spare replica
 	case u.Data.Related(r.Data) || r.Data.IsUnset() && !complete:
 		u.editCopy(nodeID).Unwanted = true
 	}
 }
 
-// contradicts reports whether a node has data that the record cannot explain: newer data, data that has
-// diverged, or the data of a home that has joined again.
+// contradicts reports whether a node has data that the volume's record cannot explain: newer data, data that
+// has diverged, or the data of a home node that has rejoined under a new ID.
 func (p *planner) contradicts(u *Use, nodeID string, f api.VolumeFacts) bool {
 	if nodeID == u.Home || !u.Identified && p.identifies(u.Home) && u.Lost == "" {
-		return false // identify is about to learn what the home has
+		// Report no contradiction. The planner's identify step is about to find out which version of the
+		// volume's data the home node has.
+		return false
 	}
 	if r := f.Replica; u.Data.Misses(f.Data) || r != nil && r.Complete && u.Data.Misses(r.Data) {
 		return true
@@ -188,7 +193,7 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	loss := p.LossAtHome(u, f)
 	hasVolume := f.Exists || f.Lost != ""
 	if hasVolume && !u.Identified && u.Lost == "" && f.Data.Line != u.Data.Line {
-		return // a user has accepted whatever the home has, and the home does not know that yet
+		return // a user has accepted the data on the home node, and the node has not been told yet
 	}
 	u.setLost(loss, p.now)
 	if f.Exists && f.Prunable != u.Prunable {
@@ -198,7 +203,7 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 	case !u.Identified || loss != "" || f.Data.ID == u.Data.ID || !p.identifies(u.Home):
 	case f.Data.IsUnset(): // a user has put the data into a new volume
 		u.Edit().Identified = false
-	default: // the node's disk was exchanged
+	default: // the node's disk was replaced
 		u.unverify(p.now)
 	}
 }

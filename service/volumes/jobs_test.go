@@ -11,11 +11,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumes"
 )
 
-// The jobs of package task/volume, with the model of data.
+// This file simulates the volume jobs of package task/volume, using the test's model of volume data.
 
 type backup struct {
 	api.VolumeSnapshot
@@ -62,7 +62,7 @@ func (n *node) addInventory(answer *api.NodeVolumes) {
 	}
 }
 
-// RunVolumeJob implements control.VolumeNodes. A job that is canceled may have its effect all the same.
+// RunVolumeJob implements control.VolumeNodes. A canceled job may still take effect.
 func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJob, _ func(uint64)) (r api.JobResult, err error) {
 	n, turns := w.nodes[nodeID], map[string]int{}
 	possible := func(done bool) error {
@@ -172,7 +172,7 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 	return r, err
 }
 
-// mayGiveUp returns an error if a job would get rid of data that the leader does not know.
+// mayGiveUp returns an error if a volume job would discard data that the leader does not know about.
 func (n *node) mayGiveUp(job api.VolumeJob) error {
 	v := job.Volumes[0]
 	names := map[api.JobKind][]string{
@@ -203,7 +203,7 @@ func (n *node) unused(name string) error {
 	return nil
 }
 
-// read returns the data of a volume, which its containers go on writing.
+// read returns a snapshot of a volume's data. The volume's containers keep writing afterwards.
 func (n *node) read(name string) *write {
 	data := n.data(name)
 	for _, c := range n.users(name) {
@@ -258,7 +258,8 @@ func (n *node) send(job api.VolumeJob) (r api.JobResult, err error) {
 	return r, nil
 }
 
-// mayReceive returns an error unless a node's replica may be overwritten. Data that has begun anew has shrunk.
+// mayReceive returns an error if a node's volume replica must not be overwritten. In this model, data that
+// has started again from empty counts as having shrunk.
 func (n *node) mayReceive(name string, source *dir, guarded bool) error {
 	replica := n.dirs[copyPrefix+name]
 	switch {

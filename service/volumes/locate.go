@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
@@ -19,29 +19,35 @@ const (
 )
 
 const (
-	// askAgain is how often nodes are asked while a task waits for their answer to change.
+	// askAgain is how often nodes are queried while a task is waiting for their answer to change.
 	askAgain = 3 * time.Second
-	// lookAgain is how often they are asked about data that users remove by hand.
+	// lookAgain is how often nodes are queried about data that users remove manually.
 	lookAgain = 10 * time.Minute
-	// keepEmpty is how long a volume without data and services stays, for clients that wait for its outcome.
+	// keepEmpty is how long the record of a volume without data and without services is kept, so that waiting
+	// clients can still read the outcome of its operation.
 	keepEmpty = time.Minute
 )
 
 // location is where the data of a volume was found.
 type location struct {
-	Home     string // "" if no node has any
-	Created  bool
-	Data     api.DataIdentity // that of the data on the home, if that has decided
-	Driver   string           // set if the volume needs no home
-	Problem  string           // why that cannot be decided
-	Conflict []api.FoundData  // see api.Volume
-	HostPath string           // see api.Volume
+	Home    string // empty if no node has data of the volume
+	Created bool
+	Data    api.DataIdentity // the identity of the data on the home node, if the identity decided the location
+	Driver  string           // set if the volume needs no home node because of its driver
+	Problem string           // why the location cannot be determined
+	// Conflict lists the conflicting versions of the volume's data, between which a user must choose. See api.Volume.
+	Conflict []api.FoundData
+	// HostPath is set if the volume's driver stores the data at a local path on each node instead of in
+	// shared storage. See api.Volume.
+	HostPath string
 }
 
-// locate finds the node with a volume's data, before its first task gets one.
+// locate finds the node that has a volume's data, before the volume's first task is assigned to a node.
 func (p *planner) locate(u *Use) {
 	if u.stored == nil || u.stored.State != api.VolumeLocating {
-		return // only an answer counts that was given after tasks had to wait
+		// Wait until the volume's "locating" state is stored, because that state makes the volume's tasks
+		// wait. Only answers that nodes give after that point are used.
+		return
 	}
 	facts, done := p.ask("", u.Name, askAgain, "locate", u.ID, strconv.FormatBool(u.Unverified))
 	if done && (!u.Unverified || !p.awaitsNodes(facts)) {
@@ -49,7 +55,8 @@ func (p *planner) locate(u *Use) {
 	}
 }
 
-// Locate gives a volume the home that the answers of the nodes show, or the problem that prevents it.
+// Locate sets the home node of a volume from the answers of the nodes, or records the problem that prevents
+// choosing a home node.
 func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time) {
 	facts = u.acceptEmptied(facts)
 	at := s.find(u, facts)
@@ -67,7 +74,7 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 		return
 	}
 	if u.Home != at.Home || !at.Created {
-		u.spareBackups()
+		u.suspendPruning()
 	}
 	home, answered := facts[at.Home]
 	removedOnPurpose := u.Lost != "" && !u.hasCopy() && !s.mayHaveMoved(u) && answered && home.Lost == "" && !home.HasData
@@ -91,7 +98,8 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 	}
 }
 
-// acceptEmptied returns the facts as the home reports them once it knows that the volume may shrink.
+// acceptEmptied adjusts the nodes' reports about a volume that is allowed to shrink. It returns the reports
+// as they will be once the home node has learned of that setting.
 func (u *Use) acceptEmptied(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
 	home := facts[u.Home]
 	if home.Lost != api.VolumeEmptied || !u.Settings().MayShrink {
@@ -104,8 +112,8 @@ func (u *Use) acceptEmptied(facts map[string]api.VolumeFacts) map[string]api.Vol
 	return facts
 }
 
-// SetHome makes what a node has the data of a volume, as a user says. The old home sets its own aside. facts are
-// the answers of all nodes.
+// SetHome makes a node the volume's home node at a user's request, so that the data on this node becomes the
+// volume's data. The old home node sets its own data aside. facts holds the answers of all nodes.
 func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.Time) {
 	chosen := facts[nodeID]
 	if u.Operation != nil {
@@ -117,7 +125,7 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 	if sameData && chosen.HasData && len(u.Conflict) == 0 && chosen.Data.Line == u.Data.Line {
 		u.setData(u.Data.Next(now, replaced...))
 	} else {
-		u.spareBackups()
+		u.suspendPruning()
 		u.setData(u.Data.NextLine(now, replaced...))
 	}
 	u.changeHome(nodeID, now, false)
@@ -129,10 +137,11 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 		v.Labels = chosen.Labels
 	}
 	u.Follow()
-	v.State = api.VolumeReady // its services are no reason to look for it again
+	v.State = api.VolumeReady // a change in the volume's services must not trigger a new search for the data
 }
 
-// decided ends the verification and any conflict of a volume, because a user or a failover has said which data it has.
+// decided ends the verification of a volume and clears any conflict, because a user or a failover has chosen
+// the volume's data.
 func (u *Use) decided(now time.Time) {
 	v := u.Edit()
 	v.State = api.VolumeReady
@@ -141,13 +150,14 @@ func (u *Use) decided(now time.Time) {
 	v.Conflict = nil
 }
 
-// find decides where a volume's data is, by the answers of the nodes.
+// find determines the location of a volume's data from the answers of the nodes.
 func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	if u.Unverified {
 		return s.verify(u, facts)
 	}
 	f, answered := facts[u.Home]
-	// A user who removes the volume of a removed service wants to start empty, unless the data has a replica.
+	// If a user removes the volume of a removed service, assume that the user wants to start with an empty
+	// volume, unless the volume has a replica.
 	lost := f.Lost != "" || s.mayHaveMoved(u) && f.Driver == "" || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
 	if u.Home != "" && (!answered || f.HasData && f.Driver == "" || lost) {
 		return location{Home: u.Home, Created: u.Created || f.Exists}
@@ -155,12 +165,13 @@ func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
 	return s.search(u, facts)
 }
 
-// mayHaveMoved reports whether a volume that is gone from its home may be on a node that is down. A restored record
-// does not know of later moves.
+// mayHaveMoved reports whether a volume that is missing on its home node may be on a node that is down. A
+// record that was restored from a cluster backup does not show later moves.
 func (s *Survey) mayHaveMoved(u *Use) bool { return u.Lost == api.VolumeRemoved && s.hasNodeDown() }
 
-// search looks for the data of a volume on all nodes. Several may have data of that name, left by tasks that
-// moved in Swarm's way: the service has seen that of its last task.
+// search looks for the data of a volume on all nodes. Several nodes may have a volume of that name, left
+// behind by tasks that moved without their data, as they do in Swarm. In that case, search prefers the data
+// that the service's last task used.
 func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	var with []string
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
@@ -201,7 +212,8 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	}
 	switch len(with) {
 	case 0:
-		if i := slices.IndexFunc(u.Tasks, placed); i >= 0 { // it is about to run, and only placing a task chooses a home
+		// the task is about to run, and a home node is otherwise only chosen when a task is scheduled
+		if i := slices.IndexFunc(u.Tasks, placed); i >= 0 {
 			return location{Home: u.Tasks[i].NodeID}
 		}
 		return location{}
@@ -211,7 +223,7 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	return s.undecided(u, "it has data on "+s.nodeList(with))
 }
 
-// isReplicaOfEmpty reports whether a node has the volume of a replica, and has nothing in it.
+// isReplicaOfEmpty reports whether the volume that a replica was made from exists on some node and is empty.
 func isReplicaOfEmpty(replica api.FoundData, facts map[string]api.VolumeFacts) bool {
 	for _, f := range facts {
 		if f.Exists && !f.HasData && (f.Data.ID == replica.Data.ID || f.Data.Replaces(replica.Data)) {
@@ -221,11 +233,11 @@ func isReplicaOfEmpty(replica api.FoundData, facts map[string]api.VolumeFacts) b
 	return false
 }
 
-// silentNode returns a problem if a node is up, and has not answered.
+// silentNode returns the description of a problem if some node is up but has not answered.
 func (s *Survey) silentNode(facts map[string]api.VolumeFacts) string {
 	for n := range s.view.Nodes.All() {
 		if _, answered := facts[n.ID]; !answered && s.Up(n.ID) {
-			return "node " + s.NodeName(n.ID) + " has not said yet whether it has data of it"
+			return "node " + s.NodeName(n.ID) + " has not yet reported whether it has data of the volume"
 		}
 	}
 	return ""
@@ -247,7 +259,8 @@ func (s *Survey) nodeList(ids []string) string {
 	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }
 
-// nodesOfTasks returns the nodes of the tasks that use a volume, and that of the last one that ran.
+// nodesOfTasks returns the nodes of the tasks that use a volume, and the node of the most recent task that
+// had a container.
 func (u *Use) nodesOfTasks() (at []string, last string) {
 	var newest time.Time
 	for _, t := range u.Tasks {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// scenarios are tests on three nodes, by name.
+// scenarios maps test names to tests that each run on a simulated cluster of three nodes.
 type scenarios map[string]func(w *world)
 
 func (all scenarios) run(t *testing.T) {
@@ -22,7 +22,7 @@ func (all scenarios) run(t *testing.T) {
 	}
 }
 
-// never lets time pass, and fails if a service runs then.
+// never advances the time by an hour, and fails the test if the service is running afterwards.
 func (w *world) never(service string) {
 	w.t.Helper()
 	time.Sleep(time.Hour)
@@ -35,7 +35,7 @@ func TestFirstHome(t *testing.T) {
 	scenarios{
 		"the node of the first task": func(w *world) {
 			w.deploy("db", "n2", mounts("data"))
-			for range 4 { // the scheduler would avoid the node by now
+			for range 4 { // after this many failures, the scheduler would normally avoid the node
 				w.crash("n2")
 				time.Sleep(time.Second)
 				w.runs("db", "n2")
@@ -72,7 +72,7 @@ func TestFirstHome(t *testing.T) {
 			w.plant("n3", "data")
 			w.locked(func() { w.nodes["n3"].mute = true })
 			w.create("db", mounts("data"))
-			w.waits("db", "node n3 has not said yet")
+			w.waits("db", "node n3 has not yet reported")
 			w.locked(func() { w.nodes["n3"].mute = false })
 			w.runs("db", "n3")
 		},

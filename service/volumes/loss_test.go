@@ -9,17 +9,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumeapi"
 )
 
-// held returns the data that a node has under a name.
+// held returns the data in the named volume on a node.
 func (w *world) held(nodeID, name string) (data *write) {
 	w.locked(func() { data = w.nodes[nodeID].data(name) })
 	return data
 }
 
-// onlyInTrash waits until the trash has one entry, and returns it.
+// onlyInTrash waits until the volume trash has exactly one entry, and returns that entry.
 func (w *world) onlyInTrash() (entry api.TrashEntry) {
 	w.t.Helper()
 	w.await("the trash has one entry", func() bool { return len(volumeapi.Trash(w.ctx, w.Control)) == 1 })
@@ -27,7 +27,7 @@ func (w *world) onlyInTrash() (entry api.TrashEntry) {
 }
 
 func TestLostData(t *testing.T) {
-	// unmounted is a reboot after which the volume's disk is missing.
+	// unmounted simulates a reboot after which the volume's disk is not mounted.
 	unmounted := func(w *world) (replica *write, mount func()) {
 		w.withCopy(nil)
 		w.rest()
@@ -52,7 +52,7 @@ func TestLostData(t *testing.T) {
 			}
 			w.shows("data", "ready")
 			w.rest()
-			// Later failures have their backoff again.
+			// The restart backoff must apply again to later failures.
 			w.locked(func() { w.nodes["n1"].broken = true })
 			w.crash("n1")
 			time.Sleep(5 * time.Minute)
@@ -157,7 +157,7 @@ func TestLostData(t *testing.T) {
 			w.never("db")
 			w.failJobs(api.JobActivate, false)
 			w.must(w.failOver("data", "", true))
-			w.never("db") // a failover that fails does not make the older data good
+			w.never("db") // a failed failover must not cause the older data to be accepted
 			w.failJobs("", false)
 			w.runs("db", "n2")
 			w.rest()
@@ -457,7 +457,8 @@ func TestRemovedVolumeMayGetADriverWhileANodeIsDown(t *testing.T) {
 	})
 }
 
-// TestFailedMoveGoesBackToAnOlderHome: release fffd74c reports no identity for a volume that is empty on purpose.
+// TestFailedMoveGoesBackToAnOlderHome tests a failed move from a home node that runs release fffd74c, which
+// reports no data identity for a volume that is intentionally empty.
 func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
 	simulate(t, 2, func(w *world) {
 		w.downgrade("n1")
@@ -465,7 +466,7 @@ func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.locked(func() {
 			w.fault = func(_ string, job api.VolumeJob, _ bool) error {
-				if job.Final { // the application has removed its socket as it stopped
+				if job.Final { // the application removed its socket file when it stopped
 					w.nodes["n1"].dirs["sockets"].data = nil
 					w.nodes["n2"].dirs[copyPrefix+"sockets"].data = nil
 					delete(w.latest, "sockets")
@@ -482,7 +483,8 @@ func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
 	})
 }
 
-// TestFailoverDoesNotGoBackToAnEmptyOlderHome: release fffd74c would start the service on the empty volume.
+// TestFailoverDoesNotGoBackToAnEmptyOlderHome checks that a failed failover does not return to an emptied
+// home node that runs release fffd74c, because that release would start the service on the empty volume.
 func TestFailoverDoesNotGoBackToAnEmptyOlderHome(t *testing.T) {
 	simulate(t, 2, func(w *world) {
 		w.downgrade("n1")

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumeapi"
 )
 
@@ -93,7 +93,8 @@ func TestMove(t *testing.T) {
 	}.run(t)
 }
 
-// Whatever happens in whichever phase, no write is lost, and the service runs in the end.
+// TestMoveDisturbed injects faults into each phase of a volume move. No write may be lost, and the service
+// must be running in the end.
 func TestMoveDisturbed(t *testing.T) {
 	lost := func(id string) func(*world) {
 		return func(w *world) {
@@ -105,7 +106,8 @@ func TestMoveDisturbed(t *testing.T) {
 	all := scenarios{}
 	for what, d := range map[string]struct {
 		disturb func(w *world)
-		// arrives is the first phase in which the move succeeds all the same; "" for none.
+		// arrives is the earliest phase in which the move still succeeds despite the fault, or "" if it never
+		// succeeds.
 		arrives api.OperationPhase
 	}{
 		"cancel":        {func(w *world) { _ = volumeapi.Cancel(w.ctx, w.Control, "data") }, api.PhaseArriving},

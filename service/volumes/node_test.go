@@ -9,32 +9,32 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/notify"
 )
 
 // downAfter is how long it takes the leader to notice that a node is lost.
 const downAfter = 2 * time.Second
 
-// node runs tasks as package task does, one step at a time.
+// node is a simulated node that runs tasks like package task does, one step at a time.
 type node struct {
 	w        *world
 	id       string
 	hostname string
 	wake     notify.Chan
 
-	lostAt     time.Time // zero while it is connected
-	left       bool      // its machine has joined again under another ID
-	older      bool      // it runs release fffd74c, which knows no identities
-	mute       bool      // it answers no questions about volumes
-	broken     bool      // it cannot create containers
+	lostAt     time.Time // when the node was disconnected; zero while it is connected
+	left       bool      // the machine has rejoined the cluster under another node ID
+	older      bool      // the node runs release fffd74c, which does not support volume data identities
+	mute       bool      // the node does not respond to requests about volumes
+	broken     bool      // the node cannot create containers
 	containers map[string]*container
 	dirs       map[string]*dir // the engine's volumes
-	turn       map[string]int  // counts the jobs with each volume: a later one ends a transfer
+	turn       map[string]int  // counts the jobs for each volume; a later job aborts a running transfer
 }
 
-// container is what a node has of a task.
+// container is a simulated node's state for one task.
 type container struct {
 	status          swarm.TaskStatus
 	reported        swarm.TaskState
@@ -42,17 +42,17 @@ type container struct {
 	volumes         []api.TaskVolume
 	service         string
 	running         bool
-	cutOff          bool      // its node was lost while it existed
-	predatesRestore bool      // it existed when the cluster was restored
-	exclusive       bool      // it runs only until its lease ends
-	ends, lease     time.Time // zero for never
+	cutOff          bool      // the container's node was disconnected while the container existed
+	predatesRestore bool      // the container existed when the cluster was restored from a backup
+	exclusive       bool      // the container runs only until its lease expires
+	ends, lease     time.Time // when the container exits and when its lease expires; zero means never
 }
 
 func newNode(w *world, id string) *node {
 	return &node{w: w, id: id, hostname: id, wake: notify.NewChan(), containers: map[string]*container{}, dirs: map[string]*dir{}, turn: map[string]int{}}
 }
 
-// object returns the node as it is stored when it joins.
+// object returns the api.Node that is stored when the node joins the cluster.
 func (n *node) object() *api.Node {
 	return &api.Node{
 		Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
@@ -86,7 +86,7 @@ func (n *node) run(ctx context.Context) {
 	}
 }
 
-// step does one thing, and reports whether there was any.
+// step performs the simulated node's next pending action, and reports whether there was such an action.
 func (n *node) step(ctx context.Context) bool {
 	w, v := n.w, n.w.View()
 	self, member := v.Nodes.Get(n.id)
@@ -115,7 +115,7 @@ func (n *node) step(ctx context.Context) bool {
 	return act != nil
 }
 
-// keepTime ends jobs that are complete, and renews leases or stops the tasks that have lost theirs.
+// keepTime completes job tasks whose run time has passed, renews leases, and stops tasks whose leases have expired.
 func (n *node) keepTime() {
 	for id, c := range n.containers {
 		switch {
@@ -136,8 +136,8 @@ func (n *node) renew(taskID string, c *container) bool {
 	return true
 }
 
-// next returns what to do for the tasks of a state; nil for nothing. That takes time, so the state may be
-// outdated when it has its effect.
+// next returns the node's next action for the tasks in a cluster state, or nil if there is nothing to do. The
+// action takes time, so the state may be outdated when the action takes effect.
 func (n *node) next(ctx context.Context, v *store.View) func() {
 	later := func(d time.Duration, effect func()) func() {
 		return func() {
@@ -149,7 +149,7 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 	for _, id := range slices.Sorted(maps.Keys(n.containers)) {
 		c := n.containers[id]
 		t, listed := v.Tasks.Get(id)
-		switch listed := listed && t.NodeID == n.id; { // a restored cluster may not have placed the task yet
+		switch listed := listed && t.NodeID == n.id; { // a restored cluster may not have scheduled the task yet
 		case c.running && (!listed || api.Terminal(t.Status.State) || !api.Before(t.DesiredState, swarm.TaskStateShutdown)):
 			return later(700*time.Millisecond, func() { n.end(c, swarm.TaskStateShutdown, "") })
 		case !listed:
@@ -164,9 +164,9 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 		r, _ := v.Revisions.Get(t.Revision)
 		if n.containers[t.ID] == nil {
 			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.Volumes, service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
-			if api.Terminal(t.Status.State) { // a later restore of the cluster must not start it
+			if api.Terminal(t.Status.State) { // record the exit, so that a later restore of the cluster does not start the task again
 				n.containers[t.ID].status, n.containers[t.ID].reported = t.Status, t.Status.State
-			} else if !api.Before(t.Status.State, swarm.TaskStateReady) { // the cluster was restored
+			} else if !api.Before(t.Status.State, swarm.TaskStateReady) { // the task is past READY but has no container, so the cluster was restored from a backup
 				n.containers[t.ID].become(swarm.TaskStateFailed, "container was removed outside of shoal", 0)
 				return func() {}
 			}
@@ -191,7 +191,7 @@ func (n *node) report(taskID string, status swarm.TaskStatus) {
 			return nil
 		}
 		t = api.Clone(t)
-		t.Status = status
+		t.SetStatus(status, nil)
 		return tx.Put(t)
 	})
 }
@@ -204,7 +204,7 @@ func (c *container) become(state swarm.TaskState, err string, pid int) {
 	}
 }
 
-// create is volume.Executor.Create.
+// create simulates volume.Executor.Create.
 func (n *node) create(t *api.Task, c *container) {
 	if n.broken {
 		c.become(swarm.TaskStateRejected, "no such image", 0)
@@ -222,7 +222,7 @@ func (n *node) create(t *api.Task, c *container) {
 	c.become(swarm.TaskStateReady, "", 0)
 }
 
-// start starts a container. That of a job runs for as long as its command says.
+// start starts a simulated container. The container of a job runs for the duration given in its command.
 func (n *node) start(c *container, spec *swarm.ServiceSpec) {
 	if api.Terminal(c.status.State) {
 		return
@@ -255,7 +255,7 @@ func (n *node) end(c *container, state swarm.TaskState, err string) {
 	}
 }
 
-// lose cuts a node off. Its containers go on.
+// lose disconnects a node from the cluster. The node's containers keep running.
 func (w *world) lose(id string) {
 	w.record.note("%s is cut off", id)
 	w.locked(func() {
@@ -280,7 +280,7 @@ func (w *world) reconnect(id string) {
 	})
 }
 
-// crash ends the containers of a node.
+// crash makes all running containers of a node fail.
 func (w *world) crash(id string) {
 	w.record.note("containers on %s crash", id)
 	w.locked(func() {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
@@ -16,7 +16,7 @@ func (s *Survey) node(id string) *api.Node {
 	return n
 }
 
-// NodeName returns what people call a node.
+// NodeName returns the display name of a node: its name, its hostname or its ID.
 func (s *Survey) NodeName(id string) string {
 	if n := s.node(id); n != nil {
 		return cmp.Or(n.Spec.Name, n.Description.Hostname, id)
@@ -24,14 +24,14 @@ func (s *Survey) NodeName(id string) string {
 	return id
 }
 
-// Up reports whether a node can work with volumes now.
+// Up reports whether a node is ready and supports volume operations.
 func (s *Survey) Up(id string) bool {
 	n := s.node(id)
 	return n != nil && n.Status.State == swarm.NodeStateReady && slices.Contains(n.Features, api.FeatureVolumes)
 }
 
-// Away says why a node is not Up, after its name.
-func (s *Survey) Away(id string) string {
+// WhyUnavailable returns a sentence that names a node and says why Up is false for it.
+func (s *Survey) WhyUnavailable(id string) string {
 	switch n := s.node(id); {
 	case n == nil:
 		return "node " + id + " has left the swarm"
@@ -41,7 +41,8 @@ func (s *Survey) Away(id string) string {
 	return "node " + s.NodeName(id) + " runs an older version of shoal"
 }
 
-// downSince returns since when a node is down; ok is false if it is not. One that was removed has always been.
+// downSince returns the time at which a node went down. ok is false if the node is not down. A removed node
+// counts as down since the zero time.
 func (s *Survey) downSince(id string) (since time.Time, ok bool) {
 	n := s.node(id)
 	if n == nil {
@@ -50,12 +51,13 @@ func (s *Survey) downSince(id string) (since time.Time, ok bool) {
 	return n.DownSince, n.Status.State == swarm.NodeStateDown
 }
 
-// suitable returns a test of whether the services of a group may run on a node, whatever room it has.
+// suitable returns a function that reports whether the services of a group may run on a node, ignoring the
+// node's free resources.
 func (s *Survey) suitable(g Group) func(*api.Node) bool {
 	var requests []scheduler.Request
 	for _, svc := range g.Users() {
 		if r, ok := s.view.Revisions.Get(svc.Revision); ok {
-			q, _ := scheduler.NewRequest(r) // what cannot be read excludes no node
+			q, _ := scheduler.NewRequest(r) // a request that cannot be parsed excludes no node
 			requests = append(requests, q)
 		}
 	}
@@ -65,9 +67,9 @@ func (s *Survey) suitable(g Group) func(*api.Node) bool {
 	}
 }
 
-// Candidates returns the active nodes other than a group's home, the best for its data first: those where its
-// services may run, then those with the services' other volumes, then those with a copy of it, then those with
-// the data of the fewest volumes.
+// Candidates returns the active nodes other than the group's home node, best first. It prefers nodes where
+// the group's services may run, then nodes with the other volumes of these services, then nodes with a
+// replica of the group, and then nodes that store the fewest volumes.
 func (s *Survey) Candidates(g Group) []*api.Node {
 	load := s.loads()
 	var nodes []*api.Node
@@ -99,7 +101,7 @@ func (s *Survey) Candidates(g Group) []*api.Node {
 	return nodes
 }
 
-// loads returns of how many volumes each node has the data or a replica.
+// loads returns the number of volumes and volume replicas on each node.
 func (s *Survey) loads() map[string]int {
 	if s.load == nil {
 		s.load = map[string]int{}

@@ -6,10 +6,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A start-first update of the only writer may begin at any moment of a move. Neither waits for the other forever.
+// TestOneWriterIsUpdatedDuringMove starts a start-first update of a volume's only writer at a random moment
+// of a volume move. The update and the move must not deadlock.
 func TestOneWriterIsUpdatedDuringMove(t *testing.T) {
 	startFirst := func(s *swarm.ServiceSpec) {
 		s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}

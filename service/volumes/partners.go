@@ -3,21 +3,23 @@ package volumes
 import (
 	"slices"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A service can only fail over to replicas of all its volumes from the same transfer. These volumes are partners.
-// Their replicas must stay together also while no service holds them in one group.
+// A service can only fail over if the replicas of all its volumes come from the same transfer. Such volumes
+// are called partners. Their replicas must stay in sync with each other even while no service ties the
+// volumes into one group.
 
-// partners are the volumes with replicas from one transfer.
+// partners is a set of volumes whose replicas come from the same transfer.
 type partners struct {
-	firstUnused map[string]*Use // by home
-	// lost have lost their data, and restoring are getting a backup's. Both may still need a failover.
+	firstUnused map[string]*Use // by home node ID
+	// lost lists the volumes that have lost their data, and restoring lists the volumes that are being
+	// restored from a backup. Both kinds may still need a failover.
 	lost, restoring []*Use
 }
 
-// findPartners sets the partners of all volumes, and keeps unused partners in one group: their service may be
-// deployed again.
+// findPartners sets the partners of all volumes. It keeps unused partner volumes in one group, because their
+// service may be deployed again.
 func (s *Survey) findPartners() {
 	type transfer struct {
 		nodeID string
@@ -56,8 +58,8 @@ func (p *partners) add(u *Use) {
 	}
 }
 
-// awaitsPartner reports whether the replicas of a group must stay as they are, because a volume outside the group
-// may still fail over with them.
+// awaitsPartner reports whether the replicas of a group must not be changed, because a volume outside the
+// group may still need to fail over together with them.
 func (g Group) awaitsPartner() bool {
 	isOutside := func(u *Use) bool { return !slices.Contains(g, u) }
 	for _, u := range g {

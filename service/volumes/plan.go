@@ -1,8 +1,9 @@
-// Package volumes looks after the volumes that have a home: it finds their data, moves them, keeps their
-// copies up to date and backs them up. It runs only on the leader.
+// Package volumes manages the volumes that have a home node (primary). It locates their data, moves them,
+// keeps their replicas up to date and backs them up. It runs only on the leader.
 //
-// plan decides: it is a pure function of the state, the time, and the results of the work that it asked
-// for. The Controller stores its changes, and has the nodes do that work.
+// The plan function makes all decisions. It is a pure function of the cluster state, the time, and the
+// results of the work that earlier plans requested. The Controller stores the planned changes and makes the
+// nodes do the work.
 package volumes
 
 import (
@@ -14,56 +15,59 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// work is a job for one node, or a question to several.
+// work is a job for one node, or a query to one or more nodes.
 type work struct {
-	// key names it. It goes on, and its result is kept, for as long as each plan asks for this key.
+	// key identifies the work. The work keeps running, and its result is kept, as long as every plan requests
+	// this key.
 	key    string
 	nodeID string
 	job    api.VolumeJob
-	// patience is for how long a job is repeated that fails because a node cannot be reached.
-	patience time.Duration
-	routine  bool // it waits while its node has others like it
+	// retryTimeout is how long a job is retried while it fails because a node is unreachable.
+	retryTimeout time.Duration
+	routine      bool // a routine job is queued while its node is busy with other routine jobs
 
-	// about is the volume that a question is about, to nodeID or, without one, to all nodes.
+	// about is the name of the volume that a query is about. The query goes to nodeID, or to all nodes if
+	// nodeID is empty.
 	about string
-	// inventory is set for the question what a node has of all volumes.
+	// inventory is set for a query that asks a node for all its volumes.
 	inventory bool
-	// again is after how long the work is done again, if it is still asked for.
+	// again is the interval after which the work is repeated, if plans still request it.
 	again time.Duration
 }
 
-// result is what work came to.
+// result is the outcome of a job or query.
 type result struct {
 	api.JobResult
-	facts map[string]api.VolumeFacts // by the node that answered
+	facts map[string]api.VolumeFacts // by the ID of the node that answered
 	// inventory is nil if the node has not answered.
 	inventory *api.NodeVolumes
 	err       error
 	at        time.Time
 }
 
-// planner holds a plan while it is made. The volumes of its survey are as they will be.
+// planner holds the plan for the cluster's volumes while the plan is being made. The volumes in its embedded
+// Survey (the list of volumes with their services and tasks) already include the planned changes.
 type planner struct {
 	*Survey
 	results map[string]result
 	now     time.Time
-	leading time.Time // since when this manager leads
+	leading time.Time // when this manager became the leader
 	newID   func() string
 
 	inventories inventories
 
 	work    []work
 	deleted map[*Use]bool
-	// together are volumes whose changes are stored all or not at all.
+	// together lists the groups of volumes whose changes must be stored atomically.
 	together []Group
-	wake     time.Time // when to plan again even if nothing changes; zero: never
+	wake     time.Time // when to plan again even if nothing changes; zero means never
 }
 
-// plan decides what has to change, and what nodes have to do.
+// plan decides how the volume records have to change, and which jobs the nodes have to run.
 func plan(v *store.View, results map[string]result, now, leading time.Time, newID func() string) *planner {
 	p := &planner{Survey: NewSurvey(v), results: results, now: now.UTC(), leading: leading, newID: newID, deleted: map[*Use]bool{}}
 	p.inventories = p.takeInventories()
@@ -101,7 +105,7 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 	return p
 }
 
-// maintain plans for volumes that stay where they are.
+// maintain plans the routine work for volumes that are not being moved, failed over or restored.
 func (p *planner) maintain(g Group) {
 	for _, u := range g {
 		switch {
@@ -138,8 +142,8 @@ func (p *planner) maintain(g Group) {
 	}
 }
 
-// isLocated reports whether the volumes have a home, and so have all volumes that their tasks mount, too.
-// Otherwise the group is not complete, and its settings are unknown.
+// isLocated reports whether the group's volumes have a home node, and no other volume that their tasks mount
+// is still being located. Otherwise the group may be incomplete, and its settings are unknown.
 func (g Group) isLocated() bool {
 	locating := func(u *Use) bool { return u.State == api.VolumeLocating }
 	return !slices.ContainsFunc(g, func(u *Use) bool {
@@ -147,7 +151,7 @@ func (g Group) isLocated() bool {
 	})
 }
 
-// Follow takes over what services and tasks say about a volume.
+// Follow updates the record of a volume from the services and tasks that use the volume.
 func (u *Use) Follow() {
 	var ids []string
 	for _, svc := range u.Users {
@@ -155,7 +159,7 @@ func (u *Use) Follow() {
 	}
 	slices.Sort(ids)
 	if !slices.Equal(ids, u.Services) {
-		// While no service had it, the user may have removed or replaced the engine's volume.
+		// While no service used the volume, the user may have removed or replaced the Docker volume on the node.
 		unused := !slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(u.Services, id) })
 		if len(ids) > 0 && unused && u.Operation == nil && u.State != api.VolumeRemoving {
 			u.Edit().State = api.VolumeLocating
@@ -168,12 +172,13 @@ func (u *Use) Follow() {
 	if u.State != api.VolumeReady || u.Operation != nil && u.Operation.Kind != api.OperationBackup {
 		return
 	}
-	if u.Home == "" && slices.ContainsFunc(u.Tasks, placed) { // while the volume got its record, or lost its home
+	// a task was scheduled while the volume's record was being created, or while the volume lost its home node
+	if u.Home == "" && slices.ContainsFunc(u.Tasks, placed) {
 		u.Edit().State = api.VolumeLocating
 		return
 	}
 	for _, t := range u.Tasks {
-		// A short job is never seen running.
+		// A short job may complete without ever being reported as running.
 		if u.Fresh && t.NodeID == u.Home && t.Status.State == swarm.TaskStateComplete && u.Outcome != nil && t.Status.Timestamp.After(u.Outcome.At) {
 			u.Edit().Fresh = false
 		}
@@ -189,7 +194,7 @@ func (u *Use) Follow() {
 	}
 }
 
-// relabel applies the differences between two sets of labels to a third.
+// relabel returns a copy of labels with the differences between was and is applied.
 func relabel(labels, was, is map[string]string) map[string]string {
 	out := map[string]string{}
 	for name, value := range labels {
@@ -206,7 +211,7 @@ func relabel(labels, was, is map[string]string) map[string]string {
 	return out
 }
 
-// Edit returns the volume for writing, with lists of its own. The stored object is not changed.
+// Edit returns a modifiable copy of the volume, with its own slices. The stored object is not changed.
 func (u *Use) Edit() *api.Volume {
 	if u.Volume == u.stored {
 		u.Volume = api.Clone(u.stored)
@@ -218,21 +223,22 @@ func (u *Use) Edit() *api.Volume {
 // Changed reports whether the volume differs from the stored one.
 func (u *Use) Changed() bool { return u.Volume != u.stored && !reflect.DeepEqual(u.Volume, u.stored) }
 
-// explain sets why a volume stays as it is.
+// explain records the problem that keeps a volume from making progress.
 func (u *Use) explain(problem string) {
 	if u.Problem != problem {
 		u.Edit().Problem = problem
 	}
 }
 
-// do asks for work, and returns its result if it is done.
+// do adds a job or query to the plan, and returns its result if it has already finished.
 func (p *planner) do(w work) (r result, done bool) {
 	p.work = append(p.work, w)
 	r, done = p.results[w.key]
 	return r, done
 }
 
-// ask returns what a node finds of a volume, or all nodes without one. purpose is part of the key.
+// ask queries a node for the state of a volume, or all nodes if nodeID is empty. purpose becomes part of the
+// work key.
 func (p *planner) ask(nodeID, volume string, again time.Duration, purpose ...string) (map[string]api.VolumeFacts, bool) {
 	r, done := p.do(work{key: key(append(purpose, "ask", nodeID, volume)...), nodeID: nodeID, about: volume, again: again})
 	return r.facts, done
@@ -242,8 +248,8 @@ func key(parts ...string) string { return strings.Join(parts, " ") }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-// due reports whether some time has passed since another, and has the next plan made then if not. A time
-// in the future is over: the clock was set back.
+// due reports whether the duration after has passed since the given time. If not, it schedules the next plan
+// for that moment. A start time in the future counts as due, because it means that the clock was set back.
 func (p *planner) due(since time.Time, after time.Duration) bool {
 	at := since.Add(after)
 	if !at.After(p.now) || since.Sub(p.now) > clockSkew {
@@ -255,10 +261,10 @@ func (p *planner) due(since time.Time, after time.Duration) bool {
 	return false
 }
 
-// clockSkew is by how much the clocks of two leaders may differ without either being wrong.
+// clockSkew is the largest difference between the clocks of two leaders that is considered normal.
 const clockSkew = time.Minute
 
-// jobVolumes returns the volumes of a group for a job.
+// jobVolumes returns the volumes of a group in the form that a job needs.
 func (g Group) jobVolumes() (out []api.JobVolume) {
 	for _, u := range g {
 		out = append(out, api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data})

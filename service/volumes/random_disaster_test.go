@@ -10,13 +10,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestRandomDisasters is TestRandom with restores of the cluster, machines that join again, and volumes and
-// replicas that are emptied or removed. No data may be deleted that is nowhere else, no task may start empty, and
-// none may start with earlier data unless a user has accepted that or the nodes with newer data were out of reach.
+// TestRandomDisasters is like TestRandom, but also restores the cluster from backups, makes machines rejoin,
+// and empties or removes volumes and volume replicas. The only copy of any data must never be deleted, and no
+// task may start with an empty volume. A task may start with outdated data only if a user has accepted that,
+// or if the nodes with newer data were unreachable.
 func TestRandomDisasters(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
 	for seed := range uint64(100 * max(rounds, 1)) {
@@ -24,7 +25,7 @@ func TestRandomDisasters(t *testing.T) {
 			t.Parallel()
 			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {
 				d := &disasters{chaos: newChaos(w)}
-				w.rest() // a backup from before a volume's first task says nothing about that volume
+				w.rest() // wait first, because a cluster backup taken before a volume's first task has no information about that volume
 				d.saved = append(d.saved, w.saveCluster())
 				for range 25 {
 					time.Sleep(w.about(pick(w, 20*time.Millisecond, 500*time.Millisecond, 2*time.Second, 12*time.Second)))
@@ -42,7 +43,7 @@ func TestRandomDisasters(t *testing.T) {
 	}
 }
 
-// disasters adds the faults that make the cluster's record wrong.
+// disasters injects faults that make the cluster's stored information about volumes wrong.
 type disasters struct {
 	*chaos
 	saved [][]byte // backups of the cluster
@@ -57,7 +58,7 @@ func (d *disasters) strike() {
 	case n < 5:
 		d.reconnectAll()
 		w.restoreCluster(pick(w, d.saved...))
-		time.Sleep(time.Minute) // all nodes report
+		time.Sleep(time.Minute) // give all nodes time to report
 	case n < 7:
 		w.rejoin(node)
 	case n < 8:
@@ -66,14 +67,14 @@ func (d *disasters) strike() {
 		w.empty(node, copyPrefix+volume)
 	case n < 11:
 		if !w.volume(volume).Identified || w.volume(volume).Operation != nil {
-			return // a volume that is replaced just as it gets its identity looks like a new one
+			return // a volume that is replaced just as it gets its data identity cannot be told apart from a new volume
 		}
 		w.crash(node)
 		if pick(w, true, false) {
 			w.empty(node, volume)
 		} else {
 			w.removeByHand(node, volume)
-			d.keepsServices = true // a service that is created anew may start empty after this
+			d.keepsServices = true // after this, a service that is removed and recreated could start with an empty volume
 		}
 	case !d.lossless:
 		w.lose(node)
@@ -89,7 +90,7 @@ func (d *disasters) reconnectAll() {
 	}
 }
 
-// recover ends all faults, and does what the messages of the cluster ask of its user.
+// recover clears all injected faults, and takes the actions that the cluster's messages ask the user to take.
 func (d *disasters) recover() {
 	w := d.world
 	w.failJobs("", false)
@@ -108,7 +109,8 @@ func (d *disasters) recover() {
 	}
 }
 
-// decide chooses the data of a volume that waits for its user, which it may only do for a reason.
+// decide acts as the user and chooses which data to keep for a volume that needs a decision. A volume may
+// wait for such a decision only if there is a valid reason.
 func (d *disasters) decide(name string) {
 	w, v := d.world, d.volume(name)
 	_, hasHome := w.View().Nodes.Get(v.Home)

@@ -11,14 +11,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service/volumeapi"
 )
 
-// TestRandom does random things at random instants, while the models of the nodes watch over the data.
-// SHOAL_SOAK=N tries N times as many seeds. IDs and the order of goroutines are not seeded, so a failure
-// prints its history, and may take -count to come again.
+// TestRandom performs random operations and faults at random times, while the simulated nodes check that
+// volume data stays safe. SHOAL_SOAK=N tries N times as many seeds. IDs and goroutine scheduling are not
+// seeded, so a failing run prints its event history, and reproducing it may need -count.
 func TestRandom(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
 	for seed := range uint64(150 * max(rounds, 1)) {
@@ -39,16 +39,16 @@ func TestRandom(t *testing.T) {
 
 func pick[T any](w *world, of ...T) T { return of[w.record.intN(len(of))] }
 
-// chaos is a user without a plan, on hardware that fails.
+// chaos simulates a user who runs random operations on unreliable hardware.
 type chaos struct {
 	*world
 	services map[string][]option
-	names    []string // of the services
+	names    []string // the names of the services
 	volumes  []string
 	scales   bool
-	// lossless keeps it from what may lose writes: then no task may ever miss one.
+	// lossless disables operations that may lose writes. With lossless set, no task may ever miss a write.
 	lossless bool
-	// keepsServices keeps it from removing services.
+	// keepsServices disables the removal of services.
 	keepsServices bool
 }
 
@@ -82,7 +82,7 @@ func newChaos(w *world) *chaos {
 	for _, name := range c.names {
 		w.create(name, c.services[name]...)
 	}
-	if pick(w, true, true, false) { // with copies and backups, fewer operations are refused
+	if pick(w, true, true, false) { // with volume replicas and backups, fewer operations are refused
 		w.rest()
 		for _, name := range c.volumes {
 			w.must(w.backUp(name, 0))
@@ -92,7 +92,8 @@ func newChaos(w *world) *chaos {
 	return c
 }
 
-// act does one thing. Operations may be refused: the point is what follows if they are not.
+// act performs one random operation. The cluster may refuse the operation, and the test checks only the
+// effects of accepted operations.
 func (c *chaos) act() {
 	w := c.world
 	node, volume, service := pick(w, w.machines()...), pick(w, c.volumes...), pick(w, c.names...)
@@ -149,15 +150,15 @@ func (c *chaos) act() {
 	case n < 29:
 		_ = w.restore(volume, api.BackupRequest{Node: pick(w, node, ""), Force: true})
 	case w.volume(volume).Problem != "":
-		time.Sleep(5 * time.Second) // a new home does not wait for the tasks of the old one to stop
+		time.Sleep(5 * time.Second) // wait, because a new home node does not wait for the tasks on the old home node to stop
 		if w.volume(volume).Problem != "" {
 			_ = w.setHome(volume, node, false)
 		}
 	}
 }
 
-// end ends all faults, and does what the cluster asks of its user: volumes of one service that were given
-// different homes are moved together.
+// end clears all injected faults, and does what the cluster asks the user to do: if the volumes of one
+// service have different home nodes, it moves them to the same node.
 func (c *chaos) end() {
 	w := c.world
 	w.failJobs("", false)
@@ -165,7 +166,7 @@ func (c *chaos) end() {
 		w.reconnect(id)
 		w.availability(id, swarm.NodeAvailabilityActive)
 	}
-	for _, name := range c.names { // an update may have paused
+	for _, name := range c.names { // restart the services, because an update may have paused
 		if s, _ := w.View().Services.One(store.ByName, name); s.UpdateStatus != nil {
 			w.change(name, restarted)
 		}

@@ -7,16 +7,17 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
 )
 
-// reconnectTime is how long a new leader waits for nodes that are down before it verifies a volume without them.
+// reconnectTime is how long a new leader waits for nodes that are down before it verifies a volume without
+// these nodes.
 const reconnectTime = 30 * time.Second
 
-// AfterRecovery marks all volumes as unverified. It is part of the first write after a restore of the cluster
-// or a forced new cluster: data may have moved since the state was saved, so none of its orders may be carried out.
+// AfterRecovery marks all volumes as unverified. It is part of the first write after a cluster restore or a
+// forced new cluster. Data may have moved since the state was saved, so no operation or deletion that is
+// pending in that state may be carried out.
 func AfterRecovery(tx *store.Tx, now time.Time) error {
 	if tx.Volumes.Len() == 0 {
 		return nil
@@ -33,11 +34,12 @@ func AfterRecovery(tx *store.Tx, now time.Time) error {
 		}
 	}
 	for _, t := range slices.Collect(tx.Tasks.All()) {
-		if len(t.Volumes) == 0 || !placed(t) || !api.Before(t.Status.State, running) {
+		if len(t.Volumes) == 0 || !placed(t.ForNode()) || !api.Before(t.Status.State, running) {
 			continue
 		}
 		t = api.Clone(t)
-		t.DesiredState = swarm.TaskStateShutdown // its node would start it without waiting for the verification
+		t.DesiredState = swarm.TaskStateShutdown // otherwise the node would start the task without waiting for the verification
+		t.Resumable = false
 		if err := tx.Put(t); err != nil {
 			return err
 		}
@@ -45,11 +47,11 @@ func AfterRecovery(tx *store.Tx, now time.Time) error {
 	return nil
 }
 
-// forgetOrders ends the operation of a volume, and withdraws the orders to delete data.
+// forgetOrders cancels the operation of a volume and all pending deletions of its data.
 func (u *Use) forgetOrders(now time.Time) {
 	v := u.Edit()
 	if op := v.Operation; op != nil {
-		if op.Phase == api.PhaseArriving { // if the data has arrived, its identity shows that
+		if op.Phase == api.PhaseArriving { // if the data has already arrived, verification detects that from the data's identity
 			v.Home = op.From
 			v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return h.NodeID == op.From && h.Aside == "" })
 		}
@@ -66,10 +68,11 @@ func (u *Use) forgetOrders(now time.Time) {
 	}
 }
 
-// unverify makes tasks wait until all nodes have been asked what they have of the volume.
+// unverify marks a volume as unverified, which makes its tasks wait until all nodes have been asked which
+// data of the volume they have.
 func (u *Use) unverify(now time.Time) {
 	if u.Operation != nil {
-		Group{u}.Fail("the nodes have other data than the cluster expected", now)
+		Group{u}.Fail("the data on the nodes differs from what the cluster expected", now)
 	}
 	v := u.Edit()
 	v.State = api.VolumeLocating
@@ -79,21 +82,22 @@ func (u *Use) unverify(now time.Time) {
 // awaitsNodes reports whether nodes that have not answered may still connect to this leader.
 func (p *planner) awaitsNodes(facts map[string]api.VolumeFacts) bool {
 	for n := range p.view.Nodes.All() {
-		if _, answered := facts[n.ID]; !answered && n.Status.Message != control.NodeLeft {
+		if _, answered := facts[n.ID]; !answered && !n.HasLeft() {
 			return !p.due(p.leading, reconnectTime)
 		}
 	}
 	return false
 }
 
-// verify finds the data of a volume whose record may be out of date. Unlike find, it does not believe the
-// stored tasks, and never concludes that a volume which had data is empty.
+// verify locates the data of a volume whose record may be out of date. Unlike find, it does not trust the
+// stored tasks, and it never concludes that a volume that had data is empty.
 func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
 	if problem := s.silentNode(facts); problem != "" {
 		return location{Problem: problem, Conflict: u.Conflict}
 	}
 	found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool {
-		// Unrelated data may be this volume's, if the volume was removed and created again since the record.
+		// Data with an unrelated identity may still belong to this volume, if the volume was removed and
+		// recreated after the record was written.
 		return !u.Data.Related(f.Data) && f.Data.Since.Before(u.Data.Since) && f.NodeID != u.Home
 	})
 	for _, f := range u.Conflict { // a conflict does not end because one of its nodes goes down
@@ -114,7 +118,8 @@ func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
 	return s.verifyWithoutIdentity(u, facts)
 }
 
-// assumedAtHome returns the data that the record places on the home, if the home has reported no identity.
+// assumedAtHome returns the data that the home node has according to the volume's record. It is used when the
+// home node has not reported a data identity.
 func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found []api.FoundData) (api.FoundData, bool) {
 	home, answered := facts[u.Home]
 	assumed := api.FoundData{NodeID: u.Home, Data: u.Data}
@@ -130,8 +135,8 @@ func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found [
 	return assumed, !slices.ContainsFunc(found, accountedFor)
 }
 
-// verifyWithoutIdentity decides when no identity contradicts the record. Data that release fffd74c has written
-// may still be newer than the home's.
+// verifyWithoutIdentity locates the data of a volume when no data identity contradicts the record. Data
+// written by release fffd74c has no identity, and may still be newer than the data on the home node.
 func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts) location {
 	home, answered := facts[u.Home]
 	if u.Home == "" || !u.Created && !home.HasData && home.Lost == "" {
@@ -158,31 +163,34 @@ func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts)
 	return s.undecided(u, "it has data on "+s.nodeList(others))
 }
 
-// resume lets a volume continue with the data that its verification has found.
+// resume makes a volume ready again, with the data that the verification has found.
 func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, now time.Time) {
 	v := u.Edit()
 	v.State = api.VolumeReady
 	v.Created = true
 	home, answered := facts[at.Home]
 	if !answered {
-		return // it is verified again when its home is back
+		return // the volume is verified again when its home node is back
 	}
 	if from := v.Home; from != at.Home {
 		rejoined := at.Data.ID == v.Data.ID && !at.Data.IsUnset()
 		if rejoined {
-			v.Home = "" // the former node ID has no data of its own to set aside
+			v.Home = "" // The volume's former home node ID has no separate data that would have to be set aside.
 		}
 		u.changeHome(at.Home, now, false)
 		v.Fresh, v.Notice, v.Bytes = false, "", 0
 	}
 	v.Unverified = false
 	if slices.ContainsFunc(identified(facts), func(f api.FoundData) bool { return f.Replica && f.Data.ID == v.Data.ID }) {
-		v.Identified = true // only a home that had this identity can have sent it
+		v.Identified = true // only a home node that had this identity can have sent the replica
 	}
 	u.setLost(s.LossAtHome(u, home), now)
-	// Nodes that have not answered may have newer data. A new generation shows later that both were written.
+	// Nodes that have not answered may have newer data. Starting a new generation makes it possible to detect
+	// later that both copies were written to.
 	switch {
-	case u.isRolledBack(home): // a new generation would hide that
+	// The home node has an older version of the volume's data than it had before. Do not start a new data
+	// generation, because that would hide this rollback.
+	case u.isRolledBack(home):
 	case !home.Data.IsUnset() && !v.Data.Replaces(home.Data):
 		u.setData(home.Data.Next(now, v.Data))
 	case v.Lost == "" || !home.Data.IsUnset():
@@ -190,7 +198,7 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 	}
 }
 
-// learnReplicas corrects the volume's replicas by what their nodes have.
+// learnReplicas corrects the volume's list of replicas to match what the nodes report.
 func (s *Survey) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		r := facts[id].Replica

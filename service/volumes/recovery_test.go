@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/clusterapi"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
 	"shoal/service/volumeapi"
 )
 
-// status returns what users see of a volume.
+// status returns the status of a volume as it is shown to users.
 func (w *world) status(name string) api.VolumeStatus {
 	w.t.Helper()
 	s, err := volumeapi.Get(w.ctx, w.Control, name, false)
@@ -21,7 +21,7 @@ func (w *world) status(name string) api.VolumeStatus {
 	return s
 }
 
-// shows waits until a volume has a state, and its problem has some words.
+// shows waits until a volume has the given state and its problem message contains the given words.
 func (w *world) shows(name, state string, words ...string) {
 	w.t.Helper()
 	w.until(func() string {
@@ -33,7 +33,8 @@ func (w *world) shows(name, state string, words ...string) {
 	})
 }
 
-// failedOverAfterSave saves the cluster while db runs on n1, and then fails over to n2. n1 stays down.
+// failedOverAfterSave takes a cluster backup while the service db runs on n1, and then fails the volume over
+// to n2. n1 stays down.
 func (w *world) failedOverAfterSave() (saved []byte) {
 	w.t.Helper()
 	w.withCopy(nil, "shoal.copies.failover=manual")
@@ -48,7 +49,8 @@ func (w *world) failedOverAfterSave() (saved []byte) {
 	return saved
 }
 
-// The models of the nodes fail these tests if a task starts with anything but the last write.
+// TestClusterRestore tests volumes after the cluster is restored from a backup. The simulated nodes fail
+// these tests if a task starts with data that lacks the last write.
 func TestClusterRestore(t *testing.T) {
 	scenarios{
 		"nothing has changed, and the task goes on": func(w *world) {
@@ -179,7 +181,7 @@ func TestDivergedData(t *testing.T) {
 			w.crash("n2")
 			w.lose("n3")
 			w.reconnect("n1")
-			w.record.allowEarlier("data", true) // no node that is up knows better
+			w.record.allowEarlier("data", true) // no reachable node knows about the newer data
 			w.restoreCluster(saved)
 			time.Sleep(time.Hour)
 			w.runs("db", "n1")
@@ -187,7 +189,7 @@ func TestDivergedData(t *testing.T) {
 			w.reconnect("n3")
 			w.shows("data", api.VolumeStateConflict, "diverged", "update --home n1 data", "update --home n2 data")
 			w.waits("db", "needs a decision")
-			w.lose("n2") // that does not decide anything
+			w.lose("n2") // losing a node must not resolve the conflict
 			w.never("db")
 			w.reconnect("n2")
 			time.Sleep(time.Minute)
@@ -206,7 +208,8 @@ func TestDivergedData(t *testing.T) {
 	all.run(t)
 }
 
-// Release fffd74c stores no identities, so only a user can tell which of two volumes is newer.
+// TestClusterRestoreWithOlderNodes tests nodes of release fffd74c, which stores no volume data identities, so
+// only a user can tell which of two volumes is newer.
 func TestClusterRestoreWithOlderNodes(t *testing.T) {
 	downgraded := func(w *world) {
 		for _, id := range w.machines() {

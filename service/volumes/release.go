@@ -4,15 +4,16 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// confirm asks the home whether the volume has data: a task may end before it is seen running.
+// confirm asks the home node whether the volume has data. This is needed because a task may exit before it is
+// reported as running.
 func (p *planner) confirm(u *Use) {
 	if u.Created || u.Operation != nil || !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
 		return
 	}
-	var last time.Time // each task is a reason to ask again
+	var last time.Time // part of the query key, so that each task update triggers a new query
 	for _, t := range u.Tasks {
 		if t.NodeID == u.Home && t.UpdatedAt.After(last) {
 			last = t.UpdatedAt
@@ -23,8 +24,8 @@ func (p *planner) confirm(u *Use) {
 	}
 }
 
-// release lets go of a home that has no data: a service that cannot run there need not wait for it, and a
-// volume without services need not be listed.
+// release unpins a volume from a home node that has no data of it, so that a service that cannot run on that
+// node need not wait for the node. It also deletes the record of an empty volume that no service uses.
 func (p *planner) release(u *Use) {
 	if u.Operation != nil || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
 		return

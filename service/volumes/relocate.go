@@ -3,30 +3,33 @@ package volumes
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/scheduler"
 )
 
-// A move, a failover and a restore all bring data to a node, beside its volume, and then change the home
-// in one write. Until then they can end at any moment, and tasks go on where they were.
+// A move, a failover and a restore all first put the data on the target node, next to the volume, and then
+// change the home node in a single write. Until that write, the operation can be aborted at any time, and
+// tasks continue on their old node.
 
 const (
-	// longPatience outlasts the restart of a daemon or an engine, and shortPatience a change of leaders:
-	// it is for work that holds up a service, or that comes again anyway.
-	longPatience  = 2 * time.Minute
-	shortPatience = 10 * time.Second
-	// prepareTimeout bounds how long the next home may take to get the images, and jobs to end.
+	// longRetryTimeout is a retry timeout that is longer than a restart of a daemon or a Docker engine.
+	// shortRetryTimeout only covers a leader change. It is used for work that blocks a service, or that is
+	// repeated anyway.
+	longRetryTimeout  = 2 * time.Minute
+	shortRetryTimeout = 10 * time.Second
+	// prepareTimeout limits how long a move waits for the new home node to pull the images, and for running
+	// jobs to finish.
 	prepareTimeout = 15 * time.Minute
-	// stopTimeout bounds how long a failover waits for tasks on the old home: that may be too broken to stop them.
+	// stopTimeout limits how long a failover waits for the tasks on the old home node to stop. That node may
+	// be too broken to stop them.
 	stopTimeout = time.Minute
 )
 
-// relocate takes the next step of an operation that gives volumes another home, or other data.
+// relocate plans the next step of a volume move, failover or restore.
 func (p *planner) relocate(g Group) {
 	op := g[0].Operation
 	if op.Phase == api.PhaseArriving {
@@ -35,9 +38,9 @@ func (p *planner) relocate(g Group) {
 	}
 	switch {
 	case !p.Up(op.To):
-		g.Fail(p.Away(op.To), p.now)
+		g.Fail(p.WhyUnavailable(op.To), p.now)
 	case op.Kind == api.OperationMove && !p.Up(op.From):
-		g.Fail(p.Away(op.From), p.now)
+		g.Fail(p.WhyUnavailable(op.From), p.now)
 	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
 		p.download(g[0], op)
 	case op.Phase == api.PhaseCopying:
@@ -45,7 +48,7 @@ func (p *planner) relocate(g Group) {
 			g.enter(api.PhasePreparing, p.now)
 		}
 	case op.Phase == api.PhasePreparing:
-		// What changed while the images were pulled is copied before tasks stop, too.
+		// The data that changed while the images were being pulled is also copied before the tasks stop.
 		if p.prepared(g, op) && p.send(g, op, false) {
 			g.enter(api.PhaseStopping, p.now)
 		}
@@ -57,17 +60,17 @@ func (p *planner) relocate(g Group) {
 	}
 }
 
-// send brings the copies on the next home up to date, and reports whether that is done.
+// send brings the replicas on the new home node up to date, and reports whether the transfer has finished.
 func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 	w := work{
-		key: key(op.ID, string(op.Phase)), nodeID: op.From, patience: longPatience,
+		key: key(op.ID, string(op.Phase)), nodeID: op.From, retryTimeout: longRetryTimeout,
 		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: op.To, ToAddr: p.node(op.To).Addr, Limit: op.Limit},
 	}
-	// A copy that a failover may use has to stay one of a single moment.
+	// A replica that a failover may use must remain a consistent snapshot of a single point in time.
 	w.job.Guarded = !final && !g.CopiedAt(op.To).IsZero()
 	w.job.Pause = w.job.Guarded && !g.Settings().NoPause
 	if final {
-		w.patience, w.job.Final, w.job.Version, w.job.Limit = shortPatience, true, op.ID, 0
+		w.retryTimeout, w.job.Final, w.job.Version, w.job.Limit = shortRetryTimeout, true, op.ID, 0
 	}
 	r, done := p.do(w)
 	if done && r.err != nil {
@@ -84,8 +87,8 @@ func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 	return true
 }
 
-// prepared reports whether every task on the old home has a replacement that is ready on the next one. It
-// ends the move if one cannot run there.
+// prepared reports whether every task on the old home node has a replacement that is ready on the new home
+// node. It fails the move if a replacement cannot run there.
 func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 	type slot struct {
 		serviceID string
@@ -94,18 +97,19 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 	old, replaced, waiting := map[slot]*api.Task{}, map[slot]bool{}, ""
 	for _, t := range g.tasks() {
 		name, k := p.taskName(t), slot{t.ServiceID, t.Slot}
+		refused := t.StatusReason().Code == api.ReasonNoSuitableNode
 		switch {
 		case t.NodeID == op.To && api.Terminal(t.Status.State) && t.Status.Err != "" && !t.CreatedAt.Before(op.Since),
-			t.NodeID == "" && !ended(t) && strings.HasPrefix(t.Status.Err, scheduler.NoSuitableNode) && !t.UpdatedAt.Before(op.Since):
+			t.NodeID == "" && !ended(t) && refused && !t.UpdatedAt.Before(op.Since):
 			g.Fail(fmt.Sprintf("%s cannot run on %s: %s", name, p.NodeName(op.To), t.Status.Err), p.now)
 			return false
 		case ended(t) || !scheduler.Wanted(t):
 		case t.NodeID == op.From:
 			old[k] = t
-		case t.NodeID == "" && t.Failures > 0: // in its backoff
-		case t.NodeID == "" && t.OneOff != nil: // it replaces none, and may wait for this move
-		case t.NodeID == "" && t.Status.Err != "" && !strings.HasPrefix(t.Status.Err, scheduler.NoSuitableNode):
-			// It waits for another volume, which cannot move before this one has.
+		case t.NodeID == "" && t.Failures > 0: // the task is in restart backoff
+		case t.NodeID == "" && t.OneOff != nil: // a one-off task replaces no other task, and may be waiting for this move
+		case t.NodeID == "" && t.Status.Err != "" && !refused:
+			// The task is waiting for another volume, which cannot move until this volume has moved.
 		case t.Status.State == ready:
 			replaced[k] = true
 		default:
@@ -113,7 +117,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		}
 	}
 	for k, t := range old {
-		if (!replaced[k] || t.RunsOnce()) && waiting == "" { // the next run of a job does not replace this one
+		if (!replaced[k] || t.RunsOnce()) && waiting == "" { // the next run of a job does not replace the current run
 			waiting = p.taskName(t) + " still runs on " + p.NodeName(op.From)
 		}
 	}
@@ -124,11 +128,11 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 }
 
 func (s *Survey) taskName(t *api.Task) string {
-	svc, _ := s.view.Services.Get(t.ServiceID) // a survey has no tasks of others
+	svc, _ := s.view.Services.Get(t.ServiceID) // a Survey only contains tasks whose service exists
 	return "task " + api.SlotName(svc.Spec.Name, t)
 }
 
-// enter begins the next phase of a group's operation.
+// enter starts the next phase of a group's operation.
 func (g Group) enter(phase api.OperationPhase, now time.Time) {
 	for _, u := range g {
 		op := api.Clone(u.Operation)
@@ -137,10 +141,11 @@ func (g Group) enter(phase api.OperationPhase, now time.Time) {
 	}
 }
 
-// arrive changes the home of a volume to that of its operation. until is how long the old one had the data.
+// arrive changes the home node of a volume to the target node of its operation. until is the time until which
+// the old home node had the current data.
 func (u *Use) arrive(now, until time.Time, replaced ...api.DataIdentity) {
 	Group{u}.enter(api.PhaseArriving, now)
-	op := u.Operation // enter has made it this volume's own
+	op := u.Operation // enter has cloned the operation, so it is safe to modify
 	if op.Kind == api.OperationRestore {
 		op.Data = u.Data.NextLine(now, u.knownData(nil)...)
 	} else {
@@ -150,9 +155,10 @@ func (u *Use) arrive(now, until time.Time, replaced ...api.DataIdentity) {
 	u.State = api.VolumeReady
 }
 
-// activate has the new home make the data its volume. No task has run there yet, so the volume can still go back.
+// activate makes the new home node turn the transferred data into its volume. No task has run on that node
+// yet, so the volume can still return to the old home node.
 func (p *planner) activate(g Group, op *api.VolumeOperation) {
-	problem := p.Away(op.To)
+	problem := p.WhyUnavailable(op.To)
 	if p.Up(op.To) {
 		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
 			return
@@ -161,10 +167,10 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 		for i, u := range g {
 			job.Volumes[i].Data = u.Operation.Data
 		}
-		if op.Kind != api.OperationFailover { // its copy may be newer than the leader knows
+		if op.Kind != api.OperationFailover { // in a failover, the node's replica may be newer than the leader knows
 			job.Version = op.ID
 		}
-		r, done := p.do(work{key: key(op.ID, "activate"), nodeID: op.To, job: job, patience: shortPatience, again: askAgain})
+		r, done := p.do(work{key: key(op.ID, "activate"), nodeID: op.To, job: job, retryTimeout: shortRetryTimeout, again: askAgain})
 		if !done {
 			return
 		}
@@ -181,8 +187,8 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	for _, u := range g {
 		u.explain(problem)
 	}
-	// While the old home is down, the new one may be the first to return. A restore on the old home itself may
-	// have set the data aside already.
+	// Only abort if the old home node is up. While it is down, the new home node may be the first to come
+	// back. Do not abort a restore on the old home node itself, which may already have set the data aside.
 	if p.Up(op.From) && op.From != op.To && p.oldHomeHasData(g, op) {
 		for _, u := range g {
 			u.setLost("", p.now)
@@ -191,15 +197,17 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	}
 }
 
-// oldHomeHasData reports whether the volumes could continue on the node that an operation takes them from. If that
-// node has lost any of them, giving up would discard the only data, or leave it on the new home unnoticed.
+// oldHomeHasData reports whether the volumes could continue on the source node of an operation. If that node
+// has lost any of the volumes, aborting the operation would discard the only data, or leave it unnoticed on
+// the new home node.
 func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation) bool {
 	hasAll := true
 	for _, u := range g {
 		facts, _ := p.ask(op.From, u.Name, askAgain, "go back", op.ID)
 		f, answered := facts[op.From]
-		// LossAtHome detects a volume that was created again only on the present home. Release fffd74c reports no
-		// identity, so only the size at the last transfer tells such a volume from one that is empty on purpose.
+		// LossAtHome only detects a recreated volume on the current home node. Release fffd74c reports no
+		// data identity, so only the size at the last transfer distinguishes a recreated volume from one that
+		// is intentionally empty.
 		expectsData := p.hasDataSafety(op.From) || u.Bytes > 0
 		isRecreated := expectsData && u.Created && !f.HasData && f.Data.IsUnset()
 		hasAll = hasAll && answered && !isRecreated && p.LossAtHome(u, f) == ""
@@ -211,15 +219,15 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 	for _, u := range g {
 		v := u.Edit()
 		u.decided(p.now)
-		v.Prunable = false // until the new home says otherwise
+		v.Prunable = false // Assume that "docker volume prune" cannot delete the volume, until the new home node reports otherwise.
 		v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return op.Undelete != "" && h.NodeID == op.To && h.Aside == op.Undelete })
-		if data := u.Operation.Data; data.IsUnset() { // a leader of release fffd74c has begun the operation
+		if data := u.Operation.Data; data.IsUnset() { // the operation was started by a leader on release fffd74c
 			v.Identified = false
 		} else {
 			u.setData(data)
 		}
 		v.Created, v.Fresh, v.Notice = true, len(u.Users) > 0, op.Notice
-		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true} // what is left of it
+		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true} // remove the remains of the replica on the new home node
 		if op.Kind == api.OperationFailover {
 			v.FailedOverAt = p.now
 		}
@@ -230,19 +238,19 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 				if v.Copies[i].AwaitsConfirmation() {
 					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""
 				}
-				v.Copies[i].TriedAt = time.Time{} // they have other data, which the next failover would bring back
+				v.Copies[i].TriedAt = time.Time{} // update the replicas at once, or the next failover would bring their old data back
 			}
 		}
 		if slices.Contains(aside, u.Name) {
 			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
-			v.Former, text = append(v.Former, h), text+"; what was there before is in volume "+h.Aside
+			v.Former, text = append(v.Former, h), text+"; the data that was there before is in volume "+h.Aside
 		}
 		u.end(text, false, p.now)
 	}
 }
 
-// Fail ends the operation of a group. A volume that was to arrive goes back to its old home, whose data is
-// untouched until then.
+// Fail aborts the operation of a group with an error. A volume that was arriving on a new node returns to its
+// old home node, whose data is still untouched.
 func (g Group) Fail(why string, now time.Time) {
 	for _, u := range g {
 		v, op := u.Edit(), u.Operation
@@ -252,7 +260,7 @@ func (g Group) Fail(why string, now time.Time) {
 			u.changeHome(op.From, now, false)
 		}
 		if v.Home == "" {
-			v.State = api.VolumeLocating // some node may have data, which a restore was to replace
+			v.State = api.VolumeLocating // some node may have data that the restore was meant to replace
 		}
 		if op.Scheduled {
 			u.backupFailed(op, why, now)
@@ -266,7 +274,7 @@ func (u *Use) end(text string, failed bool, now time.Time) {
 	v.Operation, v.Problem, v.Outcome = nil, "", &api.VolumeOutcome{ID: op.ID, Kind: op.Kind, At: now, Failed: failed, Text: text}
 }
 
-// Begin gives the volumes of a group an operation.
+// Begin starts an operation on the volumes of a group.
 func (g Group) Begin(op api.VolumeOperation, now time.Time) {
 	op.Phase, op.Since = api.PhaseCopying, now.UTC()
 	if op.Undelete != "" { // the data is on the node already
@@ -275,7 +283,7 @@ func (g Group) Begin(op api.VolumeOperation, now time.Time) {
 	for _, u := range g {
 		u.Edit().Operation, u.Problem = &op, ""
 		if op.To != "" && op.Undelete == "" {
-			u.editCopy(op.To) // so that what arrives there is deleted if the operation fails
+			u.editCopy(op.To) // record a replica, so that the transferred data is deleted if the operation fails
 		}
 	}
 }

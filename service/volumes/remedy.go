@@ -4,22 +4,21 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
 )
 
-// Remedy says what becomes of volumes whose home is down, and what a user can do.
+// Remedy describes what happens to volumes whose home node is down, and what a user can do.
 func (s *Survey) Remedy(g Group) string {
 	u, to, settings := g[0], s.BestCopy(g), g.Settings()
 	since, _ := s.downSince(u.Home)
 	switch home := s.node(u.Home); {
 	case home != nil && home.HostUp:
-		return "its host answers, so start its daemon or engine"
+		return "its host is reachable, so start its daemon or Docker engine"
 	case home == nil && to == "":
 		return fmt.Sprintf("if its host joins again, shoal finds the data; "+
 			"otherwise restore a backup, or start empty with \"shoal volume update --force --home NODE %s\"", u.Name)
 	case to == "" && u.Backup != nil:
-		return fmt.Sprintf("if it is lost, \"shoal volume restore --force %s\" brings the last backup back", u.Name)
+		return fmt.Sprintf("if the node is lost, \"shoal volume restore --force %s\" restores the latest backup", u.Name)
 	case to == "":
 		return fmt.Sprintf("there is no volume replica: if the node is lost, \"shoal volume update --force --home NODE %s\" starts empty", u.Name)
 	}
@@ -39,7 +38,7 @@ func (s *Survey) Remedy(g Group) string {
 	return text
 }
 
-// DescribeLoss says that the home of a volume has lost its data, and what a user can do.
+// DescribeLoss returns a message that says that the home node of a volume has lost the data, and what a user can do.
 func (s *Survey) DescribeLoss(u *Use, why string) string {
 	missing := api.VolumeMissing(u.Name, s.NodeName(u.Home), why)
 	if why == api.VolumeHidden {
@@ -65,7 +64,7 @@ func (s *Survey) DescribeLoss(u *Use, why string) string {
 
 func (s *Survey) hasNodeDown() bool {
 	for n := range s.view.Nodes.All() {
-		if _, down := s.downSince(n.ID); down && n.Status.Message != control.NodeLeft {
+		if _, down := s.downSince(n.ID); down && !n.HasLeft() {
 			return true
 		}
 	}

@@ -8,11 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/service/volumes"
 )
 
-// rest waits until all services run and nothing is left to do. Then a new leader must find nothing to do either.
+// rest waits until all services are running and the cluster has no work left. It then checks that a new
+// leader finds nothing to do either.
 func (w *world) rest() {
 	w.t.Helper()
 	for range 20 {
@@ -25,12 +26,13 @@ func (w *world) rest() {
 		if time.Sleep(2 * time.Second); w.View().Index == before {
 			return
 		}
-		// A copy or a backup may have been due. It is not each time.
+		// A volume replication or a backup may have been due just then. That does not happen on every
+		// attempt, so try again.
 	}
 	w.t.Fatal("the cluster does not come to rest, or each new leader writes something")
 }
 
-// unfinished returns something that is left to do; "" if there is nothing.
+// unfinished describes one piece of work that the cluster has not finished, or returns "" if there is none.
 func (w *world) unfinished() string {
 	v := w.View()
 	for s := range v.Services.All() {
@@ -64,10 +66,11 @@ func (w *world) unfinished() string {
 	return ""
 }
 
-// leftover returns data of a volume that should be gone, or that its users are not told about.
+// leftover describes volume data that should have been deleted, or that is not reported to users. It returns
+// "" if there is none.
 func (w *world) leftover(u *volumes.Use) string {
 	v := w.View()
-	// The home before a move keeps its data until a task has run on the new one.
+	// After a move, the previous home node keeps its data until a task has run on the new home node.
 	idle := u.Fresh && len(u.Users) > 0 && !slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.Status.State == swarm.TaskStateRunning })
 	for _, h := range u.Former {
 		if h.Aside == "" && (!h.Moved || !idle) {
@@ -90,7 +93,7 @@ func (w *world) leftover(u *volumes.Use) string {
 		for name, d := range n.dirs {
 			switch {
 			case name == u.Name && d.data != nil && id != u.Home && !listed(""),
-				name == copyPrefix+u.Name && !copied && !listed(""), // a former home may keep its data as one
+				name == copyPrefix+u.Name && !copied && !listed(""), // a former home node may keep its data as a volume replica
 				name == restorePrefix+u.Name && !copied,
 				strings.HasPrefix(name, u.Name+".until-") && !listed(name):
 				return id + " still has " + name

@@ -8,33 +8,36 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/service"
 	"shoal/service/scheduler"
 )
 
-// Survey says who uses the volumes that have a home, or are to get one.
+// Survey records which services and tasks use the volumes that have a home node or are about to get one.
 type Survey struct {
 	view    *store.View
 	byName  map[string]*Use
-	Volumes []*Use         // by name
-	load    map[string]int // of how many volumes each node has the data; nil until loads is called
+	Volumes []*Use         // sorted by name
+	load    map[string]int // the number of volumes and volume replicas on each node; nil until loads is called
 }
 
 // Use is a volume with the services and tasks that mount it.
 type Use struct {
-	*api.Volume                // its version is 0 if it is not stored yet
-	Users       []*api.Service // by name
+	*api.Volume                // the version is 0 if the volume is not stored yet
+	Users       []*api.Service // sorted by name
 	Writers     []*api.Service
-	Tasks       []*api.Task       // past ones included
-	labels      map[string]string // that the specs give it
-	with        []*Use            // volumes that some task mounts, too; see also findPartners
-	partners    []*partners       // for each of its replicas
-	stored      *api.Volume       // nil if it is not
+	Tasks       []*api.Task       // includes tasks that have exited
+	labels      map[string]string // the labels that the service specs give the volume
+	with        []*Use            // other volumes that are mounted by the same task; see also findPartners
+	// partners has one entry for each replica of the volume. Each entry is the set of volumes whose replicas
+	// came from the same transfer.
+	partners []*partners
+	stored   *api.Volume // nil if the volume is not stored yet
 }
 
-// NewSurvey looks at the services that mount named volumes, and at the tasks of those with a home.
+// NewSurvey builds a Survey from the services that mount named volumes, and from the tasks of the services
+// whose volumes have a home node.
 func NewSurvey(v *store.View) *Survey {
 	s := &Survey{view: v, byName: map[string]*Use{}}
 	listed := map[string]bool{}
@@ -56,14 +59,15 @@ func NewSurvey(v *store.View) *Survey {
 		}
 	}
 	slices.SortFunc(users, func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
-	// First those that give volumes a home, as others follow them there.
+	// First add the volumes of the services that request a home node, because other services that mount these
+	// volumes must run on the same node.
 	for _, svc := range users {
 		if len(svc.Homes) > 0 {
 			s.eachSlot(svc, func(mounts []api.VolumeMount, _ *api.Task, _ bool) { s.add(svc, mounts) })
 		}
 	}
 	for _, svc := range users {
-		homed := func(m api.VolumeMount) bool { return m.Follows() && (m.PerSlot || s.byName[m.Name] != nil) }
+		homed := func(m api.VolumeMount) bool { return m.RunsOnHomeNode() && (m.PerSlot || s.byName[m.Name] != nil) }
 		if listed[svc.ID] || len(s.byName) > 0 && slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), homed) {
 			s.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { s.use(svc, mounts, t, current) })
 		}
@@ -75,11 +79,11 @@ func NewSurvey(v *store.View) *Survey {
 	return s
 }
 
-// eachSlot calls visit with the mounts of a service's spec, without a task, and with those of each task.
-// current is false for those of a task that has an earlier revision.
+// eachSlot calls visit once with the mounts of a service's spec and a nil task, and then with the mounts of
+// each task. current is false for the mounts of a task that runs an earlier revision.
 func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount, t *api.Task, current bool)) {
 	following := func(spec *swarm.ServiceSpec, slot int) []api.VolumeMount {
-		return slices.DeleteFunc(api.VolumeMounts(svc.ID, spec, slot), func(m api.VolumeMount) bool { return !m.Follows() })
+		return slices.DeleteFunc(api.VolumeMounts(svc.ID, spec, slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() })
 	}
 	visit(slices.DeleteFunc(following(&svc.Spec, 1), func(m api.VolumeMount) bool { return m.PerSlot }), nil, true)
 	for t := range s.view.Tasks.By(store.ByService, svc.ID) {
@@ -88,10 +92,17 @@ func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount,
 		case !ok:
 		case t.Revision == svc.Revision && (!ended(t) || t.DesiredState != swarm.TaskStateRemove):
 			visit(following(&svc.Spec, t.Slot), t, true)
-		case !ended(t): // also if its revision refused the home that the service asks for now
+		// The task has not exited. This case includes a task whose service revision had opted out of a home
+		// node for its volumes, although the service now requests one.
+		case !ended(t):
 			has := following(&svc.Spec, t.Slot)
-			visit(slices.DeleteFunc(api.VolumeMounts(svc.ID, &r.Spec, t.Slot), func(m api.VolumeMount) bool { return !m.Follows() && !mounted(has, m) }), t, false)
-		case t.DesiredState != swarm.TaskStateRemove: // it shows where the data is, if the service still mounts it
+			visit(
+				slices.DeleteFunc(api.VolumeMounts(svc.ID, &r.Spec, t.Slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() && !mounted(has, m) }),
+				t,
+				false,
+			)
+		// an exited task shows where the data is, if the service still mounts the volume
+		case t.DesiredState != swarm.TaskStateRemove:
 			had := api.VolumeMounts(svc.ID, &r.Spec, t.Slot)
 			visit(slices.DeleteFunc(following(&svc.Spec, t.Slot), func(m api.VolumeMount) bool { return !mounted(had, m) }), t, true)
 		}
@@ -102,7 +113,7 @@ func mounted(all []api.VolumeMount, m api.VolumeMount) bool {
 	return slices.ContainsFunc(all, func(o api.VolumeMount) bool { return o.Name == m.Name })
 }
 
-// add adds the volumes that a service gives a home.
+// add adds the volumes for which a service requests a home node.
 func (s *Survey) add(svc *api.Service, mounts []api.VolumeMount) {
 	for _, m := range mounts {
 		if s.byName[m.Name] == nil && slices.Contains(svc.Homes, m.Source) {
@@ -129,7 +140,7 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 			given := u.labels
 			u.labels = map[string]string{}
 			maps.Copy(u.labels, m.Labels)
-			maps.Copy(u.labels, given) // the first service counts
+			maps.Copy(u.labels, given) // If several services give the volume the same label, the first service's value takes precedence.
 		}
 		if u.State == api.VolumeShared {
 			continue
@@ -140,8 +151,9 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 	}
 }
 
-// mayLabel reports whether the labels of a mount count for its volume. A service that only uses the volume of
-// another stack must not take its copies away, and a token for one stack must not make it its own.
+// mayLabel reports whether the labels of a mount apply to its volume. A service that only uses the volume of
+// another stack must not be able to remove the volume's replicas. A token that is limited to one stack must
+// not be able to take over the volume.
 func (s *Survey) mayLabel(svc *api.Service, m api.VolumeMount, u *Use) bool {
 	stack, owner := service.StackOf(s.view, svc.Spec.Labels), u.Labels[api.StackLabel]
 	switch {
@@ -153,8 +165,8 @@ func (s *Survey) mayLabel(svc *api.Service, m api.VolumeMount, u *Use) bool {
 	return owner == "" || len(m.Labels) > 0
 }
 
-// appendNew appends what is not the last element already. That finds the duplicates of a survey, which
-// follow each other, without a search.
+// appendNew appends v unless it is already the last element. Duplicates in a survey are always adjacent, so
+// this avoids them without a search.
 func appendNew[T comparable](list []T, v T) []T {
 	if len(list) > 0 && list[len(list)-1] == v {
 		return list
@@ -162,7 +174,7 @@ func appendNew[T comparable](list []T, v T) []T {
 	return append(list, v)
 }
 
-// Add adds a volume that is to get a home although no service asks for that.
+// Add adds a volume that should get a home node even though no service requests one.
 func (s *Survey) Add(name string) *Use {
 	u := &Use{Volume: &api.Volume{Name: name}}
 	with := &Survey{view: s.view, byName: map[string]*Use{name: u}}
@@ -172,10 +184,10 @@ func (s *Survey) Add(name string) *Use {
 	return u
 }
 
-// Volume returns the volume of a name; nil if it has no home, and gets none.
+// Volume returns the volume with the given name, or nil if that volume has no home node and is not about to get one.
 func (s *Survey) Volume(name string) *Use { return s.byName[name] }
 
-// Mounted reports whether a service mounts a volume of this name, with or without a home.
+// Mounted reports whether any service mounts a volume with this name, whether or not the volume has a home node.
 func (s *Survey) Mounted(name string) bool {
 	for range s.view.Services.By(store.ByVolume, name) {
 		return name != ""
@@ -183,8 +195,9 @@ func (s *Survey) Mounted(name string) bool {
 	return false
 }
 
-// Group is the volumes with the same home that tasks mount together, by name. They move together, and
-// their copies are of the same moment: a database may have its log in one, and its tables in another.
+// Group is a set of volumes, sorted by name, that have the same home node and that tasks mount together. The
+// volumes move together, and their replicas are from the same point in time, because a database may keep its
+// log in one volume and its tables in another.
 type Group []*Use
 
 // GroupOf returns the group of a volume.
@@ -201,7 +214,7 @@ func GroupOf(u *Use) Group {
 	return g
 }
 
-// Names returns those of the volumes.
+// Names returns the names of the group's volumes.
 func (g Group) Names() (names []string) {
 	for _, u := range g {
 		names = append(names, u.Name)
@@ -209,7 +222,7 @@ func (g Group) Names() (names []string) {
 	return names
 }
 
-// Users returns the services that mount any of the volumes, by name.
+// Users returns the services that mount any of the group's volumes, sorted by name.
 func (g Group) Users() (all []*api.Service) {
 	for _, u := range g {
 		all = append(all, u.Users...)
@@ -218,7 +231,7 @@ func (g Group) Users() (all []*api.Service) {
 	return slices.Compact(all)
 }
 
-// tasks returns those that mount any of the volumes, some of them twice.
+// tasks returns the tasks that mount any of the group's volumes. The result may contain duplicates.
 func (g Group) tasks() (all []*api.Task) {
 	for _, u := range g {
 		all = append(all, u.Tasks...)
@@ -226,7 +239,8 @@ func (g Group) tasks() (all []*api.Task) {
 	return all
 }
 
-// Settings returns those of the volumes that ask for copies, and the strictest if they differ.
+// Settings returns the settings of the group's replicated volumes. Where their settings differ, it returns
+// the strictest value.
 func (g Group) Settings() api.VolumeSettings {
 	s := g[0].Settings()
 	for _, u := range g[1:] {
@@ -242,15 +256,15 @@ func (g Group) Settings() api.VolumeSettings {
 	return s
 }
 
-// ended reports whether a task has stopped for good, or never got a node.
+// ended reports whether a task has stopped permanently, or was shut down before it was assigned to a node.
 func ended(t *api.Task) bool {
 	return api.Terminal(t.Status.State) || t.NodeID == "" && !scheduler.Wanted(t)
 }
 
-// placed reports whether a task has a node, and is to run there.
+// placed reports whether a task is assigned to a node and should run there.
 func placed(t *api.Task) bool { return t.NodeID != "" && !ended(t) && scheduler.Wanted(t) }
 
-// atWork reports whether a task may use its volumes on a node, now or soon.
+// atWork reports whether a task may be using its volumes on the given node, now or soon.
 func atWork(t *api.Task, nodeID string) bool {
 	return t.NodeID == nodeID && !ended(t) && t.DesiredState != swarm.TaskStateReady
 }

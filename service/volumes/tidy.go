@@ -5,15 +5,16 @@ import (
 	"strconv"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// tidyAgain is the wait after a node could not tidy up, as while a container still uses the data.
+// tidyAgain is the delay before a retry after a node failed to clean up volume data, for example because a
+// container still uses the data.
 const tidyAgain = 5 * time.Second
 
-// tidy deals with what nodes have of a volume and no longer need. Nothing happens while it arrives at
-// a new home, while that is down or has lost the data, or while the record is unverified: then another node may
-// have the only data.
+// tidy cleans up the replicas and old data of a volume that nodes no longer need. Nothing is cleaned up while
+// the volume is arriving on a new home node, while the home node is down or has lost the data, or while the
+// record is unverified. In these cases, another node may have the only data.
 func (p *planner) tidy(u *Use, g Group) {
 	if op := u.Operation; u.stored == nil || op != nil && op.Phase == api.PhaseArriving {
 		return
@@ -25,12 +26,12 @@ func (p *planner) tidy(u *Use, g Group) {
 		c := u.Copies[i]
 		unwanted := c.Unwanted || u.Home == "" && u.Operation == nil
 		if op := u.Operation; p.homeUnavailable(u) && u.State != api.VolumeRemoving && (op == nil || op.To != c.NodeID) {
-			unwanted = false // even a part of the data may be all that is left
+			unwanted = false // even a partial replica may be all that is left of the data
 		}
-		if p.node(c.NodeID) == nil || unwanted && p.chore(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}, stamp(c.TriedAt)) != nil {
+		if p.node(c.NodeID) == nil || unwanted && p.runCleanupJob(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}, stamp(c.TriedAt)) != nil {
 			u.Edit().Copies = slices.Delete(u.Edit().Copies, i, i+1)
 			if op := u.Operation; op != nil && op.To == c.NodeID && p.node(c.NodeID) != nil {
-				u.editCopy(c.NodeID) // the operation has waited for this
+				u.editCopy(c.NodeID) // the operation was waiting for the old replica to be removed
 			}
 		}
 	}
@@ -43,7 +44,7 @@ func (p *planner) tidy(u *Use, g Group) {
 	}
 }
 
-// homeUnavailable reports whether a volume has a home that is not known to have its data.
+// homeUnavailable reports whether a volume has a home node that is not known to have the volume's data.
 func (p *planner) homeUnavailable(u *Use) bool {
 	if u.Home == "" || u.State == api.VolumeRemoving && p.Up(u.Home) {
 		return false
@@ -51,7 +52,8 @@ func (p *planner) homeUnavailable(u *Use) bool {
 	return !p.Up(u.Home) || u.Lost != "" || u.Unverified
 }
 
-// tidyFormer returns what becomes of a former home, and whether it is still worth listing.
+// tidyFormer cleans up the data on a former home node. It returns the updated entry, and whether the entry
+// should stay in the volume's record.
 func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.FormerHome, keep bool) {
 	next = h
 	op := u.Operation
@@ -60,7 +62,8 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 	case p.node(h.NodeID) == nil:
 		return h, false
 	case h.NodeID == u.Home && h.Aside == "":
-		// The first task of an empty volume has chosen this node. What it has under the volume's name is in use again.
+		// The first task of an empty volume was scheduled on this node, so the node's data under the volume's
+		// name is in use again.
 		next.Aside = api.AsideName(u.Name, h.Until)
 		return next, true
 	case !p.Up(h.NodeID):
@@ -70,18 +73,18 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 		return h, !answered || f.Exists
 	case p.homeUnavailable(u) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
 	case !h.Moved:
-		r := p.chore(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until}, stamp(h.Until))
+		r := p.runCleanupJob(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until}, stamp(h.Until))
 		if r != nil {
 			next.Aside = api.AsideName(u.Name, h.Until)
 		}
 		return next, r == nil || len(r.Aside) > 0
 	case comesBack || u.State == api.VolumeReady && g.Settings().Copies > 1:
 		if c, has := u.CopyOn(h.NodeID); has && c.Unwanted {
-			break // what is left of that goes first
+			break // the remains of the unwanted replica must be removed first
 		}
 		job := api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until), Until: h.Until}
 		job.BeginsGeneration = p.identifies(u.Home) && u.Data.Since.Equal(h.Until)
-		if r := p.chore(u, h.NodeID, job, stamp(h.Until)); r != nil {
+		if r := p.runCleanupJob(u, h.NodeID, job, stamp(h.Until)); r != nil {
 			c := u.editCopy(h.NodeID)
 			*c = api.VolumeCopy{NodeID: h.NodeID}
 			if _, whole := r.Bytes[u.Name]; whole {
@@ -91,16 +94,19 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 		}
 	case !u.Fresh || len(u.Users) == 0:
 		job := api.VolumeJob{Kind: api.JobDelete, Purge: u.Purge, Reason: "the volume has moved to another node"}
-		if p.chore(u, h.NodeID, job, stamp(h.Until)) != nil {
-			u.editCopy(h.NodeID).Unwanted = true // the data may have become one while more copies were wanted
+		if p.runCleanupJob(u, h.NodeID, job, stamp(h.Until)) != nil {
+			// Mark any volume replica on the former home node for removal. The node may have turned its old
+			// data into a replica at a time when more replicas were configured.
+			u.editCopy(h.NodeID).Unwanted = true
 			return h, false
 		}
 	}
 	return h, true
 }
 
-// chore has a node do a job until it succeeds, and returns its result then; nil before.
-func (p *planner) chore(u *Use, nodeID string, job api.VolumeJob, occasion string) *result {
+// runCleanupJob runs a cleanup job on a node and retries it until it succeeds. It returns the result after the job
+// has succeeded, and nil until then.
+func (p *planner) runCleanupJob(u *Use, nodeID string, job api.VolumeJob, occasion string) *result {
 	if !p.Up(nodeID) {
 		return nil
 	}
@@ -111,7 +117,7 @@ func (p *planner) chore(u *Use, nodeID string, job api.VolumeJob, occasion strin
 	return nil
 }
 
-// remove deletes the data of a volume, and then the volume. What was set aside stays.
+// remove deletes the data of a volume, and then the volume's record. Data that was set aside is kept.
 func (p *planner) remove(u *Use) {
 	for i, c := range u.Copies {
 		if !c.Unwanted {
@@ -144,7 +150,7 @@ func (p *planner) remove(u *Use) {
 	p.deleted[u] = len(left) == 0
 	problem := ""
 	if i := slices.IndexFunc(left, func(id string) bool { return !p.Up(id) }); i >= 0 {
-		problem = p.Away(left[i]) + `, and has data of it: "shoal volume rm --force" leaves that there`
+		problem = p.WhyUnavailable(left[i]) + `, and still has data of the volume: "shoal volume rm --force" leaves that data on the node`
 	}
 	u.explain(problem)
 }

@@ -10,21 +10,21 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control"
-	"shoal/internal/control/controltest"
-	"shoal/internal/secret"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/specs"
 	"shoal/service/volumeapi"
 )
 
-// What users do with a world, and what they see.
+// This file has the helpers that simulate user actions on the test cluster and check what users see.
 
 type option = func(*swarm.ServiceSpec)
 
-// mounts mounts a volume with labels, each as NAME=VALUE.
+// mounts returns an option that mounts a volume with the given labels, each written as NAME=VALUE.
 func mounts(name string, labels ...string) option {
 	return func(s *swarm.ServiceSpec) {
 		c := s.TaskTemplate.ContainerSpec
@@ -55,7 +55,7 @@ func constrained(constraints ...string) option {
 	return func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints} }
 }
 
-// job makes a service a job that runs for some time.
+// job returns an option that turns a service into a job that runs for the given duration.
 func job(lasts string) option {
 	return func(s *swarm.ServiceSpec) {
 		s.Mode, s.TaskTemplate.ContainerSpec.Command = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}, []string{lasts}
@@ -69,7 +69,8 @@ func (w *world) create(name string, options ...option) {
 	w.record.note("create %s as %.4s", name, w.Create(controltest.Spec(name, options...)).ID)
 }
 
-// deploy creates a service whose first home is a certain node, and waits until it runs.
+// deploy creates a service whose volumes get the given node as their first home node, and waits until the
+// service is running.
 func (w *world) deploy(name, nodeID string, options ...option) {
 	w.t.Helper()
 	others := func(a swarm.NodeAvailability) {
@@ -156,7 +157,7 @@ func (w *world) restore(name string, r api.BackupRequest) error {
 	return err
 }
 
-// volume returns a stored volume; an empty one if there is none.
+// volume returns the stored volume with the given name, or an empty volume if there is none.
 func (w *world) volume(name string) *api.Volume {
 	if v, ok := w.View().Volumes.One(store.ByName, name); ok {
 		return v
@@ -170,7 +171,7 @@ func (w *world) tasks(service string) []*api.Task {
 	return slices.Collect(v.Tasks.By(store.ByService, s.ID))
 }
 
-// runsOn returns the nodes of a service's tasks that run, and are wanted.
+// runsOn returns the nodes of a service's tasks whose actual and desired states are both running.
 func (w *world) runsOn(service string) (ids []string) {
 	for _, t := range w.tasks(service) {
 		if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning {
@@ -195,10 +196,10 @@ func (w *world) same(what string, got func() []string, want ...string) {
 func (w *world) runs(service string, on ...string) {
 	w.t.Helper()
 	w.same("nodes of "+service, func() []string { return w.runsOn(service) }, on...)
-	time.Sleep(100 * time.Millisecond) // the Controller notices
+	time.Sleep(100 * time.Millisecond) // give the volume Controller time to notice the running tasks
 }
 
-// waits waits until a task of a service gives a reason for not running.
+// waits blocks until a task of a service shows the given reason for not running.
 func (w *world) waits(service, reason string) {
 	w.t.Helper()
 	w.await(service+" says: "+reason, func() bool {
@@ -225,7 +226,7 @@ func (w *world) completeCopies(name string) (ids []string) {
 	return ids
 }
 
-// copied waits until these nodes have complete copies of a volume, and no others have any.
+// copied waits until exactly the given nodes have complete replicas of a volume.
 func (w *world) copied(name string, on ...string) {
 	w.t.Helper()
 	w.same("copies of "+name, func() []string { return w.completeCopies(name) }, on...)
@@ -236,7 +237,7 @@ func (w *world) reaches(name string, phase api.OperationPhase) {
 	w.await(name+" is "+string(phase), func() bool { op := w.volume(name).Operation; return op != nil && op.Phase == phase })
 }
 
-// ends waits for the end of an operation, and checks how it ended.
+// ends waits for a volume's current operation to finish, and checks the operation's outcome.
 func (w *world) ends(name string, failed bool, text string) {
 	w.t.Helper()
 	w.await("the operation of "+name+" has ended", func() bool { return w.volume(name).Operation == nil })
@@ -245,7 +246,8 @@ func (w *world) ends(name string, failed bool, text string) {
 	}
 }
 
-// failJobs makes the jobs of a kind fail, before or after their effect. An empty kind ends that.
+// failJobs makes volume jobs of the given kind fail, either before or after they take effect. An empty kind
+// stops the failures.
 func (w *world) failJobs(kind api.JobKind, afterEffect bool) {
 	w.locked(func() {
 		w.fault = func(_ string, job api.VolumeJob, done bool) error {
@@ -257,7 +259,7 @@ func (w *world) failJobs(kind api.JobKind, afterEffect bool) {
 	})
 }
 
-// removeNode is "node rm --force" for a node that is lost for good.
+// removeNode simulates "node rm --force" for a node that has failed permanently.
 func (w *world) removeNode(id string) {
 	w.lose(id)
 	w.crash(id)

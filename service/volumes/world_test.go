@@ -14,42 +14,44 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/control/controltest"
-	"shoal/internal/notify"
 	"shoal/service"
+	"shoal/service/control/controltest"
 	"shoal/service/volumes"
 )
 
-// world is a cluster in simulated time. Store, orchestrator, Controller and the API's operations are real;
-// nodes and their data are models, which fail the test when data is in danger.
+// world is a cluster that runs in simulated time. The store, the orchestrator, the volume Controller and the
+// API operations are real. The nodes and their data are simulated, and fail the test when data is at risk.
 type world struct {
 	*controltest.World
 	t            *testing.T
 	ctx          context.Context
 	orchestrator *service.Orchestrator
 	stopLeader   func()
-	running      sync.WaitGroup // the nodes
+	running      sync.WaitGroup // the goroutines of the simulated nodes
 	record       record
 
-	// mu guards what follows, and the nodes. It is never held while time passes.
+	// mu guards the following fields and the simulated nodes. It is never held while simulated time advances.
 	mu      sync.Mutex
-	nodes   map[string]*node // by ID, which is also the name
+	nodes   map[string]*node // keyed by node ID, which is also the node's name
 	latest  map[string]*write
 	written int
-	// destroyed has the data that faults have deleted, by volume.
+	// destroyed holds the data that injected faults have deleted, keyed by volume name.
 	destroyed map[string][]*write
 	// wasRestored is set once the cluster has been restored from a backup.
 	wasRestored bool
-	// leaderless is set while nodes get no state.
+	// leaderless is set while the nodes receive no state from a leader.
 	leaderless bool
 	backups    map[string][]backup // by volume
-	// fault is asked before each job, and after it has had its effect. Its error is the job's.
+	// fault is called before each volume job and again after the job has taken effect. If it returns an
+	// error, the job fails with that error.
 	fault func(nodeID string, job api.VolumeJob, done bool) error
 }
 
-// simulate runs a test on a cluster of the nodes n1, n2 and so on, and then checks that it comes to rest.
+// simulate runs a test on a cluster with the nodes n1, n2 and so on, and then checks that the cluster reaches
+// a stable state.
 func simulate(t *testing.T, nodes int, test func(w *world)) {
 	t.Helper()
 	simulateSeed(t, 1, nodes, test)
@@ -79,7 +81,7 @@ func simulateSeed(t *testing.T, seed uint64, nodes int, test func(w *world)) {
 			w.stopLeader()
 			cancel()
 			w.running.Wait()
-			time.Sleep(time.Second) // for the last entries of the log
+			time.Sleep(time.Second) // let the last raft log entries commit
 			if t.Failed() {
 				t.Log("\n" + strings.Join(w.record.lines, "\n"))
 			}
@@ -88,7 +90,7 @@ func simulateSeed(t *testing.T, seed uint64, nodes int, test func(w *world)) {
 	})
 }
 
-// slowLog commits after a while, as raft does, so that plans can be outdated.
+// slowLog commits entries with a delay, as raft does, so that plans can be outdated by the time they are committed.
 type slowLog struct {
 	w     *world
 	mu    sync.Mutex
@@ -103,7 +105,7 @@ func (l *slowLog) Apply(_ context.Context, data []byte) error {
 	return l.w.Store.Apply(l.index, data)
 }
 
-// lead starts a leader, in place of the last one.
+// lead starts a new leader, and stops the previous leader if there is one.
 func (w *world) lead() {
 	if w.stopLeader != nil {
 		w.stopLeader()
@@ -140,14 +142,15 @@ func (w *world) locked(f func()) {
 	f()
 }
 
-// about returns a duration between half and one and a half times another.
+// about returns a random duration between 0.5 and 1.5 times d.
 func (w *world) about(d time.Duration) time.Duration {
 	return d/2 + time.Duration(w.record.intN(int(d)))
 }
 
 func (w *world) take(ctx context.Context, d time.Duration) bool { return notify.Sleep(ctx, w.about(d)) }
 
-// until waits for as long as check returns what is missing, but at most for half an hour.
+// until polls check until it returns "". check returns a description of the unmet condition. The test fails
+// after half an hour.
 func (w *world) until(check func() string) {
 	w.t.Helper()
 	began := time.Now()
@@ -176,17 +179,18 @@ func (w *world) must(err error) {
 	}
 }
 
-// record has the history of a world, and its chance. The store calls it while it is locked itself.
+// record holds the event history of a simulated cluster and its random number generator. The store calls
+// record's methods while it holds its own lock.
 type record struct {
 	mu    sync.Mutex
 	began time.Time
 	rng   *rand.Rand
 	lines []string
-	// setBack has the volumes that a failover, a restore or a user has ever given other data; true until a
-	// task has started with that.
+	// setBack has an entry for each volume whose data was ever replaced by a failover, a restore or a user.
+	// The value is true until a task has started with the replaced data.
 	setBack map[string]bool
-	// blind is set once the cluster was restored while nodes were out of reach. Tasks may then start with
-	// earlier data, because no node that answers knows better.
+	// blind is set once the cluster has been restored while some nodes were unreachable. Tasks may then start
+	// with outdated data, because no reachable node knows about newer data.
 	blind atomic.Bool
 }
 
@@ -202,7 +206,7 @@ func (r *record) note(format string, args ...any) {
 	r.lines = append(r.lines, fmt.Sprintf("%8.2f ", time.Since(r.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// has reports whether a line of the history has a text.
+// has reports whether any line of the event history contains text.
 func (r *record) has(text string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,13 +13,14 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// atOnce is how many builds a node runs at a time: they compete with its tasks. Receiving a context counts, as its
-// list is in memory and its files cannot be removed to make room.
-const atOnce = 2
+// maxConcurrentBuilds limits how many builds a node runs at the same time, because builds compete with the node's tasks.
+// Receiving a build context counts as a build, because its file list is held in memory and its files cannot
+// be removed to free disk space.
+const maxConcurrentBuilds = 2
 
 // Job is a build whose files are on this node.
 type Job struct {
@@ -29,37 +30,46 @@ type Job struct {
 
 // Engine builds images.
 type Engine interface {
-	// Build returns the ID of the image. Its error is errdefs.ErrUnavailable if the engine did not answer.
+	// Build builds an image and returns its ID. It returns errdefs.ErrUnavailable if the engine did not respond.
 	Build(ctx context.Context, job Job, progress io.Writer) (id string, err error)
-	// Image returns which image a name refers to, and which of the given IDs exist.
+	// Image returns the image that a name refers to, and which of the given image IDs exist.
 	Image(ctx context.Context, name string, ids []string) (api.NodeImage, error)
 }
 
 // Config configures a Builder.
 type Config struct {
 	Engine Engine
-	Dir    string // for contexts; it is created with the first one
-	// Disk measures the file system of a directory.
+	Dir    string // the directory for build contexts; it is created when the first context arrives
+	// Disk returns the size and usage of the file system that contains a directory.
 	Disk func(dir string) (api.FileSystem, error)
-	Log  *zap.Logger
+	// CopyImage gets an image from other nodes.
+	CopyImage func(ctx context.Context, image api.ImageCopy) error
+	Log       *zap.Logger
 }
 
 // Builder runs the builds of a node.
 type Builder struct {
-	engine Engine
-	cache  *cache
-	slots  chan struct{}
-	tags   tagOwners
-	log    *zap.Logger
+	engine    Engine
+	copyImage func(ctx context.Context, image api.ImageCopy) error
+	cache     *cache
+	slots     chan struct{}
+	tags      tagOwners
+	log       *zap.Logger
 }
 
 // New returns a Builder.
 func New(cfg Config) *Builder {
 	log := cfg.Log.Named("builder")
-	return &Builder{engine: cfg.Engine, cache: newCache(cfg.Dir, cfg.Disk, log), slots: make(chan struct{}, atOnce), log: log}
+	return &Builder{
+		engine:    cfg.Engine,
+		copyImage: cfg.CopyImage,
+		cache:     newCache(cfg.Dir, cfg.Disk, log),
+		slots:     make(chan struct{}, maxConcurrentBuilds),
+		log:       log,
+	}
 }
 
-// Run removes contexts that are not used any more, until ctx ends.
+// Run periodically removes build contexts that are no longer used, until ctx is canceled.
 func (b *Builder) Run(ctx context.Context) error {
 	for range notify.NowAndEvery(ctx, time.Hour) {
 		b.cache.trim(0, time.Now())
@@ -67,21 +77,22 @@ func (b *Builder) Run(ctx context.Context) error {
 	return nil
 }
 
-// LastUsed returns when this node last got a context; zero if it does not have it.
+// LastUsed returns when this node last received a build context, or the zero time if the node does not have
+// the context.
 func (b *Builder) LastUsed(stack, context string) time.Time {
 	return b.cache.lastUsed(cacheKey(stack, context))
 }
 
-// Serve runs one build, with the frames that api.FrameFiles describes. It returns an error only if
-// the client cannot be told.
+// Serve runs one build, using the frame protocol that api.FrameFiles describes. It returns an error only if
+// the result cannot be sent to the client.
 func (b *Builder) Serve(ctx context.Context, in io.ReadCloser, w io.Writer) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, api.MaxBuildTime, fmt.Errorf("a build may take %v at most", api.MaxBuildTime))
+	ctx, cancel := context.WithTimeoutCause(ctx, api.MaxBuildTime, fmt.Errorf("a build may take at most %v", api.MaxBuildTime))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { _ = in.Close() })() // ends a blocked read
+	defer context.AfterFunc(ctx, func() { _ = in.Close() })() // interrupts a blocked read
 	out := &output{w: w}
 	var pulse sync.WaitGroup
 	pulse.Go(func() {
-		for range notify.NowAndEvery(ctx, api.BuildPulse) {
+		for range notify.NowAndEvery(ctx, api.BuildHeartbeatInterval) {
 			if out.frame(api.FrameStderr, nil) != nil {
 				cancel()
 			}
@@ -100,7 +111,7 @@ func (b *Builder) Serve(ctx context.Context, in io.ReadCloser, w io.Writer) erro
 }
 
 func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (result api.BuildResult, err error) {
-	in = impatient{in}
+	in = idleTimeoutReader{in}
 	var request api.BuildRequest
 	_, raw, err := api.ReadFrame(in)
 	if err != nil {
@@ -110,13 +121,13 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (res
 		return result, fmt.Errorf("read the request: %w", err)
 	}
 	key := cacheKey(request.Stack, request.Context)
-	release, err := b.cache.hold(ctx, key, func() { fmt.Fprintln(out, "Waiting for another build from these files") })
+	release, err := b.cache.hold(ctx, key, func() { fmt.Fprintln(out, "Waiting for another build that uses the same files") })
 	if err != nil {
 		return result, err
 	}
 	defer release()
-	if len(b.slots) == atOnce {
-		fmt.Fprintf(out, "Waiting: this node runs %d other builds\n", atOnce)
+	if len(b.slots) == maxConcurrentBuilds {
+		fmt.Fprintf(out, "Waiting: this node runs %d other builds\n", maxConcurrentBuilds)
 	}
 	select {
 	case b.slots <- struct{}{}:
@@ -134,31 +145,43 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (res
 		return result, err
 	}
 	begin := time.Now()
-	result.ID, err = b.engine.Build(ctx, Job{&request, files}, out)
+	result.ID, err = b.runEngine(ctx, &request, files, out)
 	if files.damaged.Load() {
-		return result, errdefs.ErrUnavailable.WithMessage("a file of the context was damaged on the node's disk")
+		return result, errdefs.ErrUnavailable.WithMessage("a file of the build context was damaged on the node's disk")
 	}
 	b.log.Info("build ended", zap.String("image", request.Image()), zap.Bool("failed", err != nil), zap.Duration("took", time.Since(begin)))
 	return result, err
 }
 
-// interrupted returns the error for input that ended too early.
+// runEngine provides the images that a Dockerfile needs, and has the engine build it.
+func (b *Builder) runEngine(ctx context.Context, r *api.BuildRequest, files *Files, progress io.Writer) (id string, err error) {
+	if err := b.fetchBases(ctx, r, progress); err != nil {
+		return "", err
+	}
+	if files, err = b.buildContexts(ctx, r, files, progress); err != nil {
+		return "", err
+	}
+	return b.engine.Build(ctx, Job{BuildRequest: r, Files: files}, progress)
+}
+
+// interrupted returns the error for a client upload that ended too early.
 func interrupted(err error) error {
 	return errdefs.ErrUnavailable.WithMessage("receive the context: " + err.Error())
 }
 
-// patience is how long a client may send nothing while the node waits for it: others wait for its context.
-const patience = time.Minute
+// clientIdleTimeout is how long a client may stay idle while the node waits for its data. The limit is needed because
+// other builds may be waiting for the same build context.
+const clientIdleTimeout = time.Minute
 
-// impatient closes its reader if a read takes longer than patience.
-type impatient struct{ io.ReadCloser }
+// idleTimeoutReader is a reader that closes itself if a single read takes longer than the client idle timeout.
+type idleTimeoutReader struct{ io.ReadCloser }
 
-func (r impatient) Read(p []byte) (int, error) {
-	defer time.AfterFunc(patience, func() { _ = r.Close() }).Stop()
+func (r idleTimeoutReader) Read(p []byte) (int, error) {
+	defer time.AfterFunc(clientIdleTimeout, func() { _ = r.Close() }).Stop()
 	return r.ReadCloser.Read(p)
 }
 
-// output sends frames to the client. What is written to it is progress.
+// output sends frames to the client. Data passed to Write is sent as build progress.
 type output struct {
 	mu sync.Mutex
 	w  io.Writer

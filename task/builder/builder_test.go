@@ -19,22 +19,23 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"go.uber.org/zap"
 
-	"shoal/cli/buildcontext"
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/service/buildcontext"
 )
 
-// rig is a node whose engine reads the whole context, and a client's folder.
+// rig is a test fixture with a build node whose fake engine reads the whole build context, and a client's
+// source directory.
 type rig struct {
 	*Builder
 	t     *testing.T
 	dir   string
 	free  uint64
 	files *Files
-	got   map[string]string // what the engine read, by path
+	got   map[string]string // the file contents that the engine read, keyed by path
 	// listed is called between listing the files and sending them.
 	listed  func()
-	tag     string            // of the next build; "" for a new one
-	images  map[string]string // the engine's IDs, by name
+	tag     string            // the image tag of the next build; "" generates a new tag
+	images  map[string]string // the engine's image IDs, keyed by image name
 	options api.BuildOptions
 }
 
@@ -84,7 +85,8 @@ func (r *rig) Image(_ context.Context, name string, _ []string) (api.NodeImage, 
 	return api.NodeImage{ID: r.images[name]}, nil
 }
 
-// build returns the files that the node asked for, and the result.
+// build runs a build, and returns the paths of the files that the node requested from the client, and the
+// build's result.
 func (r *rig) build(stack string) (asked string, result api.BuildResult) {
 	r.t.Helper()
 	files, err := buildcontext.Read(r.t.Context(), r.dir, "")
@@ -105,7 +107,8 @@ func (r *rig) build(stack string) (asked string, result api.BuildResult) {
 		case api.FrameWanted:
 			r.must(json.Unmarshal(payload, &wanted))
 		case api.FrameEOF:
-			_ = upload.Contents(wanted, func(int64) {}) // fails if the node has all and does not read on; the result tells
+			// fails if the node already has all files and stops reading; the build result shows any real error
+			_ = upload.Contents(wanted, func(int64) {})
 		case api.FrameResult:
 			r.must(json.Unmarshal(payload, &result))
 			for _, i := range wanted {
@@ -135,14 +138,14 @@ func TestOnlyNewContentsAreSent(t *testing.T) {
 	before := r.files.times
 
 	r.write("a/b", "one")
-	r.write("a/copy", "two") // a content that the node has, of the same size
+	r.write("a/copy", "two") // the node has already cached this content, and it has the same size as the old content
 	r.write("a-b", "new")
 	r.asksFor("shop", "a-b")
 	if now := r.files.times; now["a/b"] != before["a/b"] || now["a/copy"].Time <= before["a/copy"].Time {
 		t.Errorf("exactly the changed files must have a later time: %v, was %v", now, before)
 	}
 
-	r.asksFor("blog", "a/b a/copy a-b") // it learns nothing of another stack's files
+	r.asksFor("blog", "a/b a/copy a-b") // another stack must upload all files, so that it learns nothing about this stack's files
 	r.write("a-b", "one")
 	r.asksFor("shop", "")
 	if kept := r.cache.contents(cacheKey("shop", "web")); len(kept) != 3 {
@@ -182,7 +185,7 @@ func TestSmallFilesTakeBlocks(t *testing.T) {
 
 func TestWaitingBuildsReceiveNothing(t *testing.T) {
 	r := newRig(t, nil)
-	for range atOnce {
+	for range maxConcurrentBuilds {
 		r.slots <- struct{}{}
 	}
 	var request bytes.Buffer
@@ -205,12 +208,13 @@ func TestValidate(t *testing.T) {
 	hash := strings.Repeat("a", 64)
 	file := func(path string, size int64) api.BuildFile { return api.BuildFile{Path: path, Hash: hash, Size: size} }
 	for want, list := range map[string][]api.BuildFile{
-		`"../a" of the context is no path`:  {file("../a", 1)},
-		`"/a" of the context is no path`:    {file("/a", 1)},
-		`"a" of the context is out of`:      {file("a", 1), file("a", 1)},
-		`"l/a" of the context is out of`:    {{Path: "l", Mode: fs.ModeSymlink, Link: "/"}, file("l/a", 1)},
-		`"d" of the context is neither`:     {{Path: "d", Mode: fs.ModeDevice}},
-		`"h" of the context is neither`:     {{Path: "h", Hash: hash, Link: "a"}},
+		`"../a" of the context is not a path`:                     {file("../a", 1)},
+		`"/a" of the context is not a path`:                       {file("/a", 1)},
+		`"a" of the context is out of`:                            {file("a", 1), file("a", 1)},
+		`"l/a" of the context is out of`:                          {{Path: "l", Mode: fs.ModeSymlink, Link: "/"}, file("l/a", 1)},
+		`"d" of the context is not a file, a directory or a link`: {{Path: "d", Mode: fs.ModeDevice}},
+		`"h" of the context is not a file, a directory or a link`: {{Path: "h", Hash: hash, Link: "a"}},
+
 		`has no SHA-256`:                    {{Path: "a", Size: 1, Hash: "../" + hash[3:]}},
 		`"b" of the context has a wrong`:    {file("a", 1), file("b", 2)},
 		`"b" of the context makes it large`: {file("a", 3<<30), file("b", 3<<30)},
@@ -246,7 +250,8 @@ func TestTrim(t *testing.T) {
 	}
 }
 
-// BuildKit asks for the paths that a Dockerfile copies, and for where their links lead.
+// TestWalkServesFilters checks filtered walks of a build context. BuildKit requests the paths that a
+// Dockerfile copies, and the targets of their symbolic links.
 func TestWalkServesFilters(t *testing.T) {
 	r := newRig(t, map[string]string{"a/x": "1", "a/y": "2", "a.txt": "3", "b/c/z": "4", "b/other": "5"})
 	r.must(os.Symlink("b/c", filepath.Join(r.dir, "link")))
@@ -269,7 +274,7 @@ func TestNodeHashesWhatItReceived(t *testing.T) {
 	r := newRig(t, nil)
 	r.options = api.BuildOptions{Dockerfile: "# Latin-1: \xe4\nFROM scratch", Args: map[string]string{}}
 	seen := map[string]bool{}
-	for _, content := range []string{"one", "two", ""} { // the first context is empty
+	for _, content := range []string{"one", "two", ""} { // the first build context is empty
 		files, err := buildcontext.Read(t.Context(), r.dir, "")
 		r.must(err)
 		want := files.Inputs(r.options, []string{})

@@ -12,19 +12,21 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// maxCache is for the contexts of all stacks on a node, and maxAge for one that no build uses.
+	// maxCache limits the total size of the cached build contexts of all stacks on a node. maxAge is how long
+	// a cached build context is kept when no build uses it.
 	maxCache = 2 * api.MaxContextBytes
 	maxAge   = 14 * 24 * time.Hour
-	// blockSize is what a small file takes of a disk.
+	// blockSize is the minimum disk space that a file occupies.
 	blockSize = 4 << 10
 )
 
-// cache has a directory for each context, with the contents of its last files by their hashes. No name
-// that a client chose becomes a path here, and no stack finds the contents of another.
+// cache stores build contexts on disk. Each context has a directory that holds the contents of its latest
+// files, named by their hashes. No name chosen by a client is used as a path, and a stack cannot access the
+// cached files of another stack.
 type cache struct {
 	dir   string
 	disk  func(dir string) (api.FileSystem, error)
@@ -32,7 +34,7 @@ type cache struct {
 	log   *zap.Logger
 
 	mu   sync.Mutex
-	held map[string]chan struct{} // by key; closed when the context is released
+	held map[string]chan struct{} // keyed by cache key; each channel is closed when its build context is unlocked
 }
 
 func newCache(dir string, disk func(string) (api.FileSystem, error), log *zap.Logger) *cache {
@@ -44,7 +46,8 @@ func cacheKey(stack, context string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// tryHold reserves a context for the caller. If another has it, it returns what to wait for instead.
+// tryHold locks a cached build context for the caller. If another caller holds the lock, tryHold instead
+// returns a channel that is closed when the lock is released.
 func (c *cache) tryHold(key string) (release func(), released <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +64,8 @@ func (c *cache) tryHold(key string) (release func(), released <-chan struct{}) {
 	}, nil
 }
 
-// hold reserves a context. It calls waiting once if another caller has it.
+// hold locks a cached build context, blocking until the lock is free. It calls waiting once if another caller
+// holds the lock.
 func (c *cache) hold(ctx context.Context, key string, waiting func()) (release func(), err error) {
 	for waiting = sync.OnceFunc(waiting); ; {
 		release, released := c.tryHold(key)
@@ -85,10 +89,10 @@ func (c *cache) lastUsed(key string) time.Time {
 	return info.ModTime()
 }
 
-// contents returns the sizes of the files in a context's directory, by name.
+// contents returns the sizes of the files in a build context's cache directory, keyed by file name.
 func (c *cache) contents(key string) map[string]int64 {
 	sizes := map[string]int64{}
-	entries, _ := os.ReadDir(filepath.Join(c.dir, key)) // what cannot be read is sent again
+	entries, _ := os.ReadDir(filepath.Join(c.dir, key)) // on an error, the client sends the missing files again
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
 			sizes[e.Name()] = info.Size()
@@ -97,10 +101,10 @@ func (c *cache) contents(key string) map[string]int64 {
 	return sizes
 }
 
-// trim removes contexts that are too old, and the oldest others until there is room for more bytes.
-// Those of running builds stay.
+// trim removes expired build contexts from the cache, and then the least recently used contexts until the
+// given number of additional bytes fits. Contexts of running builds are kept.
 func (c *cache) trim(more int64, now time.Time) {
-	entries, _ := os.ReadDir(c.dir) // it exists only after a build
+	entries, _ := os.ReadDir(c.dir) // the cache directory exists only after the first build
 	type kept struct {
 		key  string
 		used time.Time

@@ -22,21 +22,22 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"github.com/tonistiigi/fsutil/types"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// timesName is the file in a context's directory that has a stamp for each path.
+// timesName is the name of the file in a build context's cache directory that stores the content hash and
+// modification time of each path.
 const timesName = "times.json"
 
-// stamp is when a path got its content.
+// stamp records the content hash of a file and the time at which the content last changed.
 type stamp struct {
 	Hash string
 	Time int64 // Unix nanoseconds
 }
 
-// Files is a tree of files for an engine to read. It implements fsutil.FS.
+// Files is the file tree of a build context that the engine reads. It implements fsutil.FS.
 type Files struct {
-	// Key is the same for later versions of the same context.
+	// Key identifies the build context. It stays the same when the context's files change.
 	Key string
 
 	list    []api.BuildFile
@@ -45,12 +46,13 @@ type Files struct {
 	damaged atomic.Bool
 }
 
-// newFiles returns a context whose contents are in a directory. A file's time is when its content last
-// changed here, as in a working copy: BuildKit compares sizes and times, as do make and the caches of browsers.
+// newFiles returns a build context whose file contents are cached in dir. A file's modification time is the
+// time at which its content last changed in this cache, as in a git working copy. This matters because
+// BuildKit, make and browser caches detect changes by comparing sizes and times.
 func newFiles(key, dir string, list []api.BuildFile, now time.Time) (*Files, error) {
 	var before map[string]stamp
 	if raw, err := os.ReadFile(filepath.Join(dir, timesName)); err != nil || json.Unmarshal(raw, &before) != nil {
-		before = nil // then all files are new
+		before = nil // without saved timestamps, all files count as new
 	}
 	f := &Files{Key: key, list: list, times: make(map[string]stamp, len(list))}
 	f.content = func(file api.BuildFile) (io.ReadCloser, error) { return f.open(dir, file) }
@@ -68,7 +70,8 @@ func newFiles(key, dir string, list []api.BuildFile, now time.Time) (*Files, err
 	return f, errors.Join(err, os.Chtimes(dir, now, now))
 }
 
-// Texts returns files with these contents, by name, that are new at this time.
+// Texts returns an in-memory file tree. texts maps file names to contents, and now is the modification time
+// of all files.
 func Texts(texts map[string]string, now time.Time) *Files {
 	f := &Files{times: map[string]stamp{}}
 	f.content = func(file api.BuildFile) (io.ReadCloser, error) {
@@ -85,7 +88,8 @@ func (f *Files) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(f.list, name, func(file api.BuildFile, name string) int { return fsutil.ComparePath(file.Path, name) })
 }
 
-// Walk calls fn for target and all below it, as fs.WalkDir does; but not for the root itself.
+// Walk calls fn for target and for everything below target, like fs.WalkDir. Unlike fs.WalkDir, it does not
+// call fn for the root directory.
 func (f *Files) Walk(ctx context.Context, target string, fn fs.WalkDirFunc) error {
 	target = path.Clean("/" + target)[1:]
 	first, found := f.find(target)
@@ -134,19 +138,19 @@ func (f *Files) open(dir string, file api.BuildFile) (io.ReadCloser, error) {
 		f.damaged.Store(true)
 		return nil, err
 	}
-	return &verified{file: content, want: file, sum: sha256.New(), damaged: &f.damaged}, nil
+	return &verifyingReader{file: content, want: file, sum: sha256.New(), damaged: &f.damaged}, nil
 }
 
-// verified fails at the end of a content that does not have its hash, as after a power failure, and
-// removes it.
-type verified struct {
+// verifyingReader reads a cached file and checks its hash at the end. If the hash does not match, for example after
+// a power failure, the read fails and the file is removed from the cache.
+type verifyingReader struct {
 	file    *os.File
 	want    api.BuildFile
 	sum     hash.Hash
 	damaged *atomic.Bool
 }
 
-func (v *verified) Read(p []byte) (int, error) {
+func (v *verifyingReader) Read(p []byte) (int, error) {
 	n, err := v.file.Read(p)
 	v.sum.Write(p[:n])
 	if err == io.EOF && hex.EncodeToString(v.sum.Sum(nil)) != v.want.Hash {
@@ -156,9 +160,9 @@ func (v *verified) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (v *verified) Close() error { return v.file.Close() }
+func (v *verifyingReader) Close() error { return v.file.Close() }
 
-// WriteArchive adds the files to an archive, but for those that other has, too. other may be nil.
+// WriteArchive adds the files to a tar archive, skipping files that also exist in other. other may be nil.
 func (f *Files) WriteArchive(w *tar.Writer, other *Files) error {
 	for _, file := range f.list {
 		if other != nil {

@@ -19,24 +19,25 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/tonistiigi/fsutil"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// partName is the file with a content that is not verified yet.
+	// partName is the name of the temporary file that holds received content until its hash is verified.
 	partName = "part"
-	// maxListBytes bounds the memory for a list of files, whose names may be long.
+	// maxListBytes limits the memory used for the file list of a build context, because file names may be long.
 	maxListBytes = 128 << 20
-	// spareBytes must stay free on the disk, for the node's state and its tasks.
+	// spareBytes is the disk space that builds must leave free for the node's state and its tasks.
 	spareBytes = 256 << 20
-	// roomyBytes can be added without looking at the size of all other contexts. Run does that later.
-	roomyBytes = 1 << 20
-	// wantedPerFrame indexes fit into a frame.
+	// trimThresholdBytes is how many bytes can be added to the build context cache without first checking the cache's
+	// total size. Run trims the cache later.
+	trimThresholdBytes = 1 << 20
+	// wantedPerFrame is the number of indexes of requested files that fit in one protocol frame.
 	wantedPerFrame = 50_000
 )
 
-// receive reads the list of a context's files, and asks for the contents that this node lacks. The
-// caller holds the context.
+// receive reads the file list of a build context from the client, and requests the file contents that are not
+// in this node's cache. The caller must hold the lock on the build context.
 func (c *cache) receive(key string, compressed io.Reader, out *output) (*Files, error) {
 	in, err := gzip.NewReader(compressed)
 	if err != nil {
@@ -90,12 +91,13 @@ func readList(in io.Reader) (list []api.BuildFile, err error) {
 			return nil, fmt.Errorf("read the list of files: %w", err)
 		}
 		if list, size = append(list, some...), size+len(payload); len(list) > api.MaxContextFiles || size > maxListBytes {
-			return nil, fmt.Errorf("the context has too many files: at most %d", api.MaxContextFiles)
+			return nil, fmt.Errorf("the build context has too many files: the limit is %d", api.MaxContextFiles)
 		}
 	}
 }
 
-// validate returns an error unless a list is a tree in the order of a walk, within the limits.
+// validate returns an error unless the file list of a build context forms a valid tree, is sorted in
+// directory walk order, and is within the size limits.
 func validate(list []api.BuildFile) error {
 	dirs, sizes := map[string]bool{".": true}, map[string]int64{}
 	var total int64
@@ -105,11 +107,11 @@ func validate(list []api.BuildFile) error {
 		why := ""
 		switch {
 		case !fs.ValidPath(f.Path) || f.Path == "." || strings.Contains(f.Path, "\x00"):
-			why = "is no path within it"
+			why = "is not a path inside the context"
 		case !dirs[path.Dir(f.Path)] || i > 0 && fsutil.ComparePath(list[i-1].Path, f.Path) >= 0:
-			why = "is out of order, or in no directory"
+			why = "is out of order, or its parent directory is missing"
 		case kind != 0 && kind != fs.ModeDir && kind != fs.ModeSymlink || (kind == fs.ModeSymlink) != (f.Link != ""):
-			why = "is neither file, directory nor link"
+			why = "is not a file, a directory or a link"
 		case kind != 0 && (f.Hash != "" || f.Size != 0):
 			why = "cannot have a content"
 		case kind == 0 && (len(f.Hash) != 2*sha256.Size || strings.Trim(f.Hash, "0123456789abcdef") != ""):
@@ -122,22 +124,25 @@ func validate(list []api.BuildFile) error {
 		if why != "" {
 			return fmt.Errorf("%q of the context %s", f.Path, why)
 		}
-		if total, sizes[f.Hash] = total+f.Size, f.Size; kind == fs.ModeDir {
+		total, sizes[f.Hash] = total+f.Size, f.Size
+		if kind == fs.ModeDir {
 			dirs[f.Path] = true
 		}
 	}
 	return nil
 }
 
-// compare returns the indexes of files whose contents are missing, each content once, what they take of a
-// disk, and the names in the directory that no file needs.
+// compare compares the file list of a build context with its cache directory. It returns the indexes of the
+// files whose contents are missing (one index per distinct content), the disk space that these contents need,
+// and the names of cached files that are no longer needed.
 func compare(list []api.BuildFile, has map[string]int64) (wanted []int, bytes int64, stale []string) {
 	needed := map[string]bool{timesName: true}
 	for i, f := range list {
 		if f.Size == 0 || needed[f.Hash] {
 			continue
 		}
-		if needed[f.Hash] = true; has[f.Hash] != f.Size {
+		needed[f.Hash] = true
+		if has[f.Hash] != f.Size {
 			wanted, bytes = append(wanted, i), bytes+max(f.Size, blockSize)
 		}
 	}
@@ -149,10 +154,11 @@ func compare(list []api.BuildFile, has map[string]int64) (wanted []int, bytes in
 	return wanted, bytes, stale
 }
 
-// makeRoom returns an error if the disk cannot take more bytes. The engine copies them once to build,
-// and once more into the image.
+// makeRoom trims the cache if necessary, and returns an error if the disk has too little free space for the
+// given number of new bytes. It requires three times that number, because the engine copies the files once
+// for the build and once more into the image.
 func (c *cache) makeRoom(more int64) error {
-	if more > roomyBytes {
+	if more > trimThresholdBytes {
 		c.trim(more, time.Now())
 	}
 	disk, err := c.disk(c.dir)
@@ -160,13 +166,14 @@ func (c *cache) makeRoom(more int64) error {
 		return err
 	}
 	if need := uint64(3*more + spareBytes); disk.Free < need {
-		return fmt.Errorf("its disk has %s free, and %s of new files need %s: free some, or leave files out with .dockerignore",
+		return fmt.Errorf("its disk has %s free, but %s of new files need %s: free some space, or exclude files with .dockerignore",
 			units.BytesSize(float64(disk.Free)), units.BytesSize(float64(more)), units.BytesSize(float64(need)))
 	}
 	return nil
 }
 
-// store writes one content. It is not synced: Files verifies it again when the engine reads it.
+// store writes the content of one file to the cache. It does not sync the file to disk, because Files
+// verifies the hash again when the engine reads the file.
 func store(dir string, f api.BuildFile, data io.Reader) error {
 	part, err := os.OpenFile(filepath.Join(dir, partName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -178,7 +185,7 @@ func store(dir string, f api.BuildFile, data io.Reader) error {
 		err = fmt.Errorf("%s changed while it was sent: deploy again", f.Path)
 	}
 	if err != nil {
-		_ = os.Remove(part.Name()) // else the next build does
+		_ = os.Remove(part.Name()) // if this fails, the next build removes the file
 		return err
 	}
 	return os.Rename(part.Name(), filepath.Join(dir, f.Hash))

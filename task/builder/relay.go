@@ -11,29 +11,30 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/outbound"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
 )
 
-// Relay downloads the URLs of a build's ADD instructions for the engine, which would follow redirects to any address.
+// Relay downloads the URLs of a build's ADD instructions on behalf of the engine. The engine must not
+// download them itself, because it would follow redirects to any address.
 type Relay struct {
 	server    *RelayServer
 	request   *api.BuildRequest
 	transport *outbound.Transport
 
 	mu      sync.Mutex
-	urls    map[string]*url.URL // by their hashes, so that other programs on the node cannot guess them
+	urls    map[string]*url.URL // keyed by a hash, so that other programs on the node cannot guess the relay's URLs
 	failure error
 }
 
-// NewRelay returns a build's Relay, which enforces a limit.
+// NewRelay returns the download relay for a build. The relay connects only to addresses that limit allows.
 func (s *RelayServer) NewRelay(r *api.BuildRequest, limit *api.OutboundLimit) *Relay {
 	base := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: 30 * time.Second, ForceAttemptHTTP2: true, DisableCompression: true}
 	return &Relay{server: s, request: r, transport: outbound.NewTransport(limit, base), urls: map[string]*url.URL{}}
 }
 
-// Add returns the URL at which the relay serves another one. It has the same path, from which the engine takes the
-// name of the file.
+// Add registers a URL with the relay and returns the local URL from which the engine can download the
+// content. The local URL has the same path, because the engine derives the file name from the path.
 func (r *Relay) Add(address string) (string, error) {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -57,7 +58,8 @@ func (r *Relay) urlOf(key string) *url.URL {
 	return r.urls[key]
 }
 
-// Close stops serving the URLs. It returns why the first download failed, which the engine's own error does not say.
+// Close stops serving the relay's URLs. It returns the error of the first failed download, because the
+// engine's own error does not include the cause.
 func (r *Relay) Close() (failure error) {
 	r.server.unregister(r)
 	r.transport.CloseIdleConnections()
@@ -78,12 +80,12 @@ func (r *Relay) serve(w http.ResponseWriter, from *http.Request) {
 	if answer.StatusCode >= http.StatusBadRequest {
 		r.fail(from, u, fmt.Errorf("the server answered %s", answer.Status))
 	}
-	// Location is not among these, so the engine has no redirect to follow.
+	// The Location header is not copied, so the engine never gets a redirect to follow.
 	copyHeaders(w.Header(), answer.Header, "Content-Disposition", "Content-Encoding", "Content-Length", "Content-Type", "Etag", "Last-Modified")
 	w.WriteHeader(answer.StatusCode)
 	if _, err := io.Copy(w, answer.Body); err != nil {
 		r.fail(from, u, err)
-		panic(http.ErrAbortHandler) // the engine must not take a part for the whole file
+		panic(http.ErrAbortHandler) // abort the connection, so that the engine does not mistake a partial download for the whole file
 	}
 }
 
@@ -93,7 +95,8 @@ func (r *Relay) download(from *http.Request, u *url.URL) (*http.Response, error)
 		return nil, err
 	}
 	copyHeaders(request.Header, from.Header, "Accept", "Accept-Encoding", "If-None-Match", "User-Agent")
-	// BuildKit gives these secrets a meaning by the host of the URL, which it no longer sees.
+	// BuildKit selects these authentication secrets by the host in the URL. BuildKit now sees only the
+	// relay's host, so the relay must apply the secrets itself.
 	if header, ok := r.request.Secrets["HTTP_AUTH_HEADER_"+u.Hostname()]; ok {
 		request.Header.Set("Authorization", string(header.Reveal()))
 	} else if token, ok := r.request.Secrets["HTTP_AUTH_TOKEN_"+u.Hostname()]; ok {
@@ -106,7 +109,8 @@ func (r *Relay) download(from *http.Request, u *url.URL) (*http.Response, error)
 	return answer, err
 }
 
-// fail records an error, unless the engine has canceled the request or gets over it: after HEAD, it tries GET.
+// fail records the first download error of a build. It ignores requests that the engine has canceled, and
+// failed HEAD requests, which the engine retries with GET.
 func (r *Relay) fail(from *http.Request, u *url.URL, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

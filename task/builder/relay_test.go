@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/outbound"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
+	"shoal/cluster/lib/secret"
 )
 
 func TestRelay(t *testing.T) {
@@ -32,7 +32,7 @@ func TestRelay(t *testing.T) {
 	var server RelayServer
 	defer server.Close()
 
-	// fetch acts as the engine.
+	// fetch downloads a URL through the relay, as the engine would.
 	fetch := func(address string) (relayed, body string, readErr, failure error) {
 		relay := server.NewRelay(&api.BuildRequest{Secrets: secret.MapValues(map[string][]byte{"HTTP_AUTH_TOKEN_127.0.0.1": []byte("key")}, secret.NewBytes)}, limit)
 		relayed, err := relay.Add(address)

@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// RelayServer is the port from which a node's engine gets the downloads of all relays. The zero value is ready.
+// RelayServer is the local HTTP server from which a node's engine fetches the ADD downloads of all builds.
+// The zero value is ready to use.
 //
-// The port stays open from the first download on. Its URLs are part of the history of images and of the engine's cache,
-// so another port would give the same files another image ID.
+// The server keeps its port open after the first download. Its URLs become part of the image history and of
+// the engine's build cache, so a different port would produce a different image ID for the same files.
 type RelayServer struct {
 	serving sync.WaitGroup
 
@@ -22,7 +23,7 @@ type RelayServer struct {
 	relays  map[*Relay]bool
 }
 
-// register serves a relay's URLs, and returns the server's address.
+// register starts serving a relay's URLs, and returns the server's address.
 func (s *RelayServer) register(r *Relay) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,14 +36,15 @@ func (s *RelayServer) register(r *Relay) (string, error) {
 		s.server = server
 		s.address = l.Addr().String()
 		s.relays = map[*Relay]bool{}
-		s.serving.Go(func() { _ = server.Serve(l) }) // a build that needs the server reports its end
+		s.serving.Go(func() { _ = server.Serve(l) }) // if the server stops, the builds that need it report the failure
 	}
 	s.relays[r] = true
 	return s.address, nil
 }
 
-// randomLoopback returns an address that no caller can know in advance. A service that published the server's port on
-// it would get the engine's requests, and could redirect them.
+// randomLoopback returns a random loopback IP address that no API caller can predict. A service that
+// published the relay server's port on that address would receive the engine's requests and could redirect
+// them.
 func randomLoopback() netip.Addr {
 	var b [3]byte
 	rand.Read(b[:])
@@ -75,7 +77,7 @@ func (s *RelayServer) find(key string) *Relay {
 	return nil
 }
 
-// Close closes the port, and ends all downloads.
+// Close closes the relay server's port and aborts all downloads.
 func (s *RelayServer) Close() {
 	s.mu.Lock()
 	server := s.server

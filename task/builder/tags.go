@@ -9,12 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// claimTag returns an error if a build would move a tag. If the request repeats a build that has succeeded, it returns
-// that image's ID: the client's connection may have broken before the result. The caller holds the context, so no other
-// build of the same request is running.
+// claimTag returns an error if a build would overwrite an image tag that belongs to another build. If the
+// request repeats a build that has already succeeded, claimTag returns the ID of that image, because the
+// client's connection may have broken before the client got the result. The caller must hold the lock on the
+// build context, so that no other build of the same request is running.
 func (b *Builder) claimTag(ctx context.Context, r *api.BuildRequest, files *Files) (id string, err error) {
 	found, err := b.engine.Image(ctx, r.Image(), nil)
 	if err != nil {
@@ -26,20 +27,21 @@ func (b *Builder) claimTag(ctx context.Context, r *api.BuildRequest, files *File
 	return found.ID, nil
 }
 
-// fingerprint identifies a request together with its files.
+// fingerprint is a hash that identifies a build request together with its files.
 type fingerprint [sha256.Size]byte
 
 func fingerprintOf(r api.BuildRequest, files *Files) fingerprint {
-	r.Logins = nil // the cluster's logins may change between two attempts
+	r.Logins = nil // exclude the cluster's registry credentials, which may change between two attempts
 	sum := sha256.New()
-	_ = json.NewEncoder(sum).Encode([]any{r, files.list}) // texts and numbers always encode
+	_ = json.NewEncoder(sum).Encode([]any{r, files.list}) // encoding strings and numbers cannot fail
 	return fingerprint(sum.Sum(nil))
 }
 
-// tagOwnerTTL is longer than a build and the client's attempts to repeat it.
+// tagOwnerTTL is how long an image tag stays reserved for a build request. It is longer than a build plus the
+// client's retries.
 const tagOwnerTTL = 2 * api.MaxBuildTime
 
-// tagOwners remembers which request each recent image name belongs to. The zero value is ready.
+// tagOwners records which build request owns each recently built image name. The zero value is ready to use.
 type tagOwners struct {
 	mu     sync.Mutex
 	byName map[string]tagOwner
@@ -50,7 +52,8 @@ type tagOwner struct {
 	expires time.Time
 }
 
-// claim reports whether a name belongs to a request. A name that is unknown here and to the engine becomes the request's.
+// claim reports whether an image name belongs to the given build request. If the name has no owner and the
+// engine has no image with that name, the request becomes the owner.
 func (t *tagOwners) claim(name string, request fingerprint, exists bool, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

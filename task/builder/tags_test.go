@@ -23,7 +23,7 @@ func TestTagNeverMoves(t *testing.T) {
 	}
 	r.write("a", "two")
 	refused()
-	r.tags.byName = nil // as after a restart, or for an image from another node
+	r.tags.byName = nil // forget the tag owners, as after a daemon restart or for an image received from another node
 	refused()
 }
 

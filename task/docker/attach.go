@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Attached is a connection to the command of a task's container.
+// Attached is a connection to the standard streams of the main process in a task's container.
 type Attached struct {
 	engine *client.Client
 	id     string
@@ -21,12 +21,13 @@ type Attached struct {
 	conn   types.HijackedResponse
 }
 
-// noDetachKeys replaces the engine's Ctrl-P Ctrl-Q, which would end the connection and swallow a key that
-// shells use. It cannot be switched off.
+// noDetachKeys is an unlikely key sequence that replaces the engine's default detach keys, Ctrl-P Ctrl-Q. The
+// default keys would close the connection and swallow a key that shells use. The engine has no option to
+// disable detach keys.
 const noDetachKeys = "ctrl-^,ctrl-@,ctrl-],ctrl-@,ctrl-^"
 
-// Attach connects to the container of a task. If that has not started yet, no output is missed. The caller
-// must close the connection.
+// Attach connects to the container of a task. If the container has not started yet, no output is missed. The
+// caller must close the connection.
 func (e *Executor) Attach(ctx context.Context, taskID string, o api.ExecOptions) (*Attached, error) {
 	c, id, err := e.taskContainer(ctx, taskID)
 	if err != nil {
@@ -43,10 +44,11 @@ func (e *Executor) Attach(ctx context.Context, taskID string, o api.ExecOptions)
 // Write sends input to the command.
 func (a *Attached) Write(p []byte) (int, error) { return a.conn.Conn.Write(p) }
 
-// CloseWrite ends the command's input.
+// CloseWrite closes the command's standard input.
 func (a *Attached) CloseWrite() error { return a.conn.CloseWrite() }
 
-// Output copies what the command writes, until it has ended. A terminal has one stream.
+// Output copies the command's output to stdout and stderr until the command exits. With a TTY, all output
+// goes to stdout.
 func (a *Attached) Output(stdout, stderr io.Writer) (err error) {
 	if a.tty {
 		_, err = io.Copy(stdout, a.conn.Reader)
@@ -66,14 +68,16 @@ func (a *Attached) Signal(ctx context.Context, signal string) error {
 	return translateError(a.engine.ContainerKill(ctx, a.id, signal))
 }
 
-// stopRequest is how long Stop waits for the engine, which goes on without its caller.
-const stopRequest = time.Second
+// stopRequestTimeout is how long Stop waits for the engine's response. The engine continues to stop the container
+// after the request times out.
+const stopRequestTimeout = time.Second
 
-// Stop has the engine stop the container, without waiting for the grace period.
+// Stop asks the engine to stop the container, and returns without waiting for the stop grace period to end.
 func (a *Attached) Stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), stopRequest)
+	ctx, cancel := context.WithTimeout(context.Background(), stopRequestTimeout)
 	defer cancel()
-	_ = a.engine.ContainerStop(ctx, a.id, container.StopOptions{}) // otherwise the worker does, when the task is removed
+	// if this fails, the worker stops the container when the task is removed
+	_ = a.engine.ContainerStop(ctx, a.id, container.StopOptions{})
 }
 
 // Close ends the connection.

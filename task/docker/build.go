@@ -2,6 +2,7 @@ package docker
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,18 +15,19 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/build"
 	"github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 	"github.com/tonistiigi/fsutil"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/task/builder"
 	"shoal/task/builder/buildkit"
 )
 
 var _ builder.Engine = (*Executor)(nil)
 
-// Build implements builder.Engine. It uses BuildKit, unless the engine's configuration turns that off.
+// Build implements builder.Engine. It uses BuildKit, unless BuildKit is disabled in the engine's configuration.
 func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Writer) (id string, err error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -36,13 +38,24 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 		return "", engineLost(err)
 	}
 	isClassic := ping.BuilderVersion == build.BuilderV1
+	if err := nameBases(ctx, c, job.BuildRequest); err != nil {
+		return "", err
+	}
+	// With an outbound limit, buildLimited pins the base images itself, after it has checked their registries.
+	isGuarded := job.Limit != nil && job.Limit.Outbound != nil
+	if job.Pull && usesBuiltImages(job.BuildRequest) && !isGuarded {
+		job.BuildRequest = api.Clone(job.BuildRequest)
+		if job.Dockerfile, err = e.withLatestImages(ctx, c, job.BuildRequest); err != nil {
+			return "", err
+		}
+	}
 	if job.Limit != nil {
 		return e.buildLimited(ctx, c, job, isClassic, progress)
 	}
 	return buildWith(ctx, c, job, isClassic, progress)
 }
 
-// buildWith gives a job to the engine as it is.
+// buildWith sends a build job to the engine without checking or rewriting its Dockerfile.
 func buildWith(ctx context.Context, c *client.Client, job builder.Job, isClassic bool, progress io.Writer) (id string, err error) {
 	logins := map[string]registry.AuthConfig{}
 	for host, encoded := range job.Logins {
@@ -68,15 +81,37 @@ func buildWith(ctx context.Context, c *client.Client, job builder.Job, isClassic
 		return runBuild(ctx, c, archive, options, progress)
 	}
 	session := newBuildSession(job, logins)
-	conn, err := c.DialHijack(ctx, "/session", "h2c", session.Headers())
+	serve, err := openSession(ctx, c, session, progress)
 	if err != nil {
 		return "", engineLost(err)
 	}
-	feeding.Go(func() { session.Serve(ctx, conn) })
+	feeding.Go(serve)
 	options.Version, options.SessionID, options.RemoteContext = build.BuilderBuildKit, session.ID, "client-session"
-	// Without it, RUN --mount=type=cache has the same directories for all stacks.
+	// Without this namespace, all stacks would share the cache directories of RUN --mount=type=cache.
 	options.BuildArgs["BUILDKIT_CACHE_MOUNT_NS"] = new(api.BuildRepository(job.Stack, ""))
 	return runBuild(ctx, c, nil, options, progress)
+}
+
+// openSession connects a build session to the engine, and returns the function that serves it until ctx is canceled.
+// Engines that no longer have the deprecated /session endpoint get the session by gRPC. The endpoint is tried first,
+// because it also works through TLS and through proxies that only speak HTTP/1.
+func openSession(ctx context.Context, c *client.Client, session *buildkit.Session, progress io.Writer) (serve func(), err error) {
+	conn, err := c.DialHijack(ctx, "/session", "h2c", session.Headers())
+	if err == nil {
+		return func() { session.Serve(ctx, conn) }, nil
+	}
+	ping, pingErr := c.Ping(ctx)
+	if pingErr != nil || versions.LessThan(ping.APIVersion, "1.53") {
+		return nil, err
+	}
+	if conn, err = c.Dialer()(ctx); err != nil {
+		return nil, err
+	}
+	return func() {
+		if err := session.ServeOverGRPC(ctx, conn); ctx.Err() == nil && !errors.Is(err, io.EOF) {
+			fmt.Fprintln(progress, "The build session with the engine has ended:", err)
+		}
+	}, nil
 }
 
 // CanBuild returns an error if the engine does not answer.
@@ -94,7 +129,7 @@ func engineLost(err error) error {
 func buildOptions(r *api.BuildRequest) build.ImageBuildOptions {
 	o := build.ImageBuildOptions{
 		Tags: []string{r.Image()}, Target: r.Target, Labels: r.Labels, ExtraHosts: r.ExtraHosts, ShmSize: r.ShmSize, Platform: r.Platform,
-		NoCache: r.NoCache, PullParent: r.Pull, Remove: true, ForceRemove: true, BuildArgs: map[string]*string{},
+		NoCache: r.NoCache, PullParent: r.Pull && !usesBuiltImages(r), Remove: true, ForceRemove: true, BuildArgs: map[string]*string{},
 	}
 	for name, value := range r.Args {
 		o.BuildArgs[name] = &value
@@ -106,8 +141,9 @@ func buildOptions(r *api.BuildRequest) build.ImageBuildOptions {
 }
 
 func newBuildSession(job builder.Job, logins map[string]registry.AuthConfig) *buildkit.Session {
-	// The client has left out what is ignored. An ignore file beside the Dockerfile keeps BuildKit from
-	// applying the context's, which may not be the one that counts.
+	// The client has already left out the ignored files. An ignore file without patterns next to the
+	// Dockerfile stops BuildKit from applying the build context's .dockerignore, which may not be the ignore
+	// file that applies to this Dockerfile.
 	beside := builder.Texts(map[string]string{"Dockerfile": job.Dockerfile, "Dockerfile.dockerignore": "# applied\n"}, time.Now())
 	return &buildkit.Session{
 		ID: api.NewID(), Key: job.Files.Key, Secrets: secret.MapValues(job.Secrets, secret.Bytes.Reveal), Logins: logins,
@@ -118,15 +154,16 @@ func newBuildSession(job builder.Job, logins map[string]registry.AuthConfig) *bu
 // classicDockerfile is the Dockerfile's name in the archive for the classic builder.
 const classicDockerfile = ".shoal.Dockerfile"
 
-// classicContext writes the archive for the classic builder. That removes the Dockerfile and .dockerignore
-// from the context if the latter lists them.
+// classicContext writes the build context as a tar archive for Docker's classic builder. It adds a
+// .dockerignore that lists itself and the Dockerfile, so that the builder removes both files from the
+// context.
 func classicContext(w io.Writer, job builder.Job) error {
 	own := builder.Texts(map[string]string{classicDockerfile: job.Dockerfile, ".dockerignore": classicDockerfile + "\n.dockerignore\n"}, time.Now())
 	archive := tar.NewWriter(w)
 	return errors.Join(job.Files.WriteArchive(archive, own), own.WriteArchive(archive, nil), archive.Close())
 }
 
-// byServer returns logins by the keys of Docker's config.json.
+// byServer returns registry credentials keyed by server address, in the form that Docker's config.json uses.
 func byServer(logins map[string]registry.AuthConfig) map[string]registry.AuthConfig {
 	if hub, ok := logins["docker.io"]; ok {
 		logins["https://index.docker.io/v1/"] = hub
@@ -134,7 +171,17 @@ func byServer(logins map[string]registry.AuthConfig) map[string]registry.AuthCon
 	return logins
 }
 
-// runBuild has the engine build, and prints its progress.
+// buildMessage is a line of the engine's answer to a build request. Error and Progress are deprecated since API version
+// 1.48, in favor of ErrorDetail and ProgressDetail.
+type buildMessage struct {
+	Stream, Status, ID string
+	Aux                json.RawMessage
+	Error, Progress    string
+	ErrorDetail        struct{ Message string }
+	ProgressDetail     struct{ Current int64 }
+}
+
+// runBuild runs a build on the engine and prints the build's progress.
 func runBuild(ctx context.Context, c *client.Client, archive io.Reader, options build.ImageBuildOptions, progress io.Writer) (string, error) {
 	response, err := c.ImageBuild(ctx, archive, options)
 	if err != nil && lostEngine(err) {
@@ -146,10 +193,7 @@ func runBuild(ctx context.Context, c *client.Client, archive io.Reader, options 
 	defer response.Body.Close()
 	steps := buildkit.NewProgress(progress)
 	for lines := json.NewDecoder(response.Body); ; {
-		var line struct {
-			Stream, Status, Progress, ID, Error string
-			Aux                                 json.RawMessage
-		}
+		var line buildMessage
 		var trace []byte
 		switch err := lines.Decode(&line); {
 		case errors.Is(err, io.EOF):
@@ -160,13 +204,13 @@ func runBuild(ctx context.Context, c *client.Client, archive io.Reader, options 
 			return built.ID, nil
 		case err != nil:
 			return "", engineLost(err)
-		case line.Error != "":
-			return "", errors.New(line.Error)
+		case line.Error != "" || line.ErrorDetail.Message != "":
+			return "", errors.New(cmp.Or(line.ErrorDetail.Message, line.Error))
 		case line.ID == "moby.buildkit.trace" && json.Unmarshal(line.Aux, &trace) == nil:
 			steps.Show(trace)
 		case line.Stream != "":
 			fmt.Fprint(progress, line.Stream)
-		case line.Status != "" && line.Progress == "":
+		case line.Status != "" && line.Progress == "" && line.ProgressDetail.Current == 0:
 			fmt.Fprintln(progress, strings.TrimPrefix(line.ID+": "+line.Status, ": "))
 		}
 	}

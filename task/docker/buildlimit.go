@@ -12,13 +12,14 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
-	"shoal/internal/outbound"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
 	"shoal/task/builder"
 	"shoal/task/builder/dockerfile"
 )
 
-// buildLimited builds for a limited caller, from a Dockerfile that is checked and rewritten.
+// buildLimited builds an image for a caller with limited permissions. The Dockerfile is checked and rewritten
+// before it is sent to the engine.
 func (e *Executor) buildLimited(ctx context.Context, c *client.Client, job builder.Job, isClassic bool, progress io.Writer) (id string, err error) {
 	relay := e.relays.NewRelay(job.BuildRequest, &api.OutboundLimit{})
 	defer func() {
@@ -49,19 +50,20 @@ func (n *buildNode) Relay(url string) (string, error) { return n.relay.Add(url) 
 
 func (n *buildNode) CheckImage(ctx context.Context, name, platform string) error {
 	_, isHere, err := n.local(ctx, name, platform)
-	if err != nil || isHere && !n.request.Pull {
+	if err != nil || isHere && !n.mustPull(name) {
 		return err
 	}
 	return outbound.CheckImage(ctx, n.request.Limit.Outbound, name)
 }
 
-// Base returns an image by its digest, so that its registry cannot give the build another image than was checked.
+// Base returns a base image pinned to its digest, so that the registry cannot serve the build a different
+// image than the image that was checked.
 func (n *buildNode) Base(ctx context.Context, name, platform string) (dockerfile.Base, error) {
 	found, isHere, err := n.local(ctx, name, platform)
 	if err != nil {
 		return dockerfile.Base{}, err
 	}
-	if isHere && !n.request.Pull {
+	if isHere && !n.mustPull(name) {
 		return baseOf(withKnownDigest(name, found), found), nil
 	}
 	if err := outbound.CheckImage(ctx, n.request.Limit.Outbound, name); err != nil {
@@ -79,7 +81,11 @@ func (n *buildNode) Base(ctx context.Context, name, platform string) (dockerfile
 	return baseOf(ref, found), nil
 }
 
-// local returns the image that the engine has under a name. isHere is false if that is for another platform.
+// mustPull reports whether the registry is asked for an image that the engine already has.
+func (n *buildNode) mustPull(name string) bool { return n.request.Pull && !api.IsBuilt(name) }
+
+// local returns the image that the engine has under the given name. isHere is false if the engine has no such
+// image or the image is for a different platform.
 func (n *buildNode) local(ctx context.Context, name, platform string) (found image.InspectResponse, isHere bool, err error) {
 	found, err = n.client.ImageInspect(ctx, name)
 	switch {
@@ -91,7 +97,8 @@ func (n *buildNode) local(ctx context.Context, name, platform string) (found ima
 	return found, withoutVariant(n.fullPlatform(platform)) == found.Os+"/"+found.Architecture, nil
 }
 
-// fullPlatform completes the value of --platform, which may name only a system or an architecture.
+// fullPlatform expands a --platform value to a full platform. The value may name only an operating system or
+// only an architecture.
 func (n *buildNode) fullPlatform(platform string) string {
 	nodeSystem, _ := api.SplitPlatform(n.request.Platform)
 	switch {
@@ -110,10 +117,11 @@ func withoutVariant(platform string) string {
 	return system + "/" + arch
 }
 
-// resolve returns the reference with a digest, and the platform, by which the engine pulls a base image.
+// resolve returns the digest reference and the platform with which the engine should pull a base image.
 //
-// An engine has one image for the digest of an index, and tasks run that image. So the index is pulled only for the
-// node's own platform, and the image of any other platform by its own digest.
+// An engine stores only one image under the digest of a multi-platform index, and tasks run that image. The
+// index digest is therefore used only for the node's own platform. An image for any other platform is pulled
+// by its platform-specific digest.
 func (n *buildNode) resolve(ctx context.Context, name, platform, auth string) (ref, pulledFor string, err error) {
 	platform = n.fullPlatform(platform)
 	isNative := withoutVariant(platform) == withoutVariant(n.request.Platform)
@@ -142,10 +150,11 @@ func (n *buildNode) resolve(ctx context.Context, name, platform, auth string) (r
 	return tagged + "@" + digest, platform, nil
 }
 
-// indexTypes are the media types of images for several platforms.
+// indexTypes are the media types of multi-platform images.
 var indexTypes = []string{"application/vnd.oci.image.index.v1+json", "application/vnd.docker.distribution.manifest.list.v2+json"}
 
-// pull gets an image by its digest, which moves no tag that a service on this node uses. It returns that reference.
+// pull pulls an image by its digest and returns the digest reference. Pulling by digest does not move any tag
+// that a service on this node uses.
 func (n *buildNode) pull(ctx context.Context, name, platform string) (string, error) {
 	auth := n.request.Logins[api.ImageHost(name)]
 	ref, platform, err := n.resolve(ctx, name, platform, auth.Reveal())
@@ -172,8 +181,9 @@ func (n *buildNode) explain(name string, err error) error {
 	return fmt.Errorf("cannot get image %s: %s", name, n.executor.explainPull(n.request.Limit.Outbound, name, err))
 }
 
-// withKnownDigest adds the digest by which the engine has pulled an image. containerd's store also lists a digest for
-// images of no registry: it is their ID.
+// withKnownDigest appends to an image name the registry digest with which the engine pulled the image.
+// containerd's image store also lists a digest for images that come from no registry. That digest equals the
+// image ID and is ignored.
 func withKnownDigest(name string, found image.InspectResponse) string {
 	repository, _ := api.SplitImage(name)
 	for _, known := range found.RepoDigests {

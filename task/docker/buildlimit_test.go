@@ -9,19 +9,19 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task/builder"
 )
 
-// TestBaseImagesAreGuarded uses a base image with an ONBUILD instruction that is refused, so that every build ends
-// before the engine would run it.
+// TestBaseImagesAreGuarded uses a base image with a forbidden ONBUILD instruction, so that every build fails
+// before the engine would run the build.
 func TestBaseImagesAreGuarded(t *testing.T) {
 	const name = "127.0.0.1:5000/base:1"
 	digest := "sha256:" + strings.Repeat("a", 64)
 	for title, tt := range map[string]struct {
 		ports        []uint16
 		isHere, pull bool
-		requests     []string // that make the engine connect to the registry
+		requests     []string // the expected requests that make the engine connect to the registry
 		want         string
 	}{
 		"a private port":           {nil, false, false, nil, "registry 127.0.0.1:5000: a loopback"},

@@ -10,12 +10,13 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/outbound"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
 	"shoal/task/builder"
 )
 
-// TestBaseImageOfAnotherPlatform builds on amd64. The base's ONBUILD instruction ends each build after the pull.
+// TestBaseImageOfAnotherPlatform tests pulling base images for other platforms on an amd64 node. The base
+// image's forbidden ONBUILD instruction stops each build after the pull.
 func TestBaseImageOfAnotherPlatform(t *testing.T) {
 	const (
 		name     = "10.0.0.5:5000/base"

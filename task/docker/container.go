@@ -16,17 +16,18 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
-// cleanupTimeout bounds the removal of a container that could not be completed, even if
-// its task was canceled.
+// cleanupTimeout is the timeout for removing a container whose setup failed. The removal runs even if the
+// container's task was canceled.
 const cleanupTimeout = 10 * time.Second
 
 // List implements task.Executor.
 func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container, error) {
 	withFiles, withResolver := e.files.begin(), e.resolvers.begin()
+	e.projects.BeginCollect()
 	found, err := e.find(ctx, labelCluster+"="+clusterID)
 	if err != nil {
 		return nil, err
@@ -44,6 +45,7 @@ func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container
 	}
 	e.files.sweep(withFiles, has)
 	e.resolvers.sweep(withResolver, has)
+	e.collectProjectFiles(found)
 	return cs, nil
 }
 
@@ -63,39 +65,42 @@ func (e *Executor) find(ctx context.Context, labels ...string) ([]container.Summ
 
 // Inspect implements task.Executor.
 func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, error) {
-	out, ready, err := e.inspect(ctx, id)
+	out, in, ready, err := e.inspect(ctx, id)
 	switch {
 	case err == nil:
-		e.probes.judge(out, ready)
+		e.probes.applyResult(out, ready)
+		e.probes.routes.addFindings(ctx, out, in, ready)
+		e.probes.sockets.addFindings(out)
 	case errdefs.IsNotFound(err):
 		e.probes.end(id)
 	}
 	return out, err
 }
 
-// inspect returns a container, and the condition that it has to meet to be ready; nil if there is none.
-func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, condition, error) {
+// inspect returns the state of a container, the engine's response if there was one, and the container's
+// readiness condition. The condition is nil if the container has none.
+func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *container.InspectResponse, condition, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	in, err := c.ContainerInspect(ctx, id)
 	if err != nil {
 		err = translateError(err)
 		if out := e.ends.get(id); out != nil && errdefs.IsUnavailable(err) {
 			out.Signalled = e.signals.to(id)
-			return out, nil, nil
+			return out, nil, nil, nil
 		}
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
-	// The container is being removed. It was killed for that, which must not become the
-	// task's result.
+	// The container is being removed, so the engine has killed it. The exit code from that kill must not be
+	// reported as the task's result.
 	if in.State != nil && in.State.Status == container.StateRemoving {
-		return nil, nil, &engineError{text: "container " + id + " is being removed", kind: errdefs.ErrNotFound}
+		return nil, nil, nil, &engineError{text: "container " + id + " is being removed", kind: errdefs.ErrNotFound}
 	}
 	out := observed(&in)
 	out.Signalled = e.signals.to(id)
-	return out, conditionOf(c, &in), nil
+	return out, &in, conditionOf(c, &in), nil
 }
 
 // Create implements task.Executor.
@@ -115,21 +120,24 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if cc.config.Image, err = e.imageFor(ctx, c, a.Revision); err != nil {
 		return "", "", err
 	}
+	if err := e.checkPorts(ctx, s, a, cc); err != nil {
+		return "", "", err
+	}
 	if len(cc.networks) > 0 {
-		if err := e.portsFree(ctx, cc.host.PortBindings); err != nil {
-			return "", "", err
-		}
 		made, err := e.choosePorts(ctx, s, cc)
 		if err != nil {
 			return "", "", err
 		}
 		defer made()
-	} else if err := e.meshPortsFree(ctx, cc.host.PortBindings); err != nil {
-		return "", "", err
 	}
 	defer e.files.created(a.Task.ID)
 	defer e.resolvers.created(a.Task.ID)
 	labelled, err := e.mountFiles(ctx, c, s, a, cc.host)
+	if err != nil {
+		return "", "", err
+	}
+	hidden, release, err := e.mountProjectFiles(ctx, c, s, a, cc.host)
+	defer release()
 	if err != nil {
 		return "", "", err
 	}
@@ -149,9 +157,9 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 		return "", "", err
 	}
 	defer created()
-	made, err := c.ContainerCreate(ctx, cc.config, cc.host, endpoints(atCreate), nil, cc.name)
+	made, err := c.ContainerCreate(ctx, cc.config, withLegacyMounts(cc.host, c.ClientVersion()), endpoints(atCreate), nil, cc.name)
 	id, known := made.ID, false
-	warnings = append(warnings, made.Warnings...)
+	warnings = slices.Concat(warnings, made.Warnings, hidden)
 	if errdefs.IsConflict(err) {
 		if id, err = e.ownContainer(ctx, cc.name, a.Task.ID, err); err == nil {
 			known = true
@@ -162,14 +170,20 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	}
 	rest := cc.networks[len(atCreate):]
 	if known {
-		rest = cc.networks // an earlier call may have ended before it connected them
+		rest = cc.networks // an earlier Create call may have been interrupted before it connected the networks
 	}
 	err = e.attach(ctx, c, id, rest)
+	if err == nil {
+		err = e.addOwnName(a, id, cc.config, cc.host.Mounts)
+	}
 	if err == nil && len(labelled) > 0 {
 		err = labelFiles(ctx, c, id, a.Task.ID, labelled)
 	}
+	if err == nil && startsLater(a.Task) {
+		err = preflight(ctx, c, id, a.Revision.Spec.TaskTemplate.ContainerSpec.Mounts)
+	}
 	if err != nil {
-		// The caller gets an error and does not learn the container's ID.
+		// Remove the container here, because the caller gets only an error and never learns the container's ID.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		_ = c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true})
@@ -178,17 +192,24 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	return id, strings.Join(warnings, "; "), nil
 }
 
-// mountFiles adds the task's secrets and configs to a container's mounts, and a resolv.conf
-// if it needs one. labelled are the stores whose files need the container's SELinux label.
-func (e *Executor) mountFiles(ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment, host *container.HostConfig) (labelled []*fileStore, err error) {
+// mountFiles adds the task's secrets and configs to a container's mounts, and also a resolv.conf if the
+// container needs its own. labelled lists the file stores whose files need the container's SELinux label.
+func (e *Executor) mountFiles(
+	ctx context.Context,
+	c *client.Client,
+	s *api.NodeState,
+	a *api.Assignment,
+	host *container.HostConfig,
+) (labelled []*fileStore, err error) {
 	spec, files, err := filesOf(s, a)
 	if err != nil {
 		return nil, err
 	}
 	var resolver []file
-	if e.resolvers.dir != "" && len(e.cfg.DNS) > 0 && sharesNames(s, a) && !mountsResolvConf(host.Mounts, files) {
+	if e.resolvers.dir != "" && len(e.cfg.DNS) > 0 && usesClusterDNSDirectly(s, a) && !mountsResolvConf(host.Mounts, files) {
 		resolver = []file{e.resolvConfFile(spec.DNSConfig, host.ReadonlyRootfs)}
 	}
+	resolver = append(resolver, e.ownHostsFile(s, a, host, files)...)
 	if len(files)+len(resolver) == 0 {
 		return nil, nil
 	}
@@ -215,8 +236,9 @@ func (e *Executor) mountFiles(ctx context.Context, c *client.Client, s *api.Node
 	return labelled, nil
 }
 
-// ownContainer returns the container that has the task's name, if it belongs to the
-// task: an earlier call created it, and its answer was lost.
+// ownContainer resolves a container name conflict. It returns the ID of the existing container if that
+// container belongs to the same task, which happens when an earlier call created the container but the
+// engine's response was lost.
 func (e *Executor) ownContainer(ctx context.Context, name, taskID string, conflict error) (string, error) {
 	found, err := e.find(ctx, labelTaskID+"="+taskID)
 	if err != nil {
@@ -232,7 +254,7 @@ func (e *Executor) ownContainer(ctx context.Context, name, taskID string, confli
 	return "", conflict
 }
 
-// attach connects a container to those networks that it is not on yet.
+// attach connects a container to each of the given networks that it is not connected to yet.
 func (e *Executor) attach(ctx context.Context, c *client.Client, id string, to []attachment) error {
 	if len(to) == 0 {
 		return nil
@@ -265,7 +287,12 @@ func endpoints(to []attachment) *network.NetworkingConfig {
 
 // Start implements task.Executor.
 func (e *Executor) Start(ctx context.Context, id string) error {
-	err := e.do(ctx, func(c *client.Client) error {
+	release, err := e.activateProjectFiles(ctx, id)
+	defer release()
+	if err != nil {
+		return err
+	}
+	err = e.do(ctx, func(c *client.Client) error {
 		return c.ContainerStart(ctx, id, container.StartOptions{})
 	})
 	if err != nil && e.files.lost(err) {
@@ -277,7 +304,8 @@ func (e *Executor) Start(ctx context.Context, id string) error {
 	return nil
 }
 
-// Stop implements task.Executor. The container has its own signal and grace period.
+// Stop implements task.Executor. The engine uses the stop signal and grace period that are configured on the
+// container.
 func (e *Executor) Stop(ctx context.Context, id string) error {
 	return e.do(ctx, func(c *client.Client) error {
 		return c.ContainerStop(ctx, id, container.StopOptions{})
@@ -311,7 +339,7 @@ func (e *Executor) do(ctx context.Context, f func(*client.Client) error) error {
 	return translateError(f(c))
 }
 
-// observed converts an inspection to the worker's terms.
+// observed converts the engine's inspect response to a task.Container.
 func observed(in *container.InspectResponse) *task.Container {
 	c := &task.Container{ID: in.ID, Writes: writtenVolumes(in.Mounts), ImageVolumes: imageVolumes(in)}
 	if in.Config != nil {
@@ -329,14 +357,14 @@ func observed(in *container.InspectResponse) *task.Container {
 	if st.Health != nil {
 		c.Health, c.HealthOutput = health(st.Health.Status), lastHealthOutput(st.Health.Log)
 		if c.Health == task.Unhealthy && lastCheckFrozen(st.Health.Log) {
-			c.Health = task.Starting // nothing is known until the next check
+			c.Health = task.Starting // the container's health is unknown until the next health check
 		}
 	}
 	c.Ports, c.Exposed = hostPorts(in), exposedPort(in.Config)
 	return c
 }
 
-// phase converts a container's state to the worker's terms.
+// phase converts the engine's container state to a task.Phase.
 func phase(state container.ContainerState) task.Phase {
 	switch state {
 	case container.StateCreated:
@@ -344,7 +372,7 @@ func phase(state container.ContainerState) task.Phase {
 	case container.StateRunning, container.StatePaused, container.StateRestarting:
 		return task.Running
 	}
-	return task.Exited // also while it is being removed
+	return task.Exited // includes containers that are being removed
 }
 
 func health(status container.HealthStatus) task.Health {
@@ -359,16 +387,16 @@ func health(status container.HealthStatus) task.Health {
 	return task.NoHealth
 }
 
-// maxComplaint limits how much of a health check's output becomes part of a task's
-// error, in bytes: it is shown in one line of a table.
-const maxComplaint = 200
+// maxHealthOutputBytes is the maximum number of bytes of health check output that is included in a task's error. The
+// error is shown in a single table row.
+const maxHealthOutputBytes = 200
 
-// notRun begins the output of a health check that the engine could not start, such as one in a
-// container that it was killing as unhealthy already.
+// notRun is the prefix of a health check's output when the engine could not start the check, for example
+// because the engine was already killing the container as unhealthy.
 const notRun = "OCI runtime exec failed"
 
-// lastCheckFrozen reports whether the last health check could not run because the container was frozen, as for
-// a copy of its volume. The words are runc's.
+// lastCheckFrozen reports whether the last health check could not run because the container was paused, for
+// example while its volume was being copied. It matches the error text of runc.
 func lastCheckFrozen(log []*container.HealthcheckResult) bool {
 	if len(log) == 0 || log[len(log)-1] == nil {
 		return false
@@ -377,8 +405,8 @@ func lastCheckFrozen(log []*container.HealthcheckResult) bool {
 	return strings.HasPrefix(last, notRun) && strings.Contains(last, "paused container")
 }
 
-// lastHealthOutput returns the last line of output of the last failed health check: there most
-// programs state the problem.
+// lastHealthOutput returns the last output line of the last failed health check. Most programs state the
+// problem in their last line.
 func lastHealthOutput(log []*container.HealthcheckResult) (text string) {
 	for _, run := range slices.Backward(log) {
 		switch {
@@ -395,14 +423,14 @@ func lastHealthOutput(log []*container.HealthcheckResult) (text string) {
 func lastLine(output string) string {
 	lines := strings.Split(strings.TrimSpace(output), "\n")
 	text := strings.Join(strings.Fields(lines[len(lines)-1]), " ")
-	if len(text) > maxComplaint {
-		text = text[:maxComplaint] + "..."
+	if len(text) > maxHealthOutputBytes {
+		text = text[:maxHealthOutputBytes] + "..."
 	}
 	return strings.ToValidUTF8(text, "")
 }
 
-// listedHealth parses the health from the status that docker ps shows, the only place
-// where a list has it: "Up 2 minutes (healthy)".
+// listedHealth parses a container's health from the status text that docker ps shows, such as "Up 2 minutes
+// (healthy)". The engine's container list has no other field with the health.
 func listedHealth(status string) task.Health {
 	switch {
 	case strings.HasSuffix(status, "(health: starting)"):

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 func TestCredentials(t *testing.T) {

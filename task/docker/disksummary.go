@@ -13,13 +13,13 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// engineDisk has the engine's answers about the parts that it has measured.
+// engineDisk holds the disk usage that the engine has reported, for the object types that it has measured.
 type engineDisk struct {
 	images     []*image.Summary
-	layers     int64 // of all images, each counted once
+	layers     int64 // total size of all image layers, with each layer counted once
 	containers []*container.Summary
 	volumes    []*volume.Volume
 	cache      []*build.CacheRecord
@@ -31,13 +31,13 @@ func (u *engineDisk) add(f *types.DiskUsage, kind types.DiskUsageObject) {
 		u.has = map[types.DiskUsageObject]bool{}
 	}
 	for _, k := range []types.DiskUsageObject{types.ImageObject, types.ContainerObject, types.VolumeObject, types.BuildCacheObject} {
-		u.has[k] = u.has[k] || kind == k || kind == everything
+		u.has[k] = u.has[k] || kind == k || kind == allDiskObjects
 	}
 	u.images, u.layers = append(u.images, f.Images...), u.layers+f.LayersSize
 	u.containers, u.volumes, u.cache = append(u.containers, f.Containers...), append(u.volumes, f.Volumes...), append(u.cache, f.BuildCache...)
 }
 
-// summarize adds the parts up as "docker system df" does, and those of services.
+// summarize computes the disk usage totals for each object type, in the same way as "docker system df".
 func (u *engineDisk) summarize(out *api.NodeDisk) {
 	if u.has[types.ImageObject] {
 		p, used := &api.DiskPart{Total: len(u.images), Size: positive(u.layers)}, int64(0)
@@ -45,7 +45,7 @@ func (u *engineDisk) summarize(out *api.NodeDisk) {
 			if i.Containers > 0 {
 				p.Active++
 			}
-			if i.Containers != 0 && i.Size >= 0 && i.SharedSize >= 0 { // -1 is unknown
+			if i.Containers != 0 && i.Size >= 0 && i.SharedSize >= 0 { // -1 means that the engine does not know the value
 				used += i.Size - i.SharedSize
 			}
 		}
@@ -84,7 +84,7 @@ func (u *engineDisk) summarize(out *api.NodeDisk) {
 				p.Active++
 			}
 			if b.Shared {
-				continue // with an image, where it counts
+				continue // the record is shared with an image and is counted as part of that image
 			}
 			p.Size += positive(b.Size)
 			if !b.InUse {
@@ -95,7 +95,8 @@ func (u *engineDisk) summarize(out *api.NodeDisk) {
 	}
 }
 
-// services returns what the containers of each service need. logs are the sizes of their logs.
+// services returns the disk space used by the containers of each service. logs maps container IDs to the
+// sizes of their logs.
 func (u *engineDisk) services(logs map[string]uint64) (out []api.ServiceDisk) {
 	images, volumes := map[string]uint64{}, map[string]uint64{}
 	for _, i := range u.images {
@@ -105,7 +106,8 @@ func (u *engineDisk) services(logs map[string]uint64) (out []api.ServiceDisk) {
 		volumes[v.Name] = volumeSize(v)
 	}
 	byID, counted := map[string]*api.ServiceDisk{}, map[string]bool{}
-	once := func(service, kind, name string) bool { // two containers may have the same image and volume
+	// count an image or volume only once, even if two containers of a service use it
+	once := func(service, kind, name string) bool {
 		key := service + " " + kind + " " + name
 		defer func() { counted[key] = true }()
 		return !counted[key]
@@ -139,7 +141,7 @@ func (u *engineDisk) services(logs map[string]uint64) (out []api.ServiceDisk) {
 	return out
 }
 
-// volumeSize returns 0 if the engine cannot measure a volume, which it reports as -1.
+// volumeSize returns the size of a volume. It returns 0 if the engine cannot measure the volume and reports -1.
 func volumeSize(v *volume.Volume) uint64 {
 	if v.UsageData == nil {
 		return 0
@@ -149,12 +151,12 @@ func volumeSize(v *volume.Volume) uint64 {
 
 func positive(n int64) uint64 { return uint64(max(0, n)) }
 
-// logSizes returns the size of each container's log as the engine's own drivers keep it, which are
-// json-file and local. Others keep theirs elsewhere.
+// logSizes returns the size of each container's log files for the json-file and local log drivers. Other log
+// drivers do not store logs in the engine's data directory.
 func logSizes(root string) map[string]uint64 {
 	sizes := map[string]uint64{}
 	for _, pattern := range []string{"*/*-json.log*", "*/local-logs/*"} {
-		files, _ := filepath.Glob(filepath.Join(root, "containers", pattern)) // the pattern is valid
+		files, _ := filepath.Glob(filepath.Join(root, "containers", pattern)) // Glob fails only for an invalid pattern
 		for _, f := range files {
 			if info, err := os.Lstat(f); err == nil {
 				id, _, _ := strings.Cut(strings.TrimPrefix(f, filepath.Join(root, "containers")+"/"), "/")

@@ -9,20 +9,20 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// diskFresh is for how long a measurement serves further requests, at least, and diskRest for
-	// how many times as long as it took.
-	diskFresh = 10 * time.Second
-	diskRest  = 5
-	// diskTime bounds a measurement, which walks through all files of containers and volumes.
-	diskTime = 10 * time.Minute
+	// diskUsageMinTTL is the minimum time for which a disk usage measurement is cached. A slow measurement is
+	// cached longer, for diskUsageTTLFactor times its own duration.
+	diskUsageMinTTL    = 10 * time.Second
+	diskUsageTTLFactor = 5
+	// diskUsageTimeout is the timeout for a disk usage measurement, which walks all files of containers and volumes.
+	diskUsageTimeout = 10 * time.Minute
 )
 
-// diskUsage measures what the engine has on its disk. Each part is measured by itself, and goes
-// on if nobody waits for it any more: the next request then finds it.
+// diskUsage measures the engine's disk usage. Each object type is measured separately. A measurement
+// continues even if no request is waiting for it any more, so that the next request can use the result.
 type diskUsage struct {
 	mu      sync.Mutex
 	parts   map[types.DiskUsageObject]*diskPart
@@ -37,7 +37,7 @@ func newDiskUsage() *diskUsage {
 	return d
 }
 
-// close ends all measurements.
+// close cancels all running disk usage measurements.
 func (d *diskUsage) close() {
 	d.end()
 	d.running.Wait()
@@ -45,15 +45,16 @@ func (d *diskUsage) close() {
 
 type diskPart struct {
 	mu      sync.Mutex
-	running chan struct{} // closed when the measurement under way has ended; nil if there is none
+	running chan struct{} // closed when the running measurement finishes; nil if no measurement is running
 	last    *types.DiskUsage
-	at      time.Time // when last was complete
+	at      time.Time // when the last successful measurement finished
 	fresh   time.Duration
-	err     error // of the last measurement
+	err     error // error of the last measurement
 }
 
-// everything stands for all parts at once: engines before API 1.42 measure them only together.
-const everything types.DiskUsageObject = ""
+// allDiskObjects requests the disk usage of all object types at once. Engines before API 1.42 cannot measure the
+// types separately.
+const allDiskObjects types.DiskUsageObject = ""
 
 func (d *diskUsage) part(kind types.DiskUsageObject) *diskPart {
 	d.mu.Lock()
@@ -64,8 +65,13 @@ func (d *diskUsage) part(kind types.DiskUsageObject) *diskPart {
 	return d.parts[kind]
 }
 
-// get returns a recent measurement, or the last one if ctx ends before there is another.
-func (d *diskUsage) get(ctx context.Context, kind types.DiskUsageObject, measure func(context.Context) (types.DiskUsage, error)) (*types.DiskUsage, time.Time, error) {
+// get returns a recent disk usage measurement. If ctx is canceled before a new measurement finishes, it
+// returns the previous measurement.
+func (d *diskUsage) get(
+	ctx context.Context,
+	kind types.DiskUsageObject,
+	measure func(context.Context) (types.DiskUsage, error),
+) (*types.DiskUsage, time.Time, error) {
 	p := d.part(kind)
 	p.mu.Lock()
 	if p.last != nil && time.Since(p.at) < p.fresh {
@@ -90,7 +96,7 @@ func (d *diskUsage) get(ctx context.Context, kind types.DiskUsageObject, measure
 
 func (p *diskPart) measure(ctx context.Context, done chan struct{}, measure func(context.Context) (types.DiskUsage, error)) {
 	defer close(done)
-	ctx, cancel := context.WithTimeout(ctx, diskTime)
+	ctx, cancel := context.WithTimeout(ctx, diskUsageTimeout)
 	defer cancel()
 	start := time.Now()
 	found, err := measure(ctx)
@@ -98,12 +104,12 @@ func (p *diskPart) measure(ctx context.Context, done chan struct{}, measure func
 	defer p.mu.Unlock()
 	p.running, p.err = nil, translateError(err)
 	if err == nil {
-		p.last, p.at, p.fresh = &found, time.Now(), max(diskFresh, diskRest*time.Since(start))
+		p.last, p.at, p.fresh = &found, time.Now(), max(diskUsageMinTTL, diskUsageTTLFactor*time.Since(start))
 	}
 }
 
-// DiskUsage returns what the engine has on its disk. Parts that are not measured when ctx ends are
-// missing, or older; they are there in a later call.
+// DiskUsage returns the engine's disk usage. If ctx is canceled before an object type has been measured, the
+// result for that type is missing or outdated. A later call returns the finished measurement.
 func (e *Executor) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -111,7 +117,7 @@ func (e *Executor) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
 	}
 	kinds := []types.DiskUsageObject{types.ImageObject, types.ContainerObject, types.VolumeObject, types.BuildCacheObject}
 	if versions.LessThan(c.ClientVersion(), "1.42") {
-		kinds = []types.DiskUsageObject{everything}
+		kinds = []types.DiskUsageObject{allDiskObjects}
 	}
 	found, at, errs := make([]*types.DiskUsage, len(kinds)), make([]time.Time, len(kinds)), make([]error, len(kinds))
 	var all sync.WaitGroup
@@ -154,11 +160,11 @@ func firstOf(a, b error) error {
 
 func measureDisk(ctx context.Context, c *client.Client, kind types.DiskUsageObject) (types.DiskUsage, error) {
 	var o types.DiskUsageOptions
-	if kind != everything {
+	if kind != allDiskObjects {
 		o.Types = []types.DiskUsageObject{kind}
 	}
 	usage, err := c.DiskUsage(ctx, o)
-	if err != nil || kind != everything && kind != types.VolumeObject {
+	if err != nil || kind != allDiskObjects && kind != types.VolumeObject {
 		return usage, err
 	}
 	guarded, err := measureGuardedVolumes(ctx, c)

@@ -16,7 +16,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestDiskSummary(t *testing.T) {
@@ -33,7 +33,7 @@ func TestDiskSummary(t *testing.T) {
 		Containers: []*container.Summary{of("1", "s", "web", "running", 5), of("2", "s", "web", "exited", 3), of("3", "", "old", "running", 1)},
 		Volumes:    []*volume.Volume{{Name: "data", UsageData: &volume.UsageData{Size: 7, RefCount: 2}}, {Name: "old", UsageData: &volume.UsageData{Size: 8}}, {Name: "remote", UsageData: &volume.UsageData{Size: -1, RefCount: -1}}, {Name: "new"}},
 		BuildCache: []*build.CacheRecord{{Size: 4, InUse: true}, {Size: 2}, {Size: 9, Shared: true}},
-	}, everything)
+	}, allDiskObjects)
 	var got api.NodeDisk
 	u.summarize(&got)
 	got.Services = u.services(map[string]uint64{"1": 11, "3": 12})
@@ -55,8 +55,8 @@ func TestDiskSummary(t *testing.T) {
 	}
 }
 
-// TestSlowEngine asks an engine that needs a minute: the measurement goes on, and serves later
-// requests.
+// TestSlowEngine requests the disk usage from an engine that needs a minute to measure it. The measurement
+// must continue after the request times out, and later requests must get its result.
 func TestSlowEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, calls, fail := newDiskUsage(), 0, error(nil)
@@ -88,7 +88,7 @@ func TestSlowEngine(t *testing.T) {
 		if n, err := ask(); n != 1 || err != nil {
 			t.Errorf("after a minute there are %d and %v", n, err)
 		}
-		time.Sleep(diskRest * time.Minute)
+		time.Sleep(diskUsageTTLFactor * time.Minute)
 		if n, _ := ask(); n != 1 || calls != 2 {
 			t.Errorf("the last figures are %d after %d calls", n, calls)
 		}

@@ -15,10 +15,11 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/builder"
+	"shoal/task/projectfiles"
 )
 
 // dialTimeout bounds how long an engine may take to answer the first request.
@@ -32,41 +33,43 @@ type Config struct {
 	// DOCKER_HOST, or else the platform's default.
 	Host string
 
-	// NetworkDriver and IPAMDriver are the engine's drivers for cluster networks and
-	// their addresses. "" means "shoal", and the same as NetworkDriver.
+	// NetworkDriver and IPAMDriver are the engine's drivers for cluster networks and their IP addresses.
+	// NetworkDriver defaults to "shoal", and IPAMDriver defaults to NetworkDriver.
 	NetworkDriver, IPAMDriver string
 
-	// DNS lists the servers that resolve the cluster's names. Containers on cluster
-	// networks ask them first.
+	// DNS lists the DNS servers that resolve names in the cluster. Containers on cluster networks query these
+	// servers first.
 	DNS []string
 
-	// FilesDir is the directory in memory for tasks' secrets and configs; "" means
-	// defaultFilesDir. Each daemon on a host needs its own.
+	// FilesDir is the in-memory directory for the secrets and configs of tasks. It defaults to
+	// defaultFilesDir. Each daemon on a host needs its own directory.
 	FilesDir string
 
-	// StateDir is where it is recorded which images came from other nodes; "" disables that. The images
-	// stay when the node leaves its cluster, so the record must, too. It also has the resolv.conf of
-	// containers that share networks with other stacks; without it, they get the engine's.
+	// StateDir is the directory that records which images were received from other nodes. "" disables this
+	// record. The record must survive when the node leaves its cluster, because the images stay on the node.
+	// The directory also holds the resolv.conf files of containers that share networks with other stacks.
+	// Without StateDir, these containers get the engine's resolv.conf. The files of Compose projects are kept there, too.
 	StateDir string
 
-	// Gate returns the file without which an exclusive task's container must not start; see
-	// lease.Host. If nil, such tasks are refused.
+	// Gate returns the path of the lease file that must exist for an exclusive task's container to start; see
+	// lease.Host. If Gate is nil, exclusive tasks are rejected.
 	Gate func(taskID string) (path string, done func(), err error)
 
-	// PortOwner returns the name of the process that listens on a port of this host; ""
-	// if none does. If nil, processes are not checked.
+	// PortOwner returns the name of the process that listens on a port of this host, or "" if no process
+	// listens on it. If PortOwner is nil, host processes are not checked.
 	PortOwner func(api.Port) (string, error)
 
-	// Published returns the ports of this host that the mesh leads to the standalone container at an
-	// address. If nil, there are none.
+	// Published returns the host ports that the routing mesh forwards to the standalone container with the
+	// given IP address. If Published is nil, no such ports are assumed.
 	Published func(netip.Addr) []api.Port
 
-	// Pulled is called after an image was pulled from a registry by a name, with the images that
-	// the engine had before. It may be nil.
+	// Pulled is called after an image was pulled from a registry by name. before lists the images that the
+	// engine had before the pull. Pulled may be nil.
 	Pulled func(before []api.LocalImage, name string, now api.LocalImage)
 
-	// PlatformDigest asks a registry for the digest of one platform's image in an index, which the engine does not tell.
-	// If nil, builds of limited callers cannot use an index for another platform than the node's.
+	// PlatformDigest asks a registry for the digest of one platform's image in a multi-platform index,
+	// because the engine does not report that digest. If PlatformDigest is nil, builds by callers with
+	// limited permissions can use a multi-platform image only for the node's own platform.
 	PlatformDigest func(ctx context.Context, image, platform string, logins []string) (string, error)
 
 	Log *zap.Logger
@@ -74,7 +77,8 @@ type Config struct {
 
 // Executor drives one Docker engine. It implements task.Executor.
 type Executor struct {
-	// Republished is notified when Published may have changed, as far as Watch runs.
+	// Republished is notified when the result of Config.Published may have changed. Notifications are sent
+	// only while Watch is running.
 	Republished notify.Chan
 
 	cfg    Config
@@ -82,31 +86,34 @@ type Executor struct {
 	pulls  *pulls
 	probes *probes
 	files  *fileStore // secrets and configs
-	// resolvers has containers' own resolv.conf.
+	// resolvers stores the resolv.conf files that shoal generates for containers.
 	resolvers *fileStore
+	projects  *projectfiles.Store
 	signals   *signals
-	ends      *ends
+	ends      *containerExits
 	received  *received
-	// failures are the images that could not be pulled.
+	// failures records the images that could not be pulled.
 	failures *failures
 	disk     *diskUsage
-	relays   builder.RelayServer // for the downloads of limited builds
+	relays   builder.RelayServer // serves the ADD downloads of builds by callers with limited permissions
 
 	mu     sync.Mutex
 	client *client.Client // nil until the first connection to the engine
 	api    string         // the engine's own API version, which may be newer than the client's
-	// origins speaks identityAPI; nil if the engine does not.
+	// origins is an engine client that uses the API version identityAPI. It is nil if the engine does not
+	// support that version.
 	origins *client.Client
 
-	// addressPools are from the engine's last description.
+	// addressPools holds the engine's address pools, as last reported by the engine.
 	addressPools atomic.Pointer[[]api.Range]
-	// hostFiles is how the engine treats host files; nil until the engine has described itself.
+	// hostFiles describes how the engine treats files mounted from the host. It is nil until the engine's
+	// system info has been read.
 	hostFiles atomic.Pointer[fileHost]
 
-	// networks serializes changes to networks: finding one and creating it are two
-	// calls.
+	// networks serializes changes to the engine's networks, because looking up a network and creating it are
+	// two separate API calls.
 	networks sync.Mutex
-	// choosing is held from choosing a task's ports until its container is created.
+	// choosing is held from the time that a task's host ports are chosen until the task's container is created.
 	choosing sync.Mutex
 }
 
@@ -133,8 +140,9 @@ func New(cfg Config) *Executor {
 		cfg.Log = zap.NewNop()
 	}
 	return &Executor{
-		Republished: notify.NewChan(), cfg: cfg, log: cfg.Log.Named("docker"), pulls: newPulls(), probes: newProbes(), signals: newSignals(), ends: newEnds(), failures: newFailures(), disk: newDiskUsage(),
+		Republished: notify.NewChan(), cfg: cfg, log: cfg.Log.Named("docker"), pulls: newPulls(), probes: newProbes(), signals: newSignals(), ends: newContainerExits(), failures: newFailures(), disk: newDiskUsage(),
 		files: newFileStore(cfg.FilesDir, onTmpfs), resolvers: newFileStore(resolversDir(cfg.StateDir), onDisk), received: newReceived(cfg.StateDir),
+		projects: projectfiles.New(projectsDir(cfg.StateDir)),
 	}
 }
 
@@ -149,8 +157,8 @@ func (e *Executor) engine(ctx context.Context) (*client.Client, error) {
 	return e.connect(ctx)
 }
 
-// connect connects to the engine and negotiates the API version. That is repeated after
-// every outage, because the engine may have been replaced.
+// connect connects to the engine and negotiates the API version. The negotiation is repeated after every
+// outage, because the engine may have been replaced with another version.
 func (e *Executor) connect(ctx context.Context) (*client.Client, error) {
 	c, err := client.NewClientWithOpts(client.WithTLSClientConfigFromEnv(), client.WithHost(e.cfg.Host))
 	if err != nil {
@@ -173,7 +181,7 @@ func (e *Executor) connect(ctx context.Context) (*client.Client, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.origins != nil {
-		_ = e.origins.Close() // idle connections only, as below
+		_ = e.origins.Close() // closes only idle connections; requests in progress continue
 	}
 	e.api, e.origins = ping.APIVersion, origins
 	e.hostFiles.Store(nil)
@@ -182,20 +190,20 @@ func (e *Executor) connect(ctx context.Context) (*client.Client, error) {
 		return e.client, nil
 	}
 	if e.client != nil {
-		_ = e.client.Close() // idle connections only: calls under way continue
+		_ = e.client.Close() // closes only idle connections; requests in progress continue
 	}
 	e.client = c
 	return c, nil
 }
 
-// speaks reports whether the engine supports an API version.
-func (e *Executor) speaks(version string) bool {
+// supportsAPIVersion reports whether the engine supports an API version.
+func (e *Executor) supportsAPIVersion(version string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return !versions.LessThan(e.api, version)
 }
 
-// Close disconnects from the engine. No call may be under way.
+// Close disconnects from the engine. It must not be called while other calls to the Executor are in progress.
 func (e *Executor) Close() error {
 	e.probes.close()
 	e.disk.close()

@@ -15,7 +15,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
@@ -130,9 +130,11 @@ func TestListedHealth(t *testing.T) {
 	}
 }
 
-// TestFrozenIsNotUnhealthy: checks that fall into the pause of a copy say nothing about a task.
+// TestFrozenIsNotUnhealthy checks that health checks that fail because the container is paused for a volume
+// copy do not mark the task as unhealthy.
 func TestFrozenIsNotUnhealthy(t *testing.T) {
-	const frozen = "OCI runtime exec failed: exec failed: cannot exec in a paused container (use --ignore-paused to override): unknown" // runc 1.1.5
+	// the error text of runc 1.1.5
+	const frozen = "OCI runtime exec failed: exec failed: cannot exec in a paused container (use --ignore-paused to override): unknown"
 	for last, want := range map[string]task.Health{frozen: task.Starting, "no database": task.Unhealthy} {
 		log := []*container.HealthcheckResult{{ExitCode: -1, Output: frozen}, {ExitCode: -1, Output: last}}
 		state := &container.State{Status: container.StateRunning, Health: &container.Health{Status: container.Unhealthy, Log: log}}
@@ -147,7 +149,7 @@ func TestComplaint(t *testing.T) {
 	run := func(code int, output string) *container.HealthcheckResult {
 		return &container.HealthcheckResult{ExitCode: code, Output: output}
 	}
-	long := strings.Repeat("é", maxComplaint)
+	long := strings.Repeat("é", maxHealthOutputBytes)
 	for name, test := range map[string]struct {
 		log  []*container.HealthcheckResult
 		want string
@@ -159,7 +161,7 @@ func TestComplaint(t *testing.T) {
 		"last failure":   {[]*container.HealthcheckResult{run(1, "first"), run(-1, "Health check exceeded timeout (1s)"), nil, run(0, "fine")}, "Health check exceeded timeout (1s)"},
 		"while killed":   {[]*container.HealthcheckResult{run(1, "no database"), run(-1, notRun+": no such file"), run(-1, notRun+": cannot exec")}, "no database"},
 		"never started":  {[]*container.HealthcheckResult{run(-1, notRun+": no curl")}, notRun + ": no curl"},
-		"more than that": {[]*container.HealthcheckResult{run(1, long)}, long[:maxComplaint] + "..."},
+		"more than that": {[]*container.HealthcheckResult{run(1, long)}, long[:maxHealthOutputBytes] + "..."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := lastHealthOutput(test.log); got != test.want {
@@ -169,8 +171,8 @@ func TestComplaint(t *testing.T) {
 	}
 }
 
-// TestPullsAreShared checks that many tasks of a revision share one pull, and that
-// another revision starts its own.
+// TestPullsAreShared checks that many tasks of one revision share a single image pull, and that another
+// revision starts its own pull.
 func TestPullsAreShared(t *testing.T) {
 	p := newPulls()
 	f, first := p.join("r1", true, false)
@@ -223,8 +225,8 @@ func TestNetworkOptions(t *testing.T) {
 	}
 }
 
-// TestAttachmentOptions checks that the engine gets driver options with the right
-// network.
+// TestAttachmentOptions checks that the driver options of a network attachment are passed to the engine for
+// the correct network.
 func TestAttachmentOptions(t *testing.T) {
 	a := &api.Assignment{Task: &api.Task{Meta: api.Meta{ID: "t"}, Networks: []api.Attachment{{NetworkID: "n1"}, {NetworkID: "n2"}}}, Revision: &api.Revision{}}
 	a.Revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}

@@ -10,25 +10,26 @@ import (
 	"shoal/task"
 )
 
-// ends remembers how containers ended, from the engine's events. An engine that is being stopped
-// refuses requests from Docker 24 on, while its open event stream still reports the end of each
-// container. Without that, the managers would take its tasks for lost with the node, and not learn
-// that they were stopped.
-type ends struct {
+// containerExits records how containers exited, based on the engine's events. Since Docker 24, an engine that is
+// shutting down refuses requests, but its open event stream still reports the exit of each container. Without
+// these records, the managers would assume that the tasks were lost with the node, and would not learn that
+// the tasks were stopped.
+type containerExits struct {
 	mu sync.Mutex
-	of map[string]*task.Container // by ID
+	of map[string]*task.Container // keyed by container ID
 }
 
-func newEnds() *ends { return &ends{of: map[string]*task.Container{}} }
+func newContainerExits() *containerExits { return &containerExits{of: map[string]*task.Container{}} }
 
-// note records what an event says of a container. One that started again, or was removed, has no end.
-func (e *ends) note(m *events.Message) {
+// note records the exit information in a container event. It deletes the record when the container is started
+// again or removed.
+func (e *containerExits) note(m *events.Message) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch m.Action {
 	case events.ActionStart, events.ActionDestroy:
 		delete(e.of, m.Actor.ID)
-	case events.ActionOOM: // comes before the end
+	case events.ActionOOM: // the OOM event arrives before the die event
 		e.of[m.Actor.ID] = &task.Container{OOMKilled: true}
 	case events.ActionDie:
 		code, err := strconv.Atoi(m.Actor.Attributes["exitCode"])
@@ -43,8 +44,8 @@ func (e *ends) note(m *events.Message) {
 	}
 }
 
-// get returns a container that ended; nil if it is not known to have.
-func (e *ends) get(id string) *task.Container {
+// get returns the recorded state of an exited container, or nil if the container is not known to have exited.
+func (e *containerExits) get(id string) *task.Container {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if c := e.of[id]; c != nil && c.Phase == task.Exited {
@@ -54,8 +55,9 @@ func (e *ends) get(id string) *task.Container {
 	return nil
 }
 
-// clear forgets everything: events were missed, and containers may have started again.
-func (e *ends) clear() {
+// clear deletes all recorded container exits. It is needed when events were missed, because containers may
+// have started again.
+func (e *containerExits) clear() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	clear(e.of)

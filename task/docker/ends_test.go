@@ -13,8 +13,8 @@ import (
 	"shoal/task"
 )
 
-// TestEndWhileEngineStops: an engine that is being stopped refuses requests, but still reports how its
-// containers end.
+// TestEndWhileEngineStops tests an engine that is shutting down. Such an engine refuses requests, but its
+// event stream still reports how its containers exit.
 func TestEndWhileEngineStops(t *testing.T) {
 	at := time.Date(2026, 1, 1, 12, 0, 0, 5, time.UTC)
 	event := func(id string, action events.Action, attributes ...string) events.Message {
@@ -34,7 +34,7 @@ func TestEndWhileEngineStops(t *testing.T) {
 	}
 	e := fakeEngineAt(t, "1.50", func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasSuffix(r.URL.Path, "/events") {
-			panic(http.ErrAbortHandler) // closes the connection, as an engine without a listener does
+			panic(http.ErrAbortHandler) // closes the connection, like an engine that has stopped listening
 		}
 		for _, m := range stream {
 			_ = json.NewEncoder(w).Encode(m)

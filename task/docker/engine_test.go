@@ -26,26 +26,26 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"go.uber.org/goleak"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 	"shoal/task"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestEngine runs tasks on one engine for all cases, as starting one takes seconds.
+// TestEngine runs tasks on a real engine. All subtests share one engine, because starting an engine takes seconds.
 func TestEngine(t *testing.T) {
 	host := "unix://" + testbed.StartEngine(t).EngineSocket()
 	for name, test := range map[string]func(*testing.T, *bench){
 		"Ends": testEnds, "Adoption": testAdoption, "Mapping": testMapping, "Description": testDescription, "Taken port": testTakenPort,
 		"Grown network": testGrownNetwork, "Other volume options": testOtherVolumeOptions, "Volumes in scope": testVolumesInScope,
-		"Resolver": testResolver, "Listed volumes": testListedVolumes,
+		"Resolver": testResolver, "Listed volumes": testListedVolumes, "Preparation": testPreparation,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newBench(t, host)) })
 	}
 }
 
-// bench is one cluster of its own on a real engine.
+// bench is a test fixture that acts as a separate cluster on a shared real engine.
 type bench struct {
 	*Executor
 	cluster, image string
@@ -166,7 +166,7 @@ func (b *bench) await(t *testing.T, id string, state swarm.TaskState) swarm.Task
 	}
 }
 
-// work runs a worker until the test ends, or until the returned function is called.
+// work runs a worker until the test ends or the returned function is called.
 func (b *bench) work(t *testing.T, dir string) (*task.Worker, func()) {
 	t.Helper()
 	w := task.New(task.Config{Executor: b, Report: b.report, StateDir: dir})
@@ -192,7 +192,8 @@ func (b *bench) containerOf(t *testing.T, id string) container.InspectResponse {
 	return in
 }
 
-// testTakenPort checks that when the engine refuses a port, the error names its owner.
+// testTakenPort checks that, when the engine cannot publish a port because it is in use, the task's error
+// names the port's owner.
 func testTakenPort(t *testing.T, b *bench) {
 	w, _ := b.work(t, "")
 	onPort := func(s *swarm.ServiceSpec, _ *api.Task) {
@@ -338,7 +339,7 @@ func testAdoption(t *testing.T, b *bench) {
 	if st.ContainerStatus == nil || st.ContainerStatus.ContainerID != before.ContainerStatus.ContainerID {
 		t.Errorf("status %+v", st)
 	}
-	// The container stays for its logs, and is removed with its task.
+	// The stopped container is kept so that its logs stay available, and is removed together with its task.
 	b.containerOf(t, a.Task.ID)
 	none := api.Clone(s)
 	none.Tasks = nil
@@ -358,7 +359,7 @@ func testAdoption(t *testing.T, b *bench) {
 	}
 }
 
-// testMapping checks that the engine's inspection shows what the spec asks for.
+// testMapping checks that inspecting a container shows the settings that the service spec requests.
 func testMapping(t *testing.T, b *bench) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "host7"), nil, 0o600); err != nil {
@@ -448,14 +449,14 @@ func testMapping(t *testing.T, b *bench) {
 	}
 }
 
-// testGrownNetwork checks a network that the engine created before the cluster added a
-// subnet: it keeps serving the old subnet while containers use it, and is
-// recreated once none does.
+// testGrownNetwork tests a network that the engine created before the cluster added a subnet to it. The
+// engine's network must keep serving the old subnet while containers use it, and must be recreated once no
+// container uses it.
 func testGrownNetwork(t *testing.T, b *bench) {
 	w, _ := b.work(t, "")
 	n := &api.Network{Meta: api.Meta{ID: "grown" + b.cluster}, Subnets: []api.Subnet{{Prefix: netip.MustParsePrefix("10.213.4.0/29")}}}
 	n.Spec.Name = n.ID
-	// on returns a state with a task at an address of the network.
+	// on returns a node state with one task that has the given IP address on the network.
 	on := func(addr string) (*api.NodeState, *api.Assignment) {
 		s, a := b.state("exec busybox sleep 1000", func(spec *swarm.ServiceSpec, tk *api.Task) {
 			tk.Networks = []api.Attachment{{NetworkID: n.ID, Addr: netip.MustParsePrefix(addr)}}
@@ -489,7 +490,7 @@ func testGrownNetwork(t *testing.T, b *bench) {
 	if _, err := b.ensureNetworks(t.Context(), c, s, known); err != nil {
 		t.Errorf("for an address that it knows: %v", err)
 	}
-	if _, err := b.ensureNetworks(t.Context(), c, s, next); err == nil || !strings.Contains(err.Error(), "made it before it grew") {
+	if _, err := b.ensureNetworks(t.Context(), c, s, next); err == nil || !strings.Contains(err.Error(), "created the network before subnets were added") {
 		t.Errorf("for another while somebody is on it: %v", err)
 	}
 	knows("10.213.4.0/29")
@@ -504,8 +505,8 @@ func testGrownNetwork(t *testing.T, b *bench) {
 	knows("10.213.4.0/22")
 }
 
-// testResolver checks a container's own resolv.conf: it can be changed, stays for the container's next
-// start, and is removed with it.
+// testResolver tests the resolv.conf that shoal generates for a container. The container can modify the file,
+// the file is kept for the container's next start, and it is removed together with the container.
 func testResolver(t *testing.T, b *bench) {
 	b.cfg.DNS = []string{"169.254.1.1"}
 	b.resolvers = newFileStore(filepath.Join(t.TempDir(), "resolvers"), onDisk)

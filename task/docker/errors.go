@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// engineError is an engine's error as shown to users, with its kind.
+// engineError is an error from the Docker engine, with a message for users and an error category.
 type engineError struct {
 	text string
 	kind error
@@ -21,15 +21,15 @@ type engineError struct {
 func (e *engineError) Error() string { return e.text }
 func (e *engineError) Unwrap() error { return e.kind }
 
-// kinds are the errors that callers distinguish.
+// kinds lists the categories of engine errors that callers distinguish.
 var kinds = []error{
 	errdefs.ErrNotFound, errdefs.ErrConflict, errdefs.ErrPermissionDenied,
 	errdefs.ErrInvalidArgument, errdefs.ErrUnavailable,
 }
 
-// translateError converts an error of the client: it sets the kind to unavailable if
-// the engine could not be asked, and shortens the text to one line without the prefixes
-// that engine, runtime and client add.
+// translateError converts an error from the Docker client to an engineError. It sets the category to
+// unavailable if the engine could not be reached. It also shortens the message to one line, without the
+// prefixes that the engine, the container runtime and the client add.
 func translateError(err error) error {
 	if err == nil {
 		return nil
@@ -61,25 +61,25 @@ func lostEngine(err error) bool {
 		strings.Contains(text, "client version") && (strings.Contains(text, "is too old") || strings.Contains(text, "is too new"))
 }
 
-// wrapping matches the prefixes that engines and runtimes put before the reason.
+// wrapping matches the prefixes that engines and container runtimes put before the actual cause in an error message.
 var wrapping = regexp.MustCompile(`^(?:` + strings.Join([]string{
 	`Error response from daemon: `, `Error: `,
 	`failed to create shim(?: task)?: `, `failed to create task for container: `, `failed to start shim: `,
 	`OCI runtime (?:create|start) failed: `, `(?:runc|crun) (?:create|start) failed: `,
 	`container_linux\.go:\d+: `, `starting container process caused: `, `unable to start container process: `,
 	`error during container init: `, `process_linux\.go:\d+: `,
-	// of containerd's image store, whose errors repeat the image at each step
+	// These prefixes come from containerd's image store, whose errors repeat the image name at each step.
 	`failed to resolve (?:image|reference "[^"]*"): `, `failed to do request: `, `failed to copy: `, `httpReadSeeker: `, `failed open: `,
 }, `|`) + `)`)
 
-// request matches the failed request in an error of net/http.
+// request matches the HTTP method and URL that net/http includes in the error of a failed request.
 var request = regexp.MustCompile(`\b(?:Get|Head|Post|Put|Delete) "?[a-z]+://[^ ]*: `)
 
-// longID matches the IDs of containers and endpoints, which are shortened. It does not
-// match digests, which are useless if shortened.
+// longID matches full container and endpoint IDs in error messages, so that they can be shortened. It does
+// not match image digests, which are useless when shortened.
 var longID = regexp.MustCompile(`(^|[^0-9a-z:])([0-9a-f]{12})[0-9a-f]{52}\b`)
 
-// oneLine returns only the reason of an error.
+// oneLine reduces an engine's error message to its cause, on a single line.
 func oneLine(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	for {

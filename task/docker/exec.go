@@ -1,12 +1,15 @@
 package docker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -15,16 +18,16 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Exec is an additional command in a task's container.
+// Exec is an additional command that runs in a task's container, as with docker exec.
 type Exec struct {
 	engine *client.Client
 	id     string
 	tty    bool
-	conn   types.HijackedResponse // zero if detached
+	conn   types.HijackedResponse // the zero value if the command is detached
 	detach bool
 
 	sizing sync.WaitGroup
@@ -33,7 +36,7 @@ type Exec struct {
 	ended  atomic.Bool
 }
 
-// taskContainer returns the engine, and the ID of a task's container on it.
+// taskContainer returns the engine client and the ID of a task's container.
 func (e *Executor) taskContainer(ctx context.Context, taskID string) (*client.Client, string, error) {
 	found, err := e.find(ctx, labelTaskID+"="+taskID)
 	if err != nil {
@@ -46,14 +49,14 @@ func (e *Executor) taskContainer(ctx context.Context, taskID string) (*client.Cl
 	return c, found[0].ID, err
 }
 
-// Exec starts a command in a task's container. The caller must close it.
+// Exec starts a command in a task's container. The caller must close the returned Exec.
 func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (*Exec, error) {
 	c, id, err := e.taskContainer(ctx, taskID)
 	if err != nil {
 		return nil, err
 	}
 	x := &Exec{engine: c, tty: o.TTY, detach: o.Detach, closed: make(chan struct{})}
-	var size *[2]uint // engines from API 1.42 accept it at creation
+	var size *[2]uint // engines with API 1.42 or later accept the terminal size when the exec is created
 	if o.Size != (api.Size{}) {
 		size = &[2]uint{o.Size.Height, o.Size.Width}
 	}
@@ -77,12 +80,12 @@ func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (
 	return x, nil
 }
 
-// firstSize sets the terminal's size as soon as it exists: an engine answers before the
-// command has started.
+// firstSize sets the initial size of the terminal, and retries until the terminal exists. Retries are needed
+// because the engine responds before the command has started.
 func (x *Exec) firstSize(ctx context.Context, s api.Size) {
 	for x.Resize(ctx, s) != nil {
 		select {
-		case <-time.After(exitLook):
+		case <-time.After(execPollInterval):
 		case <-ctx.Done():
 			return
 		case <-x.closed:
@@ -99,7 +102,7 @@ func (x *Exec) Write(p []byte) (int, error) {
 	return x.conn.Conn.Write(p)
 }
 
-// CloseWrite ends the command's input.
+// CloseWrite closes the command's standard input.
 func (x *Exec) CloseWrite() error {
 	if x.detach {
 		return nil
@@ -107,8 +110,8 @@ func (x *Exec) CloseWrite() error {
 	return x.conn.CloseWrite()
 }
 
-// Output copies what the command writes, until it has ended. A terminal has one
-// stream.
+// Output copies the command's output to stdout and stderr until the command exits. With a TTY, all output
+// goes to stdout.
 func (x *Exec) Output(stdout, stderr io.Writer) error {
 	if x.detach {
 		return nil
@@ -128,10 +131,10 @@ func (x *Exec) Resize(ctx context.Context, s api.Size) error {
 }
 
 const (
-	// exitTime bounds how long the engine may report the command as running after the
-	// end of its output: it closes the streams before it records the exit.
-	exitTime = 5 * time.Second
-	exitLook = 20 * time.Millisecond
+	// exitTime is how long the engine may still report an exec command as running after the command's output
+	// has ended. The engine closes the output streams before it records the exit.
+	exitTime         = 5 * time.Second
+	execPollInterval = 20 * time.Millisecond
 )
 
 // Result returns the command's exit code. It must be called after the end of the
@@ -142,21 +145,21 @@ func (x *Exec) Result(ctx context.Context) (int, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, exitTime)
 	defer cancel()
-	for range notify.NowAndEvery(ctx, exitLook) {
+	for range notify.NowAndEvery(ctx, execPollInterval) {
 		in, err := x.engine.ContainerExecInspect(ctx, x.id)
 		switch {
 		case err != nil:
-			return 0, fmt.Errorf("ask how the command ended: %w", translateError(err))
+			return 0, fmt.Errorf("get the exit code of the command: %w", translateError(err))
 		case !in.Running:
 			x.ended.Store(true)
 			return in.ExitCode, nil
 		}
 	}
-	return 0, errors.New("the command closed its output and runs on")
+	return 0, errors.New("the command closed its output, but is still running")
 }
 
-// Close releases the command. If it still runs, its input and output are closed; an
-// engine cannot kill it. One with a terminal learns that this is gone.
+// Close releases the resources of an exec command. If the command is still running, Close only closes its
+// input and output, because the engine has no API to kill it. A command with a TTY also gets a hangup signal.
 func (x *Exec) Close() {
 	x.once.Do(func() {
 		close(x.closed)
@@ -166,4 +169,29 @@ func (x *Exec) Close() {
 		x.hangUp()
 	})
 	x.sizing.Wait()
+}
+
+// hangUp sends SIGHUP to an exec command with a TTY, as the kernel does when a terminal closes. A shell then
+// exits together with the programs that it runs. The engine has no API for this, and would leave the command
+// waiting forever.
+func (x *Exec) hangUp() {
+	if !x.tty || x.detach || x.ended.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), exitTime)
+	defer cancel()
+	in, err := x.engine.ContainerExecInspect(ctx, x.id)
+	if err != nil || !in.Running || !inContainer(in.Pid, in.ContainerID) {
+		return
+	}
+	if p, err := os.FindProcess(in.Pid); err == nil {
+		_ = p.Signal(syscall.SIGHUP) // fails if the command has just exited
+	}
+}
+
+// inContainer reports whether the process with this PID on this machine belongs to the given container. The
+// check is needed because the PIDs that an engine reports may differ from the PIDs that this daemon sees.
+func inContainer(pid int, id string) bool {
+	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	return err == nil && pid > 1 && id != "" && bytes.Contains(groups, []byte(id))
 }

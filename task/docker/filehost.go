@@ -12,19 +12,19 @@ import (
 
 // fileHost describes how an engine treats host files that are mounted into containers.
 type fileHost struct {
-	// uid and gid are the host's IDs for root in a container.
+	// uid and gid are the host user and group IDs that root in a container maps to.
 	uid, gid int
-	remapped bool // by the engine's userns-remap
-	selinux  bool // files need the container's label to be readable there
+	remapped bool // the engine uses userns-remap
+	selinux  bool // mounted files need the container's SELinux label to be readable in the container
 }
 
-// mapped is how many users and groups of a container exist on a host with userns-remap:
-// what useradd allocates for the engine's user in /etc/subuid.
-const mapped = 65536
+// remappedIDCount is the number of user and group IDs that are available in a container when the engine uses
+// userns-remap. It is the size of the range that useradd allocates for the engine's user in /etc/subuid.
+const remappedIDCount = 65536
 
-// fileHost returns how the engine treats host files. It asks at most once per connection,
-// and not after Describe: an engine runs several programs to describe itself, which delays a start
-// by 30 to 120 ms.
+// fileHost returns how the engine treats files mounted from the host. It queries the engine at most once per
+// connection, and not at all if Describe has already done so. The engine runs several programs to collect its
+// system info, which delays a task's start by 30 to 120 ms.
 func (e *Executor) fileHost(ctx context.Context, c *client.Client) (fileHost, error) {
 	if on := e.hostFiles.Load(); on != nil {
 		return *on, nil
@@ -40,7 +40,7 @@ func (e *Executor) fileHost(ctx context.Context, c *client.Client) (fileHost, er
 	return on, err
 }
 
-// fileHostOf returns how an engine with this description treats host files.
+// fileHostOf derives from an engine's system info how the engine treats files mounted from the host.
 func fileHostOf(info *system.Info) (h fileHost, err error) {
 	options, err := system.DecodeSecurityOptions(info.SecurityOptions)
 	if err != nil {
@@ -50,25 +50,28 @@ func fileHostOf(info *system.Info) (h fileHost, err error) {
 		return slices.ContainsFunc(options, func(o system.SecurityOpt) bool { return o.Name == name })
 	}
 	h.selinux = has("selinux")
-	if h.remapped = has("userns"); !h.remapped {
+	h.remapped = has("userns")
+	if !h.remapped {
 		return h, nil
 	}
-	// Such an engine uses a directory for each mapping, named after the IDs of root.
+	// An engine with userns-remap uses a separate data directory for each mapping, named after the host user
+	// and group IDs of the container's root user.
 	root := filepath.Base(info.DockerRootDir)
 	if _, err := fmt.Sscanf(root, "%d.%d", &h.uid, &h.gid); err != nil {
-		return h, refuse("secrets and configs: the engine uses userns-remap, but its directory %s does not tell with which users", info.DockerRootDir)
+		return h, refuse("secrets and configs: the Docker engine uses userns-remap, but the user mapping cannot be read from its directory %s", info.DockerRootDir)
 	}
 	return h, nil
 }
 
-// own converts the owners of the files to the host's IDs.
+// own converts the owners of the files from container user and group IDs to host IDs, if the engine uses
+// userns-remap.
 func (h fileHost) own(files []file) error {
 	if !h.remapped {
 		return nil
 	}
 	for i := range files {
 		f := &files[i]
-		if f.uid >= mapped || f.gid >= mapped {
+		if f.uid >= remappedIDCount || f.gid >= remappedIDCount {
 			return refuse("file %s: its owner %d:%d does not exist in containers of this engine, which uses userns-remap", f.target, f.uid, f.gid)
 		}
 		f.uid, f.gid = f.uid+h.uid, f.gid+h.gid
@@ -76,8 +79,8 @@ func (h fileHost) own(files []file) error {
 	return nil
 }
 
-// labelFiles sets the SELinux label of a container's files to the container's, which
-// the engine chooses when it creates the container. Unconfined containers have none.
+// labelFiles gives the files mounted into a container the container's SELinux label. The engine chooses that
+// label when it creates the container. Unconfined containers have no label.
 func labelFiles(ctx context.Context, c *client.Client, id, taskID string, stores []*fileStore) error {
 	in, err := c.ContainerInspect(ctx, id)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestFilesOfGuardedEngines checks that on an engine with userns-remap, the files of a
-// task belong to users that exist in its container, or are refused with an error.
+// TestFilesOfGuardedEngines checks that, on an engine with userns-remap, a task's secret and config files are
+// owned by users that exist in the container, or are rejected with an error.
 func TestFilesOfGuardedEngines(t *testing.T) {
 	for _, tt := range []struct {
 		name, options, root string
-		uid, gid            int // as requested
+		uid, gid            int // the owner requested in the service spec
 		onHost              string
 		selinux             bool
 	}{
@@ -25,7 +25,7 @@ func TestFilesOfGuardedEngines(t *testing.T) {
 		{"userns", "name=seccomp,profile=builtin name=userns", "/var/lib/docker/100000.200000", 7, 8, "100007:200008", false},
 		{"userns, root", "name=userns", "/var/lib/docker/100000.200000", 0, 0, "100000:200000", false},
 		{"userns, nobody there", "name=userns", "/var/lib/docker/100000.100000", 65536, 0, "file /k: its owner 65536:0 does not exist", false},
-		{"userns, unknown", "name=userns", "/var/lib/docker", 0, 0, "userns-remap, but its directory /var/lib/docker", false},
+		{"userns, unknown", "name=userns", "/var/lib/docker", 0, 0, "userns-remap, but the user mapping cannot be read from its directory /var/lib/docker", false},
 		{"SELinux", "name=selinux", "/var/lib/docker", 7, 8, "7:8", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestFilesOfGuardedEngines(t *testing.T) {
 	}
 }
 
-// TestLabelledFiles checks that all files of a task get the label of its container.
+// TestLabelledFiles checks that all files mounted into a task's container get the container's SELinux label.
 func TestLabelledFiles(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root, to mount and to label files")

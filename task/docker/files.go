@@ -12,27 +12,27 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// Secrets and configs are files in memory: a tmpfs of the host has a directory for each
-// task, and each of its files is mounted into the task's container. They exist for as
-// long as the container, so that it can be restarted at any time, even without a
-// daemon. After a reboot they are gone: the container cannot start, and its task is
-// replaced, unless RestoreFiles gets them from a state that the node kept.
+// Secrets and configs are kept as in-memory files. A tmpfs on the host has a directory for each task, and
+// each file in that directory is mounted into the task's container. The files exist for as long as the
+// container exists, so that the container can be restarted at any time, even if the shoal daemon is not
+// running. The files are lost in a reboot. The container then cannot start and its task is replaced, unless
+// RestoreFiles recreates the files from state that the node has saved.
 
 // file is a secret or config as it appears in a container.
 type file struct {
 	target   string
 	uid, gid int
 	mode     os.FileMode
-	writable bool // in the container
+	writable bool // whether the container may write to the file
 	data     []byte
 }
 
-// compileFiles returns the files of a task. spec is the container's, with its
-// placeholders expanded. Errors name files, but never quote them.
+// compileFiles returns the secret and config files of a task. spec is the container spec with its template
+// placeholders expanded. Errors name a file but never include its content.
 func compileFiles(s *api.NodeState, a *api.Assignment, spec *swarm.ContainerSpec, values *api.Placeholders) ([]file, error) {
 	x := fileSource{state: s, spec: spec, values: values}
 	var files []file
@@ -73,7 +73,7 @@ func owner(uid, gid string) (u, g int, err error) {
 		to   *int
 	}{{uid, &u}, {gid, &g}} {
 		if id.text == "" {
-			continue // root
+			continue // an empty ID means root
 		}
 		n, err := strconv.ParseUint(id.text, 10, 31)
 		if err != nil {
@@ -84,14 +84,14 @@ func owner(uid, gid string) (u, g int, err error) {
 	return u, g, nil
 }
 
-// fileSource provides the data of a task's files.
+// fileSource provides the data of a task's secrets and configs.
 type fileSource struct {
 	state  *api.NodeState
 	spec   *swarm.ContainerSpec
 	values *api.Placeholders
 }
 
-// raw returns a file's data as the user wrote it.
+// raw returns the data of a secret or config as the user wrote it, without template expansion.
 func (x *fileSource) raw(kind api.Kind, id, name string) (*api.File, []byte, error) {
 	f := x.state.Files[id]
 	if f == nil || f.Of != kind {
@@ -104,7 +104,7 @@ func (x *fileSource) raw(kind api.Kind, id, name string) (*api.File, []byte, err
 	return f, data, nil
 }
 
-// expanded returns a file's data with its template expanded.
+// expanded returns the data of a secret or config with its template expanded.
 func (x *fileSource) expanded(kind api.Kind, id, name string) ([]byte, error) {
 	f, data, err := x.raw(kind, id, name)
 	if err != nil {
@@ -145,32 +145,33 @@ func (x *fileSource) expanded(kind api.Kind, id, name string) ([]byte, error) {
 	return data, nil
 }
 
-// text returns another file for use in a template: the data as written, as in Swarm.
+// text returns the data of another secret or config that a template refers to. As in Swarm, that data is not
+// itself expanded as a template.
 func (x *fileSource) text(kind api.Kind, id, name string) (string, error) {
 	_, data, err := x.raw(kind, id, name)
 	return string(data), err
 }
 
-// fileStore holds the files of tasks on this host.
+// fileStore manages the files on this host that are mounted into task containers.
 type fileStore struct {
-	dir     string // "" if there are none
+	dir     string // "" if the store is disabled
 	prepare func(dir string) error
 
 	mu       sync.Mutex
 	creating map[string]bool // tasks whose container is being created
-	touched  map[string]bool // tasks for which that ended since the last sweep began
+	touched  map[string]bool // tasks whose container creation finished since the last sweep began
 }
 
-// newFileStore returns a store in a directory, which prepare creates if it is missing.
+// newFileStore returns a file store in dir. The function prepare creates the directory if it is missing.
 func newFileStore(dir string, prepare func(dir string) error) *fileStore {
 	return &fileStore{dir: dir, prepare: prepare, creating: map[string]bool{}, touched: map[string]bool{}}
 }
 
-// onDisk creates a directory whose files survive a start of the host.
+// onDisk creates a directory whose files survive a reboot of the host.
 func onDisk(dir string) error { return os.MkdirAll(dir, 0o700) }
 
-// put writes the files of a task and returns their mounts. The caller must call created, whether
-// or not it then creates a container.
+// put writes the files of a task to the host and returns the mounts for these files. Afterwards the caller
+// must call fileStore.created, whether or not the caller has created a container.
 func (fs *fileStore) put(taskID string, files []file) ([]mount.Mount, error) {
 	if len(files) == 0 {
 		return nil, nil
@@ -201,7 +202,8 @@ func (fs *fileStore) put(taskID string, files []file) ([]mount.Mount, error) {
 	return mounts, nil
 }
 
-// created says that the task's container is in the engine's lists from now on, if there is one.
+// created marks the end of an attempt to create a task's container. From now on, the container appears in the
+// engine's container list if it exists.
 func (fs *fileStore) created(taskID string) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -211,7 +213,7 @@ func (fs *fileStore) created(taskID string) {
 	}
 }
 
-// writeFile sets the file's owner before it makes the file readable for others.
+// writeFile writes a file for a container. It sets the file's owner before it makes the file readable by other users.
 func writeFile(name string, f file) error {
 	if err := atomicfile.Write(name, f.data, 0o600); err != nil {
 		return err
@@ -241,25 +243,25 @@ func (fs *fileStore) drop(taskID string) {
 	}
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	_ = os.RemoveAll(filepath.Join(fs.dir, taskID)) // the next sweep removes what remains
+	_ = os.RemoveAll(filepath.Join(fs.dir, taskID)) // if this fails, the next sweep removes the remaining files
 }
 
-// clear removes everything.
+// clear removes the files of all tasks.
 func (fs *fileStore) clear() error {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	return removeTmpfs(fs.dir)
 }
 
-// begin returns the tasks that have files. It must be called before containers are
-// listed.
+// begin starts a sweep for unused files and returns the IDs of the tasks that have files. It must be called
+// before the containers are listed.
 func (fs *fileStore) begin() []string {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	clear(fs.touched)
 	entries, err := os.ReadDir(fs.dir)
 	if err != nil {
-		return nil // there are none
+		return nil // no task has files
 	}
 	var tasks []string
 	for _, e := range entries {
@@ -268,8 +270,8 @@ func (fs *fileStore) begin() []string {
 	return tasks
 }
 
-// sweep removes the files of those tasks that have no container. Those that got one since begin,
-// or are about to, are skipped: the list of containers may lack it.
+// sweep removes the files of tasks that have no container. It skips tasks whose container was created after
+// the call to begin or is still being created, because the container list may not include these containers.
 func (fs *fileStore) sweep(tasks []string, has func(taskID string) bool) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -280,7 +282,7 @@ func (fs *fileStore) sweep(tasks []string, has func(taskID string) bool) {
 	}
 }
 
-// lost reports whether an engine's error means that a container's files are gone.
+// lost reports whether an engine error means that the files mounted into a container no longer exist on the host.
 func (fs *fileStore) lost(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, fs.dir+"/") &&

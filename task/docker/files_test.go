@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 // withFiles returns a state with one task that uses one templated secret and one
@@ -92,7 +92,7 @@ func TestFileStore(t *testing.T) {
 	fs := newFileStore(filepath.Join(t.TempDir(), "files"), onTmpfs)
 	defer func() { _ = fs.clear() }()
 	one := []file{{target: "/run/secrets/k", uid: 7, gid: 8, mode: 0o400, data: []byte("x")}}
-	for range 2 { // the second time like after an incomplete attempt
+	for range 2 { // the second iteration simulates a retry after an incomplete attempt
 		mounts, err := fs.put("t1", one)
 		if err != nil || len(mounts) != 1 || !mounts[0].ReadOnly || mounts[0].Target != "/run/secrets/k" {
 			t.Fatalf("%+v, %v", mounts, err)
@@ -101,7 +101,8 @@ func TestFileStore(t *testing.T) {
 			t.Fatalf("%+v, %v", st, err)
 		}
 	}
-	// Tools look for "tmpfs on" in a container. (An existing tmpfs has a name already.)
+	// Some tools look for "tmpfs on" in a container's mount list, so a new mount must have the source name
+	// "tmpfs". A tmpfs that already existed keeps its own name.
 	if table, err := os.ReadFile("/proc/self/mounts"); err != nil || strings.Contains(string(table), " "+fs.dir+" ") && !strings.Contains(string(table), "tmpfs "+fs.dir+" tmpfs ") {
 		t.Errorf("%v, the mounts are\n%s", err, table)
 	}
@@ -113,7 +114,7 @@ func TestFileStore(t *testing.T) {
 	none := func(string) bool { return false }
 	fs.created("t1")
 	seen := fs.begin()
-	if _, err := fs.put("t2", one); err != nil { // while containers are listed
+	if _, err := fs.put("t2", one); err != nil { // the files are written while the containers are being listed
 		t.Fatal(err)
 	}
 	fs.sweep(seen, none)
@@ -123,7 +124,7 @@ func TestFileStore(t *testing.T) {
 	seen = fs.begin()
 	fs.sweep(seen, none)
 	seen = fs.begin()
-	fs.created("t2") // after the engine made its list
+	fs.created("t2") // the container is created after the engine has listed the containers
 	fs.sweep(seen, none)
 	if !has("t2") {
 		t.Fatal("files of a container that is being created are gone")

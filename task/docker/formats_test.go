@@ -6,8 +6,8 @@ import (
 	"shoal/internal/test/golden"
 )
 
-// TestFormats pins the labels of containers: these outlive the daemon that created
-// them, and the next one finds them by their labels.
+// TestFormats guards the container labels against accidental changes. Containers outlive the daemon that
+// created them, and the next daemon finds the containers by their labels.
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"labels": []string{
@@ -15,7 +15,7 @@ func TestFormats(t *testing.T) {
 			labelCluster, labelNetwork, labelPorts, labelReadyPorts, labelReadyWithin, labelStartInterval,
 			labelReadyMust, labelReadyLimit,
 		},
-		"received": new(arrival),
+		"received": new(receivedImage),
 		"options":  []string{optionInternal, optionEncrypted},
 	})
 }

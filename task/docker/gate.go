@@ -7,20 +7,21 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// gateTarget is where the container of an exclusive task has its gate.
+// gateTarget is the path at which the lease file is mounted in the container of an exclusive task.
 const gateTarget = "/.shoal-lease"
 
-// mountGate makes the container of an exclusive task depend on a file that exists only while the node
-// has its lease. The caller must call done after it has created the container.
+// mountGate mounts a lease file into the container of an exclusive task. The file exists only while the node
+// holds the task's lease, so the container cannot start without the lease. The caller must call done after it
+// has created the container.
 func (e *Executor) mountGate(a *api.Assignment, host *container.HostConfig) (done func(), err error) {
 	if !api.Exclusive(&a.Revision.Spec) {
 		return func() {}, nil
 	}
 	if e.cfg.Gate == nil {
-		return nil, refuse("this node keeps no leases of exclusive tasks")
+		return nil, refuse("this node cannot hold leases for exclusive tasks")
 	}
 	path, done, err := e.cfg.Gate(a.Task.ID)
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// genericEnv returns the environment variables that show a container its share of the
-// node's generic resources, as Docker does: DOCKER_RESOURCE_GPU=uuid1,uuid2, or an
-// amount.
+// genericEnv returns the environment variables that tell a container which of the node's generic resources
+// are assigned to it, as Docker does. A value is either a list of names, as in
+// DOCKER_RESOURCE_GPU=uuid1,uuid2, or an amount.
 func genericEnv(got []swarm.GenericResource) []string {
 	values := map[string][]string{}
 	for _, r := range got {

@@ -4,22 +4,25 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"shoal/cluster/lib/reconcile"
 )
 
 const (
-	// quietAfter is how long an engine may leave a request unanswered before the node
-	// reports that it should get no tasks: they would have to wait. A false alarm costs
-	// little.
+	// quietAfter is how long a request to the engine may go unanswered before the node reports that it should
+	// get no new tasks, because new tasks would have to wait. The timeout is short because a false alarm
+	// costs little.
 	quietAfter = 1500 * time.Millisecond
-	// goneAfter is how long until the node reports that it cannot run tasks at all, and
-	// its tasks are replaced: as long as Swarm waits for a heartbeat. A restart of a
-	// busy engine takes seconds.
+	// goneAfter is how long the engine may be unresponsive before the node reports that it cannot run tasks
+	// at all, so that its tasks are replaced. The value equals Swarm's heartbeat timeout. It allows for the
+	// restart of a busy engine, which takes several seconds.
 	goneAfter = 15 * time.Second
-	// steadyAfter is how long an engine must answer for its outages to be forgotten.
+	// steadyAfter is how long an engine must keep responding before its count of outages is reset.
 	steadyAfter = 30 * time.Second
-	// holdMin and holdMax bound how long an unstable engine must answer before it gets
-	// tasks again, from its second outage on. Each change is an entry in the managers'
-	// log, and tasks on such an engine would not last.
+	// holdMin and holdMax are the shortest and longest time that a flapping engine must keep responding
+	// before its node gets new tasks again. The wait applies from the second outage on. It is needed because
+	// each state change writes an entry to the managers' raft log, and tasks on a flapping engine would not
+	// run for long.
 	holdMin = 2 * time.Second
 	holdMax = 16 * time.Second
 )
@@ -28,90 +31,91 @@ const (
 type engineState int
 
 const (
-	engineUnknown engineState = iota // not asked yet, or the first request is unanswered
+	engineUnknown engineState = iota // no request has been sent yet, or the first request is still unanswered
 	engineAnswers
-	engineSilent // it should get no tasks
-	engineGone   // its tasks should be replaced
+	engineSilent // the engine is unresponsive, and the node should get no new tasks
+	engineGone   // the engine is down, and the node's tasks should be replaced
 )
 
-// engineHealth derives an engine's state from the times of requests and answers.
+// engineHealth derives an engine's state from the timing of requests to the engine and of its responses.
 type engineHealth struct {
 	state engineState
-	why   string // reason for silent and gone
+	why   string // the reason for the states engineSilent and engineGone
 
-	owes    time.Time // since when a request is unanswered; zero if none is
-	err     string    // error of the last request; "" if it succeeded
-	back    time.Time // since when the engine has answered
-	outages int       // consecutive outages, without steadyAfter between them
+	pendingSince    time.Time // start time of the oldest unanswered request; zero if no request is pending
+	err             string    // error of the last request; "" if it succeeded
+	respondingSince time.Time // the time since which the engine has been responding
+	outages         int       // number of consecutive outages that were less than steadyAfter apart
 }
 
 func (l *engineHealth) asked(now time.Time) {
-	if l.owes.IsZero() {
-		l.owes = now
+	if l.pendingSince.IsZero() {
+		l.pendingSince = now
 	}
 }
 
 func (l *engineHealth) answers(now time.Time) {
-	l.owes, l.err = time.Time{}, ""
-	if l.back.IsZero() {
-		l.back = now
+	l.pendingSince, l.err = time.Time{}, ""
+	if l.respondingSince.IsZero() {
+		l.respondingSince = now
 	}
 }
 
 func (l *engineHealth) fails(now time.Time, err error) {
 	l.asked(now)
-	l.err, l.back = err.Error(), time.Time{}
+	l.err, l.respondingSince = err.Error(), time.Time{}
 }
 
-// judge updates the state. It returns when the state changes if no answer arrives; zero
-// if it does not.
-func (l *engineHealth) judge(now time.Time) (next time.Time) {
-	quiet := l.owes.Add(quietAfter)
+// evaluate updates the engine's state. It returns the time at which the state will next change if no response
+// arrives, or zero if no change is pending.
+func (l *engineHealth) evaluate(now time.Time) (next time.Time) {
+	quiet := l.pendingSince.Add(quietAfter)
 	if l.state == engineUnknown && l.err != "" {
-		quiet = l.owes // it has never answered
+		quiet = l.pendingSince // the engine has never responded, so report the error immediately
 	}
 	switch {
-	case l.owes.IsZero():
+	case l.pendingSince.IsZero():
 		return l.answering(now)
 	case now.Before(quiet):
 		return quiet
-	case !now.Before(l.owes.Add(goneAfter)):
+	case !now.Before(l.pendingSince.Add(goneAfter)):
 		if l.state != engineGone {
 			l.state, l.why = engineGone, "Docker engine: "+cmp.Or(l.err, "no answer")
 		}
 		return time.Time{}
 	}
-	l.back = time.Time{}
+	l.respondingSince = time.Time{}
 	if l.state == engineUnknown || l.state == engineAnswers {
-		l.silent()
+		l.beginOutage()
 	}
-	return l.owes.Add(goneAfter)
+	return l.pendingSince.Add(goneAfter)
 }
 
-// answering is judge for an engine without unanswered requests.
+// answering updates the state of an engine that has no unanswered requests. It returns the time of the next
+// state change, or zero.
 func (l *engineHealth) answering(now time.Time) (next time.Time) {
-	steady := l.back.Add(steadyAfter)
+	steady := l.respondingSince.Add(steadyAfter)
 	switch {
-	case l.back.IsZero(): // not asked yet
+	case l.respondingSince.IsZero(): // no request has been sent to the engine yet
 	case l.state == engineUnknown:
 		l.state = engineAnswers
 	case l.state == engineAnswers && !now.Before(steady):
 		l.outages = 0
 	case l.state == engineAnswers:
-	case now.Before(l.back.Add(l.hold())):
-		if l.state == engineGone { // its tasks may stay
-			l.state, l.why = engineSilent, l.unsteady()
+	case now.Before(l.respondingSince.Add(l.hold())):
+		if l.state == engineGone { // the engine responds again, so its tasks no longer need to be replaced
+			l.state, l.why = engineSilent, l.flappingMessage()
 		}
-		return l.back.Add(l.hold())
+		return l.respondingSince.Add(l.hold())
 	default:
 		l.state, l.why = engineAnswers, ""
 	}
 	return time.Time{}
 }
 
-// silent begins an outage. Its reason stays until the engine is trusted again, so that
-// short recoveries are not reported.
-func (l *engineHealth) silent() {
+// beginOutage records the start of an engine outage. The reported reason stays the same until the engine is
+// considered healthy again, so that brief recoveries are not reported.
+func (l *engineHealth) beginOutage() {
 	if l.state == engineAnswers {
 		l.outages++
 	}
@@ -120,20 +124,20 @@ func (l *engineHealth) silent() {
 	if l.err != "" {
 		l.why += ": " + l.err
 	}
-	if l.hold() > 0 { // only an unstable engine, not one that is simply down
-		l.why += fmt.Sprintf("; not for the first time lately: it is given tasks once it has answered for %s", l.hold())
+	if l.hold() > 0 { // true only for a flapping engine, not for an engine in its first outage
+		l.why += fmt.Sprintf("; it has failed repeatedly, so the node gets tasks only after the engine has responded for %s", l.hold())
 	}
 }
 
-// unsteady returns the reason for an engine that was gone and answers again.
-func (l *engineHealth) unsteady() string {
-	return fmt.Sprintf("Docker engine answers again; it comes and goes, and is given tasks once it has answered for %s", l.hold())
+// flappingMessage returns the status message for a flapping engine that was down and now responds again.
+func (l *engineHealth) flappingMessage() string {
+	return fmt.Sprintf("Docker engine responds again, but is unstable; the node gets tasks after the engine has responded for %s", l.hold())
 }
 
-// hold returns how long the engine must answer before it is trusted again.
+// hold returns how long the engine must keep responding after an outage before its node gets new tasks again.
 func (l *engineHealth) hold() time.Duration {
 	if l.outages < 2 {
 		return 0
 	}
-	return min(holdMin<<min(l.outages-2, 8), holdMax)
+	return reconcile.Delay(holdMin, holdMax, l.outages-2)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestSplitHostname(t *testing.T) {
@@ -19,7 +19,7 @@ func TestSplitHostname(t *testing.T) {
 		scope    *api.Scope
 		networks []string
 		host     string
-		want     []string // hostname, domain, variables
+		want     []string // the hostname, the domain, and then the environment variables
 	}{
 		"divided":             {scope, []string{"own", "shared"}, "smtp.example.com", []string{"smtp", "example.com", "A=b", "HOSTNAME=smtp.example.com"}},
 		"only in its stack":   {scope, []string{"own", "ingress"}, "smtp.example.com", []string{"smtp.example.com", "", "A=b"}},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -17,8 +18,10 @@ import (
 	"github.com/docker/go-connections/nat"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/outbound"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/outbound"
+	"shoal/cluster/lib/registryauth"
+	"shoal/cluster/lib/secret"
 )
 
 // registryTimeout is how long a registry has to answer if there is a local image to
@@ -42,16 +45,16 @@ func (e *Executor) Pull(ctx context.Context, a *api.Assignment, _ func(string)) 
 	})
 }
 
-// pullNow pulls an image, unless that failed recently. With a local image to fall back
-// to, the backoff is unnecessary.
+// pullNow pulls an image, unless a pull of the image failed recently. This backoff does not apply if a local
+// copy of the image is available as a fallback.
 func (e *Executor) pullNow(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
 	if err := outbound.CheckImage(ctx, w.limit, w.ref); err != nil {
 		if local {
-			e.log.Info("may not pull the image; using the local one", zap.String("image", w.ref), zap.Error(err))
+			e.log.Info("not allowed to pull the image; using the local image", zap.String("image", w.ref), zap.Error(err))
 			return false, nil
 		}
-		// Other nodes may still have the image.
-		return false, &engineError{text: "No such image: " + familiar(w.ref) + " (" + err.Error() + ")", kind: errdefs.ErrNotFound}
+		// Return a not-found error, because other nodes may still have the image.
+		return false, noImage(w.ref, err.Error(), errdefs.ErrNotFound)
 	}
 	if local {
 		return e.pull(ctx, c, w, local)
@@ -61,13 +64,13 @@ func (e *Executor) pullNow(ctx context.Context, c *client.Client, w wantedImage,
 		return false, err
 	}
 	pulled, err = e.pull(ctx, c, w, local)
-	if err == nil || errdefs.IsNotFound(err) { // any other error says nothing about the image
+	if err == nil || errdefs.IsNotFound(err) { // other errors do not show whether the image exists
 		e.failures.note(w.ref, attempt, err)
 	}
 	return pulled, err
 }
 
-// pull tries the registry, and falls back to the local image if that fails.
+// pull pulls an image from its registry, and falls back to the local image if the pull fails.
 func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
 	ref := w.ref
 	patience := time.Duration(0)
@@ -94,13 +97,20 @@ func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, lo
 	if refusedLogin(err) {
 		kind = errors.Join(kind, errdefs.ErrUnauthenticated)
 	}
-	return false, &engineError{text: "No such image: " + familiar(ref) + " (" + e.explainPull(w.limit, ref, err) + ")", kind: kind}
+	return false, noImage(ref, e.explainPull(w.limit, ref, err), kind)
 }
 
-// explainPull returns why a pull has failed, as far as the caller who named the image may know.
+// noImage returns the error of a task whose image this node cannot get.
+func noImage(ref, why string, kind error) error {
+	err := &engineError{text: "No such image: " + familiar(ref) + " (" + why + ")", kind: kind}
+	return api.WithReason(err, api.Reason{Code: api.ReasonNoImage})
+}
+
+// explainPull returns the reason why an image pull failed. For a caller with limited permissions, it omits
+// details that the caller is not allowed to see.
 func (e *Executor) explainPull(limit *api.OutboundLimit, ref string, err error) string {
 	why := whyNotPulled(err)
-	if limit == nil || why == notInRegistry {
+	if limit == nil || why == notInRegistry || why == registryauth.ExpiredLogin {
 		return why
 	}
 	e.log.Warn("cannot pull the image", zap.String("image", ref), zap.String("error", why))
@@ -109,17 +119,21 @@ func (e *Executor) explainPull(limit *api.OutboundLimit, ref string, err error) 
 
 const notInRegistry = "its registry does not have it"
 
-// whyNotPulled returns the engine's reason on one line. Each version of the engine says in other words, and more than
-// once, that a registry lacks an image.
+// whyNotPulled returns the cause of a failed image pull on one line. It replaces the engine's "image not
+// found" errors and those for an expired login with fixed texts, because these errors are repetitive and differ
+// between engine versions.
 func whyNotPulled(err error) string {
 	why := oneLine(err.Error())
 	if strings.Contains(why, "manifest unknown") || strings.HasSuffix(why, ": not found") {
 		return notInRegistry
 	}
+	if registryauth.IsExpired(why) {
+		return registryauth.ExpiredLogin
+	}
 	return why
 }
 
-// fetch pulls an image. If patience is set, the registry must answer within it.
+// fetch pulls an image. If patience is not zero, it is the timeout for the registry's first response.
 func fetch(ctx context.Context, c *client.Client, ref string, options image.PullOptions, patience time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -157,8 +171,7 @@ func fetch(ctx context.Context, c *client.Client, ref string, options image.Pull
 	return err
 }
 
-// Image returns which image a name refers to on this engine, and which of the given IDs
-// exist there.
+// Image returns the image that a name refers to on this engine, and which of the given image IDs exist on the engine.
 func (e *Executor) Image(ctx context.Context, name string, ids []string) (found api.NodeImage, err error) {
 	err = e.do(ctx, func(c *client.Client) error {
 		found, err = e.inspectImage(ctx, c, name, ids)
@@ -166,6 +179,14 @@ func (e *Executor) Image(ctx context.Context, name string, ids []string) (found 
 		return err
 	})
 	return found, err
+}
+
+// declaredVolumes returns the paths of an image's VOLUME instructions.
+func declaredVolumes(in image.InspectResponse) []string {
+	if in.Config == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(in.Config.Volumes))
 }
 
 // exposedPorts returns the TCP ports that an image exposes.
@@ -193,14 +214,21 @@ func (e *Executor) inspectImage(ctx context.Context, c *client.Client, name stri
 		switch {
 		case err != nil && (lostEngine(err) || ctx.Err() != nil):
 			return found, translateError(err)
-		case err != nil: // also for a malformed reference, which the pull reports
+		// Ignore other errors from inspecting the image. This includes a malformed image reference, which the
+		// image pull reports later.
+		case err != nil:
 		case ref == name:
 			found.ID, found.Platform, found.Tagged = in.ID, platformOf(in), in.Metadata.LastTagTime
-			found.Created, _ = time.Parse(time.RFC3339Nano, in.Created) // optional in images
-			found.Ports = exposedPorts(in)
+			found.Created, _ = time.Parse(time.RFC3339Nano, in.Created) // the creation time is optional in images
+			found.Ports, found.Volumes = exposedPorts(in), declaredVolumes(in)
 			found.Registry, found.Unsure = e.fromRegistry(in, from)
 		default:
 			found.Held = append(found.Held, ref)
+			// A spare copy is an extra copy of a service's image that the cluster sends to a node before any
+			// task there needs it. The copy is sent regardless of which image the service's image name refers
+			// to on this node, so the copy is not evidence of a later build. Once a task has used the copy,
+			// it counts like any other image that was received for the service.
+			found.Kept = found.Kept || isSpareCopy(in) && e.received.get(ref).Name != familiar(name)
 			if registry, _ := e.fromRegistry(in, from); registry {
 				found.Pulled = append(found.Pulled, ref)
 			}
@@ -209,9 +237,9 @@ func (e *Executor) inspectImage(ctx context.Context, c *client.Client, name stri
 	return found, nil
 }
 
-// imageFor returns the reference to create a task's container from: the image's name,
-// which lists then show, while that still refers to the image of the revision,
-// otherwise its ID.
+// imageFor returns the image reference to create a task's container from. It returns the image name if the
+// name still refers to the revision's image, so that container lists show the name. Otherwise it returns the
+// image ID.
 func (e *Executor) imageFor(ctx context.Context, c *client.Client, r *api.Revision) (string, error) {
 	name := r.Spec.TaskTemplate.ContainerSpec.Image
 	switch {
@@ -237,8 +265,9 @@ func (e *Executor) imageFor(ctx context.Context, c *client.Client, r *api.Revisi
 	return id, nil
 }
 
-// receivedName returns a reference to an image that came from another node, and that this engine may not
-// find by its digest: the name without it, if that is free for the image, otherwise the ID.
+// receivedName returns a usable reference to an image that was received from another node. The engine may not
+// be able to find such an image by its digest. In that case, receivedName returns the name without the digest
+// if that name refers to the same image, and the image ID otherwise.
 func (e *Executor) receivedName(ctx context.Context, c *client.Client, name string) string {
 	id, tag := e.received.pinned(name), withoutDigest(name)
 	if _, err := c.ImageInspect(ctx, name); err == nil {
@@ -252,16 +281,22 @@ func (e *Executor) receivedName(ctx context.Context, c *client.Client, name stri
 	return id
 }
 
-// otherImage returns an error that says why a task cannot run here, and what to do.
+// otherImage returns the error for a task that cannot run because this node has a different image under the
+// service's image name. The error also says how to fix the problem.
 func (e *Executor) otherImage(ctx context.Context, name string, ids []string, fit api.ImageFit) error {
-	text := fmt.Sprintf("%s has another image %s than the service was deployed with, which has the ID %s: load that one there", e.where(ctx), name, ids[0])
+	text := fmt.Sprintf(
+		"%s has a different image %s than the service was deployed with, which has the ID %s: load that image on the node",
+		e.nodeNameForErrors(ctx),
+		name,
+		ids[0],
+	)
 	if fit == api.ImageNewer {
 		text += ", or deploy the service again"
 	}
 	return &engineError{text: text, kind: errdefs.ErrNotFound}
 }
 
-// pinned reports whether a reference always means the same image.
+// pinned reports whether an image reference contains a digest and therefore always refers to the same image.
 func pinned(ref string) bool {
 	r, err := reference.ParseAnyReference(ref)
 	if err != nil {
@@ -271,11 +306,52 @@ func pinned(ref string) bool {
 	return ok
 }
 
-// familiar returns a reference as users write it, with its tag.
+// familiar returns an image reference in the short form that users write, including the tag.
 func familiar(ref string) string {
 	n, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
 		return ref
 	}
 	return reference.FamiliarString(reference.TagNameOnly(n))
+}
+
+// credentials returns the credentials to try at an image's registry, in order. The credentials stored in the
+// cluster come first, because they are kept up to date. The credentials sent with the service may have
+// expired, but may also be the only credentials with access to this image.
+func credentials(a *api.Assignment) []string {
+	return distinctCredentials(a.ClusterAuth.Reveal(), a.RegistryAuth.Reveal())
+}
+
+// mountCredentials returns the registry credentials to try for an image that the container uses as a mount.
+func mountCredentials(a *api.Assignment, image string) []string {
+	return distinctCredentials(append([]string{""}, secret.RevealAll(a.MountAuths[api.ImageHost(image)])...)...)
+}
+
+// distinctCredentials returns the given registry credentials without duplicates and empty entries. If all entries are
+// empty, it returns the last entry, because an image may not need a login.
+func distinctCredentials(auths ...string) (out []string) {
+	for _, auth := range auths {
+		if auth != "" && auth != noCredentials && !slices.Contains(out, auth) {
+			out = append(out, auth)
+		}
+	}
+	if out == nil {
+		return auths[len(auths)-1:]
+	}
+	return out
+}
+
+// noCredentials is the base64 encoding of {}, which clients send when they are not logged in to a registry.
+const noCredentials = "e30="
+
+// refusedLogin reports whether an image pull failed because the registry rejected the credentials. It matches
+// the error text, because registries and engines have no common error for this case.
+func refusedLogin(err error) bool {
+	text := strings.ToLower(err.Error())
+	for _, word := range []string{"unauthorized", "no basic auth", "authentication required", "denied", "forbidden"} {
+		if strings.Contains(text, word) {
+			return true
+		}
+	}
+	return false
 }

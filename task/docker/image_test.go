@@ -12,11 +12,12 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/registryauth"
 )
 
-// TestImageFor checks that a container is created from the image that the name referred
-// to when the revision was made, by name if that still matches.
+// TestImageFor checks that a container is created from the image that the service's image name referred to
+// when the revision was created. The name is used if it still refers to that image.
 func TestImageFor(t *testing.T) {
 	made := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	old := image.InspectResponse{ID: "sha256:old", Created: made.Add(-time.Hour).Format(time.RFC3339Nano)}
@@ -27,11 +28,11 @@ func TestImageFor(t *testing.T) {
 	for name, tt := range map[string]struct {
 		image  string
 		images map[string]image.InspectResponse
-		want   string // or a part of the error
+		want   string // the expected image reference, or part of the expected error
 	}{
 		"the same":            {"web:v1", map[string]image.InspectResponse{"web:v1": old}, "web:v1"},
 		"rebuilt":             {"web:v1", map[string]image.InspectResponse{"web:v1": rebuilt, old.ID: old}, old.ID},
-		"rebuilt and pruned":  {"web:v1", map[string]image.InspectResponse{"web:v1": rebuilt}, "node h2 has another image web:v1 than the service was deployed with, which has the ID sha256:old: load that one there, or deploy the service again"},
+		"rebuilt and pruned":  {"web:v1", map[string]image.InspectResponse{"web:v1": rebuilt}, "node h2 has a different image web:v1 than the service was deployed with, which has the ID sha256:old: load that image on the node, or deploy the service again"},
 		"untagged":            {"web:v1", map[string]image.InspectResponse{old.ID: old}, old.ID},
 		"pulled":              {"web:v1", map[string]image.InspectResponse{"web:v1": pulled}, "web:v1"},
 		"never pushed":        {"web:v1", map[string]image.InspectResponse{"web:v1": pulled, old.ID: old}, old.ID},
@@ -72,8 +73,9 @@ func TestImageFor(t *testing.T) {
 	}
 }
 
-// TestOrigin: containerd's store lists a digest for each image. Engines say from API 1.53 on which ones
-// they pulled; of the others, only images from other nodes are known to be in no registry.
+// TestOrigin tests detecting whether an image came from a registry. containerd's image store lists a digest
+// for every image. Engines with API 1.53 or later report which images they pulled. On older engines, only
+// images received from other nodes are known not to be from a registry.
 func TestOrigin(t *testing.T) {
 	of := func(id string, digests ...string) image.InspectResponse {
 		return image.InspectResponse{ID: id, RepoDigests: digests}
@@ -81,7 +83,7 @@ func TestOrigin(t *testing.T) {
 	for name, tt := range map[string]struct {
 		api              string
 		in               image.InspectResponse
-		identity         string // what the engine adds from API 1.53 on
+		identity         string // the identity field that engines with API 1.53 or later add to the inspect response
 		registry, unsure bool
 	}{
 		"built":                      {"1.50", of("sha256:a"), "", false, false},
@@ -100,7 +102,7 @@ func TestOrigin(t *testing.T) {
 				}
 				_ = json.NewEncoder(w).Encode(answer)
 			})
-			if err := e.received.add("sha256:received", arrival{Name: "app:latest"}, map[string]bool{}); err != nil {
+			if err := e.received.add("sha256:received", receivedImage{Name: "app:latest"}, map[string]bool{}); err != nil {
 				t.Fatal(err)
 			}
 			found, err := e.Image(t.Context(), "app", nil)
@@ -111,7 +113,7 @@ func TestOrigin(t *testing.T) {
 	}
 }
 
-// fakeEngineAt returns an Executor that is connected to an engine of this API version.
+// fakeEngineAt returns an Executor that is connected to a fake engine with the given API version.
 func fakeEngineAt(t *testing.T, version string, answer http.HandlerFunc) *Executor {
 	t.Helper()
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -133,6 +135,7 @@ func fakeEngineAt(t *testing.T, version string, answer http.HandlerFunc) *Execut
 func TestWhyNotPulled(t *testing.T) {
 	const lacks = "its registry does not have it"
 	for text, want := range map[string]string{
+		"pull access denied for x: denied: Your authorization token has expired. Reauthenticate":             registryauth.ExpiredLogin,
 		"manifest for nginx:9 not found: manifest unknown: manifest unknown":                                 lacks,
 		`failed to resolve reference "docker.io/library/nginx:9": docker.io/library/nginx:9: not found`:      lacks,
 		"dial tcp: lookup registry.example: no such host":                                                    "dial tcp: lookup registry.example: no such host",

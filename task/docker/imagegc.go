@@ -13,20 +13,21 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task/imagegc"
 )
 
 var _ imagegc.Engine = (*Executor)(nil)
 
-// fetchNew is fetch, and reports the image to Config.Pulled.
+// fetchNew pulls an image from its registry, and reports the pulled image to the Config.Pulled callback, so
+// that image garbage collection knows that the image was pulled for a task.
 func (e *Executor) fetchNew(ctx context.Context, c *client.Client, ref, auth string, patience time.Duration) error {
 	return e.recordNew(ctx, c, ref, ref, func() error { return fetch(ctx, c, ref, image.PullOptions{RegistryAuth: auth}, patience) })
 }
 
-// recordNew calls get, which gets an image for a task, and reports that to Config.Pulled. id is
-// the image's name or ID. If the engine does not say what it had before, the image counts as the
-// user's.
+// recordNew calls get, which pulls or loads an image for a task, and reports the image to Config.Pulled. The
+// argument id is the image's name or ID. If the engine's images could not be listed beforehand, nothing is
+// reported, so garbage collection treats the image as belonging to the user.
 func (e *Executor) recordNew(ctx context.Context, c *client.Client, ref, id string, get func() error) error {
 	if e.cfg.Pulled == nil {
 		return get()
@@ -38,7 +39,7 @@ func (e *Executor) recordNew(ctx context.Context, c *client.Client, ref, id stri
 	now, err := c.ImageInspect(ctx, id)
 	if err != nil {
 		e.log.Warn("cannot find the image that was just pulled; it will not be removed", zap.String("image", ref), zap.Error(err))
-		return nil // its task reports it if it is really missing
+		return nil // If the image is really missing, the task that needs it reports the error.
 	}
 	before := make([]api.LocalImage, len(list))
 	for i := range list {
@@ -48,7 +49,8 @@ func (e *Executor) recordNew(ctx context.Context, c *client.Client, ref, id stri
 	return nil
 }
 
-// localImage leaves out what engines write if an image has no name: <none>:<none>.
+// localImage builds an api.LocalImage. It drops the placeholder <none>:<none> that Docker Engine reports for
+// an image without a name.
 func localImage(id string, tags, digests []string) api.LocalImage {
 	none := func(ref string) bool { return strings.HasPrefix(ref, "<none>") }
 	return api.LocalImage{
@@ -63,7 +65,8 @@ func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) 
 		if err != nil {
 			return err
 		}
-		// After the images: one that is missing there is not removed.
+		// List the containers after the images. An image that is pulled in between is not in the image list,
+		// so it cannot be removed by mistake.
 		cs, err := c.ContainerList(ctx, container.ListOptions{All: true})
 		if err != nil {
 			return err
@@ -77,7 +80,7 @@ func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) 
 		}
 		for _, i := range list {
 			if ref := e.received.get(i.ID).Ref; ref != "" && len(i.RepoDigests) == 0 {
-				i.RepoDigests = []string{ref} // services name it by that
+				i.RepoDigests = []string{ref} // Services refer to the image by this digest reference.
 			}
 			out = append(out, imagegc.Image{
 				LocalImage: localImage(i.ID, i.RepoTags, i.RepoDigests), Size: uint64(max(0, i.Size)),
@@ -89,18 +92,19 @@ func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) 
 	return out, err
 }
 
-// RemoveImage implements imagegc.Engine. It never forces: the engine refuses to remove an image
-// that a container or another image needs. Parents without a name go with it.
+// RemoveImage implements imagegc.Engine. It never forces the removal, so the engine refuses to remove an
+// image that a container or another image needs. Untagged parent images are removed as well.
 func (e *Executor) RemoveImage(ctx context.Context, i api.LocalImage) error {
 	return e.do(ctx, func(c *client.Client) error {
 		refs := []string{i.ID}
 		if severalNames(i) {
-			refs = slices.Concat(i.Tags, i.Digests) // by its ID, it could only be forced
+			// An image with several names can be removed by ID only with force, so remove each name instead.
+			refs = slices.Concat(i.Tags, i.Digests)
 		}
 		for n, ref := range refs {
 			_, err := c.ImageRemove(ctx, ref, image.RemoveOptions{PruneChildren: true})
 			if errdefs.IsNotFound(err) && n > 0 {
-				continue // digests go with the last tag of their repository
+				continue // The engine removes a digest reference together with the last tag of its repository.
 			}
 			if err != nil {
 				return err

@@ -18,13 +18,13 @@ import (
 	"shoal/task/images"
 )
 
-// `docker save` writes the whole image to disk, and reads it again, even if one small layer
-// is needed. The engine's directory has the same content: for each layer the files, and the
-// headers that were around them in the archive that the layer came from. Its format is that
-// of github.com/vbatts/tar-split, unchanged since Docker 1.10. Whoever gets a layer verifies
-// its digest, so nothing depends on these files being right.
+// `docker save` writes a whole image to disk and reads it again, even if only one small layer is needed. To
+// avoid that, layers are read directly from the engine's data directory. For each layer, that directory has
+// the files and the tar headers of the original archive. The headers are in the format of
+// github.com/vbatts/tar-split, which has not changed since Docker 1.10. The receiver of a layer verifies its
+// digest, so wrong data in these files is detected.
 
-// overlayDriver is the only storage driver whose layers are read from its files.
+// overlayDriver is the only Docker storage driver whose image layers shoal reads directly from disk.
 const overlayDriver = "overlay2"
 
 // Blobs implements images.Engine.
@@ -33,13 +33,13 @@ func (e *Executor) Blobs(ctx context.Context, id string, want []string) ([]image
 	if err != nil {
 		return nil, err
 	}
-	if info.Driver != overlayDriver || ownManifests(info.DriverStatus) || len(want) == 0 {
+	if info.Driver != overlayDriver || usesContainerdStore(info.DriverStatus) || len(want) == 0 {
 		return nil, errors.ErrUnsupported
 	}
 	return layerFiles(info.DockerRootDir).blobs(id, want)
 }
 
-// layerFiles is the directory of an engine.
+// layerFiles is the path of the Docker Engine's data directory, from which image layers are read.
 type layerFiles string
 
 func (d layerFiles) metadata(name ...string) string {
@@ -90,7 +90,8 @@ func digestOf(data []byte) string {
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
-// chainIDs returns the engine's names of layers, each of which includes those below.
+// chainIDs returns the chain IDs of an image's layers. The engine stores each layer under its chain ID, a
+// digest that covers the layer and all layers below it.
 func chainIDs(layers []string) (out []string) {
 	for i, layer := range layers {
 		if i > 0 {
@@ -101,17 +102,18 @@ func chainIDs(layers []string) (out []string) {
 	return out
 }
 
-// layerFile is one layer: where its headers and its files are.
+// layerFile holds the paths of the tar headers and of the extracted files of one image layer.
 type layerFile struct {
 	headers, files string
 	size           int64
 }
 
-// part is a piece of a layer's archive: the content of a file, or what is between files.
+// part is an entry in a layer's tar-split metadata. It stands for either the content of a file or the raw
+// archive bytes between two files.
 type part struct {
 	Type    int    `json:"type"`
 	Name    string `json:"name"`
-	RawName []byte `json:"name_raw"` // instead of Name, if that is not UTF-8
+	RawName []byte `json:"name_raw"` // RawName is set instead of Name if the file name is not valid UTF-8.
 	Size    int64  `json:"size"`
 	Payload []byte `json:"payload"`
 }
@@ -170,9 +172,9 @@ func (l *layerFile) parts(do func(*part) error) error {
 	}
 }
 
-// write writes the layer's archive from a position on.
+// write writes the layer's tar archive to w, starting at the byte offset from.
 func (l *layerFile) write(w io.Writer, from int64) error {
-	files, err := os.OpenRoot(l.files) // a link in the layer must not lead out of it
+	files, err := os.OpenRoot(l.files) // Symbolic links in the layer must not escape from the layer's directory.
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// engineDir writes an image with one layer as an engine stores it, and returns the
-// directory, the image's ID, and the layer's archive.
+// engineDir writes an image with one layer in the engine's on-disk format, and returns the directory, the
+// image's ID, and the layer's tar archive.
 func engineDir(t *testing.T, files map[string]string) (dir layerFiles, id string, layer []byte) {
 	t.Helper()
 	dir = layerFiles(t.TempDir())
@@ -64,7 +64,8 @@ func write(t *testing.T, path, content string) {
 	}
 }
 
-// TestLayerFiles: the archive of a layer is the original one, from any position on.
+// TestLayerFiles checks that a layer's tar archive, rebuilt from the engine's files, equals the original
+// archive, starting from any offset.
 func TestLayerFiles(t *testing.T) {
 	dir, id, layer := engineDir(t, map[string]string{"bin/app": strings.Repeat("x", 2000), "etc/empty": "", "a": "b"})
 	blobs, err := dir.blobs(id, []string{id, digestOf(layer)})
@@ -88,7 +89,7 @@ func TestLayerFiles(t *testing.T) {
 	}
 }
 
-// TestLinkOutOfLayer: a link in a layer leads to no file of the host.
+// TestLinkOutOfLayer checks that a symbolic link in an image layer cannot be used to read a file on the host.
 func TestLinkOutOfLayer(t *testing.T) {
 	dir, id, layer := engineDir(t, map[string]string{"etc/secret": "mine"})
 	outside := t.TempDir()

@@ -14,32 +14,34 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
-// A container without a health check is ready when it accepts connections on all TCP ports by
-// which clients reach it. Some programs never listen on all of them, or on any. So only ports
-// on which earlier tasks of the service accepted connections are waited for; the others have
-// the monitor time of an update, and five seconds at least. The node goes on looking at closed
-// ports, as they get no traffic before they are open.
+// A container without a health check is ready when it accepts connections on all TCP ports that clients use.
+// Some programs never listen on some or all of these ports. The node therefore requires only the ports on
+// which earlier tasks of the service accepted connections. For the other ports it waits only for the update
+// monitor period, but at least five seconds. The node keeps probing closed ports afterwards, because a port
+// gets no traffic until it is open.
 
 const (
-	// readyWithin is the default monitor time of updates, as in Swarm. A shorter one does not make
-	// servers start sooner: on a busy machine they need time to listen.
+	// readyWithin is the minimum time that a container gets to open its ports. It equals Swarm's default
+	// update monitor period. A shorter monitor period does not reduce it, because servers on a busy machine
+	// need time to start listening.
 	readyWithin = 5 * time.Second
 	// listenWithin is how long a task may take to accept connections on a port that must be open.
 	// Databases, Java and Rails take up to 90 seconds, and longer on a busy machine.
 	listenWithin = 5 * time.Minute
-	// dialWithin bounds one probe of a port. The task is on this machine.
+	// dialWithin is the timeout of one TCP probe of a port. It is short because the task runs on the same machine.
 	dialWithin = time.Second
-	// probeMin and probeMax bound the pause between two probes, which is a twentieth of the time
-	// since the start.
+	// probeMin and probeMax are the minimum and maximum interval between two port probes. Within these
+	// limits, the interval is one twentieth of the time since the container started.
 	probeMin = 10 * time.Millisecond
 	probeMax = 5 * time.Second
 )
 
-// readyExposed stands for api.ExposedPort in labels.
+// readyExposed is a placeholder in a container's readiness labels. It stands for the only TCP port that the
+// image exposes (api.ExposedPort), whose number is unknown until the container exists.
 const readyExposed = "exposed"
 
 // readyLabels returns the labels with a container's readiness conditions.
@@ -48,7 +50,10 @@ func readyLabels(spec *swarm.ServiceSpec, must []uint16) map[string]string {
 	skip := err == nil && settings.SkipPortCheck
 	ports := api.ClientPorts(spec)
 	switch {
-	case skip && slices.Contains(ports, api.ExposedPort): // for exposedPort alone: there is no time limit
+	// The service has turned the port readiness check off. Set the ports label anyway, so that the function
+	// exposedPort can find the image's exposed port. Because the timeout label is not set, no port check
+	// runs.
+	case skip && slices.Contains(ports, api.ExposedPort):
 		return map[string]string{labelReadyPorts: readyExposed}
 	case skip || len(ports) == 0:
 		return nil
@@ -60,7 +65,7 @@ func readyLabels(spec *swarm.ServiceSpec, must []uint16) map[string]string {
 	labels := map[string]string{labelReadyPorts: portLabel(ports), labelReadyWithin: within.String()}
 	if len(must) > 0 {
 		labels[labelReadyMust] = portLabel(must)
-		if settings.StartTimeout == 0 { // otherwise the managers replace the task
+		if settings.StartTimeout == 0 { // If the service has a start timeout, the managers enforce it by replacing the task.
 			labels[labelReadyLimit] = max(within, listenWithin).String()
 		}
 	}
@@ -79,7 +84,7 @@ func portLabel(ports []uint16) string {
 	return strings.Join(all, ",")
 }
 
-// labelledPorts returns the ports in a label of a container.
+// labelledPorts parses the list of port numbers in the given label of a container.
 func labelledPorts(c *container.Config, label string) (ports []uint16) {
 	for text := range strings.SplitSeq(c.Labels[label], ",") {
 		n, _ := strconv.ParseUint(text, 10, 16)
@@ -93,8 +98,8 @@ func labelledPorts(c *container.Config, label string) (ports []uint16) {
 	return ports
 }
 
-// exposedPort returns the port that an image exposes if the service's labels name none for
-// clients.
+// exposedPort returns the single TCP port that a container exposes, if the service's labels do not specify a
+// port for clients. Otherwise it returns 0.
 func exposedPort(c *container.Config) uint16 {
 	if c == nil || !slices.Contains(strings.Split(c.Labels[labelReadyPorts], ","), readyExposed) {
 		return 0
@@ -102,8 +107,8 @@ func exposedPort(c *container.Config) uint16 {
 	return onlyExposed(c)
 }
 
-// onlyExposed returns the only TCP port that a container exposes, by its image or by itself; 0
-// if there is none, or several.
+// onlyExposed returns the only TCP port that a container exposes, whether through its image or its own
+// configuration. It returns 0 if the container exposes no TCP port or several.
 func onlyExposed(c *container.Config) (port uint16) {
 	for p := range c.ExposedPorts {
 		if p.Proto() != "tcp" {
@@ -117,26 +122,28 @@ func onlyExposed(c *container.Config) (port uint16) {
 	return port
 }
 
-// portState is what one probe found on a port.
+// portState is the result of one TCP probe of a container's port.
 type portState int
 
 const (
-	unreachable portState = iota // which says nothing about the task
+	unreachable portState = iota // The probe could not reach the container, which says nothing about whether the task listens.
 	refuses
 	accepts
 )
 
-// listening is the condition that a container meets by listening.
+// listening is the readiness condition that a container meets by accepting TCP connections on its ports.
 type listening struct {
 	ports, must   []uint16
 	started       time.Time
-	within, limit time.Duration // limit is 0 if ports that must be open have no time limit
+	within, limit time.Duration // limit is 0 if there is no timeout for the required ports.
 	probe         func(ctx context.Context, port uint16) portState
+	// obsolete reports whether clients no longer use a port. It may be nil.
+	obsolete func(port uint16) bool
 
 	state map[uint16]portState
 }
 
-// listeningOf returns the condition that the labels of a container set; nil if there is none.
+// listeningOf returns the port readiness condition stored in a container's labels, or nil if there is none.
 func listeningOf(in *container.InspectResponse, started time.Time) *listening {
 	within, err := time.ParseDuration(in.Config.Labels[labelReadyWithin])
 	if err != nil {
@@ -144,7 +151,7 @@ func listeningOf(in *container.InspectResponse, started time.Time) *listening {
 	}
 	ports, hosts := labelledPorts(in.Config, labelReadyPorts), addresses(in)
 	if len(hosts) == 0 || len(ports) == 0 {
-		return nil // it has the network of the host or of another container, or exposes no port
+		return nil // The container uses the network of the host or of another container, or it exposes no port.
 	}
 	limit, _ := time.ParseDuration(in.Config.Labels[labelReadyLimit])
 	return &listening{
@@ -157,6 +164,9 @@ func listeningOf(in *container.InspectResponse, started time.Time) *listening {
 // look implements condition.
 func (l *listening) look(ctx context.Context) (f finding, final bool) {
 	final = true
+	if l.obsolete != nil {
+		l.ports = slices.DeleteFunc(l.ports, func(p uint16) bool { return l.state[p] != accepts && l.obsolete(p) })
+	}
 	for _, p := range l.ports {
 		if l.state[p] != accepts {
 			l.state[p] = l.probe(ctx, p)
@@ -166,7 +176,8 @@ func (l *listening) look(ctx context.Context) (f finding, final bool) {
 	return l.finding(time.Since(l.started)), final
 }
 
-// pause implements condition. A probe follows as soon as a time limit is reached.
+// pause returns how long to wait before the next port probe. It shortens the interval so that a probe runs as
+// soon as a readiness timeout expires. It implements the condition interface.
 func (l *listening) pause() time.Duration {
 	age := time.Since(l.started)
 	pause := min(max(age/20, probeMin), probeMax)
@@ -178,7 +189,7 @@ func (l *listening) pause() time.Duration {
 	return pause
 }
 
-// finding says what the ports mean for a container of that age.
+// finding derives a container's readiness from the state of its ports and the time since the container started.
 func (l *listening) finding(age time.Duration) finding {
 	found, missing := &api.Listening{}, []uint16(nil)
 	for _, p := range l.ports {
@@ -202,12 +213,14 @@ func (l *listening) finding(age time.Duration) finding {
 	case l.limit == 0 || age < l.limit:
 		problem := notAccepted(missing) + " yet"
 		if l.limit > 0 {
-			problem += ": waits until " + l.started.Add(l.limit).UTC().Format("15:04:05 UTC")
+			problem += waitsUntil(l.started.Add(l.limit))
 		}
 		return finding{health: task.Starting, listening: found, problem: problem}
 	}
 	return finding{health: task.NoHealth, listening: found, problem: fmt.Sprintf("%s within %s", notAccepted(missing), l.limit)}
 }
+
+func waitsUntil(t time.Time) string { return ": waits until " + t.UTC().Format("15:04:05 UTC") }
 
 func notAccepted(ports []uint16) string {
 	if len(ports) == 1 {
@@ -216,7 +229,7 @@ func notAccepted(ports []uint16) string {
 	return "no connections accepted on ports " + strings.ReplaceAll(portLabel(ports), ",", ", ")
 }
 
-// probePort connects to a port at all addresses of a container until one accepts.
+// probePort tries a TCP connection to a port on each IP address of a container, until a connection succeeds.
 func probePort(ctx context.Context, hosts []string, port uint16) portState {
 	found := unreachable
 	for _, host := range hosts {

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
@@ -70,8 +70,8 @@ func TestReadyLabels(t *testing.T) {
 	}
 }
 
-// TestListening checks when a container without a health check is ready, and what is said about
-// its ports.
+// TestListening checks when a container without a health check counts as ready, and what the task's status
+// reports about the container's ports.
 func TestListening(t *testing.T) {
 	const never = 24 * time.Hour
 	type at struct {
@@ -85,7 +85,7 @@ func TestListening(t *testing.T) {
 	tests := []struct {
 		name   string
 		opens  map[uint16]time.Duration
-		routed bool // whether the node reaches the container
+		routed bool // whether the node can reach the container over the network
 		must   []uint16
 		limit  time.Duration
 		want   []at
@@ -138,7 +138,7 @@ func TestListening(t *testing.T) {
 				p := newProbes()
 				defer p.close()
 				begun, hints := time.Now(), make(chan string, 1)
-				p.tell(func(taskID string) { hints <- taskID })
+				p.setNotifier(func(taskID string) { hints <- taskID })
 				probe := func(_ context.Context, port uint16) portState {
 					switch {
 					case !tt.routed:
@@ -150,7 +150,7 @@ func TestListening(t *testing.T) {
 				}
 				ask := func() *task.Container {
 					c := &task.Container{ID: "c", TaskID: "t"}
-					p.judge(c, &listening{
+					p.applyResult(c, &listening{
 						ports: []uint16{80, 443}, must: tt.must, started: begun, within: readyWithin, limit: tt.limit,
 						probe: probe, state: map[uint16]portState{},
 					})

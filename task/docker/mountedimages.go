@@ -3,12 +3,12 @@ package docker
 import (
 	"context"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
-// WithMountedImages returns an executor that pulls the images that a container mounts, too. Engines
-// only look whether they have these images, and refuse the container otherwise.
+// WithMountedImages wraps an executor so that it also pulls the images that a container uses as mounts.
+// Docker Engine does not pull these images, and refuses to create the container if they are missing.
 func (e *Executor) WithMountedImages(x task.Executor) task.Executor { return mounting{x, e} }
 
 type mounting struct {
@@ -24,8 +24,9 @@ func (m mounting) Pull(ctx context.Context, a *api.Assignment, note func(string)
 	return m.engine.pullMounted(ctx, a)
 }
 
-// pullMounted pulls the mounted images that the engine lacks. It never replaces one that is there: a
-// user may have built it, and a registry may have another one of that name.
+// pullMounted pulls the images that a task mounts and that the engine does not have. It never replaces an
+// existing image, because a user may have built that image locally while a registry has a different image
+// with the same name.
 func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
 	cs := a.Revision.Spec.TaskTemplate.ContainerSpec
 	if cs == nil {
@@ -33,7 +34,7 @@ func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
 	}
 	for _, ref := range api.MountedImages(cs) {
 		if api.ImageHost(ref) == "" {
-			continue // no registry has it, and the engine says what is wrong
+			continue // The image cannot come from a registry, so let the engine report any problem.
 		}
 		c, err := e.engine(ctx)
 		if err != nil {

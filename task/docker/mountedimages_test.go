@@ -13,18 +13,19 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/task"
 )
 
-// present has the container's own image.
+// present is a fake executor that already has the container's main image.
 type present struct{ task.Executor }
 
 func (present) Pull(context.Context, *api.Assignment, func(string)) error { return nil }
 
-// TestMountedImagesArePulled: engines pull none for a mount. Each registry gets its own credentials, the
-// next ones if it refuses some, and an image that is there stays.
+// TestMountedImagesArePulled checks that images used as mounts are pulled, because engines do not pull them.
+// Each registry must get its own credentials, the next credentials must be tried if the registry rejects
+// some, and an image that is already present must not be pulled again.
 func TestMountedImagesArePulled(t *testing.T) {
 	var mu sync.Mutex
 	var pulled []string
@@ -67,7 +68,7 @@ func TestMountedImagesArePulled(t *testing.T) {
 		a.Revision.Spec.TaskTemplate.ContainerSpec = c
 		return x.Pull(t.Context(), a, nil)
 	}
-	for range 2 { // the second time, all are there
+	for range 2 { // in the second iteration, all images are already present
 		if err := pull("private.example/a:1", "public.example/b:1", "here.example/c:1", "private.example/a:1"); err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // writtenVolumes returns the names of the volumes that a container mounts with write access.
@@ -22,7 +22,8 @@ func writtenVolumes(mounts []container.MountPoint) (names []string) {
 }
 
 // imageVolumes returns the anonymous volumes that the engine created for the image's VOLUME instructions
-// below a writable named volume or bind mount. Anonymous volumes that the service asks for are intended.
+// below a writable named volume or bind mount. It skips anonymous volumes that the service spec requests,
+// because these are intentional.
 func imageVolumes(in *container.InspectResponse) (all []api.ImageVolume) {
 	if in.HostConfig == nil {
 		return nil
@@ -32,7 +33,7 @@ func imageVolumes(in *container.InspectResponse) (all []api.ImageVolume) {
 			continue
 		}
 		at := path.Clean(m.Destination)
-		above, found := enclosingMount(in.HostConfig.Mounts, at)
+		above, found := enclosingMount(requestedMounts(in.HostConfig), at)
 		if !found || path.Clean(above.Target) == at || above.Source == "" || above.ReadOnly {
 			continue
 		}

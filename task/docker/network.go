@@ -14,11 +14,11 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// suffixLen is how much of a network's ID distinguishes it from another of the same
-// name.
+// suffixLen is the number of characters of a network's ID that are appended to its name if the engine already
+// has another network with that name.
 const suffixLen = 8
 
 // ensureNetworks makes sure that the engine has the networks of a task, and returns
@@ -60,16 +60,24 @@ func (e *Executor) ensureNetworks(ctx context.Context, c *client.Client, s *api.
 	return names, nil
 }
 
-// ensureNetwork finds a network by its label, whatever its name on this engine, or
-// creates it. A network of the same name that is not ours is left alone, and ours gets
-// a unique name. A network that was created before the cluster added the subnets of
-// these addresses is recreated. One with IPv6 and one without may exist side by side:
-// an engine's network cannot change while containers are on it.
-func (e *Executor) ensureNetwork(ctx context.Context, c *client.Client, s *api.NodeState, n *api.Network, have []network.Summary, ipv6 bool, addrs ...netip.Addr) (string, error) {
+// ensureNetwork finds the Docker network for a cluster network by its label, or creates it, and returns its
+// name. If an unrelated Docker network has the same name, that network is left alone and the new network gets
+// a unique name. A Docker network whose subnets do not contain the given IP addresses is recreated. A variant
+// with IPv6 and a variant without IPv6 may exist side by side, because a Docker network cannot be changed
+// while containers are attached.
+func (e *Executor) ensureNetwork(
+	ctx context.Context,
+	c *client.Client,
+	s *api.NodeState,
+	n *api.Network,
+	have []network.Summary,
+	ipv6 bool,
+	addrs ...netip.Addr,
+) (string, error) {
 	used := map[string]bool{}
 	for _, h := range have {
 		if h.Labels[labelNetwork] == n.ID && (n.NodeLocal() || h.EnableIPv6 == ipv6) {
-			if takes(h, addrs) {
+			if subnetsContain(h, addrs) {
 				return h.Name, nil
 			}
 			err := translateError(c.NetworkRemove(ctx, h.ID))
@@ -105,7 +113,7 @@ func (e *Executor) ensureNetwork(ctx context.Context, c *client.Client, s *api.N
 	if !errdefs.IsConflict(err) {
 		return name, err
 	}
-	// A network of that name was created since the list was taken.
+	// A network with the same name was created after the networks were listed.
 	have, lerr := c.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelNetwork+"="+n.ID))})
 	if lerr == nil {
 		for _, h := range have {
@@ -117,7 +125,7 @@ func (e *Executor) ensureNetwork(ctx context.Context, c *client.Client, s *api.N
 	return "", err
 }
 
-// overlayOptions converts a network to what the engine creates with shoal's driver.
+// overlayOptions returns the options for creating a cluster network in the Docker Engine with shoal's network driver.
 func (e *Executor) overlayOptions(s *api.NodeState, n *api.Network, ipv6 bool) network.CreateOptions {
 	opts := network.CreateOptions{
 		Driver:  e.cfg.NetworkDriver,
@@ -129,21 +137,23 @@ func (e *Executor) overlayOptions(s *api.NodeState, n *api.Network, ipv6 bool) n
 	}
 	if ipv6 {
 		opts.EnableIPv6 = new(true)
-		opts.IPAM.Config = append(opts.IPAM.Config, network.IPAMConfig{Subnet: n.IPv6.Masked().String()})
+		opts.IPAM.Config = append(opts.IPAM.Config, network.IPAMConfig{Subnet: n.RoutedIPv6().Masked().String()})
 	}
 	return opts
 }
 
-// errOutsideSubnets means that the engine's network has only the cluster network's
-// earlier subnets, and the address is in a new one.
+// errOutsideSubnets means that an IP address is in a subnet that was added to a cluster network after the
+// local Docker network was created.
 var errOutsideSubnets = &engineError{
-	text: "this node's engine made it before it grew, and takes no address of its new subnets; it is made anew when no container of this node is on it",
+	text: "this node's Docker engine created the network before subnets were added, and does not accept addresses from the new " +
+		"subnets; the network is recreated when no container on this node uses it",
 	kind: errdefs.ErrConflict,
 }
 
-// ranges returns the subnets that the engine gets for a network. The engine cannot
-// change them later, so a network that may grow gets its growth ranges. The managers
-// allocate the addresses, and the driver knows the real subnets.
+// ranges returns the subnets with which the Docker network for a cluster network is created. The engine
+// cannot change subnets later, so a network that may grow is created with the whole ranges into which it can
+// grow. This works because the managers allocate the IP addresses, and shoal's network driver knows the real
+// subnets.
 func ranges(s *api.NodeState, n *api.Network) []netip.Prefix {
 	if grounds := n.GrowthRanges(s.AddrPools); len(grounds) > 0 {
 		return grounds
@@ -155,8 +165,8 @@ func ranges(s *api.NodeState, n *api.Network) []netip.Prefix {
 	return out
 }
 
-// takes reports whether the engine's network can have these addresses.
-func takes(h network.Summary, addrs []netip.Addr) bool {
+// subnetsContain reports whether the subnets of a Docker network contain all the given IP addresses.
+func subnetsContain(h network.Summary, addrs []netip.Addr) bool {
 	for _, a := range addrs {
 		if !slices.ContainsFunc(h.IPAM.Config, func(c network.IPAMConfig) bool {
 			p, err := netip.ParsePrefix(c.Subnet)
@@ -171,11 +181,11 @@ func takes(h network.Summary, addrs []netip.Addr) bool {
 // optionMTU is the only option of a network that shoal's driver accepts from users.
 const optionMTU = "com.docker.network.driver.mtu"
 
-// optionInternal tells the driver that a network has no default route; see there why
-// the engine is not told.
+// optionInternal tells shoal's network driver that a network has no default route. The driver's code explains
+// why the engine's own "internal" setting is not used.
 const optionInternal = "com.shoal.network.internal"
 
-// optionEncrypted tells the driver that packets must be smaller.
+// optionEncrypted tells shoal's network driver that a network is encrypted and therefore needs a smaller MTU.
 const optionEncrypted = "com.shoal.network.encrypted"
 
 // networkOptions returns the driver's options: the network's ID, and the user's
@@ -194,9 +204,9 @@ func networkOptions(n *api.Network) map[string]string {
 	return opts
 }
 
-// NamesAt returns the names of the standalone container at an address of a network: its
-// own name, its aliases and its short ID. It returns none for tasks, which are found by
-// their service, and for unused addresses.
+// NamesAt returns the DNS names of the standalone container with the given IP address on a network: its name,
+// its aliases and its short ID. It returns no names for unused addresses, or for tasks, which are resolved
+// through their service.
 func (e *Executor) NamesAt(ctx context.Context, networkID string, addr netip.Addr) ([]string, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -214,7 +224,8 @@ func (e *Executor) NamesAt(ctx context.Context, networkID string, addr netip.Add
 	return nil, nil
 }
 
-// namesOn is NamesAt for one of the engine's networks.
+// namesOn returns the DNS names of the standalone container with the given IP address on one Docker network.
+// See NamesAt.
 func namesOn(ctx context.Context, c *client.Client, n network.Summary, addr netip.Addr) ([]string, error) {
 	all, err := c.ContainerList(ctx, container.ListOptions{Filters: filters.NewArgs(filters.Arg("network", n.ID))})
 	if err != nil {
@@ -236,10 +247,10 @@ func namesOn(ctx context.Context, c *client.Client, n network.Summary, addr neti
 	return nil, nil
 }
 
-// shortID is the length of the container IDs that people use.
+// shortID is the length of an abbreviated container ID, as shown by "docker ps".
 const shortID = 12
 
-// namesOf returns the names without duplicates, the container's own first.
+// namesOf returns a container's name, network aliases and short ID, without duplicates and with the name first.
 func namesOf(name, id string, at *network.EndpointSettings) []string {
 	out := []string{name}
 	for _, n := range slices.Concat(at.Aliases, at.DNSNames, []string{id[:min(shortID, len(id))]}) {
@@ -253,6 +264,7 @@ func namesOf(name, id string, at *network.EndpointSettings) []string {
 // SyncNetworks implements task.Executor. It removes networks first, so that a network
 // that was removed and created again gets its name back.
 func (e *Executor) SyncNetworks(ctx context.Context, state func() *api.NodeState) (inUse bool, err error) {
+	e.probes.sockets.useState(state)
 	c, err := e.engine(ctx)
 	if err != nil {
 		return false, err
@@ -267,7 +279,7 @@ func (e *Executor) SyncNetworks(ctx context.Context, state func() *api.NodeState
 	stays := make([]network.Summary, 0, len(have))
 	var errs []error
 	for _, h := range have {
-		if !isTrial(&h) && (h.Labels[labelCluster] != s.ClusterID || isUsed(s, &h)) {
+		if !isTemporaryNetwork(&h) && (h.Labels[labelCluster] != s.ClusterID || isUsed(s, &h)) {
 			stays = append(stays, h)
 			inUse = inUse || isOutdated(s, &h)
 			continue
@@ -276,7 +288,7 @@ func (e *Executor) SyncNetworks(ctx context.Context, state func() *api.NodeState
 		case err == nil, errdefs.IsNotFound(err):
 			continue
 		case errdefs.IsPermissionDenied(err), errdefs.IsConflict(err):
-			inUse = true // the engine refuses while a container is on it
+			inUse = true // The engine refuses to remove a network while a container is attached.
 		default:
 			errs = append(errs, fmt.Errorf("remove network %s: %w", h.Name, err))
 		}
@@ -299,14 +311,15 @@ func (e *Executor) SyncNetworks(ctx context.Context, state func() *api.NodeState
 	return inUse, errors.Join(errs...)
 }
 
-// isOutdated reports whether a network of the cluster got or lost IPv6 since the engine made its own.
+// isOutdated reports whether IPv6 was enabled or disabled on a cluster network after the corresponding Docker
+// network was created.
 func isOutdated(s *api.NodeState, h *network.Summary) bool {
 	n := s.Networks[h.Labels[labelNetwork]]
 	return n != nil && !n.NodeLocal() && h.EnableIPv6 != n.Dual(s.Node)
 }
 
-// isUsed reports whether a node's state needs an engine's network. An outdated one is needed by the
-// tasks that were assigned before.
+// isUsed reports whether this node still needs a Docker network. A Docker network with an outdated IPv6
+// setting is needed only while active tasks that were assigned before the change use it.
 func isUsed(s *api.NodeState, h *network.Summary) bool {
 	n := s.Networks[h.Labels[labelNetwork]]
 	if !isOutdated(s, h) {
@@ -322,7 +335,8 @@ func isUsed(s *api.NodeState, h *network.Summary) bool {
 	return false
 }
 
-// clusterFilter selects the objects of a cluster; "" means any.
+// clusterFilter returns a label filter for the Docker objects of a cluster. An empty clusterID matches the
+// objects of any cluster.
 func clusterFilter(clusterID string) filters.Args {
 	if clusterID == "" {
 		return filters.NewArgs(filters.Arg("label", labelCluster))
@@ -333,8 +347,7 @@ func clusterFilter(clusterID string) filters.Args {
 // bridgeOption is the engine's option for the name of a network's bridge.
 const bridgeOption = "com.docker.network.bridge.name"
 
-// Bridges returns the names of bridges that are set in the options of the engine's
-// networks.
+// Bridges returns the bridge interface names that are set explicitly in the options of the engine's bridge networks.
 func (e *Executor) Bridges(ctx context.Context) ([]string, error) {
 	c, err := e.engine(ctx)
 	if err != nil {

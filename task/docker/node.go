@@ -17,12 +17,13 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// nanoCPUs is one core in the unit of resource amounts.
+// nanoCPUs is the number of NanoCPUs, Docker's unit of CPU resources, in one core.
 const nanoCPUs = 1_000_000_000
 
 // Ping returns an error if the engine does not answer.
@@ -33,8 +34,8 @@ func (e *Executor) Ping(ctx context.Context) error {
 	})
 }
 
-// Describe returns the platform, resources and plugins of the engine's machine. It
-// refuses an engine in swarm mode: two orchestrators would conflict.
+// Describe returns the platform, resources and plugins of the engine's machine. It returns an error if the
+// engine is in swarm mode, because two orchestrators would conflict.
 func (e *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -45,22 +46,23 @@ func (e *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) 
 		return swarm.NodeDescription{}, translateError(err)
 	}
 	e.addressPools.Store(poolRanges(&info))
-	if on, err := fileHostOf(&info); err == nil { // otherwise fileHost tells the task that needs it
+	// An error is ignored here, because fileHost reports it to any task that needs this information.
+	if on, err := fileHostOf(&info); err == nil {
 		e.hostFiles.Store(&on)
 	}
 	managed, err := c.PluginList(ctx, filters.NewArgs(filters.Arg("enabled", "true")))
 	if err := translateError(err); errdefs.IsUnavailable(err) || ctx.Err() != nil {
 		return swarm.NodeDescription{}, err
 	}
-	// If the engine refuses, there are none: not every engine with this API has
-	// plugins.
+	// If listing plugins fails for another reason, assume that there are no plugins. Not every engine that
+	// implements the Docker API supports plugins.
 	return describe(&info, managed)
 }
 
 func describe(info *system.Info, managed types.PluginsListResponse) (swarm.NodeDescription, error) {
 	if st := info.Swarm.LocalNodeState; st != "" && st != swarm.LocalNodeStateInactive {
 		return swarm.NodeDescription{}, &engineError{
-			text: `this engine is in swarm mode: "shoal import --from unix:///var/run/docker.sock" shows how its services would move to shoal, and changes nothing; if nobody needs them, run "docker swarm leave" on it first`,
+			text: `this engine is in swarm mode: "shoal import --from unix:///var/run/docker.sock" shows how its services would move to shoal, without changing anything; if the services are not needed, run "docker swarm leave" on the engine first`,
 			kind: errdefs.ErrFailedPrecondition,
 		}
 	}
@@ -92,8 +94,8 @@ var pluginTypes = map[string]string{
 	"volumedriver": "Volume", "networkdriver": "Network", "logdriver": "Log", "authz": "Authorization",
 }
 
-// plugins lists an engine's drivers: built-in ones and those with a socket, which are
-// in its info, and managed ones (docker plugin install), which are not.
+// plugins lists an engine's drivers. Built-in drivers and legacy socket plugins come from the engine's info.
+// Managed plugins (docker plugin install) are not in that info, so they are passed separately.
 func plugins(own *system.PluginsInfo, managed types.PluginsListResponse) (out []swarm.PluginDescription) {
 	for typ, names := range map[string][]string{
 		"Volume": own.Volume, "Network": own.Network, "Authorization": own.Authorization, "Log": own.Log,
@@ -115,8 +117,8 @@ func plugins(own *system.PluginsInfo, managed types.PluginsListResponse) (out []
 	return slices.Compact(out)
 }
 
-// architecture returns the kernel's name for a processor, which Docker Swarm uses in
-// constraints, whichever name the engine returned.
+// architecture converts the CPU architecture that the engine reports to the kernel's name for it, such as
+// x86_64. Docker Swarm uses the kernel's names in placement constraints.
 func architecture(name string) string {
 	switch name {
 	case "amd64":
@@ -127,8 +129,8 @@ func architecture(name string) string {
 	return name
 }
 
-// RemoveAll removes every container and network of a cluster, for a node that leaves
-// it; "" means every cluster that this engine was in.
+// RemoveAll removes every container and network of a cluster when this node leaves the cluster. An empty
+// clusterID means all clusters that this engine has been part of.
 func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -141,7 +143,7 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 	var errs []error
 	for _, ct := range cs {
 		err := e.Remove(ctx, ct.ID)
-		if errdefs.IsConflict(err) { // the engine is still removing it for the worker, which has stopped
+		if errdefs.IsConflict(err) { // The engine is still carrying out a removal that the now stopped worker requested.
 			err = awaitRemoval(ctx, c, ct.ID)
 		}
 		if err != nil && !errdefs.IsNotFound(err) {
@@ -155,10 +157,11 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 		errs = append(errs, translateError(err))
 	}
 	for _, n := range ns {
-		// Standalone containers stay, without the network.
+		// Standalone containers are kept, but are disconnected from the network.
 		if in, err := c.NetworkInspect(ctx, n.ID, network.InspectOptions{}); err == nil {
 			for id := range in.Containers {
-				_ = c.NetworkDisconnect(ctx, n.ID, id, true) // if this fails, removing the network does, too
+				// If disconnecting fails, removing the network also fails and reports the error.
+				_ = c.NetworkDisconnect(ctx, n.ID, id, true)
 			}
 		}
 		if err := translateError(c.NetworkRemove(ctx, n.ID)); err != nil && !errdefs.IsNotFound(err) {
@@ -169,7 +172,7 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 	return errors.Join(errs...)
 }
 
-// removalTime bounds the wait for a removal that the engine has begun.
+// removalTime limits how long to wait for a container removal that the engine has already started.
 const removalTime = 30 * time.Second
 
 // awaitRemoval waits until the engine has removed a container.
@@ -186,4 +189,33 @@ func awaitRemoval(ctx context.Context, c *client.Client, id string) error {
 		}
 		return nil
 	}
+}
+
+// Info returns the system information of the Docker Engine, as in "docker info".
+func (e *Executor) Info(ctx context.Context) (info system.Info, err error) {
+	err = e.do(ctx, func(c *client.Client) error {
+		info, err = c.Info(ctx)
+		return err
+	})
+	return info, err
+}
+
+// ImagesSize returns the disk space that the engine's images use, with each layer counted once. It fails for
+// API versions before 1.42, where the engine cannot measure only images and would also scan all containers.
+func (e *Executor) ImagesSize(ctx context.Context) (size uint64, err error) {
+	err = e.do(ctx, func(c *client.Client) error {
+		if versions.LessThan(c.ClientVersion(), "1.42") {
+			return errdefs.ErrNotImplemented.WithMessage("this Docker engine cannot report the disk usage of images separately")
+		}
+		u, err := c.DiskUsage(ctx, types.DiskUsageOptions{Types: []types.DiskUsageObject{types.ImageObject}})
+		size = uint64(max(0, u.LayersSize))
+		return err
+	})
+	return size, err
+}
+
+// DataDir returns the Docker Engine's data directory, such as /var/lib/docker.
+func (e *Executor) DataDir(ctx context.Context) (string, error) {
+	info, err := e.Info(ctx)
+	return info.DockerRootDir, err
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestManagedPlugins checks that plugins from docker plugin install, which are missing
-// in the engine's info, are listed among its drivers.
+// TestManagedPlugins checks that plugins installed with "docker plugin install", which are missing from the
+// engine's system info, are listed among the node's drivers.
 func TestManagedPlugins(t *testing.T) {
 	const installed = `[
 		{"Name":"loki:latest","Enabled":true,"Config":{"Interface":{"Types":["docker.logdriver/1.0"]}}},
@@ -62,7 +62,8 @@ func TestManagedPlugins(t *testing.T) {
 	}
 }
 
-// TestRemoveAllDuringRemoval: a node can leave while the engine is removing one of its containers.
+// TestRemoveAllDuringRemoval checks that a node can leave its cluster while the engine is still removing one
+// of the node's containers.
 func TestRemoveAllDuringRemoval(t *testing.T) {
 	for result, want := range map[string]string{`{}`: "<nil>", `{"Error":{"Message":"device busy"}}`: "remove container c1: device busy"} {
 		e := fakeEngineAt(t, "1.41", func(w http.ResponseWriter, r *http.Request) {
@@ -85,8 +86,8 @@ func TestRemoveAllDuringRemoval(t *testing.T) {
 	}
 }
 
-// TestFirstTaskUsesDescription checks that a node's first task does not wait for another
-// description of the engine.
+// TestFirstTaskUsesDescription checks that a node's first task reuses the engine's system info instead of
+// waiting for another info request.
 func TestFirstTaskUsesDescription(t *testing.T) {
 	var asked atomic.Int32
 	e := fakeEngineAt(t, "1.41", func(w http.ResponseWriter, r *http.Request) {

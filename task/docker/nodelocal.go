@@ -11,12 +11,12 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// nodeLocalOptions converts a node-local network of the cluster to what this engine
-// creates. It copies the configuration network instead of referring to it: engines
-// refuse labels together with a reference, and the label identifies the network.
+// nodeLocalOptions returns the options for creating a node-local network in this node's engine. It copies the
+// settings of the config-only network instead of using --config-from. The engine rejects labels together with
+// --config-from, and shoal needs a label to identify the network.
 func (e *Executor) nodeLocalOptions(ctx context.Context, c *client.Client, n *api.Network) (network.CreateOptions, error) {
 	opts := network.CreateOptions{Driver: n.Driver(), Internal: n.Spec.Internal, Attachable: n.Spec.Attachable}
 	if n.Spec.ConfigFrom != nil {
@@ -29,8 +29,8 @@ func (e *Executor) nodeLocalOptions(ctx context.Context, c *client.Client, n *ap
 		case !from.ConfigOnly:
 			return opts, missingConfig(n, "network %s of this node is not a configuration network", n.Spec.ConfigFrom.Network)
 		}
-		if len(from.IPAM.Config) == 0 && e.speaks(hiddenSubnets) {
-			if from, err = addressed(ctx, c, n, from); err != nil {
+		if len(from.IPAM.Config) == 0 && e.supportsAPIVersion(hiddenSubnets) {
+			if from, err = inspectConfigSubnets(ctx, c, n, from); err != nil {
 				return opts, err
 			}
 		}
@@ -49,18 +49,20 @@ func (e *Executor) nodeLocalOptions(ctx context.Context, c *client.Client, n *ap
 	return opts, nil
 }
 
-// hiddenSubnets is the API version since which engines do not show the subnets of a configuration
-// network.
+// hiddenSubnets is the first Docker API version in which the engine does not show the subnets of a
+// config-only network.
 const hiddenSubnets = "1.52"
 
-// trialPrefix begins the names of networks that exist for a moment; see addressed.
-const trialPrefix = "shoal-config-"
+// temporaryNetworkPrefix is the name prefix of the temporary networks that are created to read the subnets of a
+// config-only network.
+const temporaryNetworkPrefix = "shoal-config-"
 
-// addressed completes a configuration network by its subnets: it has the engine create a network from
-// it, and reads them there.
-func addressed(ctx context.Context, c *client.Client, n *api.Network, from network.Inspect) (network.Inspect, error) {
-	name := trialPrefix + n.ID
-	if err := c.NetworkRemove(ctx, name); err != nil && !errdefs.IsNotFound(err) { // of a daemon that was killed
+// inspectConfigSubnets fills in the subnets of a config-only network, which newer engines hide. It creates a temporary
+// network from the config-only network and reads the subnets from the temporary network.
+func inspectConfigSubnets(ctx context.Context, c *client.Client, n *api.Network, from network.Inspect) (network.Inspect, error) {
+	name := temporaryNetworkPrefix + n.ID
+	// A daemon that was killed may have left the temporary network behind.
+	if err := c.NetworkRemove(ctx, name); err != nil && !errdefs.IsNotFound(err) {
 		return from, err
 	}
 	made, err := c.NetworkCreate(ctx, name, network.CreateOptions{Driver: n.Driver(), ConfigFrom: &network.ConfigReference{Network: from.Name}})
@@ -77,9 +79,10 @@ func addressed(ctx context.Context, c *client.Client, n *api.Network, from netwo
 	return from, err
 }
 
-// isTrial reports whether a network was left over by addressed.
-func isTrial(h *network.Summary) bool {
-	return h.ConfigFrom.Network != "" && strings.HasPrefix(h.Name, trialPrefix)
+// isTemporaryNetwork reports whether a network is a leftover temporary network that was created to read the subnets of a
+// config-only network.
+func isTemporaryNetwork(h *network.Summary) bool {
+	return h.ConfigFrom.Network != "" && strings.HasPrefix(h.Name, temporaryNetworkPrefix)
 }
 
 func missingConfig(n *api.Network, format string, args ...any) error {
@@ -89,9 +92,9 @@ func missingConfig(n *api.Network, format string, args ...any) error {
 	}
 }
 
-// nodeLocalAliases returns the names of a task on a node-local network, where the
-// engine resolves them among the containers of this node. A task on a network of the
-// cluster has none there: they would hide the service's other tasks.
+// nodeLocalAliases returns the DNS aliases of a task on a node-local network, where the engine resolves names
+// among the containers of this node. A task that is also on a cluster network gets no such aliases, because
+// they would hide the service's tasks on other nodes.
 func nodeLocalAliases(a *api.Assignment, networkID string) []string {
 	if len(a.Task.Networks) > 0 || a.Task.OneOff != nil {
 		return nil

@@ -11,11 +11,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestSubnetsOfConfigNetwork: engines from 29 on do not show them. A network that is created from the
-// configuration for a moment does.
+// TestSubnetsOfConfigNetwork tests reading the subnets of a config-only network. Docker 29 and later do not
+// show these subnets, but a temporary network that is created from the configuration shows them.
 func TestSubnetsOfConfigNetwork(t *testing.T) {
 	lan := []network.IPAMConfig{{Subnet: "192.0.2.0/24", IPRange: "192.0.2.128/29"}}
 	for version, hidden := range map[string]bool{"1.50": false, "1.56": true} {

@@ -12,13 +12,13 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// identityAPI is the first version of Docker's API in which an engine with containerd's image
-// store says which images it pulled. The client library speaks no version as new, so only these
-// requests do.
+// identityAPI is the first Docker API version in which an engine with the containerd image store reports
+// which images it pulled. The client library does not support that version, so it is used only for the
+// requests that ask for an image's origin.
 const identityAPI = "1.53"
 
-// originClient returns a client for an engine of this API version; nil if the engine is older than
-// identityAPI.
+// originClient returns a Docker client that uses API version identityAPI, or nil if the engine's API version
+// is older.
 func (e *Executor) originClient(engine string) (*client.Client, error) {
 	if versions.LessThan(engine, identityAPI) {
 		return nil, nil
@@ -26,13 +26,14 @@ func (e *Executor) originClient(engine string) (*client.Client, error) {
 	return client.NewClientWithOpts(client.WithTLSClientConfigFromEnv(), client.WithHost(e.cfg.Host), client.WithVersion(identityAPI))
 }
 
-// origin is what an engine says of where an image came from.
+// origin holds what the engine reports about where an image came from.
 type origin struct {
-	known  bool // engines before identityAPI do not tell
-	pulled bool // it exchanged the image with a registry
+	known  bool // known is false for engines older than identityAPI, which do not report an image's origin.
+	pulled bool // The engine pulled the image from a registry or pushed it to a registry.
 }
 
-// inspectOrigin inspects an image. One request has both: each takes long with containerd's store.
+// inspectOrigin inspects an image and also returns where the image came from. It gets both with one request,
+// because each request is slow with the containerd image store.
 func (e *Executor) inspectOrigin(ctx context.Context, c *client.Client, ref string) (in image.InspectResponse, from origin, err error) {
 	e.mu.Lock()
 	newer := e.origins
@@ -52,10 +53,10 @@ func (e *Executor) inspectOrigin(ctx context.Context, c *client.Client, ref stri
 	return in, origin{known: true, pulled: len(more.Identity.Pull) > 0}, err
 }
 
-// fromRegistry reports whether an image came from a registry or was sent to one. Engines that identify
-// images by the digest of their manifest list that digest for every image, also for one that was
-// built. If they do not tell which ones they pulled, only images from other nodes are known to be in
-// no registry.
+// fromRegistry reports whether an image was pulled from a registry or pushed to a registry. Engines that
+// identify images by their manifest digest list a repository digest for every image, even a locally built
+// image. If such an engine does not report which images it pulled, the result is unsure, except for images
+// that were received from other nodes.
 func (e *Executor) fromRegistry(in image.InspectResponse, from origin) (registry, unsure bool) {
 	if slices.ContainsFunc(in.RepoDigests, func(d string) bool { return !strings.HasSuffix(d, "@"+in.ID) }) {
 		return true, false

@@ -15,17 +15,66 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Ports that a task publishes on its own node are handled by the engine if the task is
-// on its bridge, and by the mesh if it is on networks of the cluster. The engine
-// detects ports that are in use. The mesh would take them over from their owner, so
-// they are checked before. The engine does not detect what the mesh leads to standalone
-// containers.
+// A port in host mode is published by the Docker Engine if the task is on the engine's bridge network, and by
+// shoal's routing mesh if the task is on cluster networks. The engine detects ports that are already in use.
+// The mesh would silently take such a port from its owner, so these ports are checked beforehand. The engine
+// also does not detect ports that the mesh forwards to standalone containers.
 
-// portsFree returns an error for ports that are in use on this host outside of the
-// cluster.
+// checkPorts returns an error if a host-mode port of a task is not available. A task that will start later
+// may be prepared while other tasks still use its ports, because the managers start it only after those tasks
+// have exited.
+func (e *Executor) checkPorts(ctx context.Context, s *api.NodeState, a *api.Assignment, cc *compiled) error {
+	ports := cc.host.PortBindings
+	switch {
+	case len(ports) == 0:
+		return nil
+	case startsLater(a.Task):
+		return e.portsFree(ctx, withoutPortsOfTasks(ports, s, a.Task))
+	case len(cc.networks) > 0:
+		return e.portsFree(ctx, ports)
+	}
+	return e.meshPortsFree(ctx, ports)
+}
+
+// withoutPortsOfTasks removes from a port map the host ports that other tasks on this node may use until the
+// task t starts.
+func withoutPortsOfTasks(ports nat.PortMap, s *api.NodeState, t *api.Task) nat.PortMap {
+	rest := nat.PortMap{}
+	for port, bindings := range ports {
+		rest[port] = slices.DeleteFunc(slices.Clone(bindings), func(b nat.PortBinding) bool {
+			number, err := strconv.ParseUint(b.HostPort, 10, 16)
+			return err == nil && heldByTask(s, t, port.Proto(), uint16(number))
+		})
+	}
+	return rest
+}
+
+// heldByTask reports whether a task other than t may be using a host port. This includes earlier tasks in the
+// same slot that have just exited, because the engine may still be releasing the port. It also includes
+// active tasks in the same slot on the host network, whose ports are unknown.
+func heldByTask(s *api.NodeState, t *api.Task, protocol string, number uint16) bool {
+	for _, other := range s.Tasks {
+		o := other.Task
+		if o.ID == t.ID || other.Revision == nil || o.Status.State == swarm.TaskStateRejected {
+			continue
+		}
+		sameSlot, ended := o.ServiceID == t.ServiceID && o.Slot == t.Slot, api.Terminal(o.Status.State)
+		spec := &other.Revision.Spec
+		if (sameSlot || !ended) && published(hostModePorts(spec), protocol, number) {
+			return true
+		}
+		onHost := slices.ContainsFunc(api.PredefinedOf(&spec.TaskTemplate), func(n *api.Network) bool { return n.Spec.Name == "host" })
+		if sameSlot && !ended && onHost {
+			return true
+		}
+	}
+	return false
+}
+
+// portsFree returns an error if a container or another process on this host already uses one of the ports.
 func (e *Executor) portsFree(ctx context.Context, ports nat.PortMap) error {
 	for _, p := range boundPorts(ports) {
 		if name, err := e.PublishedBy(ctx, p); err != nil {
@@ -37,7 +86,7 @@ func (e *Executor) portsFree(ctx context.Context, ports nat.PortMap) error {
 			continue
 		}
 		if owner, err := e.cfg.PortOwner(p); err != nil {
-			return fmt.Errorf("who has port %s: %w", p.Name(), err)
+			return fmt.Errorf("find out which program uses port %s: %w", p.Name(), err)
 		} else if owner != "" {
 			return e.portTaken(ctx, p, owner)
 		}
@@ -45,9 +94,9 @@ func (e *Executor) portsFree(ctx context.Context, ports nat.PortMap) error {
 	return nil
 }
 
-// meshPortsFree returns an error for ports that the mesh leads to a standalone container.
-// Other owners are left to the engine, because a previous task may still be releasing
-// the port.
+// meshPortsFree returns an error if the routing mesh already forwards one of the ports to a standalone
+// container. Other port conflicts are left for the engine to detect, because a previous task may still be
+// releasing the port.
 func (e *Executor) meshPortsFree(ctx context.Context, ports nat.PortMap) error {
 	bound := boundPorts(ports)
 	if len(bound) == 0 {
@@ -67,13 +116,13 @@ func (e *Executor) meshPortsFree(ctx context.Context, ports nat.PortMap) error {
 	return nil
 }
 
-// boundPorts returns the ports of the host in bindings, each with the address that it is open on.
+// boundPorts returns the host ports in a Docker port map, each with the host IP address that it is bound to.
 func boundPorts(ports nat.PortMap) (out []api.Port) {
 	for _, p := range slices.Sorted(maps.Keys(ports)) {
 		for _, b := range ports[p] {
 			number, err := strconv.ParseUint(b.HostPort, 10, 16)
 			if err != nil {
-				continue // not published yet
+				continue // The host port has not been assigned yet.
 			}
 			out = append(out, api.Port{Protocol: p.Proto(), Target: uint16(p.Int()), Published: uint16(number), HostIPs: hostIPs(b.HostIP)})
 		}
@@ -81,8 +130,7 @@ func boundPorts(ports nat.PortMap) (out []api.Port) {
 	return out
 }
 
-// hostIPs returns the only address that a container's port is open on, as the engine writes it; none
-// for all.
+// hostIPs parses the host IP address of a Docker port binding. It returns nil if the port is bound to all addresses.
 func hostIPs(text string) []netip.Addr {
 	if a, err := netip.ParseAddr(text); err == nil && !a.IsUnspecified() {
 		return []netip.Addr{a.Unmap()}
@@ -90,15 +138,15 @@ func hostIPs(text string) []netip.Addr {
 	return nil
 }
 
-// choices limits the attempts to find an unused port.
-const choices = 32
+// maxPortAttempts is the maximum number of attempts to find an unused host port.
+const maxPortAttempts = 32
 
-// choosePorts chooses the ports of a task on cluster networks that the spec leaves
-// open, as the engine does on its bridge. The container keeps them in a label, because
-// lists of containers do not show them otherwise. Other tasks cannot choose until made
-// is called, once the container exists.
+// choosePorts picks free host ports for a task on cluster networks whose spec does not specify the port
+// numbers, as the Docker engine does for its bridge network. The chosen ports are stored in a container
+// label, because container lists would not show them otherwise. The caller must call the returned function
+// once the container exists. Until then, other tasks cannot choose ports.
 func (e *Executor) choosePorts(ctx context.Context, s *api.NodeState, cc *compiled) (made func(), err error) {
-	if !open(cc.host.PortBindings) {
+	if !hasUnassignedPort(cc.host.PortBindings) {
 		return func() {}, nil
 	}
 	e.choosing.Lock()
@@ -125,8 +173,8 @@ func (e *Executor) choosePorts(ctx context.Context, s *api.NodeState, cc *compil
 	return e.choosing.Unlock, nil
 }
 
-// open reports whether there is a port without a number.
-func open(ports nat.PortMap) bool {
+// hasUnassignedPort reports whether any port binding has no host port number yet.
+func hasUnassignedPort(ports nat.PortMap) bool {
 	for _, bindings := range ports {
 		if slices.ContainsFunc(bindings, func(b nat.PortBinding) bool { return b.HostPort == "" }) {
 			return true
@@ -137,7 +185,7 @@ func open(ports nat.PortMap) bool {
 
 // choosePort finds a port that is not used by any process, container or published port.
 func (e *Executor) choosePort(ctx context.Context, s *api.NodeState, protocol string, own nat.PortMap) (number uint16, err error) {
-	for range choices {
+	for range maxPortAttempts {
 		if number, err = unusedPort(protocol); err != nil {
 			return 0, err
 		}
@@ -153,7 +201,7 @@ func (e *Executor) choosePort(ctx context.Context, s *api.NodeState, protocol st
 	return 0, err
 }
 
-// unusedPort lets the kernel choose, from the same range as engines.
+// unusedPort asks the kernel for a free port. The port comes from the same ephemeral range that Docker Engine uses.
 func unusedPort(protocol string) (uint16, error) {
 	if protocol == "udp" {
 		c, err := net.ListenPacket("udp4", ":0")
@@ -171,7 +219,7 @@ func unusedPort(protocol string) (uint16, error) {
 	return l.Addr().(*net.TCPAddr).AddrPort().Port(), nil
 }
 
-// published reports whether bindings contain a port of the host.
+// published reports whether a Docker port map binds the given host port.
 func published(ports nat.PortMap, protocol string, number uint16) bool {
 	return slices.ContainsFunc(portConfigs(ports), func(p swarm.PortConfig) bool {
 		return string(p.Protocol) == protocol && p.PublishedPort == uint32(number)
@@ -188,7 +236,7 @@ func inMesh(s *api.NodeState, protocol string, number uint16) bool {
 	return false
 }
 
-// portList formats ports of the host for labelPorts.
+// portList formats host ports as the value of the container label labelPorts, such as "49153/tcp,49154/udp".
 func portList(ports nat.PortMap) string {
 	var all []string
 	for _, p := range portConfigs(ports) {
@@ -197,29 +245,31 @@ func portList(ports nat.PortMap) string {
 	return strings.Join(all, ",")
 }
 
-// portTaken returns an error with the same text as the managers' earlier check.
+// portTaken returns the error for a host port that is already in use. The text matches the error that the
+// managers return when they detect the conflict before scheduling.
 func (e *Executor) portTaken(ctx context.Context, p api.Port, owner string) error {
-	return &engineError{text: fmt.Sprintf("port %s is already in use on %s by %s", p.Name(), e.where(ctx), owner), kind: errdefs.ErrConflict}
+	err := &engineError{text: fmt.Sprintf("port %s is already in use on %s by %s", p.Name(), e.nodeNameForErrors(ctx), owner), kind: errdefs.ErrConflict}
+	return api.WithReason(err, api.Reason{Code: api.ReasonPortInUse, Owner: owner})
 }
 
-// where returns the name of this node for messages.
-func (e *Executor) where(ctx context.Context) string {
+// nodeNameForErrors returns the name of this node for messages.
+func (e *Executor) nodeNameForErrors(ctx context.Context) string {
 	if info, err := e.Info(ctx); err == nil && info.Name != "" {
 		return "node " + info.Name
 	}
 	return "this node"
 }
 
-// portRefused matches the engine's errors for a port that is in use by a process or
-// another container. The port itself appears in many forms.
+// portRefused matches the engine's errors for a port that is in use by a process or another container. The
+// port number is matched separately, because its format in these errors varies.
 var (
 	portRefused = regexp.MustCompile(`driver failed programming external connectivity .*(?:address already in use|port is already allocated)`)
 	portNumber  = regexp.MustCompile(`:([0-9]+)\b`)
 )
 
-// addPortOwner adds the port's owner to the error of a failed start. Engines report
-// only the port, and checking before the start is too early: the previous task may
-// still be releasing it.
+// addPortOwner names the process or container that uses a port, if a container failed to start because of a
+// port conflict. The engine reports only the port number. Checking before the start would be too early,
+// because the previous task may still be releasing the port.
 func (e *Executor) addPortOwner(ctx context.Context, id string, refusal error) error {
 	text := refusal.Error()
 	if !portRefused.MatchString(text) {
@@ -245,8 +295,7 @@ func (e *Executor) addPortOwner(ctx context.Context, id string, refusal error) e
 			}
 		}
 	}
-	// If the owner cannot be found, or the port is free again, the engine's error
-	// remains.
+	// Keep the engine's original error if the port's owner cannot be found or the port is free again.
 	if err := e.portsFree(ctx, refused); errdefs.IsConflict(err) {
 		return err
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestTakenPort checks the error of a task whose port is in use: it names the owner if
-// that can be found, and is otherwise the engine's.
+// TestTakenPort checks the error of a task whose port is in use. The error must name the port's owner if the
+// owner can be found, and must otherwise be the engine's error.
 func TestTakenPort(t *testing.T) {
 	const failed = "driver failed programming external connectivity on endpoint web.1.t1 (%s): "
 	hex := strings.Repeat("0123456789abcdef", 4)
 	for _, c := range []struct {
 		name, engine, neighbor string
-		owner                  string // of port 18090/tcp
+		owner                  string // the process that owns port 18090/tcp
 		want                   string
 	}{
 		{"a process, engine 20", failed + "Error starting userland proxy: listen tcp4 0.0.0.0:18090: bind: address already in use", "", "python3 (pid 7)", "port 18090/tcp is already in use on node h1 by python3 (pid 7)"},
@@ -72,9 +72,9 @@ func TestTakenPort(t *testing.T) {
 	}
 }
 
-// TestPortOfStandaloneContainer: a task on the engine's bridge is not created if the mesh leads its
-// port to a standalone container, as the engine would accept it. Ports that the engine knows are its
-// business.
+// TestPortOfStandaloneContainer checks that a task on the engine's bridge network is not created if the
+// routing mesh already forwards the task's port to a standalone container. The engine would not detect this
+// conflict. Conflicts with ports that the engine knows about are left to the engine.
 func TestPortOfStandaloneContainer(t *testing.T) {
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("API-Version", "1.41")
@@ -131,8 +131,8 @@ func TestPortOfStandaloneContainer(t *testing.T) {
 	}
 }
 
-// TestChosenPorts checks that a port used by the mesh, a process, another container or
-// the task itself is not chosen, and that the chosen ports are found again.
+// TestChosenPorts checks that an automatically chosen host port is not a port that the routing mesh, a
+// process, another container or the task itself uses, and that the chosen ports can be read back later.
 func TestChosenPorts(t *testing.T) {
 	var neighbors []container.Summary
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -9,48 +9,51 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 )
 
-// A running container may not serve yet. One with a health check is ready when the check
-// passes; others are by their ports (listening.go). Until then a task is STARTING, gets no
-// traffic, and delays a rollout.
+// A running container may not be ready for traffic yet. A container with a health check is ready when the
+// check passes. Other containers are ready when their ports accept connections (see listening.go). Until
+// then, the task is STARTING, gets no traffic, and delays a rolling update.
 //
-// The conditions are stored in the container's labels, because the daemon may restart at any
-// time. Inspect starts a probe for a container that has a condition, unless one is under way,
-// and a hint announces each new finding.
+// The readiness conditions are stored in the container's labels, because the daemon may restart at any time.
+// Inspect starts a probe for a container that has a condition, unless a probe is already running. The worker
+// is notified whenever a probe's result changes.
 
-// Labels with a container's readiness conditions.
+// These container labels store a container's readiness conditions.
 const (
-	labelReadyPorts    = "com.shoal.ready.ports"  // 80,443; see readyExposed
-	labelReadyWithin   = "com.shoal.ready.within" // 5s
-	labelReadyMust     = "com.shoal.ready.must"   // 80: those of the ports that are waited for
-	labelReadyLimit    = "com.shoal.ready.limit"  // 5m0s: for how long; none if there is no limit
+	labelReadyPorts  = "com.shoal.ready.ports"  // The ports to probe, such as "80,443". See also readyExposed.
+	labelReadyWithin = "com.shoal.ready.within" // How long to wait for ports that are not required, such as "5s".
+	labelReadyMust   = "com.shoal.ready.must"   // The ports that must be open before the container is ready, such as "80".
+	// The timeout for the required ports, such as "5m0s". The label is absent if there is no timeout.
+	labelReadyLimit    = "com.shoal.ready.limit"
 	labelStartInterval = "com.shoal.health.start-interval"
 )
 
-// condition is what a running container has to meet to be ready.
+// condition is a readiness condition that a running container has to meet.
 type condition interface {
-	// look probes once. After a final finding there is nothing left to look for.
+	// look runs the readiness probe once. If final is true, no further probes are needed.
 	look(ctx context.Context) (f finding, final bool)
-	// pause returns how long to wait before the next look.
+	// pause returns how long to wait before the next probe.
 	pause() time.Duration
 }
 
-// finding is what a probe found out about a container.
+// finding is the result of a readiness probe of a container.
 type finding struct {
 	health    task.Health
-	listening *api.Listening // see task.Container
-	problem   string         // its PortError
+	listening *api.Listening // The open and closed ports. See task.Container.
+	// problem is an error message that names the ports that must accept connections but do not. It is
+	// reported as task.Container.PortError.
+	problem string
 }
 
 func (f finding) equal(o finding) bool {
 	return f.health == o.health && f.problem == o.problem && f.listening.Equal(o.listening)
 }
 
-// conditionOf returns the condition of a container; nil if there is none.
+// conditionOf returns the readiness condition of a container, or nil if there is nothing to probe.
 func conditionOf(c *client.Client, in *container.InspectResponse) condition {
 	if in.State == nil || !in.State.Running || in.Config == nil {
 		return nil
@@ -60,7 +63,7 @@ func conditionOf(c *client.Client, in *container.InspectResponse) condition {
 		return nil
 	}
 	if h := in.State.Health; h != nil && h.Status != container.NoHealthcheck && h.Status != "" {
-		if p := healthProofOf(c, in, started); p != nil {
+		if p := startIntervalCheckOf(c, in, started); p != nil {
 			return p
 		}
 		return nil
@@ -71,17 +74,18 @@ func conditionOf(c *client.Client, in *container.InspectResponse) condition {
 	return nil
 }
 
-// healthProof emulates the interval of the start period on engines that do not support
-// it: this node runs the health check until it passes once. After that, the engine's
-// result counts.
-type healthProof struct {
-	until  time.Time // the end of the start period
+// startIntervalCheck emulates the health check start interval on engines that do not support it. During the start
+// period, this node runs the health check itself until the check passes once. After that, the engine's own
+// health status is used.
+type startIntervalCheck struct {
+	until  time.Time // The time at which the health check's start period ends.
 	every  time.Duration
 	passes func(ctx context.Context) bool
 }
 
-// healthProofOf returns nil if the engine's result is all that counts.
-func healthProofOf(c *client.Client, in *container.InspectResponse, started time.Time) *healthProof {
+// startIntervalCheckOf returns the condition that emulates the health check start interval for a container. It
+// returns nil if no emulation is needed and the engine's health status is used as it is.
+func startIntervalCheckOf(c *client.Client, in *container.InspectResponse, started time.Time) *startIntervalCheck {
 	check := in.Config.Healthcheck
 	every, err := time.ParseDuration(in.Config.Labels[labelStartInterval])
 	if err != nil || every <= 0 || check == nil || in.State.Health.Status != container.Starting {
@@ -94,21 +98,21 @@ func healthProofOf(c *client.Client, in *container.InspectResponse, started time
 	case len(check.Test) == 2 && check.Test[0] == "CMD-SHELL":
 		command = []string{"/bin/sh", "-c", check.Test[1]}
 	default:
-		return nil // the image's own check, which has its own interval
+		return nil // The health check comes from the image, which defines its own interval.
 	}
 	within := check.Timeout
 	if within <= 0 {
 		within = checkWithin
 	}
 	id := in.ID
-	return &healthProof{
+	return &startIntervalCheck{
 		until: started.Add(check.StartPeriod), every: every,
-		passes: func(ctx context.Context) bool { return passes(ctx, c, id, command, within) },
+		passes: func(ctx context.Context) bool { return runHealthCheck(ctx, c, id, command, within) },
 	}
 }
 
 // look implements condition.
-func (h *healthProof) look(ctx context.Context) (f finding, final bool) {
+func (h *startIntervalCheck) look(ctx context.Context) (f finding, final bool) {
 	ctx, cancel := context.WithDeadline(ctx, h.until)
 	defer cancel()
 	if ctx.Err() == nil && h.passes(ctx) {
@@ -118,7 +122,7 @@ func (h *healthProof) look(ctx context.Context) (f finding, final bool) {
 }
 
 // pause implements condition.
-func (h *healthProof) pause() time.Duration { return min(h.every, time.Until(h.until)) }
+func (h *startIntervalCheck) pause() time.Duration { return min(h.every, time.Until(h.until)) }
 
 // checkWithin is the engine's default timeout of a health check.
 const checkWithin = 30 * time.Second
@@ -139,8 +143,8 @@ func addresses(in *container.InspectResponse) []string {
 	return all
 }
 
-// passes runs a health check once.
-func passes(ctx context.Context, c *client.Client, id string, command []string, within time.Duration) bool {
+// runHealthCheck runs a health check command in a container once, and reports whether it succeeded.
+func runHealthCheck(ctx context.Context, c *client.Client, id string, command []string, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	made, err := c.ContainerExecCreate(ctx, id, container.ExecOptions{Cmd: command})
@@ -156,36 +160,41 @@ func passes(ctx context.Context, c *client.Client, id string, command []string, 
 	return false
 }
 
-// probes holds the probes under way and the results of finished ones.
+// probes tracks the running readiness probes of containers and the results of finished probes.
 type probes struct {
-	ctx    context.Context // ends with the executor
+	ctx    context.Context // ctx is canceled when the executor is closed.
 	cancel context.CancelFunc
 	wait   sync.WaitGroup
 
 	mu   sync.Mutex
-	hint func(taskID string) // of the current connection to the engine
-	of   map[string]*probe   // by container
+	hint func(taskID string) // hint notifies the worker about a task. It is replaced on each new connection to the engine.
+	of   map[string]*probe   // The key is the container ID.
+
+	sockets *socketWatchers
+	routes  *routeWatchers
 }
 
 type probe struct {
-	found  finding // the latest
+	found  finding // The latest result of the probe.
 	cancel context.CancelFunc
 }
 
 func newProbes() *probes {
 	p := &probes{of: map[string]*probe{}, hint: func(string) {}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.sockets, p.routes = newSocketWatchers(p), newRouteWatchers(p)
 	return p
 }
 
-func (p *probes) tell(hint func(taskID string)) {
+func (p *probes) setNotifier(hint func(taskID string)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hint = hint
 }
 
-// judge sets what its probe found of a container, and starts or ends the probe as needed.
-func (p *probes) judge(c *task.Container, want condition) {
+// applyResult copies the latest readiness probe result into a container's status. It starts the probe if necessary,
+// and stops the probe if the container has no readiness condition.
+func (p *probes) applyResult(c *task.Container, want condition) {
 	if want == nil {
 		p.end(c.ID)
 		return
@@ -194,12 +203,17 @@ func (p *probes) judge(c *task.Container, want condition) {
 	defer p.mu.Unlock()
 	now := p.of[c.ID]
 	if now == nil {
+		if l, ok := want.(*listening); ok {
+			taskID := c.TaskID
+			l.obsolete = func(port uint16) bool { return isFormerRoutePort(p.sockets.nodeState(), taskID, port) }
+		}
 		now = p.start(c.ID, c.TaskID, want)
 	}
 	c.Health, c.Listening, c.PortError = now.found.health, now.found.listening, now.found.problem
 }
 
-// end ends the probe of a container that does not run any more: another one may get its address.
+// end stops the readiness probe of a container that is no longer running, because another container may get
+// the same IP address.
 func (p *probes) end(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -209,7 +223,7 @@ func (p *probes) end(id string) {
 	}
 }
 
-// start runs a probe until its finding is final.
+// start runs a container's readiness probe repeatedly in the background until the result is final.
 func (p *probes) start(id, taskID string, want condition) *probe {
 	ctx, cancel := context.WithCancel(p.ctx)
 	n := &probe{found: finding{health: task.Starting}, cancel: cancel}
@@ -240,8 +254,16 @@ func (p *probes) start(id, taskID string, want condition) *probe {
 	return n
 }
 
-// close ends all probes.
+// close stops all readiness probes and waits for them to exit.
 func (p *probes) close() {
 	p.cancel()
 	p.wait.Wait()
+}
+
+// announce makes the worker inspect a task's container.
+func (p *probes) announce(taskID string) {
+	p.mu.Lock()
+	hint := p.hint
+	p.mu.Unlock()
+	hint(taskID)
 }

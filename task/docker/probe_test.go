@@ -17,12 +17,12 @@ import (
 	"shoal/task"
 )
 
-// TestProbes checks that a container counts as starting until its health check passes, and that
-// a hint announces the end of the probe.
+// TestProbes checks that a container counts as starting until its health check passes, and that the worker is
+// notified when probing ends.
 func TestProbes(t *testing.T) {
 	tests := []struct {
 		name   string
-		passes time.Duration // time until the check does
+		passes time.Duration // time until the health check passes
 		hinted time.Duration
 		want   task.Health // final result
 	}{
@@ -36,14 +36,14 @@ func TestProbes(t *testing.T) {
 				defer p.close()
 				begun := time.Now()
 				hints := make(chan string, 1)
-				p.tell(func(taskID string) { hints <- taskID })
-				check := &healthProof{
+				p.setNotifier(func(taskID string) { hints <- taskID })
+				check := &startIntervalCheck{
 					until: begun.Add(5 * time.Second), every: 100 * time.Millisecond,
 					passes: func(context.Context) bool { return time.Since(begun) >= tt.passes },
 				}
 				ask := func() task.Health {
-					c := &task.Container{ID: "c", TaskID: "t", Health: task.Starting} // as the engine reports
-					p.judge(c, check)
+					c := &task.Container{ID: "c", TaskID: "t", Health: task.Starting} // the health that the engine reports
+					p.applyResult(c, check)
 					return c.Health
 				}
 				if got := ask(); got != task.Starting {
@@ -60,7 +60,7 @@ func TestProbes(t *testing.T) {
 						t.Errorf("in the end: %q, want %q", got, tt.want)
 					}
 				}
-				p.judge(&task.Container{ID: "c"}, nil)
+				p.applyResult(&task.Container{ID: "c"}, nil)
 				if len(p.of) != 0 {
 					t.Error("an ended container is remembered")
 				}
@@ -69,18 +69,18 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// TestProbeEnds checks that a container that ended is not probed any more.
+// TestProbeEnds checks that a container is no longer probed after it has exited.
 func TestProbeEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newProbes()
 		defer p.close()
 		var looks atomic.Int32
-		p.judge(&task.Container{ID: "c"}, &healthProof{
+		p.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{
 			until: time.Now().Add(time.Hour), every: time.Second,
 			passes: func(context.Context) bool { looks.Add(1); return false },
 		})
 		time.Sleep(2500 * time.Millisecond)
-		p.judge(&task.Container{ID: "c"}, nil)
+		p.applyResult(&task.Container{ID: "c"}, nil)
 		time.Sleep(time.Minute)
 		if n := looks.Load(); n != 3 {
 			t.Errorf("%d looks", n)
@@ -88,8 +88,8 @@ func TestProbeEnds(t *testing.T) {
 	})
 }
 
-// TestProbeEndsWithContainer checks that no probe outlives its container, however that ended. An engine that
-// does not answer says nothing about it.
+// TestProbeEndsWithContainer checks that a readiness probe stops when its container exits or is removed, for
+// whatever reason. An unresponsive engine is not evidence that the container has exited.
 func TestProbeEndsWithContainer(t *testing.T) {
 	inspect := func(e *Executor) error {
 		_, err := e.Inspect(t.Context(), "c")
@@ -97,7 +97,7 @@ func TestProbeEndsWithContainer(t *testing.T) {
 	}
 	died := events.Message{Action: events.ActionDie, Actor: events.Actor{ID: "c", Attributes: map[string]string{"exitCode": "0"}}}
 	for name, tt := range map[string]struct {
-		status int // 0: the engine closes the connection
+		status int // the engine's HTTP status; 0 means that the engine closes the connection
 		state  container.ContainerState
 		do     func(*Executor) error
 		goesOn bool
@@ -120,7 +120,7 @@ func TestProbeEndsWithContainer(t *testing.T) {
 			})
 			var probe context.Context
 			begun := make(chan struct{})
-			e.probes.judge(&task.Container{ID: "c"}, &healthProof{until: time.Now().Add(time.Hour), passes: func(ctx context.Context) bool {
+			e.probes.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{until: time.Now().Add(time.Hour), passes: func(ctx context.Context) bool {
 				probe = ctx
 				close(begun)
 				<-ctx.Done()
@@ -157,7 +157,7 @@ func TestProofOf(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		change func(*container.InspectResponse)
-		want   bool // whether there is a condition
+		want   bool // whether the container has a readiness condition
 	}{
 		"a published port":          {func(*container.InspectResponse) {}, true},
 		"it has ended":              {func(c *container.InspectResponse) { c.State.Running = false }, false},

@@ -10,19 +10,19 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // publishedPort is a port of the host that a container publishes.
 type publishedPort struct {
 	api.Port
-	container string // its name
-	byMesh    bool   // the mesh leads it to a standalone container
-	byEngine  bool   // the engine leads it to a running container
+	container string // The name of the container.
+	byMesh    bool   // The routing mesh forwards the port to a standalone container.
+	byEngine  bool   // The Docker Engine forwards the port to a running container.
 }
 
-// PublishedBy returns the name of the container that publishes a port of the host, or
-// will when it is started; "" if there is none.
+// PublishedBy returns the name of the container that publishes a host port, or that will publish the port
+// when it starts. It returns "" if there is no such container.
 func (e *Executor) PublishedBy(ctx context.Context, p api.Port) (string, error) {
 	all, err := e.published(ctx)
 	for _, o := range all {
@@ -33,8 +33,8 @@ func (e *Executor) PublishedBy(ctx context.Context, p api.Port) (string, error) 
 	return "", err
 }
 
-// Published returns the ports of the host that containers publish, or will when they are
-// started, such as 80/tcp, each with the name of a container.
+// Published maps host ports, such as "80/tcp", to the name of the container that publishes the port or will
+// publish it when it starts.
 func (e *Executor) Published(ctx context.Context) (map[string]string, error) {
 	all, err := e.published(ctx)
 	if err != nil {
@@ -49,8 +49,8 @@ func (e *Executor) Published(ctx context.Context) (map[string]string, error) {
 	return out, nil
 }
 
-// publishedByMesh returns the ports of a standalone container on the cluster's networks, of which the
-// engine knows nothing.
+// publishedByMesh returns the host ports that the routing mesh forwards to a standalone container on cluster
+// networks. The Docker Engine does not know about these ports.
 func (e *Executor) publishedByMesh(ct container.Summary) (out []api.Port) {
 	if e.cfg.Published == nil || ct.NetworkSettings == nil {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/events"
 )
 
-// TestWatchOfOtherContainers: a container outside the cluster may publish a port, and concerns
-// no task.
+// TestWatchOfOtherContainers checks events of containers that do not belong to the cluster. Such a container
+// may publish a port, but its events concern no task.
 func TestWatchOfOtherContainers(t *testing.T) {
 	next := make(chan events.Message)
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

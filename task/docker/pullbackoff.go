@@ -6,22 +6,24 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"shoal/cluster/lib/reconcile"
 )
 
-// An image that cannot be pulled makes every task that needs it fail, and each is
-// replaced. To avoid one registry request for each of them, a node does not try the
-// image again for a while, longer after each failure. Another revision or other
-// credentials are tried at once.
+// If an image cannot be pulled, every task that needs the image fails and is replaced. To avoid one registry
+// request per task, a node backs off before it pulls the image again, for longer after each failure. A pull
+// for a different service revision or with different credentials is tried immediately.
 
 const (
-	// pullBackoffMin and pullBackoffMax bound the delay.
+	// pullBackoffMin and pullBackoffMax are the minimum and maximum delay before a failed image pull is retried.
 	pullBackoffMin = time.Second
 	pullBackoffMax = 5 * time.Minute
-	// failuresRemembered limits the memory; forgetting costs one attempt.
+	// failuresRemembered limits how many failed image pulls are kept in memory. Dropping an entry costs only
+	// one extra pull attempt.
 	failuresRemembered = 1000
 )
 
-// failures holds the images that could not be pulled.
+// failures tracks the images that could not be pulled, in order to back off from pulling them again.
 type failures struct {
 	now func() time.Time
 
@@ -33,19 +35,23 @@ type failure struct {
 	err   error
 	count int
 	until time.Time
-	tried map[string]bool // by attemptOf
+	// tried holds the pull attempts that have failed for this image. Each key is made from a service revision
+	// and a hash of the registry credentials; see attemptOf.
+	tried map[string]bool
 }
 
 func newFailures() *failures { return &failures{now: time.Now, of: map[string]*failure{}} }
 
-// attemptOf returns a key that distinguishes attempts that may have different results.
+// attemptOf returns a key for a pull attempt, made from the service revision and a hash of the credentials.
+// Attempts with different keys may have different results.
 func attemptOf(key, auth string) string {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(auth)) // writing to a hash never fails
 	return fmt.Sprintf("%s %x", key, h.Sum64())
 }
 
-// check returns the last error if another attempt would be too soon.
+// check returns the error of the last failed pull of an image while the backoff delay has not passed, and nil
+// otherwise.
 func (f *failures) check(image, attempt string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,10 +62,10 @@ func (f *failures) check(image, attempt string) error {
 	if !f.now().Before(last.until) {
 		return nil
 	}
-	return last.err // the task ends with it, so when the next one tries is of no use there
+	return last.err // The task fails with this error, so there is no point in adding the time of the next attempt.
 }
 
-// note records the result of an attempt.
+// note records the result of an image pull and updates the backoff delay.
 func (f *failures) note(image, attempt string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,8 +85,8 @@ func (f *failures) note(image, attempt string, err error) {
 		last.count, last.tried = 0, map[string]bool{attempt: true}
 	}
 	last.err = err
-	wait := min(pullBackoffMin<<min(last.count, 10), pullBackoffMax)
+	wait := reconcile.Delay(pullBackoffMin, pullBackoffMax, last.count)
 	last.count++
-	// Jitter: nodes that failed together do not retry together.
+	// Add jitter so that nodes whose pulls failed at the same time do not retry at the same time.
 	last.until = f.now().Add(wait + time.Duration(rand.Int64N(int64(wait/4))))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestPullsAreGuarded(t *testing.T) {
@@ -50,7 +50,8 @@ func TestPullsAreGuarded(t *testing.T) {
 				}
 				return
 			}
-			// Only after this kind of error does the node get the image from other nodes.
+			// The node falls back to getting the image from other nodes only after a not-found error that is
+			// not an authorization error.
 			if !errdefs.IsNotFound(err) || errdefs.IsUnauthorized(err) || !strings.Contains(err.Error(), tt.want) {
 				t.Fatalf("got %v, want %q", err, tt.want)
 			}

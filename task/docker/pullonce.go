@@ -8,43 +8,46 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// pulls ensures that each image is pulled once per revision. All tasks of a revision on
-// a node then run the same image, even if its tag has moved meanwhile, and a registry
-// that fails slowly delays a service once instead of once per task.
+// pulls ensures that a node pulls each image only once per service revision. All tasks of a revision on the
+// node then run the same image, even if the tag has moved in the meantime. A registry that is slow to fail
+// also delays a service only once instead of once per task.
 type pulls struct {
 	mu       sync.Mutex
-	done     map[string]bool      // by wantedImage.key: whether the image came from a registry
-	inFlight map[string]*pullCall // by wantedImage.key
+	done     map[string]bool      // done maps the wantedImage.key of each finished pull to whether the image came from a registry.
+	inFlight map[string]*pullCall // inFlight holds the pulls in progress, keyed by wantedImage.key.
 }
 
-// pullCall is one attempt to pull; all tasks that wait for it share its result.
+// pullCall is one image pull in progress. All tasks that wait for the pull share its result.
 type pullCall struct {
 	done   chan struct{}
 	pulled bool // the image came from the registry
 	err    error
 }
 
-// pullsRemembered limits the memory; forgetting costs one request to the registry.
+// pullsRemembered limits how many finished image pulls are kept in memory. Dropping an entry costs only one
+// extra registry request.
 const pullsRemembered = 1000
 
 func newPulls() *pulls {
 	return &pulls{done: map[string]bool{}, inFlight: map[string]*pullCall{}}
 }
 
-// wantedImage is an image that a revision needs.
+// wantedImage describes an image that a service revision needs.
 type wantedImage struct {
 	ref   string
-	ids   []string // other images that will do
-	fixed bool     // the registry need not be asked if the engine has the image
-	auths []string // credentials to try
-	key   string   // in pulls: the revision, and for other images than its own also their name
+	ids   []string // The IDs of other images that are also acceptable.
+	fixed bool     // If fixed is true, the registry is not contacted when the engine already has the image.
+	auths []string // The registry credentials to try.
+	// The key that deduplicates pulls: the revision ID, plus the image name for any image other than the
+	// revision's main image.
+	key   string
 	limit *api.OutboundLimit
 }
 
-// pullOnce makes sure that the engine has an image. Calls with the same key share an attempt.
+// pullOnce makes sure that the engine has an image. Concurrent calls with the same key share one pull.
 func (e *Executor) pullOnce(ctx context.Context, c *client.Client, w wantedImage) error {
 	for {
 		here, err := e.inspectImage(ctx, c, w.ref, nil)
@@ -69,15 +72,16 @@ func (e *Executor) pullOnce(ctx context.Context, c *client.Client, w wantedImage
 			return ctx.Err()
 		case <-f.done:
 		}
-		// The first caller may have given up for a reason of its own.
+		// If the shared pull was canceled or the engine was unavailable, the error may concern only the
+		// caller that started the pull, so try again.
 		if !errors.Is(f.err, context.Canceled) && !errdefs.IsUnavailable(f.err) {
 			return f.err
 		}
 	}
 }
 
-// join returns the attempt to wait for, and whether the caller must make it; nil if the
-// image is present already.
+// join returns the image pull to wait for, and whether the caller is the first and must perform the pull. It
+// returns nil if the image is already present.
 func (p *pulls) join(key string, local, pinned bool) (f *pullCall, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

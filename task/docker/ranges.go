@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/system"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // Ranges returns the subnets of the engine's own networks, whether or not a container
@@ -29,8 +29,8 @@ func (e *Executor) Ranges(ctx context.Context) ([]api.Range, error) {
 	return append(out, networkRanges(have, e.cfg.NetworkDriver)...), nil
 }
 
-// networkRanges returns the subnets of all networks except those of one driver, which
-// belong to clusters.
+// networkRanges returns the subnets of all Docker networks except those that use the given driver, which are
+// cluster networks.
 func networkRanges(have []network.Summary, driver string) (out []api.Range) {
 	for _, n := range have {
 		if n.Driver == driver {
@@ -45,8 +45,8 @@ func networkRanges(have []network.Summary, driver string) (out []api.Range) {
 	return out
 }
 
-// poolRanges returns the pools from daemon.json. Engines do not report their built-in
-// ones, which clusters do not use first.
+// poolRanges returns the default address pools that are configured in Docker's daemon.json. The engine does
+// not report its built-in pools, but clusters do not use those ranges as their first choice.
 func poolRanges(info *system.Info) *[]api.Range {
 	var out []api.Range
 	for _, pool := range info.DefaultAddressPools {

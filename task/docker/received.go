@@ -17,56 +17,61 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// receivedFile lists the images that came from other nodes.
+// receivedFile is the name of the file that lists the images which this node received from other nodes.
 const receivedFile = "received-images.json"
 
-// received records which images came from other nodes, and what their names meant before.
-// An image gets its name here if that is free, or belongs to an image that came the same
-// way. Otherwise the user of this engine gave the name to another image, which keeps it.
+// received records which images this node received from other nodes, and which local images had their tags
+// before. A received image gets its tag only if the tag is unused or belongs to another received image.
+// Otherwise a user of this engine has put the tag on a different image, and that image keeps the tag.
 type received struct {
-	dir string // "" to forget them when the daemon stops
+	dir string // The directory in which the records are saved. If it is empty, the records are kept only in memory.
 
 	mu     sync.Mutex
-	images map[string]arrival // by ID; nil until they are read
+	images map[string]receivedImage // The key is the image ID. The map is nil until the file has been read.
+	// awaited holds the IDs of received images that the engine does not list yet. Several images may be
+	// downloading at the same time.
+	awaited map[string]bool
 }
 
-type arrival struct {
+type receivedImage struct {
 	Name string
-	// Kept is the ID of the image that kept the name; "" if this one has it.
+	// Kept is the ID of the existing local image that kept the tag. It is empty if the received image got the tag.
 	Kept string `json:",omitempty"`
-	// Ref is the repository and digest by which services name the image, if a registry gave it to
-	// another node. Engines do not learn that from an archive.
+	// Ref is the repository and digest by which services refer to the image, if another node pulled the image
+	// from a registry. The engine does not learn this reference when it loads an image archive.
 	Ref string `json:",omitempty"`
 }
 
-func newReceived(dir string) *received { return &received{dir: dir} }
+func newReceived(dir string) *received { return &received{dir: dir, awaited: map[string]bool{}} }
 
-// load reads the file. One that cannot be read is no loss: images then keep their names.
+// load reads the file of received images. An unreadable file is harmless, because existing images then simply
+// keep their tags.
 func (r *received) load() {
 	if r.images != nil {
 		return
 	}
-	r.images = map[string]arrival{}
+	r.images = map[string]receivedImage{}
 	if r.dir == "" {
 		return
 	}
 	if b, err := os.ReadFile(filepath.Join(r.dir, receivedFile)); err == nil && json.Unmarshal(b, &r.images) != nil {
-		r.images = map[string]arrival{}
+		r.images = map[string]receivedImage{}
 	}
 }
 
-func (r *received) get(id string) arrival {
+func (r *received) get(id string) receivedImage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.load()
 	return r.images[id]
 }
 
-// pinned returns the ID of the image that came for a reference with a digest; "" if none did.
+// pinned returns the ID of the image that was received from another node for a reference with a digest, or ""
+// if there is no such image.
 func (r *received) pinned(ref string) string {
 	want := canonical(ref)
 	if want == "" {
@@ -83,7 +88,8 @@ func (r *received) pinned(ref string) string {
 	return ""
 }
 
-// canonical returns the repository and digest of a reference, without its tag; "" if it has no digest.
+// canonical returns the repository and digest of an image reference, without the tag. It returns "" if the
+// reference has no digest.
 func canonical(ref string) string {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
@@ -95,7 +101,8 @@ func canonical(ref string) string {
 	return ""
 }
 
-// withoutDigest returns a reference in its familiar form without its digest; "" if no tag is left.
+// withoutDigest returns an image reference in its short form, such as "nginx:1", without the digest. It
+// returns "" if the reference has a digest but no tag.
 func withoutDigest(ref string) string {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
@@ -111,12 +118,14 @@ func withoutDigest(ref string) string {
 	return reference.FamiliarName(named) + ":" + tagged.Tag()
 }
 
-// add records an image, and forgets those that do not exist any more.
-func (r *received) add(id string, a arrival, exists map[string]bool) error {
+// add records an image received from another node, and drops the records of images that no longer exist.
+func (r *received) add(id string, a receivedImage, exists map[string]bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.load()
-	maps.DeleteFunc(r.images, func(id string, _ arrival) bool { return !exists[id] })
+	r.awaited[id] = true
+	maps.DeleteFunc(r.awaited, func(id string, _ bool) bool { return exists[id] })
+	maps.DeleteFunc(r.images, func(id string, _ receivedImage) bool { return !exists[id] && !r.awaited[id] })
 	r.images[id] = a
 	if r.dir == "" {
 		return nil
@@ -131,8 +140,9 @@ func (r *received) add(id string, a arrival, exists map[string]bool) error {
 	return atomicfile.Write(filepath.Join(r.dir, receivedFile), b, 0o600)
 }
 
-// explain completes what is known of a name: whether it had its image before this node got
-// the one that a service needs, and whether a user gave it.
+// explain adjusts the result of looking up an image tag, using the records of images that this node received
+// from other nodes. It sets the result's Kept field if this node received the image that a service needs but
+// left the tag on an existing local image. It clears the time of tagging if shoal set the tag, not a user.
 func (r *received) explain(name string, found *api.NodeImage) {
 	if found.ID == "" {
 		return
@@ -151,7 +161,7 @@ func (e *Executor) NameFor(ctx context.Context, id, name string) (tag string, er
 	ref := canonical(name)
 	name = withoutDigest(name)
 	err = e.do(ctx, func(c *client.Client) error {
-		a := arrival{Name: name, Ref: ref}
+		a := receivedImage{Name: name, Ref: ref}
 		var here image.InspectResponse
 		var err error
 		if name != "" {

@@ -11,8 +11,9 @@ import (
 	"github.com/docker/docker/api/types/image"
 )
 
-// TestNameOfReceivedImage: an image from another node gets its name, unless a user of this
-// engine gave that to another image. Then the leader learns that the other one is not new.
+// TestNameOfReceivedImage checks that an image received from another node is tagged with its name, unless a
+// user of this engine has given that name to a different image. In that case, the node must tell the leader
+// that the user's image is not a new build.
 func TestNameOfReceivedImage(t *testing.T) {
 	names := map[string]string{}
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -52,7 +53,7 @@ func TestNameOfReceivedImage(t *testing.T) {
 		}
 	}
 	receive("sha256:a", "app:latest")
-	e = open() // another daemon
+	e = open() // simulates a restart of the daemon
 	receive("sha256:b", "app:latest")
 	if found, err := e.Image(t.Context(), "app:latest", []string{"sha256:b"}); err != nil || found.ID != "sha256:b" || !found.Tagged.IsZero() || found.Kept {
 		t.Errorf("%+v, %v", found, err)

@@ -12,27 +12,29 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// The engine's resolver answers the hostnames of all local containers on a container's networks
-// before it asks the cluster's DNS server. Where stacks share a network, such as ingress, a
-// hostname would replace a service of another stack, or a host outside of the cluster. So
-// containers on such networks have a resolv.conf of their own, which names the cluster's server.
+// The engine's embedded DNS resolver answers for the hostnames of all local containers on a container's
+// networks before it asks the cluster's DNS server. On a network that several stacks share, such as ingress,
+// a container's hostname could therefore shadow a service of another stack or a host outside the cluster.
+// Containers on such networks get their own resolv.conf, which points directly to the cluster's DNS server.
 
 const resolvConf = "/etc/resolv.conf"
 
-// Files with the engine's settings for containers that have none of their own.
+// These files hold the default DNS settings that the engine uses for containers without DNS settings of their own.
 const (
 	engineConfig = "/etc/docker/daemon.json"
-	// systemdResolvConf is what engines read if the host asks only systemd's local server.
+	// systemdResolvConf is the file that Docker Engine reads if the host's only name server is the local
+	// systemd-resolved stub.
 	systemdResolvConf = "/run/systemd/resolve/resolv.conf"
 	systemdServer     = "127.0.0.53"
 )
 
-// sharesNames reports whether a task is to ask the cluster's DNS server directly. That server knows
-// no names on networks of the engine, and does not replace a service's own name servers.
-func sharesNames(s *api.NodeState, a *api.Assignment) bool {
+// usesClusterDNSDirectly reports whether a task should query the cluster's DNS server directly, because the task is on a
+// network that is not private to its stack. The result is false if the service sets its own name servers, or
+// if the task is on a network of the local engine, whose names the cluster's DNS server does not know.
+func usesClusterDNSDirectly(s *api.NodeState, a *api.Assignment) bool {
 	t := &a.Revision.Spec.TaskTemplate
 	if d := t.ContainerSpec.DNSConfig; d != nil && len(d.Nameservers) > 0 {
 		return false
@@ -42,7 +44,7 @@ func sharesNames(s *api.NodeState, a *api.Assignment) bool {
 	}
 	stack := a.Revision.Spec.Labels[api.StackLabel]
 	if stack == "" && a.Scope != nil {
-		stack = a.Scope.Stack // a new version beside the present one has no label of its own
+		stack = a.Scope.Stack // A canary has no stack label of its own.
 	}
 	return slices.ContainsFunc(a.Task.Networks, func(at api.Attachment) bool {
 		n := s.Networks[at.NetworkID]
@@ -50,27 +52,30 @@ func sharesNames(s *api.NodeState, a *api.Assignment) bool {
 	})
 }
 
-// mountsResolvConf reports whether a container has a resolv.conf from its service.
+// mountsResolvConf reports whether the service provides its own /etc/resolv.conf through a mount, a secret or
+// a config.
 func mountsResolvConf(mounts []mount.Mount, files []file) bool {
 	return slices.ContainsFunc(mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == resolvConf }) ||
 		slices.ContainsFunc(files, func(f file) bool { return path.Clean(f.target) == resolvConf })
 }
 
-// resolverSettings are the settings of a resolv.conf other than its servers. The JSON names are
-// those of the engine's configuration.
+// resolverSettings holds the settings of a resolv.conf other than the name servers. The JSON field names
+// match Docker's daemon.json.
 type resolverSettings struct {
 	Search  []string `json:"dns-search"`
 	Options []string `json:"dns-opts"`
 }
 
-// resolvConfText returns a resolv.conf with what the engine would write, but other servers. Each
-// setting is from the service, else the engine's configuration, else the host.
+// resolvConfText returns the resolv.conf that the engine would write, but with the given name servers. Each
+// setting comes from the service if set there, otherwise from the engine's configuration, and otherwise from
+// the host.
 func resolvConfText(servers []string, service *swarm.DNSConfig, engine, host resolverSettings) []byte {
 	if service == nil {
 		service = &swarm.DNSConfig{}
 	}
 	search := slices.Clone(firstSet(service.Search, engine.Search, host.Search))
-	search = slices.DeleteFunc(search, func(s string) bool { return s == "." }) // Docker's way to ask for none
+	// In Docker, "." means that there are no search domains.
+	search = slices.DeleteFunc(search, func(s string) bool { return s == "." })
 	options := slices.Clone(firstSet(service.Options, engine.Options, host.Options))
 	options = slices.DeleteFunc(options, func(o string) bool {
 		dots, ok := strings.CutPrefix(o, "ndots:")
@@ -78,7 +83,7 @@ func resolvConfText(servers []string, service *swarm.DNSConfig, engine, host res
 		return ok && err != nil
 	})
 	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
-		options = append(options, "ndots:0") // names of services have no dots
+		options = append(options, "ndots:0") // Service names have no dots.
 	}
 	var b strings.Builder
 	b.WriteString("# Written by shoal when it created the container. Changes stay as long as that.\n")
@@ -111,7 +116,7 @@ func parseResolvConf(text string) (rs resolverSettings, servers []string) {
 		switch f[0] {
 		case "nameserver":
 			servers = append(servers, f[1])
-		case "domain", "search": // the last one counts
+		case "domain", "search": // The last "domain" or "search" line wins.
 			rs.Search = f[1:]
 		case "options":
 			rs.Options = append(rs.Options, f[1:]...)
@@ -120,8 +125,8 @@ func parseResolvConf(text string) (rs resolverSettings, servers []string) {
 	return rs, servers
 }
 
-// resolvConfFile returns the resolv.conf of a task's container. Settings that cannot be read are
-// left out: most programs work without them, and the engine has reported the error.
+// resolvConfFile returns the resolv.conf for a task's container. Settings that cannot be read are omitted,
+// because most programs work without them and the engine has already reported the error.
 func (e *Executor) resolvConfFile(service *swarm.DNSConfig, readOnly bool) file {
 	var engine resolverSettings
 	if b, err := os.ReadFile(engineConfig); err == nil && json.Unmarshal(b, &engine) != nil {
@@ -136,7 +141,8 @@ func (e *Executor) resolvConfFile(service *swarm.DNSConfig, readOnly bool) file 
 	return file{target: resolvConf, mode: 0o644, writable: !readOnly, data: resolvConfText(e.cfg.DNS, service, engine, host)}
 }
 
-// resolversDir returns where the files are: they must survive a start of the host, as containers do.
+// resolversDir returns the directory for the resolv.conf files of containers. It is in the state directory
+// because these files must survive a reboot, as the containers do.
 func resolversDir(stateDir string) string {
 	if stateDir == "" {
 		return ""

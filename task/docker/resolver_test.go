@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestSharesNames(t *testing.T) {
@@ -26,8 +26,8 @@ func TestSharesNames(t *testing.T) {
 	for name, c := range map[string]struct {
 		stack    string
 		scope    *api.Scope
-		networks []string // of the cluster
-		others   []string // of the engine or the node
+		networks []string // cluster networks
+		others   []string // networks of the engine, and node-local networks
 		servers  []string
 		want     bool
 	}{
@@ -53,7 +53,7 @@ func TestSharesNames(t *testing.T) {
 		for _, id := range c.others {
 			spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, swarm.NetworkAttachmentConfig{Target: id})
 		}
-		if got := sharesNames(s, a); got != c.want {
+		if got := usesClusterDNSDirectly(s, a); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}

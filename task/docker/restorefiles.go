@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // filesOf returns the spec of a task's container with its placeholders expanded, and its secrets and configs.
@@ -15,12 +15,12 @@ func filesOf(s *api.NodeState, a *api.Assignment) (*swarm.ContainerSpec, []file,
 	if err != nil {
 		return nil, nil, refuse("%s", oneLine(err.Error()))
 	}
-	files, err := compileFiles(s, a, spec, values)
+	files, err := compileFiles(s, a, withoutProjectParts(spec, a.Revision.Spec.Labels), values)
 	return spec, files, err
 }
 
-// RestoreFiles writes the secrets and configs of a task where its container mounts them. The
-// container must not be running.
+// RestoreFiles writes the secrets and configs of a task to the host paths from which its container mounts
+// them. The container must not be running.
 func (e *Executor) RestoreFiles(ctx context.Context, s *api.NodeState, a *api.Assignment, containerID string) error {
 	_, files, err := filesOf(s, a)
 	if err != nil || len(files) == 0 {

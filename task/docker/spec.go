@@ -18,11 +18,11 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Labels that Docker Swarm puts on containers, and that tools look for; and shoal's
-// own, by which a node recognizes its containers.
+// The com.docker.swarm labels are those that Docker Swarm puts on containers and that other tools look for. A
+// node uses the com.shoal labels to recognize its own containers.
 const (
 	labelTask        = "com.docker.swarm.task"
 	labelTaskID      = "com.docker.swarm.task.id"
@@ -33,23 +33,23 @@ const (
 	labelPrefix      = "com.shoal."
 	labelCluster     = "com.shoal.cluster.id"
 	labelNetwork     = "com.shoal.network.id"
-	labelPorts       = "com.shoal.ports" // chosen by the node: 49153/tcp,49154/udp
+	labelPorts       = "com.shoal.ports" // The host ports that the node chose, such as "49153/tcp,49154/udp".
 )
 
-// API versions that introduced a feature.
+// These constants are the Docker API versions that introduced each feature.
 const (
-	severalNetworks  = "1.44" // at creation
+	severalNetworks  = "1.44" // Attaching several networks when a container is created.
 	startInterval    = "1.44"
 	createMountpoint = "1.42"
 	volumeSubpath    = "1.45"
-	// Before that, a read-only mount leaves mounts below it writable, and the option to
-	// change that is ignored.
+	// Before this API version, a read-only bind mount leaves its submounts writable, and the engine ignores
+	// the option that makes them read-only.
 	recursiveReadOnly = "1.44"
 	tmpfsOptions      = "1.46"
 	imageMounts       = "1.48"
 )
 
-// compiled is a task in the engine's terms.
+// compiled holds the Docker container configuration that was generated for a task.
 type compiled struct {
 	name     string
 	config   *container.Config
@@ -57,24 +57,24 @@ type compiled struct {
 	networks []attachment
 }
 
-// attachment is a task's connection to one of the engine's networks.
+// attachment describes how a task's container is attached to a Docker network.
 type attachment struct {
 	name string
 	api.Attachment
-	ipv6    netip.Addr        // zero if it has none
-	options map[string]string // for the engine and its driver, such as sysctls of the interface
-	aliases []string          // to be resolved by the engine
+	ipv6    netip.Addr        // The zero value means that the task has no IPv6 address on this network.
+	options map[string]string // Options for the engine and its network driver, such as sysctls of the interface.
+	aliases []string          // DNS aliases that the engine resolves.
 }
 
-// settings converts an attachment to the engine's terms. Aliases on networks of the
-// cluster are left out: the engine would resolve them only to its own containers,
-// whether or not they serve.
+// settings converts a network attachment to Docker's endpoint settings. Aliases on cluster networks are
+// omitted, because the engine would resolve them only to local containers, whether or not these containers
+// are ready.
 func (a attachment) settings() *network.EndpointSettings {
 	ipam := &network.EndpointIPAMConfig{}
 	if a.Addr.IsValid() {
 		ipam.IPv4Address = a.Addr.Addr().String()
 	} else {
-		ipam = nil // the engine chooses
+		ipam = nil // The engine chooses the IP address.
 	}
 	if a.ipv6.IsValid() {
 		ipam.IPv6Address = a.ipv6.String()
@@ -82,9 +82,8 @@ func (a attachment) settings() *network.EndpointSettings {
 	return &network.EndpointSettings{IPAMConfig: ipam, DriverOpts: a.options, Aliases: a.aliases}
 }
 
-// compile converts a task to the engine's terms. It refuses what the engine does not
-// support: a limit or a privilege that is silently dropped is worse than a task that
-// does not start.
+// compile converts a task to a Docker container configuration. It rejects settings that the engine does not
+// support, because silently dropping a limit or a privilege is worse than a task that does not start.
 func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dns []string, version string) (*compiled, error) {
 	t, spec := a.Task, &a.Revision.Spec
 	cs := spec.TaskTemplate.ContainerSpec
@@ -102,7 +101,8 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 
 	health, labels := healthFor(cs.Healthcheck, version), map[string]string{}
 	maps.Copy(labels, cs.Labels)
-	maps.DeleteFunc(labels, func(l, _ string) bool { return strings.HasPrefix(l, labelPrefix) }) // nodes trust them
+	// Nodes trust com.shoal.* labels, so users must not be able to set them.
+	maps.DeleteFunc(labels, func(l, _ string) bool { return strings.HasPrefix(l, labelPrefix) })
 	maps.Copy(labels, readyLabels(spec, t.MustListen))
 	if h := cs.Healthcheck; h != nil && h.StartInterval != 0 && health.StartInterval == 0 {
 		labels[labelStartInterval] = h.StartInterval.String()
@@ -122,7 +122,7 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 		ExposedPorts: exposed(ports),
 	}
 	c.host = &container.HostConfig{
-		// Only the orchestrator decides what is restarted, and where.
+		// Disable Docker's restart policy, because only the orchestrator decides whether and where a task restarts.
 		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyDisabled},
 		Resources:      resources(cs, spec.TaskTemplate.Resources),
 		GroupAdd:       cs.Groups,
@@ -139,7 +139,7 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 		ExtraHosts:     extraHosts(cs.Hosts),
 	}
 	if o := t.OneOff; o != nil {
-		c.config.StdinOnce = cs.OpenStdin // the end of its client's input is the end of its own
+		c.config.StdinOnce = cs.OpenStdin // Close the container's stdin when the attached client closes its input.
 		c.host.ConsoleSize = [2]uint{o.Size.Height, o.Size.Width}
 	}
 	if d := cs.DNSConfig; d != nil {
@@ -159,7 +159,10 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 		options[n.Target] = n.DriverOpts
 	}
 	for _, at := range t.Networks {
-		c.networks = append(c.networks, attachment{name: networks[at.NetworkID], Attachment: at, ipv6: at.IPv6(s.Networks[at.NetworkID]), options: options[at.NetworkID]})
+		c.networks = append(
+			c.networks,
+			attachment{name: networks[at.NetworkID], Attachment: at, ipv6: at.IPv6(s.Networks[at.NetworkID]), options: options[at.NetworkID]},
+		)
 	}
 	if len(c.networks) > 0 {
 		c.host.DNS = slices.Concat(dns, c.host.DNS)
@@ -173,11 +176,14 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 	if len(c.networks) > 0 {
 		c.host.NetworkMode = container.NetworkMode(c.networks[0].name)
 	}
+	if err := c.setNamespaces(settings); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 
-// healthFor returns a health check that the engine's version accepts. If that does not
-// support the interval of the start period, it is emulated: see healthProof.
+// healthFor returns a health check that the engine's API version accepts. If the engine does not support the
+// start interval, that field is cleared and shoal emulates the interval (see startIntervalCheck).
 func healthFor(h *container.HealthConfig, version string) *container.HealthConfig {
 	if h == nil || h.StartInterval == 0 || !versions.LessThan(version, startInterval) {
 		return h
@@ -187,7 +193,7 @@ func healthFor(h *container.HealthConfig, version string) *container.HealthConfi
 	return &c
 }
 
-// supported returns an error for what this node or its engine does not support.
+// supported returns an error if a container spec uses a feature that this node or its engine does not support.
 func supported(cs *swarm.ContainerSpec, version string) error {
 	needs := func(what, since string) error {
 		if versions.LessThan(version, since) {
@@ -206,13 +212,13 @@ func supported(cs *swarm.ContainerSpec, version string) error {
 			err = refuse("mount %s: cluster volumes are not supported", m.Target)
 		case m.Type == mount.TypeImage:
 			err = needs("mount "+m.Target+": an image", imageMounts)
-		case m.BindOptions != nil && m.BindOptions.CreateMountpoint && versions.LessThan(version, createMountpoint):
+		case m.BindOptions != nil && m.BindOptions.CreateMountpoint && !fitsLegacyBind(m):
 			err = needs("mount "+m.Target+": bind-create-src", createMountpoint)
 		case m.BindOptions != nil && m.BindOptions.ReadOnlyForceRecursive:
 			err = needs("mount "+m.Target+": bind-recursive=readonly", recursiveReadOnly)
 		case m.VolumeOptions != nil && m.VolumeOptions.Subpath != "":
 			err = needs("mount "+m.Target+": volume-subpath", volumeSubpath)
-		case m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0:
+		case m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0 && !isExecutableTmpfs(m):
 			err = needs("mount "+m.Target+": tmpfs options", tmpfsOptions)
 		}
 		if err != nil {
@@ -226,8 +232,8 @@ func refuse(format string, args ...any) error {
 	return &engineError{text: fmt.Sprintf(format, args...), kind: errdefs.ErrInvalidArgument}
 }
 
-// seconds rounds a grace period up: the engine counts in seconds, and a container must
-// not get less than it asked for.
+// seconds converts a stop grace period to whole seconds, as the engine requires. It rounds up, so that a
+// container never gets less time than requested.
 func seconds(d *time.Duration) *int {
 	if d == nil {
 		return nil
@@ -236,7 +242,8 @@ func seconds(d *time.Duration) *int {
 	return &n
 }
 
-// resources returns the limits. Only the scheduler uses reservations.
+// resources returns a container's resource limits. Reservations are not passed to the engine, because only
+// the scheduler uses them.
 func resources(cs *swarm.ContainerSpec, want *swarm.ResourceRequirements) container.Resources {
 	r := container.Resources{Ulimits: cs.Ulimits}
 	if want == nil || want.Limits == nil {
@@ -249,7 +256,7 @@ func resources(cs *swarm.ContainerSpec, want *swarm.ResourceRequirements) contai
 	return r
 }
 
-// limitSwap applies the settings for swap. The engine counts memory and swap together.
+// limitSwap applies a service's swap settings to a container. Docker's MemorySwap is the sum of memory and swap.
 func limitSwap(r *container.Resources, s api.Settings) {
 	r.MemorySwappiness = s.Swappiness
 	switch {
@@ -261,8 +268,8 @@ func limitSwap(r *container.Resources, s api.Settings) {
 	}
 }
 
-// hostModePorts returns the ports that a task publishes on its own node. The container
-// knows nothing of ports in the routing mesh.
+// hostModePorts returns the port bindings that a task publishes in host mode on its own node. Ports published
+// through the routing mesh are not part of the container's configuration.
 func hostModePorts(spec *swarm.ServiceSpec) nat.PortMap {
 	if spec.EndpointSpec == nil {
 		return nil
@@ -279,7 +286,7 @@ func hostModePorts(spec *swarm.ServiceSpec) nat.PortMap {
 		proto := cmp.Or(string(p.Protocol), "tcp")
 		port := nat.Port(strconv.Itoa(int(p.TargetPort)) + "/" + proto)
 		b := nat.PortBinding{}
-		if p.PublishedPort != 0 { // otherwise the engine chooses
+		if p.PublishedPort != 0 { // Without a published port number, the engine chooses the host port.
 			b.HostPort = strconv.Itoa(int(p.PublishedPort))
 		}
 		addrs := bound.Of(proto, uint16(p.PublishedPort))
@@ -305,14 +312,15 @@ func exposed(ports nat.PortMap) nat.PortSet {
 	return set
 }
 
-// portConfigs is the inverse of hostModePorts, sorted and without duplicates.
+// portConfigs converts Docker port bindings to Swarm port configs in host mode, sorted and without
+// duplicates. It is the inverse of hostModePorts.
 func portConfigs(ports nat.PortMap) []swarm.PortConfig {
 	var ps []swarm.PortConfig
 	for port, bindings := range ports {
 		for _, b := range bindings {
 			n, err := strconv.ParseUint(b.HostPort, 10, 16)
 			if err != nil {
-				continue // not published yet
+				continue // The host port has not been assigned yet.
 			}
 			p := swarm.PortConfig{
 				Protocol: swarm.PortConfigProtocol(port.Proto()), TargetPort: uint32(port.Int()),
@@ -375,4 +383,18 @@ func securityOptions(p *swarm.Privileges) []string {
 		opts = append(opts, "no-new-privileges=true")
 	}
 	return opts
+}
+
+// privileges applies the service settings that a Swarm service spec cannot express: privileged mode, the
+// runtime, devices and GPUs. The managers have already checked that these settings are allowed.
+func privileges(h *container.HostConfig, s api.Settings) {
+	h.Privileged, h.Runtime = s.Privileged, s.Runtime
+	for _, d := range s.Devices {
+		h.Devices = append(h.Devices, container.DeviceMapping{
+			PathOnHost: d.Host, PathInContainer: d.Container, CgroupPermissions: d.Permissions,
+		})
+	}
+	if s.GPUs != 0 {
+		h.DeviceRequests = append(h.DeviceRequests, container.DeviceRequest{Count: s.GPUs, Capabilities: [][]string{{"gpu"}}})
+	}
 }

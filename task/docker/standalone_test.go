@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 )
 
-// TestFailedStarts checks that containers are listed if their restart policy requires
-// them to run and they could not start, but not if they were stopped by a user or
-// belong to a task.
+// TestFailedStarts checks the list of standalone containers that failed to start. A container is listed if
+// its restart policy requires it to run and it could not start. It is not listed if a user stopped it or if
+// it belongs to a task.
 func TestFailedStarts(t *testing.T) {
 	inspected := map[string]string{
 		"failed":  `{"Name":"/failed","State":{"Error":"no address"},"HostConfig":{"RestartPolicy":{"Name":"always"}}}`,

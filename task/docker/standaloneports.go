@@ -4,26 +4,32 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// ChoosePort returns a port of this host for a standalone container on a network of the cluster: p
-// with the first free number from first to last, or with any if these are 0. If there is none, the
-// error names who has the last one. own are the ports that the container has got already.
+// ChoosePort picks a host port for a standalone container on a cluster network. It returns p with the first
+// free port number in the range from first to last, or with any free number if first and last are 0. If no
+// port is free, the error names the owner of the last port tried. The argument own lists the ports that were
+// already assigned to the container.
 func (e *Executor) ChoosePort(ctx context.Context, s *api.NodeState, p api.Port, first, last uint16, own []api.Port) (api.Port, error) {
 	var taken error
 	for i := range max(int(last)-int(first)+1, 1) {
-		if p.Published = first + uint16(i); first != 0 {
+		p.Published = first + uint16(i)
+		if first != 0 {
 			if taken = e.portFree(ctx, s, p, own); !errdefs.IsConflict(taken) {
 				return p, taken
 			}
 			continue
 		}
-		for range choices {
+		for range maxPortAttempts {
 			number, err := unusedPort(p.Protocol)
 			if err != nil {
 				return p, err
@@ -37,7 +43,8 @@ func (e *Executor) ChoosePort(ctx context.Context, s *api.NodeState, p api.Port,
 	return p, taken
 }
 
-// portFree returns an error that names who has a port of this host.
+// portFree returns an error if a host port is in use. The error names the service, container or process that
+// uses the port.
 func (e *Executor) portFree(ctx context.Context, s *api.NodeState, p api.Port, own []api.Port) error {
 	if slices.ContainsFunc(own, p.Overlaps) {
 		return e.portTaken(ctx, p, "the container itself")
@@ -52,12 +59,13 @@ func (e *Executor) portFree(ctx context.Context, s *api.NodeState, p api.Port, o
 	owner := ""
 	if e.cfg.PortOwner != nil {
 		if owner, err = e.cfg.PortOwner(p); err != nil {
-			return fmt.Errorf("who has port %s: %w", p.Name(), err)
+			return fmt.Errorf("find out which program uses port %s: %w", p.Name(), err)
 		}
 	}
 	for _, o := range all {
-		// The engine holds its ports with a socket. If there is none, it has just closed the port, as the
-		// container itself now has its default route elsewhere: it lists it a little longer.
+		// The engine holds a socket open for each port that it publishes. If no such socket exists, the
+		// engine has just closed the port because the container's default route moved to another network. The
+		// engine keeps listing the port for a short time, so ignore that entry.
 		if o.Overlaps(p) && (!o.byEngine || owner != "" || e.cfg.PortOwner == nil) {
 			return e.portTaken(ctx, p, "container "+o.container)
 		}
@@ -68,8 +76,8 @@ func (e *Executor) portFree(ctx context.Context, s *api.NodeState, p api.Port, o
 	return nil
 }
 
-// servicePort returns the service that has a port of this host, on all nodes or by a task of this
-// one; "" if there is none.
+// servicePort returns the service that uses a host port, either through the routing mesh or through a
+// host-mode task on this node. It returns "" if no service uses the port.
 func servicePort(s *api.NodeState, p api.Port) string {
 	if s == nil {
 		return ""
@@ -94,4 +102,40 @@ func servicePort(s *api.NodeState, p api.Port) string {
 		}
 	}
 	return ""
+}
+
+// FailedStarts returns the standalone containers on cluster networks that have a restart policy but that the
+// engine failed to start. The result maps each container name to the error. The engine tries to start such
+// containers only once, during its own startup.
+func (e *Executor) FailedStarts(ctx context.Context) (map[string]string, error) {
+	c, err := e.engine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ours, err := c.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("driver", e.cfg.NetworkDriver))})
+	if err != nil || len(ours) == 0 {
+		return nil, translateError(err)
+	}
+	wanted := filters.NewArgs(filters.Arg("status", container.StateExited))
+	for _, n := range ours {
+		wanted.Add("network", n.ID)
+	}
+	all, err := c.ContainerList(ctx, container.ListOptions{All: true, Filters: wanted})
+	if err != nil {
+		return nil, translateError(err)
+	}
+	failed := map[string]string{}
+	for _, ct := range all {
+		if ct.Labels[labelTaskID] != "" {
+			continue
+		}
+		in, err := c.ContainerInspect(ctx, ct.ID)
+		if err != nil || in.State == nil || in.HostConfig == nil {
+			continue // The container was removed in the meantime.
+		}
+		if in.State.Error != "" && !in.HostConfig.RestartPolicy.IsNone() {
+			failed[strings.TrimPrefix(in.Name, "/")] = in.State.Error
+		}
+	}
+	return failed, nil
 }

@@ -3,7 +3,9 @@ package docker
 import (
 	"context"
 	"io"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -11,11 +13,11 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// overlap is how far back a new event stream reaches, to cover events while the engine
-// sets it up and small differences between clocks.
+// overlap is how far into the past a new Docker event stream starts. It covers events that occur while the
+// engine sets up the stream, and small clock differences.
 const overlap = 5 * time.Second
 
 // Watch implements task.Executor.
@@ -24,13 +26,14 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 	if err != nil {
 		return err
 	}
-	e.probes.tell(hint)
+	e.probes.setNotifier(hint)
 	e.ends.clear()
 	ctx, cancel := context.WithCancel(ctx)
 	messages, errs := c.Events(ctx, events.ListOptions{
 		Since: strconv.FormatInt(time.Now().Add(-overlap).Unix(), 10),
 		Filters: filters.NewArgs(
-			filters.Arg("type", string(events.ContainerEventType)), // of all containers: any may publish a port
+			// Watch the events of all containers, not only tasks, because any container may publish a port.
+			filters.Arg("type", string(events.ContainerEventType)),
 			filters.Arg("event", string(events.ActionKill)),
 			filters.Arg("event", string(events.ActionStart)),
 			filters.Arg("event", string(events.ActionDie)),
@@ -41,7 +44,7 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 	})
 	defer func() {
 		cancel()
-		for range errs { // closed when the client's goroutine has ended
+		for range errs { // The channel is closed when the Docker client's goroutine has exited.
 		}
 	}()
 	up()
@@ -58,7 +61,7 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 			}
 			e.ends.note(&m)
 			switch m.Action {
-			case events.ActionKill: // comes before the end that it may cause
+			case events.ActionKill: // The kill event arrives before the die event that the signal may cause.
 				e.signals.note(m.Actor.ID, m.Actor.Attributes["signal"])
 				continue
 			case events.ActionStart:
@@ -79,8 +82,8 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 	}
 }
 
-// Logs returns the output of a task's container in the engine's format: raw if it has a
-// terminal, otherwise multiplexed.
+// Logs returns the output of a task's container in Docker's log format: raw if the container has a TTY, and
+// otherwise with stdout and stderr multiplexed.
 func (e *Executor) Logs(ctx context.Context, taskID string, o api.LogOptions) (logs io.ReadCloser, tty bool, err error) {
 	found, err := e.find(ctx, labelTaskID+"="+taskID)
 	if err != nil {
@@ -105,4 +108,40 @@ func (e *Executor) Logs(ctx context.Context, taskID string, o api.LogOptions) (l
 		return nil, false, translateError(err)
 	}
 	return logs, in.Config != nil && in.Config.Tty, nil
+}
+
+// signals remembers which containers were sent a signal that terminates most programs. An engine that is
+// shutting down sends such signals to all its containers while its API still responds. Exit code 0 after such
+// a signal does not mean that the container finished its work.
+type signals struct {
+	mu   sync.Mutex
+	sent map[string]bool // The key is the container ID.
+}
+
+func newSignals() *signals { return &signals{sent: map[string]bool{}} }
+
+// nonFatalSignals lists SIGHUP, SIGUSR1 and SIGUSR2, which are usually not meant to terminate a program.
+// Engine events report signals by number.
+var nonFatalSignals = []string{"1", "10", "12"}
+
+func (s *signals) note(containerID, signal string) {
+	if slices.Contains(nonFatalSignals, signal) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sent[containerID] = true
+}
+
+func (s *signals) to(containerID string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sent[containerID]
+}
+
+// forget drops the record of signals sent to a container that was removed or restarted.
+func (s *signals) forget(containerID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sent, containerID)
 }

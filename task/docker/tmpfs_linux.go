@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onTmpfs creates a directory that is only in memory. /run is a tmpfs on most hosts;
-// elsewhere one is mounted.
+// onTmpfs creates a directory whose contents are kept only in memory. On most hosts, /run is already a tmpfs.
+// Otherwise a new tmpfs is mounted on the directory.
 func onTmpfs(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -18,7 +18,8 @@ func onTmpfs(dir string) error {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	if kind := uint32(st.Type); kind == unix.TMPFS_MAGIC || kind == unix.RAMFS_MAGIC { // the field's type differs by architecture
+	// The conversion is needed because the type of the field differs between architectures.
+	if kind := uint32(st.Type); kind == unix.TMPFS_MAGIC || kind == unix.RAMFS_MAGIC {
 		return nil
 	}
 	if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NODEV|unix.MS_NOSUID|unix.MS_NOEXEC, "mode=0700"); err != nil {
@@ -44,7 +45,7 @@ func removeTmpfs(dir string) error {
 	for _, e := range entries {
 		errs = append(errs, os.RemoveAll(dir+"/"+e.Name()))
 	}
-	_ = unix.Unmount(dir, unix.MNT_DETACH) // it may not be a mount
+	_ = unix.Unmount(dir, unix.MNT_DETACH) // Ignore errors, because the directory may not be a mount point.
 	_ = os.Remove(dir)
 	return errors.Join(errs...)
 }

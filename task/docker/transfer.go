@@ -16,7 +16,7 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task/images"
 )
 
@@ -26,19 +26,20 @@ var _ images.Engine = (*Executor)(nil)
 func (e *Executor) ImageHost(ctx context.Context) (platform string, manifests bool, err error) {
 	err = e.do(ctx, func(c *client.Client) error {
 		info, err := c.Info(ctx)
-		platform, manifests = info.OSType+"/"+goArch(info.Architecture), ownManifests(info.DriverStatus)
+		platform, manifests = info.OSType+"/"+goArch(info.Architecture), usesContainerdStore(info.DriverStatus)
 		return err
 	})
 	return platform, manifests, err
 }
 
-// ownManifests reports whether an engine identifies images by their manifests, from the
-// status of its storage driver.
-func ownManifests(status [][2]string) bool {
+// usesContainerdStore reports whether an engine uses the containerd image store, which identifies images by their
+// manifest digest. The argument is the status of the engine's storage driver.
+func usesContainerdStore(status [][2]string) bool {
 	return slices.Contains(status, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
 }
 
-// goArch returns the name of a processor in images.
+// goArch converts the kernel's name for a CPU architecture, such as x86_64, to the name that images use, such
+// as amd64.
 func goArch(kernel string) string {
 	switch {
 	case kernel == "x86_64":
@@ -61,7 +62,7 @@ func (e *Executor) ImageInfo(ctx context.Context, id string) (out api.ImageInfo,
 			return err
 		}
 		info, err := c.Info(ctx)
-		out = api.ImageInfo{ID: in.ID, Platform: platformOf(in), Layers: in.RootFS.Layers, Manifest: ownManifests(info.DriverStatus)}
+		out = api.ImageInfo{ID: in.ID, Platform: platformOf(in), Layers: in.RootFS.Layers, Manifest: usesContainerdStore(info.DriverStatus)}
 		return err
 	})
 	return out, err
@@ -74,8 +75,8 @@ func platformOf(in image.InspectResponse) string {
 // inspectsAtOnce limits how many images are inspected at a time.
 const inspectsAtOnce = 4
 
-// LayersHeld implements images.Engine. An engine names the layers of an image only if it is
-// asked about it.
+// LayersHeld implements images.Engine. It has to inspect every image, because the engine's image list does
+// not include layers.
 func (e *Executor) LayersHeld(ctx context.Context, layers []string) (held int, err error) {
 	err = e.do(ctx, func(c *client.Client) error {
 		list, err := c.ImageList(ctx, image.ListOptions{})
@@ -90,13 +91,13 @@ func (e *Executor) LayersHeld(ctx context.Context, layers []string) (held int, e
 				in, err := c.ImageInspect(ctx, i.ID)
 				if err != nil {
 					if errdefs.IsNotFound(err) {
-						return nil // removed meanwhile
+						return nil // The image was removed in the meantime.
 					}
 					return err
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				held = max(held, common(layers, in.RootFS.Layers))
+				held = max(held, commonPrefixLen(layers, in.RootFS.Layers))
 				return nil
 			})
 		}
@@ -105,8 +106,8 @@ func (e *Executor) LayersHeld(ctx context.Context, layers []string) (held int, e
 	return held, err
 }
 
-// common returns how many elements two lists have in common before they differ.
-func common(a, b []string) int {
+// commonPrefixLen returns the length of the common prefix of two lists.
+func commonPrefixLen(a, b []string) int {
 	for i := range a {
 		if i == len(b) || a[i] != b[i] {
 			return i
@@ -124,7 +125,8 @@ func (e *Executor) SaveImage(ctx context.Context, id string) (archive io.ReadClo
 	return archive, err
 }
 
-// LoadImage implements images.Engine. The image counts as one that was pulled for a task.
+// LoadImage implements images.Engine. Image garbage collection treats the loaded image like an image that was
+// pulled for a task.
 func (e *Executor) LoadImage(ctx context.Context, id, name string, archive io.Reader) error {
 	return e.do(ctx, func(c *client.Client) error {
 		return e.recordNew(ctx, c, cmp.Or(withoutDigest(name), name), id, func() error { return load(ctx, c, archive) })
@@ -146,7 +148,8 @@ func load(ctx context.Context, c *client.Client, archive io.Reader) error {
 			return err
 		case line.Error != "":
 			return errors.New(line.Error)
-		case strings.HasPrefix(line.Stream, "Error unpacking image"): // with containerd's store
+		// The containerd image store reports this error as ordinary output.
+		case strings.HasPrefix(line.Stream, "Error unpacking image"):
 			return errors.New(strings.TrimSpace(line.Stream))
 		}
 	}

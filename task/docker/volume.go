@@ -11,13 +11,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// volumeWarnings returns a warning for each volume that exists on this node with other
-// options than a task asks for. The engine uses it as it is without an error, and shoal
-// must not delete its data. Without options, a task takes any volume, except that of a
-// stack, which was created for an earlier version of the stack's file.
+// volumeWarnings returns a warning for each volume that already exists on this node with different driver
+// options than a task requests. The engine silently uses the existing volume, and shoal must not delete its
+// data. A mount without driver options accepts any existing volume without a warning. The exception is a
+// volume of the task's own stack that has options, because it was created for an earlier version of the stack
+// file.
 func volumeWarnings(ctx context.Context, c *client.Client, mounts []mount.Mount) (warnings []string, err error) {
 	for _, m := range mounts {
 		if m.Type != mount.TypeVolume || m.Source == "" || m.VolumeOptions == nil {
@@ -41,18 +42,20 @@ func volumeWarnings(ctx context.Context, c *client.Client, mounts []mount.Mount)
 			continue
 		}
 		if _, sized := want[api.PruneGuardOption]; !sized && hasPruneGuard(&have) {
-			delete(have.Options, api.PruneGuardOption) // shoal has set it, not the user
+			delete(have.Options, api.PruneGuardOption) // Ignore this option, because shoal set it, not the user.
 		}
-		if other := differing(have.Options, want); len(other) > 0 {
-			warnings = append(warnings, fmt.Sprintf("volume %s exists here with other options (%s): it is used as it is; remove it on this node to change that",
+		if other := differingOptions(have.Options, want); len(other) > 0 {
+			warnings = append(warnings, fmt.Sprintf("volume %s already exists on this node with other options (%s): "+
+				"it is used unchanged; remove it on this node to apply the new options",
 				m.Source, strings.Join(other, ", ")))
 		}
 	}
 	return warnings, nil
 }
 
-// volumesInScope refuses the volumes of other stacks that a service's scope does not reach. The
-// managers have checked the names, but only the node knows whose a volume is that was there before.
+// volumesInScope returns an error if a service mounts a volume of another stack that its access scope does
+// not allow. The managers have already checked the volume names, but only the node knows which stack owns an
+// existing volume.
 func volumesInScope(ctx context.Context, c *client.Client, scope *api.Scope, mounts []mount.Mount) error {
 	if scope == nil {
 		return nil
@@ -79,9 +82,9 @@ func volumesInScope(ctx context.Context, c *client.Client, scope *api.Scope, mou
 	return nil
 }
 
-// differing returns the names of the options that differ, without values: these may be
-// passwords, as of a network share.
-func differing(a, b map[string]string) (names []string) {
+// differingOptions returns the names of the volume options that differ between two maps. It omits the values,
+// because they may contain passwords, for example for a network share.
+func differingOptions(a, b map[string]string) (names []string) {
 	all := maps.Clone(a)
 	if all == nil {
 		all = map[string]string{}

@@ -9,11 +9,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/volume"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// testOtherVolumeOptions checks that a volume that exists on the node with other
-// options is used as it is, and that the task shows a warning.
+// testOtherVolumeOptions checks that a volume that already exists on the node with different options is used
+// unchanged, and that the task shows a warning.
 func testOtherVolumeOptions(t *testing.T, b *bench) {
 	c, err := b.engine(t.Context())
 	if err != nil {
@@ -25,7 +25,7 @@ func testOtherVolumeOptions(t *testing.T, b *bench) {
 	}
 	w, _ := b.work(t, t.TempDir())
 	for options, want := range map[string]string{
-		"tmpfs": "volume " + name + " exists here with other options (device, type): it is used as it is; remove it on this node to change that",
+		"tmpfs": "volume " + name + " already exists on this node with other options (device, type): it is used unchanged; remove it on this node to apply the new options",
 		"":      "",
 	} {
 		s, a := b.state("exec busybox sleep 1000", func(s *swarm.ServiceSpec, _ *api.Task) {
@@ -44,8 +44,8 @@ func testOtherVolumeOptions(t *testing.T, b *bench) {
 	}
 }
 
-// testVolumesInScope checks that a service with a scope gets only volumes of its own stack, also if
-// nothing is left of the other one but its data.
+// testVolumesInScope checks that a service that is limited to its stack can mount only that stack's volumes,
+// even if the other stack has been removed and only its volume data remains.
 func testVolumesInScope(t *testing.T, b *bench) {
 	c, err := b.engine(t.Context())
 	if err != nil {
@@ -77,7 +77,7 @@ func testVolumesInScope(t *testing.T, b *bench) {
 			}
 		}
 	}
-	// The engine gets the scope with the task.
+	// The node receives the service's scope together with the task's assignment.
 	w, _ := b.work(t, t.TempDir())
 	s, a := b.state("exec busybox sleep 1000", func(s *swarm.ServiceSpec, _ *api.Task) {
 		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: name("b_data"), Target: "/data"}}
@@ -89,8 +89,9 @@ func testVolumesInScope(t *testing.T, b *bench) {
 	}
 }
 
-// testListedVolumes checks that the list names the volumes that a container writes. After a restart of the daemon,
-// the one-writer rule has nothing else until the container is inspected.
+// testListedVolumes checks that the container list includes the volumes that each container can write to.
+// After a daemon restart, the check that a volume has only one writer relies on this list until the container
+// has been inspected.
 func testListedVolumes(t *testing.T, b *bench) {
 	written := "written-" + b.cluster
 	w, _ := b.work(t, "")

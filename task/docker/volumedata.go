@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,8 +14,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
+	"github.com/docker/docker/client"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
@@ -26,7 +29,7 @@ func volumeOf(v *volume.Volume) task.Volume {
 	return out
 }
 
-// Volume returns a named volume. The error is of kind errdefs.ErrNotFound if there is none.
+// Volume returns a named volume. The error is of kind errdefs.ErrNotFound if the volume does not exist.
 func (e *Executor) Volume(ctx context.Context, name string) (task.Volume, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -72,7 +75,8 @@ func (e *Executor) ContainerVolumes(ctx context.Context, containerID string) ([]
 	return names, nil
 }
 
-// CreateVolume returns a named volume. If there is none, it creates one with these labels, which survives a prune.
+// CreateVolume returns a named volume. If the volume does not exist, it is created with the given labels and
+// is protected from "docker volume prune".
 func (e *Executor) CreateVolume(ctx context.Context, name string, labels map[string]string) (task.Volume, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -83,7 +87,8 @@ func (e *Executor) CreateVolume(ctx context.Context, name string, labels map[str
 	return volumeOf(&v), translateError(err)
 }
 
-// RemoveVolume removes a named volume with its data, unless a container has it, even a stopped one.
+// RemoveVolume removes a named volume and its data. It fails if any container uses the volume, even a stopped
+// container.
 func (e *Executor) RemoveVolume(ctx context.Context, name string) error {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -95,7 +100,7 @@ func (e *Executor) RemoveVolume(ctx context.Context, name string) error {
 	return nil
 }
 
-// VolumeUsers returns the containers with a process that mount a volume.
+// VolumeUsers returns the running or paused containers that mount a volume.
 func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.VolumeUser, err error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -119,7 +124,7 @@ func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.V
 	return users, nil
 }
 
-// RootDir returns the directory with the engine's data.
+// RootDir returns the Docker Engine's data directory, such as /var/lib/docker.
 func (e *Executor) RootDir(ctx context.Context) (string, error) {
 	c, err := e.engine(ctx)
 	if err != nil {
@@ -129,15 +134,16 @@ func (e *Executor) RootDir(ctx context.Context) (string, error) {
 	return info.DockerRootDir, translateError(err)
 }
 
-// Shell runs a command line in a task's container, and returns an error with its last words unless it succeeds.
+// Shell runs a shell command line in a task's container. If the command fails, the error includes the end of
+// its output.
 func (e *Executor) Shell(ctx context.Context, taskID, line string) error {
 	x, err := e.Exec(ctx, taskID, api.ExecOptions{Cmd: []string{"/bin/sh", "-c", line}})
 	if err != nil {
 		return err
 	}
 	defer x.Close()
-	defer context.AfterFunc(ctx, x.Close)() // ends a blocked read
-	var stdout, stderr lastWords
+	defer context.AfterFunc(ctx, x.Close)() // Closing the exec session on cancellation interrupts a blocked read.
+	var stdout, stderr outputTail
 	if err := x.Output(&stdout, &stderr); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
@@ -148,12 +154,63 @@ func (e *Executor) Shell(ctx context.Context, taskID, line string) error {
 	return fmt.Errorf("exit code %d: %s", code, cmp.Or(oneLine(string(stderr)), oneLine(string(stdout)), "no output"))
 }
 
-// lastWords keeps the end of what is written to it.
-type lastWords []byte
+// outputTail is an io.Writer that keeps only the last 300 bytes written to it.
+type outputTail []byte
 
-func (w *lastWords) Write(p []byte) (int, error) {
+func (w *outputTail) Write(p []byte) (int, error) {
 	const most = 300
 	all := append(*w, p[max(0, len(p)-most):]...)
 	*w = all[max(0, len(all)-most):]
 	return len(p), nil
+}
+
+// hasPruneGuard reports whether a volume has the driver option that protects it from "docker volume prune".
+func hasPruneGuard(v *volume.Volume) bool {
+	return v.Options[api.PruneGuardOption] == api.PruneGuardValue
+}
+
+// measureGuardedVolumes returns the volumes that are protected from "docker volume prune", with their sizes.
+// It measures the sizes itself, because the engine's disk usage report omits volumes that have driver
+// options.
+func measureGuardedVolumes(ctx context.Context, c *client.Client) ([]*volume.Volume, error) {
+	all, err := c.VolumeList(ctx, volume.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	var guarded []*volume.Volume
+	byName := map[string]*volume.Volume{}
+	for _, v := range all.Volumes {
+		if hasPruneGuard(v) && !api.DriverKeepsData(v.Driver, v.Options) {
+			v.UsageData = &volume.UsageData{Size: treeSize(ctx, v.Mountpoint), RefCount: 1}
+			guarded = append(guarded, v)
+			byName[v.Name] = v
+		}
+	}
+	if len(guarded) == 0 {
+		return nil, nil
+	}
+	unused, err := c.VolumeList(ctx, volume.ListOptions{Filters: filters.NewArgs(filters.Arg("dangling", "true"))})
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range unused.Volumes {
+		if g := byName[v.Name]; g != nil {
+			g.UsageData.RefCount = 0
+		}
+	}
+	return guarded, ctx.Err()
+}
+
+// treeSize adds up the sizes of the files in a directory. Files that cannot be read do not count.
+func treeSize(ctx context.Context, dir string) (size int64) {
+	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return ctx.Err()
+		}
+		if info, err := entry.Info(); err == nil {
+			size += info.Size()
+		}
+		return ctx.Err()
+	})
+	return size
 }

@@ -10,35 +10,35 @@ import (
 )
 
 const (
-	// lookEvery is the interval between pings of the engine. While it does not answer,
-	// awayEvery applies: it gets tasks again as soon as it is back.
-	lookEvery = time.Second
-	awayEvery = 200 * time.Millisecond
-	// describeEvery is the interval between requests for its description: labels and
-	// plugins rarely change, and an engine runs commands to answer.
+	// enginePingInterval is the interval between pings of the engine. While the engine does not respond, the shorter
+	// interval engineRetryInterval is used, so that the node gets tasks again as soon as the engine is back.
+	enginePingInterval  = time.Second
+	engineRetryInterval = 200 * time.Millisecond
+	// describeEvery is the interval between requests for the engine's system info. The interval is long
+	// because labels and plugins rarely change, and the engine runs external commands to answer the request.
 	describeEvery = 30 * time.Second
-	// pingTime and describeTime are the timeouts of these requests. They are repeated
-	// after a timeout.
+	// pingTime and describeTime are the timeouts for pinging the engine and for requesting its system info. A
+	// request that times out is retried.
 	pingTime     = 5 * time.Second
 	describeTime = 10 * time.Second
 )
 
-// askable is the part of an engine that WatchHealth needs.
-type askable interface {
+// healthCheckedEngine is the part of an engine that WatchHealth needs.
+type healthCheckedEngine interface {
 	Ping(ctx context.Context) error
 	Describe(ctx context.Context) (swarm.NodeDescription, error)
 }
 
-// EngineStatus is what is known of an engine.
+// EngineStatus holds the health and the latest description of a node's Docker engine.
 type EngineStatus struct {
-	Description *swarm.NodeDescription // last received description; nil if there was none
+	Description *swarm.NodeDescription // the last description received from the engine; nil if none has been received
 
 	state engineState
-	why   string // reason for silent and gone
+	why   string // the reason for the states engineSilent and engineGone
 }
 
-// Problem returns why the engine should get no tasks for the moment, or why it cannot
-// run tasks at all. Both are "" while it answers.
+// Problem returns the reason why the engine should temporarily get no new tasks (silent), or the reason why
+// it cannot run tasks at all (gone). Both results are "" while the engine is responding.
 func (s EngineStatus) Problem() (silent, gone string) {
 	switch s.state {
 	case engineSilent:
@@ -49,15 +49,15 @@ func (s EngineStatus) Problem() (silent, gone string) {
 	return "", ""
 }
 
-// engineAnswer is the result of a request.
+// engineAnswer is the result of a ping or a system info request to the engine.
 type engineAnswer struct {
 	description *swarm.NodeDescription // nil for a ping
 	err         error
 }
 
-// WatchHealth monitors an engine's health and description, and calls tell with each
-// result, until ctx ends. A slow answer does not delay the evaluation.
-func WatchHealth(ctx context.Context, e askable, log *zap.Logger, tell func(EngineStatus)) {
+// WatchHealth monitors an engine's health and description until ctx is canceled, and calls tell with each
+// result. Requests run in the background, so a slow response does not delay the health evaluation.
+func WatchHealth(ctx context.Context, e healthCheckedEngine, log *zap.Logger, tell func(EngineStatus)) {
 	var asks sync.WaitGroup
 	defer asks.Wait()
 	answers := make(chan engineAnswer)
@@ -116,13 +116,13 @@ func WatchHealth(ctx context.Context, e askable, log *zap.Logger, tell func(Engi
 				describing = true
 				ask(describeTime, describe)
 			}
-			look.Reset(lookEvery)
-			if !life.owes.IsZero() {
-				look.Reset(awayEvery)
+			look.Reset(enginePingInterval)
+			if !life.pendingSince.IsZero() {
+				look.Reset(engineRetryInterval)
 			}
 		}
 		turn.Stop()
-		if next := life.judge(now); !next.IsZero() {
+		if next := life.evaluate(now); !next.IsZero() {
 			turn.Reset(time.Until(next))
 		}
 		if life.state == engineUnknown {

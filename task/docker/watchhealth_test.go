@@ -13,13 +13,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// moody is an engine that answers, refuses, or does not answer.
+// moody is a fake engine that can respond normally, refuse connections, or hang.
 type moody struct {
 	mu      sync.Mutex
 	mood    string        // "up", "down", "hung"
-	changed chan struct{} // closed with each change
+	changed chan struct{} // closed whenever the state changes
 	version string
-	asked   int // number of requests for its description
+	asked   int // the number of requests for the engine's description
 }
 
 func newMoody(mood string) *moody {
@@ -75,7 +75,7 @@ func (e *moody) descriptions() int {
 	return e.asked
 }
 
-// witness records the reported statuses.
+// witness records the reported engine statuses.
 type witness struct {
 	t       *testing.T
 	mu      sync.Mutex
@@ -92,7 +92,7 @@ func (w *witness) tell(word EngineStatus) {
 	w.last = word
 }
 
-// told returns the last status, and how often it changed.
+// told returns the last reported status, and how often the status has changed.
 func (w *witness) told() (EngineStatus, int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,7 +128,7 @@ func (w *witness) expect(state engineState, why string, least, most time.Duratio
 	}
 }
 
-// never checks that nothing changes for a time.
+// never checks that the status does not change for the given duration.
 func (w *witness) never(d time.Duration) {
 	w.t.Helper()
 	before := w.changed()
@@ -183,7 +183,7 @@ func TestWatchHealth(t *testing.T) {
 		}},
 		"hung while it says what it is": {"up", func(e *moody, w *witness) {
 			w.expect(engineAnswers, "", 0, 100*ms)
-			time.Sleep(describeEvery + lookEvery/2) // the next answer is due
+			time.Sleep(describeEvery + enginePingInterval/2) // the next description request is due
 			e.set("hung")
 			w.expect(engineSilent, "", 1500*ms, 2600*ms)
 			w.expect(engineGone, "", 12*time.Second, 15*time.Second)
@@ -220,7 +220,7 @@ func TestWatchHealth(t *testing.T) {
 				t.Errorf("%d changes were told", n)
 			}
 			if last, _ := w.told(); last.state != engineSilent ||
-				!strings.HasPrefix(last.why, "Docker engine does not answer: ") || !strings.Contains(last.why, "; not for the first time lately: it is given tasks once it has answered for ") {
+				!strings.HasPrefix(last.why, "Docker engine does not answer: ") || !strings.Contains(last.why, "; it has failed repeatedly, so the node gets tasks only after the engine has responded for ") {
 				t.Errorf("it is %+v", last)
 			}
 			w.expect(engineAnswers, "", 0, holdMax)

@@ -7,8 +7,7 @@ import (
 	"shoal/task"
 )
 
-// The methods in this file let tests control and query the engine. They name
-// tasks by ID.
+// The methods in this file let tests control and query the fake engine. They identify tasks by ID.
 
 // Add adds a container as an earlier daemon would have left it.
 func (e *Engine) Add(clusterID, taskID string, p task.Phase) {
@@ -17,13 +16,12 @@ func (e *Engine) Add(clusterID, taskID string, p task.Phase) {
 	e.add(clusterID, taskID, p)
 }
 
-// Exit ends a task's container with an exit code.
+// Exit makes a task's container exit with the given code.
 func (e *Engine) Exit(taskID string, code int) {
 	e.alter(taskID, func(c *container) { c.end(code) })
 }
 
-// OOM ends a task's container as if the kernel had killed it for lack of
-// memory.
+// OOM stops a task's container as if the kernel had killed it because it ran out of memory.
 func (e *Engine) OOM(taskID string) {
 	e.alter(taskID, func(c *container) { c.end(137); c.OOMKilled = true })
 }
@@ -40,7 +38,7 @@ func (e *Engine) Delete(taskID string) {
 
 func (e *Engine) alter(taskID string, f func(*container)) {
 	if c := e.Container(taskID); c != nil {
-		_ = e.change(c.ID, f) // an error means that it was removed meanwhile
+		_ = e.change(c.ID, f) // an error means that the container was removed in the meantime
 	}
 }
 

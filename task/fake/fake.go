@@ -1,6 +1,6 @@
-// Package fake provides an engine that runs nothing: it records containers,
-// takes as long as configured, and can be made to misbehave. It replaces a real
-// engine in tests, and where thousands of nodes share one machine.
+// Package fake provides a Docker engine that runs nothing. It records containers, takes a configurable time
+// for each operation, and can be made to misbehave. It replaces a real engine in tests, and in simulations
+// where thousands of nodes share one machine.
 package fake
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
@@ -26,21 +26,21 @@ import (
 type Config struct {
 	Description swarm.NodeDescription
 
-	// Duration of each operation.
+	// These fields set the duration of each operation.
 	Pull, Create, Start, Stop, Networks time.Duration
 
-	// Fail, if set, is called first by each operation, with the name of the
-	// Executor's method. If it returns an error, the operation fails with it.
+	// Fail, if set, is called at the start of each operation, with the name of the Executor method. If it
+	// returns an error, the operation fails with that error.
 	Fail func(op, taskID string) error
 
-	// Runs, if set, is called when a container starts and ends. It must not call the engine.
+	// Runs, if set, is called when a container starts and when it exits. It must not call the engine.
 	Runs func(taskID string, running bool)
 }
 
 // Engine is a fake engine. It implements task.Executor.
 type Engine struct {
 	cfg     Config
-	machine func() *Machine // made when it is first needed
+	machine func() *Machine // created on first use
 
 	mu         sync.Mutex
 	containers map[string]*container // by ID
@@ -49,7 +49,7 @@ type Engine struct {
 	watchers   map[int]*watcher
 	watched    int
 	made       int
-	started    int // number of starts, for a new PID at each
+	started    int // the number of starts, used to give each start a new PID
 	away       bool
 	mute       bool
 	calls      []string
@@ -60,7 +60,7 @@ type Engine struct {
 type container struct {
 	task.Container
 	clusterID string
-	gated     bool // it starts only while the Machine has its gate open
+	gated     bool // the container only starts while its gate on the Machine is open
 	networks  []string
 }
 

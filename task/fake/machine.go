@@ -7,25 +7,25 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/lease"
 )
 
-// Machine is the host of an Engine, for exclusive tasks. It implements lease.Machine, with a
-// goroutine as the watchdog process. Containers ignore their stop signal.
+// Machine is the fake host of an Engine, for tests of exclusive tasks. It implements lease.Machine, with a
+// goroutine as the watchdog process. Its containers ignore their stop signal.
 type Machine struct {
 	engine *Engine
 
 	mu       sync.Mutex
 	since    time.Time     // when the clock's rate was set
-	before   time.Duration // what it showed then
+	before   time.Duration // the clock's reading at that time
 	rate     float64
 	leases   map[string]lease.Lease
 	gates    map[string]bool
 	signals  map[string]int // by container
 	blind    bool
-	watchdog func() // kills it; nil if none runs
+	watchdog func() // kills the watchdog; nil if no watchdog is running
 }
 
 var _ lease.Machine = (*Machine)(nil)
@@ -37,21 +37,21 @@ func newMachine(e *Engine) *Machine {
 // Machine returns the engine's host.
 func (e *Engine) Machine() *Machine { return e.machine() }
 
-// SetRate makes the clock run at a multiple of the true time.
+// SetRate makes the machine's clock run at a multiple of the real speed.
 func (m *Machine) SetRate(rate float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.before, m.since, m.rate = m.now(), time.Now(), rate
 }
 
-// Blind hides the containers' processes, as another PID namespace does.
+// Blind hides the containers' processes, as if they were in another PID namespace.
 func (m *Machine) Blind() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.blind = true
 }
 
-// KillWatchdog ends the watchdog, if one runs.
+// KillWatchdog stops the watchdog, if it is running.
 func (m *Machine) KillWatchdog() {
 	m.mu.Lock()
 	kill := m.watchdog
@@ -62,7 +62,7 @@ func (m *Machine) KillWatchdog() {
 	}
 }
 
-// Reboot ends the watchdog, and loses all that the machine was given.
+// Reboot stops the watchdog, clears all leases and gates, and resets the clock.
 func (m *Machine) Reboot() {
 	m.KillWatchdog()
 	m.mu.Lock()

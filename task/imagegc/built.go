@@ -7,18 +7,19 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// builtGrace is how long an image of a build stays although nothing refers to it: its deployment may
-// still build others.
+// builtGrace is how long an image built by the cluster is kept even though nothing refers to it. The
+// deployment that needs the image may still be building other images.
 const builtGrace = 3 * api.MaxBuildTime
 
-// builtTags remembers since when the engine has each name of a build. A restart only delays removals.
+// builtTags records when each tag of a cluster-built image was first seen on the engine. The times are lost
+// when the daemon restarts, which only delays the removal of images.
 type builtTags map[string]time.Time
 
-// old returns the images that builds of the cluster made longer than grace ago, and that no container uses.
-// One that has a name of the user is the user's.
+// old returns the images that the cluster built more than grace ago and that no container uses. An image that
+// also has a tag given by the user is never returned.
 func (seen builtTags) old(all []Image, now time.Time, grace time.Duration) (out []Image) {
 	here := map[string]bool{}
 	for _, i := range all {
@@ -42,8 +43,8 @@ func (seen builtTags) old(all []Image, now time.Time, grace time.Duration) (out 
 	return out
 }
 
-// collectBuilt removes the images of builds that nothing can return to, however full the disk is: each
-// deployment adds one, and nobody else knows them.
+// collectBuilt removes cluster-built images that no service or rollback needs, regardless of disk usage. Each
+// deployment adds such an image, and no other tool knows about these images.
 func (c *Collector) collectBuilt(ctx context.Context, all []Image, now time.Time) {
 	old := c.built.old(all, now, builtGrace)
 	if len(old) == 0 || c.metered() && now.Sub(c.askedBuilt) < meteredBuiltEvery {
@@ -56,7 +57,7 @@ func (c *Collector) collectBuilt(ctx context.Context, all []Image, now time.Time
 	}
 	needed, err := c.needed(ctx, asked)
 	if err != nil {
-		c.log.Debug("the managers do not say which images are needed", zap.Error(err))
+		c.log.Debug("the managers did not report which images are needed", zap.Error(err))
 		return
 	}
 	for i := range old {

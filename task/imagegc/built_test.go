@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func TestBuiltImagesGoFromAnEmptyDisk(t *testing.T) {
@@ -23,15 +23,15 @@ func TestBuiltImagesGoFromAnEmptyDisk(t *testing.T) {
 	}
 	r.needed = []string{repo + "rollback"}
 	begin := time.Now()
-	r.look(t.Context(), begin)
-	r.present[4].Tags = append(r.present[4].Tags, repo+"new") // a build has just given it again
-	r.look(t.Context(), begin.Add(builtGrace/2))
+	r.checkDisk(t.Context(), begin)
+	r.present[4].Tags = append(r.present[4].Tags, repo+"new") // a build has just tagged the image again
+	r.checkDisk(t.Context(), begin.Add(builtGrace/2))
 	r.err = errors.New("no leader")
-	if r.look(t.Context(), begin.Add(builtGrace)); len(r.removed) > 0 {
+	if r.checkDisk(t.Context(), begin.Add(builtGrace)); len(r.removed) > 0 {
 		t.Fatalf("removed too early, or without managers: %v", r.removed)
 	}
 	r.err = nil
-	if r.look(t.Context(), begin.Add(builtGrace+updateEvery)); !slices.Equal(r.removed, []string{repo + "old"}) {
+	if r.checkDisk(t.Context(), begin.Add(builtGrace+updateEvery)); !slices.Equal(r.removed, []string{repo + "old"}) {
 		t.Errorf("removed %v", r.removed)
 	}
 }
@@ -44,7 +44,7 @@ func TestMeteredNodeAsksOnceADay(t *testing.T) {
 	r.present, r.needed = []Image{{LocalImage: local("a", name)}}, []string{name}
 	begin := time.Now()
 	for d := time.Duration(0); d < builtGrace+48*time.Hour; d += updateEvery {
-		r.look(t.Context(), begin.Add(d))
+		r.checkDisk(t.Context(), begin.Add(d))
 	}
 	if r.asked != 2 {
 		t.Errorf("the leader was asked %d times in two days", r.asked)

@@ -1,42 +1,44 @@
-// Package imagegc removes images from a node's engine that nothing needs, when its disk becomes
-// too full.
+// Package imagegc removes unused images from a node's engine when the node's disk usage exceeds a threshold.
 //
-// Only images that this node pulled for tasks are removed (Record), and of these only what no
-// container uses, running or not, and no revision that the managers keep refers to: so each
-// service can still roll back without a pull. The leader knows that; without managers, nothing is
-// removed. The engine itself refuses to remove what is in use. Images of the cluster's own builds
-// are removed by the same rules, but also from a disk with room.
+// It removes only images that this node pulled for tasks (see Record). An image is kept if a running or
+// stopped container uses it, or if a service revision stored on the managers refers to it, so that every
+// service can roll back without a pull. The leader reports which images the revisions need, so nothing is
+// removed while no manager is reachable. The engine also refuses to remove images that are in use. Images
+// that the cluster has built are removed by the same rules, but even if disk usage is below the threshold.
 package imagegc
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 )
 
 const (
-	// lookEvery is how often the disk is measured, which is one call to the kernel.
-	lookEvery = 5 * time.Second
-	// updateEvery is how often the record learns which images are in use.
+	// diskCheckInterval is the interval between disk usage checks. Each check is a single system call.
+	diskCheckInterval = 5 * time.Second
+	// updateEvery is the interval at which the image record is updated with the images that containers use.
 	updateEvery = 10 * time.Minute
-	// retryAfter is when it is tried again if there was nothing to remove: the leader is asked
-	// each time.
+	// retryAfter is the delay before the next garbage collection if no image could be removed. The delay is
+	// needed because each attempt sends a request to the leader.
 	retryAfter = time.Minute
-	// On a metered node, the leader is asked less often: each question costs kilobytes.
+	// A node on a metered connection queries the leader less often, because each request costs several kilobytes.
 	meteredRetryAfter = time.Hour
 	meteredBuiltEvery = 24 * time.Hour
-	// callTimeout bounds each request to the engine and to the leader.
+	// callTimeout is the timeout for each request to the engine and to the leader.
 	callTimeout = time.Minute
 )
 
-// Engine has the images.
+// Engine is the part of the node's Docker engine that lists and removes images.
 type Engine interface {
 	// Images returns all images.
 	Images(ctx context.Context) ([]Image, error)
@@ -48,30 +50,30 @@ type Engine interface {
 type Config struct {
 	Engine Engine
 	Record *Record
-	// State returns the last state from the managers; nil if there was none.
+	// State returns the latest node state received from the managers, or nil if none has been received.
 	State func() *api.NodeState
-	// Full returns how full the disk with the engine's data is, in percent.
+	// Full returns the usage, in percent, of the disk that holds the engine's data.
 	Full func(ctx context.Context) (float64, error)
-	// Needed asks the leader which of these images a revision refers to, by ID.
+	// Needed asks the leader which of the given images a service revision refers to, and returns their IDs.
 	Needed func(ctx context.Context, images []api.LocalImage) ([]string, error)
 	// Removed is called for each image that was removed.
 	Removed func()
 	Log     *zap.Logger
 }
 
-// Collector removes images.
+// Collector garbage-collects unused images on a node.
 type Collector struct {
 	cfg Config
 	log *zap.Logger
-	// removing is held while an image is removed, so that a task that is just assigned does not
-	// find it for the last time.
+	// removing is held while an image is being removed, so that a newly assigned task does not find the image
+	// just before the image disappears.
 	removing sync.RWMutex
 
-	updated    time.Time // when the record was
-	rest       time.Time // until when nothing is tried
-	tried      int       // with which mark
-	built      builtTags
-	askedBuilt time.Time // when the leader was last asked about these
+	updated      time.Time // when the image record was last updated
+	backoffUntil time.Time // no garbage collection is attempted before this time
+	tried        int       // the disk usage threshold of the last attempt
+	built        builtTags
+	askedBuilt   time.Time // when the leader was last asked which cluster-built images are needed
 
 	mu    sync.Mutex
 	stuck string
@@ -82,7 +84,8 @@ func New(cfg Config) *Collector {
 	return &Collector{cfg: cfg, log: cfg.Log.Named("images"), built: builtTags{}}
 }
 
-// Stuck says why no image can be removed although the disk is too full; "" if that is not so.
+// Stuck returns the reason why no image can be removed even though disk usage is above the threshold. It
+// returns "" if there is no such problem.
 func (c *Collector) Stuck() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,10 +101,10 @@ func (c *Collector) setStuck(why string) {
 	c.stuck = why
 }
 
-// Run works until ctx ends.
+// Run checks the disk periodically and removes unused images until ctx is canceled.
 func (c *Collector) Run(ctx context.Context) error {
-	for range notify.NowAndEvery(ctx, lookEvery) {
-		c.look(ctx, time.Now())
+	for range notify.NowAndEvery(ctx, diskCheckInterval) {
+		c.checkDisk(ctx, time.Now())
 	}
 	return nil
 }
@@ -111,8 +114,8 @@ func (c *Collector) metered() bool {
 	return s != nil && s.Node.Metered()
 }
 
-// look removes images if the disk is too full.
-func (c *Collector) look(ctx context.Context, now time.Time) {
+// checkDisk removes unused images if disk usage is above the threshold.
+func (c *Collector) checkDisk(ctx context.Context, now time.Time) {
 	if now.Sub(c.updated) >= updateEvery {
 		if all, err := c.images(ctx, now); err != nil {
 			c.log.Debug("cannot list the engine's images", zap.Error(err))
@@ -120,7 +123,7 @@ func (c *Collector) look(ctx context.Context, now time.Time) {
 			c.collectBuilt(ctx, all, now)
 		}
 	}
-	mark := c.mark()
+	mark := c.usageThreshold()
 	full, err := 0.0, error(nil)
 	if mark > 0 {
 		full, err = c.cfg.Full(ctx)
@@ -130,10 +133,10 @@ func (c *Collector) look(ctx context.Context, now time.Time) {
 		c.log.Debug("cannot measure the engine's disk", zap.Error(err))
 		return
 	case mark == 0 || full <= float64(mark):
-		c.rest = time.Time{}
+		c.backoffUntil = time.Time{}
 		c.setStuck("")
 		return
-	case now.Before(c.rest) && mark == c.tried:
+	case now.Before(c.backoffUntil) && mark == c.tried:
 		return
 	}
 	c.tried = mark
@@ -142,18 +145,18 @@ func (c *Collector) look(ctx context.Context, now time.Time) {
 		return
 	}
 	if removed > 0 {
-		why = "" // there was something; the next round says whether that was all
+		why = "" // some images were removed; the next round shows whether more can be removed
 	} else {
-		c.rest = now.Add(retryAfter)
+		c.backoffUntil = now.Add(retryAfter)
 		if c.metered() {
-			c.rest = now.Add(meteredRetryAfter)
+			c.backoffUntil = now.Add(meteredRetryAfter)
 		}
 	}
 	c.setStuck(why)
 }
 
-// mark returns from which percentage on images are removed; 0 for never.
-func (c *Collector) mark() int {
+// usageThreshold returns the disk usage threshold, in percent, above which images are removed. 0 disables the removal.
+func (c *Collector) usageThreshold() int {
 	if s := c.cfg.State(); s != nil {
 		return s.ImageGC
 	}
@@ -171,7 +174,8 @@ func (c *Collector) images(ctx context.Context, now time.Time) ([]Image, error) 
 	return all, err
 }
 
-// collect removes images until the disk has room. why says what keeps it from that.
+// collect removes unused images until disk usage is low enough. If it cannot free enough space, the second
+// result gives the reason.
 func (c *Collector) collect(ctx context.Context, mark int, now time.Time) (removed int, why string) {
 	all, err := c.images(ctx, now)
 	if err != nil {
@@ -187,7 +191,7 @@ func (c *Collector) collect(ctx context.Context, mark int, now time.Time) (remov
 	}
 	needed, err := c.needed(ctx, asked)
 	if err != nil {
-		return 0, "the managers do not say which images are needed: " + err.Error()
+		return 0, "the managers did not report which images are needed: " + err.Error()
 	}
 	why = "the engine refuses it"
 	for i := range list {
@@ -208,7 +212,7 @@ func (c *Collector) collect(ctx context.Context, mark int, now time.Time) (remov
 			continue
 		}
 		removed++
-		if full, err := c.cfg.Full(ctx); err != nil || full <= enough(mark) {
+		if full, err := c.cfg.Full(ctx); err != nil || full <= targetUsage(mark) {
 			return removed, ""
 		}
 	}
@@ -224,7 +228,7 @@ func (c *Collector) needed(ctx context.Context, images []api.LocalImage) ([]stri
 	return c.cfg.Needed(ctx, images)
 }
 
-// remove removes an image, unless a task of this node needs it by now.
+// remove removes an image, unless a task on this node has started to need the image in the meantime.
 func (c *Collector) remove(ctx context.Context, i *Image) (gone bool, err error) {
 	c.removing.Lock()
 	defer c.removing.Unlock()
@@ -242,12 +246,12 @@ func (c *Collector) remove(ctx context.Context, i *Image) (gone bool, err error)
 	if err := c.cfg.Engine.RemoveImage(ctx, i.LocalImage); err != nil {
 		return false, err
 	}
-	c.log.Info("removed an image that nothing needs", zap.String("image", name(i)), zap.String("id", i.ID), zap.Uint64("bytes", i.Size))
+	c.log.Info("removed an unused image", zap.String("image", name(i)), zap.String("id", i.ID), zap.Uint64("bytes", i.Size))
 	c.cfg.Removed()
 	return true, nil
 }
 
-// name returns what users call an image.
+// name returns the name of an image to show to users: its first tag or digest, or else its ID.
 func name(i *Image) string {
 	if names := slices.Concat(i.Tags, i.Digests); len(names) > 0 {
 		return names[0]
@@ -255,8 +259,9 @@ func name(i *Image) string {
 	return i.ID
 }
 
-// Guard returns an executor whose pulls see that an image is removed: a task that was assigned
-// before a removal began keeps it from that, and a later one finds it gone.
+// Guard wraps an executor so that image pulls do not race with image removal. A task that was assigned before
+// a removal begins prevents the removal. A task that is assigned later waits for the removal to finish and
+// then finds the image missing.
 func (c *Collector) Guard(x task.Executor) task.Executor { return guarded{x, c} }
 
 type guarded struct {
@@ -274,3 +279,65 @@ func (c *Collector) waitForRemoval() {
 	c.removing.RLock()
 	defer c.removing.RUnlock()
 }
+
+// Image is an image of the engine.
+type Image struct {
+	api.LocalImage
+	Size     uint64 // includes layers that are shared with other images
+	InUse    bool   // a running or stopped container uses the image
+	IsParent bool   // another image on this engine was built on top of this image
+}
+
+// kept counts the images that are not removed, by the reason for keeping them.
+type kept struct{ InUse, Foreign, Needed int }
+
+// unused returns the images that this node pulled for tasks and that no container uses, least recently used first.
+func unused(all []Image, lastUse func(*Image) (time.Time, bool)) (out []Image, k kept) {
+	type candidate struct {
+		Image
+		used time.Time
+	}
+	var list []candidate
+	for i := range all {
+		used, own := lastUse(&all[i])
+		switch {
+		case all[i].InUse:
+			k.InUse++
+		case !own || all[i].IsParent:
+			k.Foreign++
+		default:
+			list = append(list, candidate{all[i], used})
+		}
+	}
+	slices.SortFunc(list, func(a, b candidate) int { return cmp.Or(a.used.Compare(b.used), cmp.Compare(a.ID, b.ID)) })
+	for _, c := range list {
+		out = append(out, c.Image)
+	}
+	return out, k
+}
+
+// String says why no image can be removed.
+func (k kept) String() string {
+	var parts []string
+	for _, p := range []struct {
+		n    int
+		text string
+	}{
+		{k.InUse, "containers use"},
+		{k.Needed, "services or their last revisions need"},
+		{k.Foreign, "shoal did not pull"},
+	} {
+		if p.n > 0 {
+			parts = append(parts, fmt.Sprintf("%s %d", p.text, p.n))
+		}
+	}
+	if len(parts) == 0 {
+		return "there are no images"
+	}
+	return "of the images, " + strings.Join(parts, ", ")
+}
+
+// targetUsage returns the disk usage, in percent, at which image removal stops after usage has exceeded the
+// threshold mark. The target is below the threshold, so that the next pull does not immediately trigger
+// another garbage collection.
+func targetUsage(mark int) float64 { return float64(mark - min(5, mark/2)) }

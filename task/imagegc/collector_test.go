@@ -12,14 +12,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
-// disk is an engine whose disk has room for 100 units.
+// disk is a fake engine whose disk has a capacity of 100 units.
 type disk struct {
 	present []Image
-	refused string // an image that the engine does not remove
+	refused string // an image that the engine refuses to remove
 	removed []string
 	onList  func()
 }
@@ -48,14 +48,14 @@ func (d *disk) full(context.Context) (float64, error) {
 	return sum, nil
 }
 
-// rig has five images of 18 units each: web:1 to web:5, pulled in this order; web:5 is in use.
+// rig is a test setup with five images of 18 units each: web:1 to web:5, pulled in this order. web:5 is in use.
 type rig struct {
 	*disk
 	*Collector
 	state  *api.NodeState
 	needed []string
 	asked  int
-	err    error // of the managers
+	err    error // the error that the managers return
 	count  int
 }
 
@@ -92,7 +92,7 @@ func TestCollector(t *testing.T) {
 	for name, c := range map[string]struct {
 		given   func(r *rig)
 		removed string
-		stuck   string // part of the reason
+		stuck   string // a part of the reason why no more space can be freed
 	}{
 		"oldest first, until there is room": {func(*rig) {}, "web:1", ""},
 		"off":                               {func(r *rig) { r.state.ImageGC = 0 }, "", ""},
@@ -105,7 +105,7 @@ func TestCollector(t *testing.T) {
 		"the engine refuses one":            {func(r *rig) { r.refused = "web:1" }, "web:2", ""},
 		"used until now": {func(r *rig) {
 			r.present[0].InUse = true
-			r.look(t.Context(), time.Now().Add(time.Second)) // web:2 goes
+			r.checkDisk(t.Context(), time.Now().Add(time.Second)) // this removes web:2
 			r.present[0].InUse = false
 			r.present = append(r.present, Image{LocalImage: local("9", "mine:1"), Size: 18})
 		}, "web:2 web:3", ""},
@@ -115,12 +115,12 @@ func TestCollector(t *testing.T) {
 			}
 		}, "", "containers use 1, shoal did not pull 4"},
 		"another image is built on it": {func(r *rig) { r.present[0].IsParent = true }, "web:2", ""},
-		// The leader did not know the task when it answered.
+		// The leader did not know about the task yet when it listed the needed images.
 		"a task was just assigned": {func(r *rig) { r.state.Tasks = assigned("web:1") }, "web:2", ""},
 	} {
 		r := newRig(t)
 		c.given(r)
-		r.look(t.Context(), time.Now())
+		r.checkDisk(t.Context(), time.Now())
 		if got := strings.Join(r.removed, " "); got != c.removed || r.count != len(r.removed) {
 			t.Errorf("%s: removed %q, and counted %d; want %q", name, got, r.count, c.removed)
 		}
@@ -130,24 +130,24 @@ func TestCollector(t *testing.T) {
 	}
 }
 
-// TestNothingToRemove checks that the leader is not asked all the time, and that a disk with room
-// again is no problem any more.
+// TestNothingToRemove checks that the collector does not keep asking the leader when no image can be removed,
+// and that the problem is cleared once the disk has room again.
 func TestNothingToRemove(t *testing.T) {
 	r, now := newRig(t), time.Now()
 	r.needed = []string{"web:1", "web:2", "web:3", "web:4"}
-	for range int(retryAfter / lookEvery) {
-		r.look(t.Context(), now)
-		now = now.Add(lookEvery)
+	for range int(retryAfter / diskCheckInterval) {
+		r.checkDisk(t.Context(), now)
+		now = now.Add(diskCheckInterval)
 	}
 	if r.asked != 1 || r.Stuck() == "" {
 		t.Errorf("within a minute, the leader was asked %d times; stuck: %q", r.asked, r.Stuck())
 	}
-	r.look(t.Context(), now)
+	r.checkDisk(t.Context(), now)
 	if r.asked != 2 {
 		t.Errorf("after a minute, the leader was asked %d times", r.asked)
 	}
 	r.state.ImageGC = 95
-	r.look(t.Context(), now)
+	r.checkDisk(t.Context(), now)
 	if why := r.Stuck(); why != "" {
 		t.Errorf("the disk has room, and is stuck: %s", why)
 	}
@@ -178,7 +178,7 @@ func TestPullWaitsForRemoval(t *testing.T) {
 	slow := slowEngine{r.disk, make(chan struct{}), make(chan struct{})}
 	r.cfg.Engine = slow
 	done := make(chan struct{})
-	go func() { defer close(done); r.look(t.Context(), time.Now()) }()
+	go func() { defer close(done); r.checkDisk(t.Context(), time.Now()) }()
 	<-slow.removing
 	seen := make(chan int, 1)
 	go func() {

@@ -13,35 +13,37 @@ import (
 	"github.com/distribution/reference"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// saveUses is how often the time at which images were last used is written to the disk.
+// saveUses is the interval at which the last-used times of images are written to disk.
 const saveUses = time.Hour
 
-// Record remembers which of the engine's images this node pulled for tasks: all others are the
-// user's. It outlives the node's membership, and is saved at once: an image whose entry is lost
-// is never removed.
+// Record tracks which of the engine's images this node pulled for tasks. All other images belong to the user
+// and are never removed. The record is kept when the node leaves its cluster. It is saved immediately after a
+// pull, because an image whose entry is lost would never be removed.
 type Record struct {
 	path string
 	log  *zap.Logger
 
 	mu     sync.Mutex
-	images map[string]*entry // by ID
+	images map[string]*entry // keyed by image ID
 	saved  time.Time
 }
 
 type entry struct {
-	// Names are what tasks called the image: repository:tag or repository@digest, in full.
+	// Names lists the fully qualified names by which tasks referred to the image, as repository:tag or
+	// repository@digest.
 	Names []string
-	Used  time.Time // when a container was last seen with it, or it was pulled
+	Used  time.Time // when the image was pulled or was last seen in use by a container
 }
 
-// content is the file's.
+// content is the JSON format of the file that stores the image record.
 type content struct{ Images map[string]*entry }
 
-// OpenRecord reads the record at a path. If it is unreadable, all present images are the user's.
+// OpenRecord reads the record of pulled images from path. If the file is unreadable, all existing images are
+// treated as belonging to the user and are never removed.
 func OpenRecord(path string, log *zap.Logger) *Record {
 	r := &Record{path: path, log: log, images: map[string]*entry{}}
 	b, err := os.ReadFile(path)
@@ -63,8 +65,9 @@ func OpenRecord(path string, log *zap.Logger) *Record {
 	return r
 }
 
-// Pulled records that a task's image was pulled by a name. before are the engine's images from
-// before that: one that was there already, or had the name already, stays the user's.
+// Pulled records that an image was pulled for a task under the given name. before lists the engine's images
+// before the pull. If the user already had the image, or already had it under this name, it continues to
+// belong to the user.
 func (r *Record) Pulled(before []api.LocalImage, name string, now api.LocalImage) {
 	name = fullName(name)
 	if name == "" || now.ID == "" {
@@ -74,7 +77,7 @@ func (r *Record) Pulled(before []api.LocalImage, name string, now api.LocalImage
 	defer r.mu.Unlock()
 	e := r.images[now.ID]
 	if i := slices.IndexFunc(before, func(i api.LocalImage) bool { return i.ID == now.ID }); i < 0 {
-		e = &entry{} // also if the user removed it, and it was forgotten only now
+		e = &entry{} // also replaces a stale entry for an image that the user removed earlier
 		r.images[now.ID] = e
 	} else if e == nil || hasName(before[i], name) {
 		return
@@ -86,8 +89,8 @@ func (r *Record) Pulled(before []api.LocalImage, name string, now api.LocalImage
 	r.save()
 }
 
-// Update forgets images that the engine does not have any more, and notes which ones containers
-// use.
+// Update deletes the entries of images that the engine no longer has, and updates the last-used time of
+// images that containers use.
 func (r *Record) Update(all []Image, now time.Time) {
 	here := make(map[string]*Image, len(all))
 	for i := range all {
@@ -111,8 +114,8 @@ func (r *Record) Update(all []Image, now time.Time) {
 	}
 }
 
-// lastUse returns when an image was last used; false if it is the user's: somebody else pulled
-// it, or gave it another name.
+// lastUse returns when an image was last used. It returns false if the image belongs to the user, because
+// shoal did not pull it or because the user gave it another name.
 func (r *Record) lastUse(i *Image) (time.Time, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -133,7 +136,8 @@ func (r *Record) lastUse(i *Image) (time.Time, bool) {
 	return e.Used, true
 }
 
-// save writes the file. If that fails, as on a full disk, the next change tries again.
+// save writes the image record to its file. If the write fails, for example on a full disk, it is retried on
+// the next change.
 func (r *Record) save() {
 	b, err := json.Marshal(content{r.images})
 	if err == nil {
@@ -145,8 +149,8 @@ func (r *Record) save() {
 	}
 }
 
-// fullName returns an image's name as an engine applies it: a tag beside a digest has no effect.
-// It is "" if the image is named by its ID.
+// fullName returns the fully qualified name of an image as an engine interprets it, dropping the tag if there
+// is also a digest. It returns "" if the image is referred to by its ID.
 func fullName(ref string) string {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/golden"
 )
 
@@ -23,7 +23,8 @@ func local(c string, tags ...string) api.LocalImage {
 	return api.LocalImage{ID: id(c), Tags: tags, Digests: []string{"web@" + id(c + "f")[:71]}}
 }
 
-// TestOwnImages checks whose an image is, after various events on the engine.
+// TestOwnImages checks whether an image counts as pulled by shoal or as the user's, after various events on
+// the engine.
 func TestOwnImages(t *testing.T) {
 	v1, v2 := local("1", "web:v1"), local("2", "web:v2")
 	for name, c := range map[string]struct {

@@ -12,29 +12,29 @@ import (
 
 	"github.com/distribution/reference"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// An archive for `docker load` has only the blobs that the engine lacks. Engines with a
-// store of their own look for each layer before they open its file. Those with containerd's
-// store get a complete image.
+// The archive that is passed to `docker load` contains only the blobs that the engine does not have yet. This
+// works because an engine with the classic image store checks whether it has a layer before it opens the
+// layer's file. An engine with containerd's image store gets the complete image.
 
-// maxConfig bounds the config or manifest of an image, which are kept in memory.
+// maxConfig limits the size of an image's config or manifest, because these are kept in memory.
 const maxConfig = 8 << 20
 
-// archive writes an image from its blobs.
+// archive writes the blobs of an image as a tar archive for `docker load`.
 type archive struct {
 	info api.ImageInfo
-	name string // "" for none
+	name string // the name to give the image, or "" for no name
 }
 
-// errCorrupt is a blob whose content does not match its digest.
+// errCorrupt is the error for a blob whose content does not match its digest.
 type errCorrupt struct{ digest string }
 
 func (e errCorrupt) Error() string { return "the content of " + e.digest + " is damaged" }
 
-// write reads the blobs one after the other, and verifies each before the engine can use
-// any of them: it does so when the archive is complete.
+// write copies the blobs from r into the archive and verifies the digest of each blob. The engine uses the
+// blobs only after the archive is complete, so it never uses an unverified blob.
 func (a archive) write(w io.Writer, blobs []blob, r io.Reader) error {
 	out := tar.NewWriter(w)
 	var root []byte
@@ -81,8 +81,8 @@ type file struct {
 	data []byte
 }
 
-// index returns the files that say what the blobs are. root is the blob with the image's
-// ID.
+// index returns the metadata files that describe the blobs in the archive. root is the content of the blob
+// whose digest is the image ID.
 func (a archive) index(root []byte) ([]file, error) {
 	if !a.info.Manifest {
 		return a.dockerIndex(root)
@@ -90,7 +90,7 @@ func (a archive) index(root []byte) ([]file, error) {
 	return a.ociIndex(root)
 }
 
-// dockerIndex is in the format of `docker save`.
+// dockerIndex returns the archive's metadata in the format of `docker save`.
 func (a archive) dockerIndex(config []byte) ([]file, error) {
 	var image struct {
 		RootFS struct {
@@ -115,7 +115,7 @@ func (a archive) dockerIndex(config []byte) ([]file, error) {
 	return []file{{"manifest.json", data}}, err
 }
 
-// ociIndex is in the format of the OCI's image layout, which keeps the ID.
+// ociIndex returns the archive's metadata in the OCI image layout format, which preserves the image ID.
 func (a archive) ociIndex(manifest []byte) ([]file, error) {
 	var root struct {
 		MediaType string `json:"mediaType"`
@@ -124,7 +124,7 @@ func (a archive) ociIndex(manifest []byte) ([]file, error) {
 	if err := json.Unmarshal(manifest, &root); err != nil {
 		return nil, fmt.Errorf("unreadable manifest of the image: %w", err)
 	}
-	if root.MediaType == "" { // the OCI does not demand it
+	if root.MediaType == "" { // the media type is optional in the OCI specification
 		root.MediaType = "application/vnd.oci.image.manifest.v1+json"
 		if len(root.Manifests) > 0 {
 			root.MediaType = "application/vnd.oci.image.index.v1+json"

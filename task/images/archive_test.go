@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestManifestArchive: an engine with containerd's store gets an OCI layout, in which the
+// TestManifestArchive checks that an engine with the containerd image store gets an OCI layout in which the
 // image keeps its ID.
 func TestManifestArchive(t *testing.T) {
 	manifest, layer := `{"schemaVersion":2,"layers":[]}`, "layer"
@@ -57,7 +57,7 @@ func TestManifestArchive(t *testing.T) {
 	}
 }
 
-// TestDamagedArchive: an archive with other content than its digests say does not end.
+// TestDamagedArchive checks that an archive whose content does not match its digests is never completed.
 func TestDamagedArchive(t *testing.T) {
 	for _, b := range [][]blob{{{digestOf([]byte("one")), 3}}, {{digestOf([]byte("two")), 9}}} {
 		var out bytes.Buffer

@@ -1,17 +1,18 @@
-// Package images gets the images that no registry has from the nodes that have them.
+// Package images transfers images between nodes, so that a task can use an image that is in no registry.
 //
-// Executor decides where an image comes from. Fetcher gets it from other nodes, and Source
-// gives it to them.
+// Executor decides where to get an image from. Fetcher downloads images from other nodes, and Source serves
+// images to other nodes.
 package images
 
 import (
 	"context"
 	"io"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/rpc"
 )
 
-// Engine is what this package needs of the node's engine.
+// Engine is the part of the node's Docker engine that this package needs.
 type Engine interface {
 	// Image returns which image a name refers to, and which of the given IDs exist.
 	Image(ctx context.Context, name string, ids []string) (api.NodeImage, error)
@@ -19,56 +20,65 @@ type Engine interface {
 	// ImageInfo describes an image.
 	ImageInfo(ctx context.Context, id string) (api.ImageInfo, error)
 
-	// ImageHost returns the platform of the engine's host, and whether its image IDs are
-	// digests of manifests.
+	// ImageHost returns the platform of the engine's host, and whether the engine uses manifest digests as image IDs.
 	ImageHost(ctx context.Context) (platform string, manifests bool, err error)
 
-	// LayersHeld returns how many of these layers the engine has on top of each other,
-	// from the lowest.
+	// LayersHeld returns how many of the given layers, counted from the bottom layer, the engine already has
+	// as a chain.
 	LayersHeld(ctx context.Context, layers []string) (int, error)
 
-	// Blobs returns parts of an image, by digest, if the engine has them in files that can
-	// be read. Otherwise SaveImage is used.
+	// Blobs returns the blobs of an image with the given digests, if they can be read directly from the
+	// engine's files. If Blobs fails, the caller uses SaveImage instead.
 	Blobs(ctx context.Context, id string, want []string) ([]Blob, error)
 
 	// SaveImage returns an image as a tar archive.
 	SaveImage(ctx context.Context, id string) (io.ReadCloser, error)
 
-	// NameFor returns the name to load an image with, or "" if it must have none because
-	// the name belongs to another image.
+	// NameFor returns the name to give an image when it is loaded. It returns "" if the image must stay
+	// unnamed because the name already refers to another image.
 	NameFor(ctx context.Context, id, name string) (string, error)
 
-	// LoadImage reads an image from a tar archive. name is what its service calls it.
+	// NameSpareCopy tags a spare copy of an image, which is an extra copy that this node received before any
+	// task needed it. The tag is the service's image name, unless that name already refers to another image
+	// (see NameFor). NameSpareCopy does nothing for an image that is not a spare copy.
+	NameSpareCopy(ctx context.Context, id, name string) error
+
+	// LoadImage loads an image from a tar archive. name is the image name that the service uses.
 	LoadImage(ctx context.Context, id, name string, archive io.Reader) error
 }
 
-// Where a node describes its images to others, and where it sends them.
-const (
-	PathDescribe = "/shoal/image/describe"
-	PathSend     = "/shoal/image/send"
+// These are the HTTP paths at which a node describes its images to other nodes and serves the images' data.
+var (
+	DescribeCall = rpc.Call[Request, api.ImageInfo]{
+		Path: "/shoal/image/describe", Who: rpc.Nodes, Where: rpc.AnyNode, Unreadable: "unreadable request for an image",
+	}
+	SendCall = rpc.Download[Request]{
+		Path: "/shoal/image/send", Who: rpc.Nodes, Where: rpc.AnyNode, Unreadable: "unreadable request for an image",
+	}
 )
 
-// Blob is a part of an image that can be sent: its config, a layer or a manifest.
+// Blob is a part of an image that can be sent to another node: the config, a layer or a manifest.
 type Blob struct {
 	Digest string
 	Size   int64
-	Write  func(w io.Writer, from int64) error // writes it from a position on
+	Write  func(w io.Writer, from int64) error // writes the blob's data to w, starting at the byte offset from
 }
 
-// blob is a part of an image.
+// blob identifies a part of an image by its digest and size.
 type blob struct {
 	Digest string
 	Size   int64
 }
 
-// request asks for an image. Its blobs come as one stream, one after the other.
-type request struct {
+// Request is a request for an image from another node. The response contains the image's blobs as one stream,
+// one blob after the other.
+type Request struct {
 	ID   string
-	Want []string `json:",omitempty"` // digests, in this order; all of the image if there are none
-	Skip int64    `json:",omitempty"` // bytes of the stream that have already arrived, from any node
+	Want []string `json:",omitempty"` // digests of the blobs to send, in this order; empty means all blobs of the image
+	Skip int64    `json:",omitempty"` // number of bytes of the stream to skip because they were already received from any node
 }
 
-// contents is the first line of the response. The stream follows.
+// contents is the first line of the response to an image request. It lists the blobs whose data follows.
 type contents struct {
 	Blobs []blob
 }

@@ -17,41 +17,45 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
 )
 
 const (
-	// resumeFor is how long a download waits for a node to continue from. A daemon that
-	// restarts needs a few seconds.
+	// resumeFor is how long an interrupted image download waits for a node from which it can resume. A daemon
+	// needs a few seconds to restart.
 	resumeFor = 30 * time.Second
-	// retryMin and retryMax bound the delay before the nodes are asked again.
+	// retryMin and retryMax are the shortest and longest delay before an image is requested from the other
+	// nodes again.
 	retryMin, retryMax = 200 * time.Millisecond, 2 * time.Second
-	// noteEvery is how often the progress is reported. Each report is a write to raft.
+	// noteEvery is the interval between progress reports of an image download. Each report causes a write to
+	// the raft log.
 	noteEvery = 2 * time.Second
 )
 
-// errStalled is the reason for the end of a connection on which nothing moves.
+// errStalled is the error for an image download from a node that has stopped sending data.
 var errStalled = fmt.Errorf("it sent nothing for %.0f s", stalledAfter.Seconds())
 
-// download reads blobs of an image as one stream. If a node does not send all of it,
-// another one, or the same, continues where it ended.
+// download reads the blobs of an image from other nodes as one stream. If the transfer from a node is
+// interrupted, the download resumes at the same position, from the same node or from another node.
 type download struct {
 	ctx   context.Context
 	f     *Fetcher
 	want  Wanted
 	id    string
-	parts []string // digests of the blobs; none for all of the image until a node has answered
+	parts []string // digests of the blobs; when the whole image is requested, empty until a node has responded
 	note  func(string)
 
-	blobs    []blob // known once a node has answered
-	at, size int64
-	from     api.ImageSource // the last node that sent something
-	used     map[string]bool // all that did
-	body     *unpacking      // nil while no node sends
-	fruitful bool            // the current node has sent something
-	stalled  string          // the last node that stopped sending
-	moved    time.Time       // when the last bytes arrived
-	noted    time.Time
+	blobs        []blob // set once a node has responded
+	at, size     int64
+	from         api.ImageSource // the node that most recently sent data
+	used         map[string]bool // IDs of all nodes that have sent data
+	body         *unpacking      // nil while there is no open connection to a node
+	receivedData bool            // the current node has sent some data
+	stalled      string          // error text that names the last node that stopped sending
+	moved        time.Time       // when the last bytes arrived
+	noted        time.Time
 }
 
 // Read implements io.Reader.
@@ -64,7 +68,7 @@ func (d *download) Read(p []byte) (int, error) {
 		}
 		n, err := d.body.Read(p)
 		if n > 0 {
-			d.at, d.moved, d.fruitful = d.at+int64(n), time.Now(), true
+			d.at, d.moved, d.receivedData = d.at+int64(n), time.Now(), true
 			d.progress()
 		}
 		switch {
@@ -77,24 +81,24 @@ func (d *download) Read(p []byte) (int, error) {
 				d.giveUp()
 			}
 			d.close()
-			if !d.fruitful {
-				if err := d.pause(retryMax); err != nil {
-					return 0, err
+			if !d.receivedData {
+				if !notify.Sleep(d.ctx, retryMax) {
+					return 0, d.ctx.Err()
 				}
 			}
 		}
 	}
 }
 
-// giveUp continues without the node that has stopped sending. One that sent nothing at all is not
-// asked again.
+// giveUp abandons the node that has stopped sending image data, so that the download can continue from
+// another node. A node that sent no data at all is not asked again.
 func (d *download) giveUp() {
 	d.stalled = d.from.Name + ": " + errStalled.Error()
-	d.moved, d.noted = time.Now(), time.Now() // others get their time to answer
+	d.moved, d.noted = time.Now(), time.Now() // restart the timeout, so that other nodes get the full time to respond
 	d.note("gives up on " + d.stalled)
-	d.f.log.Warn("a node does not go on sending an image", zap.String("image", d.want.Name), zap.String("node", d.from.Name))
-	if !d.fruitful {
-		d.f.blame(d.id, map[string]bool{d.from.NodeID: true})
+	d.f.log.Warn("a node stopped sending an image", zap.String("image", d.want.Name), zap.String("node", d.from.Name))
+	if !d.receivedData {
+		d.f.markBadSources(d.id, map[string]bool{d.from.NodeID: true})
 	}
 }
 
@@ -105,7 +109,7 @@ func (d *download) close() {
 	}
 }
 
-// progress reports how much has arrived, now and then.
+// progress reports how much of the image has been downloaded, at most once per noteEvery.
 func (d *download) progress() {
 	if time.Since(d.noted) < noteEvery || d.size == 0 {
 		return
@@ -114,9 +118,10 @@ func (d *download) progress() {
 	d.note(fmt.Sprintf("%d%% of %s from %s", d.at*100/d.size, units.HumanSize(float64(d.size)), d.from.Name))
 }
 
-// connect finds a node that sends the rest.
+// connect finds a node that has the image and requests the rest of the stream from that node.
 func (d *download) connect() error {
-	for wait := retryMin; ; wait = min(2*wait, retryMax) {
+	backoff := reconcile.Backoff{Min: retryMin, Max: retryMax}
+	for range backoff.Attempts(d.ctx) {
 		sources, err := d.f.sources(d.ctx, d.want)
 		var failed []string
 		busy, busyNear := false, false
@@ -152,26 +157,15 @@ func (d *download) connect() error {
 		}
 		if time.Since(d.noted) >= noteEvery {
 			d.noted = time.Now()
-			d.note("waits for a node that has it: " + why)
-		}
-		if err := d.pause(wait); err != nil {
-			return err
+			d.note("waiting for a node that has the image: " + why)
 		}
 	}
+	return d.ctx.Err()
 }
 
-func (d *download) pause(wait time.Duration) error {
-	select {
-	case <-time.After(wait):
-		return nil
-	case <-d.ctx.Done():
-		return d.ctx.Err()
-	}
-}
-
-// order returns the nodes that have the image in the order in which to try them: those of
-// this node's zone first; then at random, so that they share the work, and the one that has just
-// failed last.
+// order returns the nodes that have the image, in the order in which to try them. Nodes in this node's zone
+// come first. Within each group the order is random, to spread the load, and the node that has just failed
+// comes last.
 func (d *download) order(sources []api.ImageSource) []api.ImageSource {
 	out := slices.DeleteFunc(slices.Clone(sources), func(s api.ImageSource) bool {
 		return !slices.Contains(s.IDs, d.id) || d.f.isBad(d.id, s.NodeID)
@@ -192,7 +186,7 @@ func (d *download) order(sources []api.ImageSource) []api.ImageSource {
 	return out
 }
 
-// open requests the rest of the stream from one node.
+// open requests the rest of the image data from one node.
 func (d *download) open(s api.ImageSource) error {
 	packed, err := d.watch(s)
 	if err != nil {
@@ -220,27 +214,27 @@ func (d *download) open(s api.ImageSource) error {
 		_ = r.Close()
 		return err
 	}
-	d.body, d.from, d.fruitful, d.used[s.NodeID] = r, s, false, true
+	d.body, d.from, d.receivedData, d.used[s.NodeID] = r, s, false, true
 	return nil
 }
 
-// check compares what a node sends with what was requested.
+// check verifies that the list of blobs that a node is about to send matches the requested blobs.
 func (d *download) check(blobs []blob) error {
 	if d.blobs != nil {
 		if !slices.Equal(d.blobs, blobs) {
-			return errors.New("it has other parts of the image")
+			return errors.New("the node has different layers of the image")
 		}
 		return nil
 	}
 	var digests []string
 	for _, b := range blobs {
 		if !isDigest(b.Digest) || b.Size < 0 {
-			return fmt.Errorf("%q with %d bytes is no part of an image", b.Digest, b.Size)
+			return fmt.Errorf("%q with %d bytes is not a valid part of an image", b.Digest, b.Size)
 		}
 		digests = append(digests, b.Digest)
 	}
 	if len(d.parts) > 0 && !slices.Equal(d.parts, digests) {
-		return errors.New("it sends other parts than requested")
+		return errors.New("the node sent different layers than requested")
 	}
 	d.blobs, d.parts, d.size = blobs, digests, total(blobs)
 	return nil
@@ -271,7 +265,7 @@ func (u *unpacking) Close() error {
 	return err
 }
 
-// noSource means that no node gives the image.
+// noSource is the error for an image that no other node can provide.
 type noSource struct{ why string }
 
 func (e *noSource) Error() string { return e.why }
@@ -280,4 +274,44 @@ func (e *noSource) Error() string { return e.why }
 func reason(err error) string {
 	text := strings.TrimSpace(err.Error())
 	return text[strings.LastIndexByte(text, '\n')+1:]
+}
+
+// watched wraps the response body of an image download, and fails with errStalled if the node sends no data
+// for too long. Only the time spent in Read counts, because the local engine may be slow to consume the
+// received data.
+type watched struct {
+	io.ReadCloser
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	timer  *time.Timer
+}
+
+// watch requests the rest of the image data from a node, and returns a response body that detects stalls.
+func (d *download) watch(s api.ImageSource) (*watched, error) {
+	w := &watched{}
+	w.ctx, w.cancel = context.WithCancelCause(d.ctx)
+	w.timer = time.AfterFunc(stalledAfter, func() { w.cancel(errStalled) })
+	body, err := d.f.cfg.Open(w.ctx, s, Request{ID: d.id, Want: d.parts, Skip: d.at})
+	w.timer.Stop()
+	if err != nil {
+		if cause := context.Cause(w.ctx); cause != nil {
+			err = cause
+		}
+		w.cancel(nil)
+		return nil, err
+	}
+	w.ReadCloser = body
+	return w, nil
+}
+
+func (w *watched) Read(p []byte) (int, error) {
+	w.timer.Reset(stalledAfter)
+	defer w.timer.Stop()
+	return w.ReadCloser.Read(p)
+}
+
+func (w *watched) Close() error {
+	w.timer.Stop()
+	w.cancel(nil)
+	return w.ReadCloser.Close()
 }

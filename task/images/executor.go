@@ -9,22 +9,22 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
-// Executor gets images that no registry has from other nodes, and has another Executor do
-// everything else.
+// Executor gets images that are in no registry from other nodes. It delegates all other operations to the
+// embedded task.Executor.
 type Executor struct {
 	task.Executor
 	Fetcher *Fetcher
 }
 
-// Pull implements task.Executor. The order is: this engine, other nodes, the registry. If the
-// service's image came from a registry, that is asked first, because the tag may have moved. An
-// image from a registry that only has the same name does not count: the service may have been
-// deployed with a build that was never pushed. An image with a digest is always that of its
-// registry, which one node asks for all.
+// Pull implements task.Executor. It looks for the image on this engine, then on other nodes, and then in the
+// registry. If the service's image originally came from a registry, the registry is tried before other nodes,
+// because the tag may have moved. A registry image that merely has the same name is not accepted, because the
+// service may have been deployed with a local build that was never pushed. An image with a digest always
+// comes from its registry, and one node pulls it on behalf of all nodes.
 func (x Executor) Pull(ctx context.Context, a *api.Assignment, note func(string)) error {
 	w, ok := wanted(a)
 	if c := a.Revision.Spec.TaskTemplate.ContainerSpec; c != nil && strings.Contains(c.Image, "@") {
@@ -46,12 +46,13 @@ func (x Executor) Pull(ctx context.Context, a *api.Assignment, note func(string)
 	case len(here.Pulled) > 0:
 		return x.Executor.Pull(ctx, a, note)
 	case has(here, w.IDs):
+		x.Fetcher.nameSpareCopy(ctx, w, here)
 		return nil
 	}
 	sources, err := x.Fetcher.sources(ctx, w)
 	if errdefs.IsNotFound(err) {
-		// The leader's version does not know the request. But the leader may also be away, and a manager
-		// of that version have answered.
+		// The leader runs an older shoal version that does not support this request. It is also possible that
+		// the leader is unavailable and another manager with an older version has responded.
 		return x.pull(ctx, a, w, note)
 	}
 	if err != nil {
@@ -61,12 +62,20 @@ func (x Executor) Pull(ctx context.Context, a *api.Assignment, note func(string)
 	var refused error
 	if fromRegistry {
 		if refused = x.pull(ctx, a, w, note); refused == nil || !errdefs.IsNotFound(refused) || errdefs.IsUnauthorized(refused) {
-			return refused // other nodes are no way around a registry's logins
+			return refused // do not bypass a registry's authentication by getting the image from other nodes
 		}
 	}
 	missed := x.Fetcher.Fetch(ctx, w, note)
+	if missed == nil {
+		// Fetch may have joined a download that was started only to keep a spare copy of the image on this
+		// node, so the image may still need to be tagged with its name.
+		if here, err := engine.Image(ctx, w.Name, w.IDs); err == nil {
+			x.Fetcher.nameSpareCopy(ctx, w, here)
+		}
+		return nil
+	}
 	var none *noSource
-	if missed == nil || !errors.As(missed, &none) && !errdefs.IsFailedPrecondition(missed) {
+	if !errors.As(missed, &none) && !errdefs.IsFailedPrecondition(missed) {
 		return missed
 	}
 	if !fromRegistry {
@@ -75,24 +84,26 @@ func (x Executor) Pull(ctx context.Context, a *api.Assignment, note func(string)
 		}
 	}
 	if none == nil {
-		return missed // it says what to do
+		return missed // this error already tells the user what to do
 	}
 	return missing(refused, "build it on any node, then deploy the service again", none.why)
 }
 
-// missing puts what to do before the reason, which may be long and is cut off in lists. The error of
-// the pull has the reason in parentheses.
+// missing builds the error for an image that cannot be found. It puts the remedy before the cause, because
+// the cause may be long and is truncated in task lists. The cause is taken from the parentheses in the pull
+// error.
 func missing(pull error, remedy, nodes string) error {
 	text, why, _ := strings.Cut(pull.Error(), " (")
 	why = strings.TrimSuffix(why, ")")
 	if nodes != "" {
 		why = nodes + "; " + why
 	}
-	return errdefs.ErrNotFound.WithMessage(fmt.Sprintf("%s: %s (%s)", text, remedy, why))
+	err := errdefs.ErrNotFound.WithMessage(fmt.Sprintf("%s: %s (%s)", text, remedy, why))
+	return api.WithReason(err, api.Reason{Code: api.ReasonNoImage})
 }
 
-// pull requests the image from its registry. If that fails, the inner Executor is content
-// with whatever image has the name on this engine.
+// pull pulls the image from its registry and checks the result. The check is needed because, if the pull
+// fails, the embedded Executor accepts any local image with the same name.
 func (x Executor) pull(ctx context.Context, a *api.Assignment, w Wanted, note func(string)) error {
 	if err := x.Executor.Pull(ctx, a, note); err != nil {
 		return err
@@ -101,11 +112,14 @@ func (x Executor) pull(ctx context.Context, a *api.Assignment, w Wanted, note fu
 	if err != nil || has(here, w.IDs) || here.Registry && !a.Revision.Images.Built {
 		return err
 	}
-	return errdefs.ErrNotFound.WithMessage("No such image: " + w.Name + " (this node has another one of that name than the service was deployed with)")
+	err = errdefs.ErrNotFound.WithMessage("No such image: " + w.Name + " (this node has a different image of that name than the " +
+		"service was deployed with)")
+	return api.WithReason(err, api.Reason{Code: api.ReasonNoImage})
 }
 
-// wanted returns the image that a task needs; ok is false if no node had the image when the service
-// was deployed, or if its name has a digest, which registries know. Then w is empty.
+// wanted returns the image that a task needs. ok is false if no node had the image when the service was
+// deployed. ok is also false, and w is empty, if the image name has a digest, because such an image comes
+// from a registry.
 func wanted(a *api.Assignment) (w Wanted, ok bool) {
 	c, ids := a.Revision.Spec.TaskTemplate.ContainerSpec, a.Revision.Images.IDs
 	if c == nil || strings.Contains(c.Image, "@") {
@@ -114,7 +128,7 @@ func wanted(a *api.Assignment) (w Wanted, ok bool) {
 	return Wanted{Name: c.Image, IDs: ids}, len(ids) > 0
 }
 
-// has reports whether a node has one of the images.
+// has reports whether a node has an image with one of the given IDs.
 func has(here api.NodeImage, ids []string) bool {
 	return len(here.Held) > 0 || slices.Contains(ids, here.ID)
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
-// registry pulls into a fake engine.
+// registry is a fake registry that pulls images into a fake engine.
 type registry struct {
 	task.Executor
 	engine *fakeEngine
 	has    *fakeImage
-	login  bool // it needs other credentials
+	login  bool // the registry refuses the task's credentials
 	asked  int
 }
 
@@ -45,14 +45,15 @@ func taskOf(name string, images ...fakeImage) *api.Assignment {
 	return &api.Assignment{Revision: r}
 }
 
-// builtOf is taskOf for images that were built on a node.
+// builtOf is like taskOf, for images that were built on a node.
 func builtOf(name string, images ...fakeImage) *api.Assignment {
 	a := taskOf(name, images...)
 	a.Revision.Images.Built = true
 	return a
 }
 
-// TestWhereFrom: the order is this engine, other nodes, the registry.
+// TestWhereFrom checks the order in which image sources are tried: the local engine, other nodes, and then
+// the registry.
 func TestWhereFrom(t *testing.T) {
 	const name = "app:latest"
 	named := func(e *fakeEngine, i fakeImage) *fakeEngine { e.names[name] = i.id(); return e }
@@ -62,8 +63,8 @@ func TestWhereFrom(t *testing.T) {
 		here, there *fakeEngine
 		registry    *fakeImage
 		task        *api.Assignment
-		asked       int    // how often the registry is
-		err         string // a part of it
+		asked       int    // how often the registry is asked
+		err         string // a part of the expected error
 	}{
 		"this node has it":        {here: newFakeEngine(next), there: newFakeEngine(next), task: taskOf(name, next)},
 		"another node has it":     {here: newFakeEngine(), there: newFakeEngine(next), task: taskOf(name, next)},
@@ -79,11 +80,11 @@ func TestWhereFrom(t *testing.T) {
 		},
 		"this node has another one": {
 			here: named(newFakeEngine(first), first), there: newFakeEngine(), task: taskOf(name, next), asked: 1,
-			err: "No such image: app:latest: build it on any node, then deploy the service again (no node that can be reached has it; this node has another one of that name than the service was deployed with)",
+			err: "No such image: app:latest: build it on any node, then deploy the service again (no node that can be reached has it; this node has a different image of that name than the service was deployed with)",
 		},
 		"a registry has an older push": {
 			here: fromRegistry(named(newFakeEngine(first), first)), there: newFakeEngine(), registry: &first, task: builtOf(name, next), asked: 1,
-			err: "this node has another one of that name than the service was deployed with",
+			err: "this node has a different image of that name than the service was deployed with",
 		},
 		"the build was pushed": {here: newFakeEngine(), there: newFakeEngine(), registry: &next, task: builtOf(name, next), asked: 1},
 		"nobody ever had it": {
@@ -112,7 +113,8 @@ func TestWhereFrom(t *testing.T) {
 	}
 }
 
-// TestLogin: who may not pull an image from its registry does not get it from other nodes.
+// TestLogin checks that a task that is not authorized to pull an image from its registry does not get the
+// image from other nodes.
 func TestLogin(t *testing.T) {
 	here := newFakeEngine()
 	x := Executor{Executor: &registry{engine: here, login: true}, Fetcher: newCluster(t, here, fromRegistry(newFakeEngine(next))).fetcher(0)}
@@ -126,8 +128,8 @@ func fromRegistry(e *fakeEngine) *fakeEngine {
 	return e
 }
 
-// TestFollowerOfOldVersion: while the leader is away, an old manager may answer that it does not know
-// the request. That is no reason to run another image of the same name.
+// TestFollowerOfOldVersion covers a manager on an old release that answers "unknown request" while the leader
+// is unavailable. That must not make the node run a different image with the same name.
 func TestFollowerOfOldVersion(t *testing.T) {
 	e := newFakeEngine(first)
 	e.names["app:latest"] = first.id()
@@ -141,8 +143,8 @@ func TestFollowerOfOldVersion(t *testing.T) {
 	}
 }
 
-// TestNoLeader: a node that cannot ask who has the image tries again; one whose leader does
-// not know the request asks the registry, as before.
+// TestNoLeader checks that a node retries if it cannot ask the leader which nodes have an image. If the
+// leader does not support the request, the node pulls from the registry, as in earlier releases.
 func TestNoLeader(t *testing.T) {
 	for _, lost := range []error{errors.New("no manager is known"), errdefs.ErrNotFound.WithMessage("404 page not found")} {
 		e := newFakeEngine()

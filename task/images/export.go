@@ -19,12 +19,13 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// keepFor is how long an export stays after its last use. Nodes that are updated one after
-// the other then share one: the engine needs a second or more for each archive.
+// keepFor is how long an exported image is cached after its last use. Nodes that are updated one after the
+// other can then share one export, which matters because the engine needs a second or more to create each
+// archive.
 const keepFor = time.Minute
 
-// exports holds the blobs of images that other nodes are getting, in files without a name:
-// the kernel removes them with the process, however that ends.
+// exports caches the blobs of images that other nodes are downloading. The blobs are stored in unlinked
+// temporary files, so the kernel frees them when the process exits for any reason.
 type exports struct {
 	dir  string
 	save func(ctx context.Context, id string) (io.ReadCloser, error)
@@ -34,13 +35,13 @@ type exports struct {
 }
 
 type export struct {
-	reading chan struct{} // has one element while an archive is read
-	users   int           // guarded by exports.mu, as is unused
+	reading chan struct{} // a lock that is held while the engine's archive of the image is being read
+	users   int           // users and unused are guarded by exports.mu
 	unused  *time.Timer
 
 	mu    sync.Mutex
 	files map[string]*exported // by digest
-	whole bool                 // files has every blob of the image
+	whole bool                 // the files map contains every blob of the image
 }
 
 type exported struct {
@@ -52,8 +53,8 @@ func newExports(dir string, save func(context.Context, string) (io.ReadCloser, e
 	return &exports{dir: dir, save: save, open: map[string]*export{}}
 }
 
-// get returns blobs of an image; all if want is empty. They can be read until the caller
-// calls done.
+// get returns the blobs of an image that are listed in want, or all blobs if want is empty. The blobs can be
+// read until the caller calls done.
 func (e *exports) get(ctx context.Context, id string, want []string) (blobs []Blob, done func(), err error) {
 	x := e.enter(id)
 	done = func() { e.leave(id, x) }
@@ -98,7 +99,7 @@ func (e *exports) expire(id string, x *export) {
 	}
 }
 
-// get returns the blobs, and calls read if any are missing.
+// get returns the wanted blobs of an exported image, and first calls read if any blob is missing.
 func (x *export) get(ctx context.Context, want []string, read func() error) ([]Blob, error) {
 	if blobs, missing := x.have(want); missing == "" {
 		return blobs, nil
@@ -109,7 +110,7 @@ func (x *export) get(ctx context.Context, want []string, read func() error) ([]B
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if blobs, missing := x.have(want); missing == "" { // another node needed the same
+	if blobs, missing := x.have(want); missing == "" { // a concurrent request from another node has already exported these blobs
 		return blobs, nil
 	}
 	if err := read(); err != nil {
@@ -122,7 +123,7 @@ func (x *export) get(ctx context.Context, want []string, read func() error) ([]B
 	return blobs, nil
 }
 
-// have returns the blobs, or one that is missing.
+// have returns the wanted blobs if all of them have been exported. Otherwise it returns the digest of a missing blob.
 func (x *export) have(want []string) (blobs []Blob, missing string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -146,7 +147,7 @@ func (x *export) have(want []string) (blobs []Blob, missing string) {
 	return blobs, ""
 }
 
-// read has the engine write its archive of an image, and keeps the blobs that are wanted.
+// read exports an image from the engine as a tar archive and stores the wanted blobs from that archive.
 func (e *exports) read(ctx context.Context, id string, x *export, want []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -157,7 +158,7 @@ func (e *exports) read(ctx context.Context, id string, x *export, want []string)
 	defer archive.Close()
 	for r := tar.NewReader(archive); ; {
 		if _, missing := x.have(want); missing == "" {
-			return nil // the rest does not matter
+			return nil // all wanted blobs are stored, so skip the rest of the archive
 		}
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -166,8 +167,8 @@ func (e *exports) read(ctx context.Context, id string, x *export, want []string)
 		if err != nil {
 			return fmt.Errorf("read the engine's archive of image %s: %w", id, err)
 		}
-		// Engines from 25 on name blobs by their digest. In older archives only the content
-		// shows which layer a file is.
+		// Docker 25 and later name the blobs in an archive by their digests. In older archives, a layer can
+		// be identified only by hashing its content.
 		named := digestIn(h.Name)
 		if h.Typeflag != tar.TypeReg || named == "" && len(want) == 0 || named != "" && !x.lacks(named, want) {
 			continue
@@ -190,14 +191,14 @@ func (e *exports) read(ctx context.Context, id string, x *export, want []string)
 	return nil
 }
 
-// lacks reports whether a blob is wanted and not there yet.
+// lacks reports whether a blob is wanted and has not been exported yet.
 func (x *export) lacks(digest string, want []string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.files[digest] == nil && (len(want) == 0 || slices.Contains(want, digest))
 }
 
-// keep writes a blob into a file without a name.
+// keep writes a blob to an unlinked temporary file.
 func (e *exports) keep(r io.Reader) (*exported, error) {
 	f, err := os.CreateTemp(e.dir, "image-")
 	if err != nil {
@@ -219,8 +220,8 @@ func (e *exports) keep(r io.Reader) (*exported, error) {
 	}}, f}, nil
 }
 
-// digestIn returns the digest that the name of a file in an archive contains; "" if there
-// is none.
+// digestIn extracts the digest from the name of a file in an image archive. It returns "" if the name
+// contains no digest.
 func digestIn(name string) string {
 	dir, file := path.Split(path.Clean(name))
 	if dir != blobsDir || !isDigest("sha256:"+file) {
@@ -229,7 +230,7 @@ func digestIn(name string) string {
 	return "sha256:" + file
 }
 
-// blobsDir is the directory of an archive that has its blobs.
+// blobsDir is the directory in an image archive that contains the blobs.
 const blobsDir = "blobs/sha256/"
 
 // isDigest reports whether a text is a complete SHA-256 digest, as image IDs are.

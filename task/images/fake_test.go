@@ -19,7 +19,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // fakeImage is an image with one string per layer.
@@ -39,15 +39,15 @@ func (i fakeImage) config() []byte {
 
 func (i fakeImage) id() string { return digestOf(i.config()) }
 
-// fakeEngine is an engine without containerd's store. Like Docker's, it needs no file for a
-// layer that it has on top of the same layers.
+// fakeEngine is an engine without the containerd image store. Like Docker, it does not need the file of a
+// layer that it already has on top of the same parent layers.
 type fakeEngine struct {
 	platform string
 	files    bool // its layers can be read from files
-	registry bool // its images came from a registry
-	old      bool // it writes archives like engines before 25
+	registry bool // the engine's images came from a registry
+	old      bool // the engine writes archives like Docker before version 25
 	loadErr  error
-	lies     *fakeImage // has the content that it sends instead
+	lies     *fakeImage // if set, the engine sends this image's content instead of the requested content
 
 	mu     sync.Mutex
 	images map[string]fakeImage
@@ -175,6 +175,18 @@ func (e *fakeEngine) NameFor(_ context.Context, id, name string) (string, error)
 	return name, nil
 }
 
+func (e *fakeEngine) NameSpareCopy(ctx context.Context, id, name string) error {
+	tag, err := e.NameFor(ctx, id, name)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for other, image := range e.names {
+		if tag != "" && image == id && api.IsSpareCopy(other) {
+			e.names[tag] = id
+		}
+	}
+	return err
+}
+
 func (e *fakeEngine) LoadImage(_ context.Context, _, _ string, archive io.Reader) error {
 	files := map[string]string{}
 	for r := tar.NewReader(archive); ; {
@@ -228,15 +240,15 @@ func (e *fakeEngine) LoadImage(_ context.Context, _, _ string, archive io.Reader
 	return nil
 }
 
-// cluster connects fake engines, the nodes n0, n1 and so on.
+// cluster connects fake engines as the nodes n0, n1 and so on.
 type cluster struct {
 	t       *testing.T
 	engines []*fakeEngine
 	sources []*Source
 	servers []*httptest.Server
 	mu      sync.Mutex
-	cut     map[string]int64 // bytes after which a node ends a response; 0 for never
-	sent    map[string]int64 // bytes of images by each node
+	cut     map[string]int64 // the number of bytes after which a node aborts its response; 0 for never
+	sent    map[string]int64 // the bytes of image data sent by each node
 	permit  func(Permission) error
 }
 
@@ -252,15 +264,9 @@ func newCluster(t *testing.T, engines ...*fakeEngine) *cluster {
 	for i, e := range engines {
 		s, name := newSource(t, e, func(p Permission) error { return c.permit(p) }), fmt.Sprintf("n%d", i)
 		mux := http.NewServeMux()
-		mux.HandleFunc(PathDescribe, func(w http.ResponseWriter, r *http.Request) {
-			out, err := s.Describe(r)
-			if err != nil {
-				http.Error(w, err.Error(), errhttp.ToHTTP(err))
-				return
-			}
-			_ = json.NewEncoder(w).Encode(out)
-		})
-		mux.HandleFunc(PathSend, func(w http.ResponseWriter, r *http.Request) { s.Send(&metered{w, c, name}, r) })
+		mux.Handle(DescribeCall.Path, DescribeCall.Handle(s.Describe).Handler)
+		send := func(w http.ResponseWriter, r *http.Request, req Request) { s.Send(&metered{w, c, name}, r, req) }
+		mux.Handle(SendCall.Path, SendCall.Handle(send).Handler)
 		srv := httptest.NewServer(mux)
 		t.Cleanup(srv.Close)
 		c.sources, c.servers = append(c.sources, s), append(c.servers, srv)
@@ -268,7 +274,7 @@ func newCluster(t *testing.T, engines ...*fakeEngine) *cluster {
 	return c
 }
 
-// metered counts what a node sends, and ends it.
+// metered counts the bytes that a node sends, and aborts the response at the configured limit.
 type metered struct {
 	http.ResponseWriter
 	c    *cluster
@@ -281,7 +287,7 @@ func (m *metered) Write(p []byte) (int, error) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	if left := m.c.cut[m.name]; left > 0 && m.c.sent[m.name]+int64(len(p)) > left {
-		m.c.cut[m.name] = 0 // the node restarts
+		m.c.cut[m.name] = 0 // the node restarts, so it only fails once
 		part := p[:max(left-m.c.sent[m.name], 0)]
 		_, _ = m.ResponseWriter.Write(part)
 		_ = http.NewResponseController(m.ResponseWriter).Flush()
@@ -325,16 +331,17 @@ func (c *cluster) fetcher(node int) *Fetcher {
 			}
 			return out, nil
 		},
-		Ask: func(ctx context.Context, s api.ImageSource, path string, in, out any) error {
-			resp, err := post(ctx, s, path, in)
+		Describe: func(ctx context.Context, s api.ImageSource, in Request) (out api.ImageInfo, err error) {
+			resp, err := post(ctx, s, DescribeCall.Path, in)
 			if err != nil {
-				return err
+				return out, err
 			}
 			defer resp.Body.Close()
-			return json.NewDecoder(resp.Body).Decode(out)
+			err = json.NewDecoder(resp.Body).Decode(&out)
+			return out, err
 		},
-		Open: func(ctx context.Context, s api.ImageSource, path string, in any) (io.ReadCloser, error) {
-			resp, err := post(ctx, s, path, in)
+		Open: func(ctx context.Context, s api.ImageSource, in Request) (io.ReadCloser, error) {
+			resp, err := post(ctx, s, SendCall.Path, in)
 			if err != nil {
 				return nil, err
 			}

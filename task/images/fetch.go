@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // Config configures a Fetcher.
@@ -22,19 +22,20 @@ type Config struct {
 	Engine Engine
 	// Find returns the other nodes that have one of the images with these IDs.
 	Find func(ctx context.Context, w Wanted) ([]api.ImageSource, error)
-	// Turn asks the leader where to get an image from that has a digest.
+	// Turn asks the leader whether this node should pull an image with a digest from the registry, wait, or
+	// get the image from other nodes.
 	Turn func(ctx context.Context, r api.ImageTurnRequest) (api.ImageTurn, error)
-	// Ask posts a request to a node, and decodes the answer into out.
-	Ask func(ctx context.Context, s api.ImageSource, path string, in, out any) error
-	// Open posts a request to a node, and returns the response's body.
-	Open func(ctx context.Context, s api.ImageSource, path string, in any) (io.ReadCloser, error)
+	// Describe asks another node for the description of an image (DescribeCall).
+	Describe func(ctx context.Context, s api.ImageSource, r Request) (api.ImageInfo, error)
+	// Open asks another node to send the data of an image (SendCall), and returns the response body.
+	Open func(ctx context.Context, s api.ImageSource, r Request) (io.ReadCloser, error)
 	Log  *zap.Logger
 }
 
 // Wanted is an image that a service needs.
 type Wanted struct {
 	Name string
-	IDs  []string // any of them is right; they are for different platforms
+	IDs  []string // any of these image IDs is acceptable; they are builds for different platforms
 }
 
 // Fetcher gets images from other nodes. Tasks that need the same image share a download.
@@ -43,11 +44,11 @@ type Fetcher struct {
 	log *zap.Logger
 
 	mu      sync.Mutex
-	running map[string]*fetch    // by IDs
-	bad     map[string]time.Time // when damaged content came, by image ID and node
+	running map[string]*fetch    // downloads in progress, keyed by the wanted image IDs
+	bad     map[string]time.Time // when a node last sent corrupted data, keyed by image ID and node ID
 }
 
-// fetch is one attempt to get an image.
+// fetch is one download of an image from other nodes, shared by all tasks that wait for the image.
 type fetch struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when err is set
@@ -78,7 +79,7 @@ func (f *Fetcher) Fetch(ctx context.Context, w Wanted, note func(string)) error 
 	}
 }
 
-// join returns the download of an image, and starts it if there is none.
+// join adds a waiter to the running download of an image, and starts the download if none is running.
 func (f *Fetcher) join(ctx context.Context, w Wanted, me *waiter) *fetch {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,7 +87,8 @@ func (f *Fetcher) join(ctx context.Context, w Wanted, me *waiter) *fetch {
 	x := f.running[key]
 	if x == nil {
 		x = &fetch{done: make(chan struct{}), waiting: map[*waiter]struct{}{}}
-		ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx)) // others may need it longer
+		// other tasks may still need the download after this caller is canceled
+		ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx))
 		f.running[key] = x
 		go func() {
 			x.err = f.fetch(ctx, w, func(text string) { f.tell(x, text) })
@@ -101,13 +103,14 @@ func (f *Fetcher) join(ctx context.Context, w Wanted, me *waiter) *fetch {
 	return x
 }
 
-// leave ends the download if nobody waits for it any more, and waits until it has ended.
+// leave removes a waiter from a download. If that was the last waiter, leave cancels the download and waits
+// for it to stop.
 func (f *Fetcher) leave(w Wanted, x *fetch, me *waiter) {
 	f.mu.Lock()
 	delete(x.waiting, me)
 	last := len(x.waiting) == 0
 	if key := strings.Join(w.IDs, " "); last && f.running[key] == x {
-		delete(f.running, key) // one that is canceled is no use for others
+		delete(f.running, key) // new callers must not join a download that is being canceled
 	}
 	f.mu.Unlock()
 	if last {
@@ -143,12 +146,11 @@ func (f *Fetcher) sources(ctx context.Context, w Wanted) ([]api.ImageSource, err
 	return f.cfg.Find(ctx, w)
 }
 
-// badFor is how long a node is not asked again for an image that it sent with damaged
-// content.
+// badFor is how long a node is not asked again for an image after it has sent corrupted data for that image.
 const badFor = 10 * time.Minute
 
-// attempts limits how often a download begins anew: because a node sent damaged content, or
-// because layers of this engine were removed meanwhile.
+// attempts limits how often an image download starts from the beginning. A download is restarted if a node
+// sent corrupted data, or if layers were removed from this engine during the download.
 const attempts = 4
 
 func (f *Fetcher) fetch(ctx context.Context, w Wanted, note func(string)) (err error) {
@@ -162,7 +164,8 @@ func (f *Fetcher) fetch(ctx context.Context, w Wanted, note func(string)) (err e
 	}
 	if info.Manifest != manifests {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"image %s is in another kind of image store than this node's engine has (containerd's or the engine's own): use the same on all nodes, or a registry", w.Name))
+			"image %s is in a different kind of image store than this node's Docker engine uses (containerd or classic): "+
+				"use the same image store on all nodes, or use a registry", w.Name))
 	}
 	for i := range attempts {
 		var again bool
@@ -174,7 +177,7 @@ func (f *Fetcher) fetch(ctx context.Context, w Wanted, note func(string)) (err e
 	return err
 }
 
-// choose returns the image that runs on this node's platform.
+// choose selects, from the wanted image IDs, the image that runs on this node's platform.
 func (f *Fetcher) choose(ctx context.Context, w Wanted, platform string) (api.ImageInfo, error) {
 	sources, err := f.sources(ctx, w)
 	if err != nil {
@@ -186,16 +189,16 @@ func (f *Fetcher) choose(ctx context.Context, w Wanted, platform string) (api.Im
 			if !slices.Contains(s.IDs, id) {
 				continue
 			}
-			var info api.ImageInfo
-			if err := f.cfg.Ask(ctx, s, PathDescribe, request{ID: id}, &info); err != nil {
+			info, err := f.cfg.Describe(ctx, s, Request{ID: id})
+			if err != nil {
 				why = append(why, s.Name+": "+reason(err))
 				continue
 			}
-			if info.ID != id { // all that follows is verified by this ID
-				why = append(why, s.Name+": it describes another image")
+			if info.ID != id { // the ID must match, because all downloaded data is verified against it
+				why = append(why, s.Name+": it described a different image")
 				continue
 			}
-			if runsOn(info.Platform, platform) {
+			if api.ImageRunsOn(info.Platform, platform) {
 				return info, nil
 			}
 			others = append(others, info.Platform)
@@ -214,18 +217,8 @@ func (f *Fetcher) choose(ctx context.Context, w Wanted, platform string) (api.Im
 	return api.ImageInfo{}, &noSource{"no node that can be reached has it"}
 }
 
-// runsOn reports whether an image runs on a host. Both are os/architecture, with or without
-// a variant.
-func runsOn(image, host string) bool {
-	i, h := strings.SplitN(image+"//", "/", 3), strings.SplitN(host+"//", "/", 3)
-	if i[0] != h[0] {
-		return false
-	}
-	return i[1] == h[1] || i[1] == "386" && h[1] == "amd64" || i[1] == "arm" && h[1] == "arm64"
-}
-
-// get downloads what the engine lacks of an image, and loads it. again reports whether
-// another attempt may succeed.
+// get downloads the blobs of an image that the engine does not have, and loads the image into the engine.
+// again reports whether another attempt may succeed.
 func (f *Fetcher) get(ctx context.Context, w Wanted, info api.ImageInfo, all bool, note func(string)) (again bool, err error) {
 	e := f.cfg.Engine
 	d := &download{ctx: ctx, f: f, want: w, id: info.ID, note: note, used: map[string]bool{}}
@@ -252,7 +245,7 @@ func (f *Fetcher) get(ctx context.Context, w Wanted, info api.ImageInfo, all boo
 	go func() {
 		err := archive{info, name}.write(to, d.blobs, d)
 		if err == nil {
-			d.note("loads what came from " + d.from.Name)
+			d.note("loading the layers received from " + d.from.Name)
 		}
 		_ = to.CloseWithError(err)
 		wrote <- err
@@ -265,24 +258,25 @@ func (f *Fetcher) get(ctx context.Context, w Wanted, info api.ImageInfo, all boo
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case errors.As(err, &corrupt):
-		f.blame(info.ID, d.used)
+		f.markBadSources(info.ID, d.used)
 		return true, err
 	case err != nil && !errors.Is(err, io.ErrClosedPipe):
 		return false, err
 	case loaded != nil:
-		// A layer that the engine had may be gone. More of them help nobody who has no space.
+		// A layer that the engine had may have been removed, so retry with all layers. Do not retry if the
+		// disk is full, because downloading more layers would not help.
 		again = !all && !errdefs.IsUnavailable(loaded) && !strings.Contains(loaded.Error(), syscall.ENOSPC.Error())
 		return again, fmt.Errorf("load image %s from node %s: %w", w.Name, d.from.Name, loaded)
 	}
 	here, err := e.Image(ctx, info.ID, []string{info.ID})
 	if err == nil && here.ID != info.ID {
-		return true, fmt.Errorf("load image %s: the engine made another image of it than %s", w.Name, info.ID)
+		return true, fmt.Errorf("load image %s: the loaded image does not have the expected ID %s", w.Name, info.ID)
 	}
 	return false, err
 }
 
-// blame remembers which nodes sent damaged content.
-func (f *Fetcher) blame(id string, nodes map[string]bool) {
+// markBadSources records that the given nodes sent corrupted data for an image.
+func (f *Fetcher) markBadSources(id string, nodes map[string]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for node := range nodes {
@@ -290,8 +284,7 @@ func (f *Fetcher) blame(id string, nodes map[string]bool) {
 	}
 }
 
-// unique returns a list without repetitions, in the same order. An image may have a layer
-// twice.
+// unique returns a list without duplicates, in the original order. An image may contain the same layer twice.
 func unique(list []string) (out []string) {
 	for _, s := range list {
 		if !slices.Contains(out, s) {
@@ -299,4 +292,42 @@ func unique(list []string) (out []string) {
 		}
 	}
 	return out
+}
+
+// Copy downloads a spare copy of an image from another node, unless the engine already has the image.
+func (f *Fetcher) Copy(ctx context.Context, c api.ImageCopy) error {
+	w := Wanted{Name: c.LocalName(), IDs: c.IDs}
+	here, err := f.cfg.Engine.Image(ctx, w.Name, w.IDs)
+	if err != nil {
+		return err
+	}
+	// A node that builds images for other platforms may have only builds that it cannot run itself.
+	for _, id := range here.Held {
+		if f.canRun(ctx, id) {
+			return nil
+		}
+	}
+	return f.Fetch(ctx, w, func(string) {})
+}
+
+// canRun reports whether a local image is known to match the platform of the engine's host.
+func (f *Fetcher) canRun(ctx context.Context, id string) bool {
+	info, err := f.cfg.Engine.ImageInfo(ctx, id)
+	if err != nil {
+		return false
+	}
+	platform, _, err := f.cfg.Engine.ImageHost(ctx)
+	return err == nil && api.ImageRunsOn(info.Platform, platform)
+}
+
+// nameSpareCopy tags a spare copy of an image with the service's image name when a task needs the image, as
+// if the task had downloaded it. A failure does not affect the task, because the container is then created
+// from the image ID.
+func (f *Fetcher) nameSpareCopy(ctx context.Context, w Wanted, here api.NodeImage) {
+	if len(here.Held) == 0 || slices.Contains(w.IDs, here.ID) {
+		return
+	}
+	if err := f.cfg.Engine.NameSpareCopy(ctx, here.Held[0], w.Name); err != nil && ctx.Err() == nil {
+		f.log.Warn("cannot tag the spare copy of an image", zap.String("image", w.Name), zap.Error(err))
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -14,8 +16,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errhttp"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 // random returns a layer that cannot be compressed.
@@ -41,8 +44,8 @@ func want(i ...fakeImage) Wanted {
 
 func ignore(string) {}
 
-// TestOnlyMissingLayers: a node gets only the layers that it lacks, however the other
-// node's engine gives them out.
+// TestOnlyMissingLayers checks that a node only downloads the layers that it does not have, in whatever form
+// the other node's engine provides them.
 func TestOnlyMissingLayers(t *testing.T) {
 	for name, prepare := range map[string]func(*fakeEngine){
 		"files":                    func(*fakeEngine) {},
@@ -76,8 +79,8 @@ func TestOnlyMissingLayers(t *testing.T) {
 	}
 }
 
-// TestBrokenDownload: when a node ends in the middle, another one continues, or the same
-// when it is back.
+// TestBrokenDownload checks that when the source node fails during a download, the download continues from
+// another node, or from the same node when it is back.
 func TestBrokenDownload(t *testing.T) {
 	for nodes := 1; nodes <= 2; nodes++ {
 		engines := []*fakeEngine{newFakeEngine()}
@@ -97,7 +100,8 @@ func TestBrokenDownload(t *testing.T) {
 	}
 }
 
-// TestManyNodes: all nodes need the image at once, and one has it. It does not serve all.
+// TestManyNodes covers many nodes that need an image at the same time while only one node has it. That node
+// must not have to serve all of them.
 func TestManyNodes(t *testing.T) {
 	engines := []*fakeEngine{newFakeEngine(next)}
 	for range 12 {
@@ -118,7 +122,7 @@ func TestManyNodes(t *testing.T) {
 	}
 }
 
-// TestDamagedContent: a node that sends other content than asked for is not used again.
+// TestDamagedContent checks that a node that sends the wrong content is not used as a source again.
 func TestDamagedContent(t *testing.T) {
 	spoiled := newFakeEngine(next)
 	lies := next
@@ -141,7 +145,7 @@ func TestDamagedContent(t *testing.T) {
 	}
 }
 
-// TestWhyNot: errors name the reason.
+// TestWhyNot checks that the error of a failed image transfer names the reason.
 func TestWhyNot(t *testing.T) {
 	arm := fakeImage{"linux/arm64", []string{"arm"}}
 	full := newFakeEngine()
@@ -167,11 +171,11 @@ func TestWhyNot(t *testing.T) {
 	}
 }
 
-// TestSharedDownload: tasks that need the same image share a download, which ends with the
-// last of them.
+// TestSharedDownload checks that tasks that need the same image share one download, which is canceled when
+// the last of these tasks is canceled.
 func TestSharedDownload(t *testing.T) {
 	c := newCluster(t, newFakeEngine(), newFakeEngine(next))
-	c.sources[1].SetLimit(1) // it never ends by itself
+	c.sources[1].SetLimit(1) // so slow that the download never finishes
 	f := c.fetcher(0)
 	one, leave := context.WithCancel(t.Context())
 	two, leaveToo := context.WithCancel(t.Context())
@@ -210,7 +214,7 @@ func until(t *testing.T, ok func() bool) {
 	}
 }
 
-// TestLimit: all nodes together get no more than the limit.
+// TestLimit checks that the bandwidth limit applies to the total that a node sends to all other nodes.
 func TestLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSource(t, newFakeEngine(), nil)
@@ -229,7 +233,7 @@ func TestLimit(t *testing.T) {
 		if took := time.Since(start); took < 9*time.Second || took > 11*time.Second {
 			t.Errorf("10 MiB took %s", took)
 		}
-		s.SetLimit(5) // bytes: a mistake
+		s.SetLimit(5) // 5 bytes per second, as set by mistake
 		start = time.Now()
 		time.AfterFunc(time.Minute, func() { s.SetLimit(0) })
 		out := &limited{ctx: t.Context(), limit: s.limit, w: discard{}, deadline: func(time.Time) error { return nil }}
@@ -239,24 +243,27 @@ func TestLimit(t *testing.T) {
 	})
 }
 
-// TestAnotherImage: a node that describes another image than it was asked for is not believed.
+// TestAnotherImage checks that a node's answer is rejected if it describes a different image than the requested one.
 func TestAnotherImage(t *testing.T) {
 	c := newCluster(t, newFakeEngine(), newFakeEngine(next, first))
 	f := c.fetcher(0)
-	ask := f.cfg.Ask
-	f.cfg.Ask = func(ctx context.Context, s api.ImageSource, path string, _, out any) error {
-		return ask(ctx, s, path, request{ID: first.id()}, out)
+	ask := f.cfg.Describe
+	f.cfg.Describe = func(ctx context.Context, s api.ImageSource, _ Request) (api.ImageInfo, error) {
+		return ask(ctx, s, Request{ID: first.id()})
 	}
 	err := f.Fetch(t.Context(), want(next), ignore)
-	if err == nil || !strings.Contains(err.Error(), "another image") || len(c.engines[0].images) > 0 {
+	if err == nil || !strings.Contains(err.Error(), "a different image") || len(c.engines[0].images) > 0 {
 		t.Errorf("%v, and %d images", err, len(c.engines[0].images))
 	}
 }
 
-// TestRequests: a node answers only requests with a complete ID.
+// TestRequests checks that a node only answers image requests that contain a complete image ID.
 func TestRequests(t *testing.T) {
 	for _, body := range []string{"", "{", `{"ID":"app"}`, `{"ID":"sha256:12"}`, `{"ID":"` + next.id() + `","Skip":-1}`} {
-		if _, err := read(strings.NewReader(body)); !errdefs.IsInvalidArgument(err) {
+		check := DescribeCall.Handle(func(_ *http.Request, r Request) (api.ImageInfo, error) { return api.ImageInfo{}, r.validate() })
+		w := httptest.NewRecorder()
+		check.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, DescribeCall.Path, strings.NewReader(body)))
+		if err := errhttp.ToNative(w.Code); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%s: %v", body, err)
 		}
 	}

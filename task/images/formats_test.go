@@ -6,9 +6,9 @@ import (
 	"shoal/internal/test/golden"
 )
 
-// TestFormats pins what nodes send each other.
+// TestFormats pins the formats of the messages that nodes exchange.
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
-		"wanted": new(Wanted), "permission": new(Permission), "request": new(request), "contents": new(contents),
+		"wanted": new(Wanted), "permission": new(Permission), "request": new(Request), "contents": new(contents),
 	})
 }

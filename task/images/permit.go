@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// permitFor is how long the leader's permission serves further requests: a download may need
-	// many, while it waits for a place.
+	// permitFor is how long the leader's permission to send an image to a node is cached. A download may make
+	// many requests while it waits for a free transfer slot.
 	permitFor = 10 * time.Second
-	// permitAlone is how long it does so while no leader answers.
-	permitAlone = 5 * time.Minute
-	// permitTime limits how long the leader may take.
+	// permitTTLWithoutLeader is how long a cached permission to send an image stays valid while the leader is unreachable.
+	permitTTLWithoutLeader = 5 * time.Minute
+	// permitTime is the timeout for asking the leader for permission to send an image.
 	permitTime = 10 * time.Second
 )
 
-// Permission is what a node asks the leader for before it gives an image to another one.
+// Permission is the request that a node sends to the leader before it sends an image to another node.
 type Permission struct {
-	NodeID  string // the node that is to get it
+	NodeID  string // the node that wants to receive the image
 	ImageID string
 }
 
-// permits remembers which nodes may have which images. Refusals are not remembered: the node may get
-// a task with the image at any time.
+// permits caches which nodes are allowed to download which images. Refusals are not cached, because a node
+// may be assigned a task with the image at any time.
 type permits struct {
 	ask func(context.Context, Permission) error
 
@@ -49,7 +49,7 @@ func (p *permits) check(ctx context.Context, want Permission) error {
 	defer p.mu.Unlock()
 	switch {
 	case err == nil:
-		maps.DeleteFunc(p.granted, func(_ Permission, at time.Time) bool { return now.Sub(at) >= permitAlone })
+		maps.DeleteFunc(p.granted, func(_ Permission, at time.Time) bool { return now.Sub(at) >= permitTTLWithoutLeader })
 		if p.granted == nil {
 			p.granted = map[Permission]time.Time{}
 		}
@@ -58,8 +58,8 @@ func (p *permits) check(ctx context.Context, want Permission) error {
 	case errdefs.IsPermissionDenied(err):
 		delete(p.granted, want)
 		return err
-	case known && now.Sub(at) < permitAlone:
+	case known && now.Sub(at) < permitTTLWithoutLeader:
 		return nil
 	}
-	return errdefs.ErrUnavailable.WithMessage("it cannot ask the leader who may have the image: " + reason(err))
+	return errdefs.ErrUnavailable.WithMessage("the node cannot ask the leader whether it may send the image: " + reason(err))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// TestPermits: a node gets an image only if the leader says that it needs it, and a download survives
-// a change of the leader.
+// TestPermits checks that a node only gets an image if the leader confirms that the node needs it, and that a
+// download survives a leader change.
 func TestPermits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answer error
@@ -21,7 +21,7 @@ func TestPermits(t *testing.T) {
 		for i, step := range []struct {
 			after  time.Duration
 			answer error
-			asked  int // in total
+			asked  int // the total number of requests to the leader
 			is     func(error) bool
 		}{
 			{0, lost, 1, errdefs.IsUnavailable},
@@ -29,7 +29,7 @@ func TestPermits(t *testing.T) {
 			{0, nil, 3, nil},
 			{permitFor / 2, lost, 3, nil},
 			{permitFor, lost, 4, nil},
-			{permitAlone, lost, 5, errdefs.IsUnavailable},
+			{permitTTLWithoutLeader, lost, 5, errdefs.IsUnavailable},
 			{0, nil, 6, nil},
 			{permitFor, denied, 7, errdefs.IsPermissionDenied},
 			{0, lost, 8, errdefs.IsUnavailable},
@@ -44,7 +44,8 @@ func TestPermits(t *testing.T) {
 	})
 }
 
-// TestForeignImage: a node that has learned the ID of another's image does not get it.
+// TestForeignImage checks that a node cannot download an image that none of its tasks uses, even if it knows
+// the image's ID.
 func TestForeignImage(t *testing.T) {
 	c := newCluster(t, newFakeEngine(), newFakeEngine(next))
 	c.permit = func(p Permission) error {
@@ -55,10 +56,10 @@ func TestForeignImage(t *testing.T) {
 	}
 	f := c.fetcher(0)
 	sources, _ := f.sources(t.Context(), want(next))
-	if _, err := f.cfg.Open(t.Context(), sources[0], PathSend, request{ID: next.id()}); !errdefs.IsPermissionDenied(err) {
+	if _, err := f.cfg.Open(t.Context(), sources[0], Request{ID: next.id()}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("sent: %v", err)
 	}
-	if err := f.cfg.Ask(t.Context(), sources[0], PathDescribe, request{ID: next.id()}, new(any)); !errdefs.IsPermissionDenied(err) {
+	if _, err := f.cfg.Describe(t.Context(), sources[0], Request{ID: next.id()}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("described: %v", err)
 	}
 }

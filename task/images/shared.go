@@ -7,22 +7,26 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
 )
 
-// A registry limits how often it is asked for an image, and many nodes may need one at the same moment. So
-// the leader has one of them pull an image that has a digest. The others wait, and get it from the nodes
-// that have it. No node is trusted with what the digest means: the leader asks the registry for the manifests,
-// which also confirms the credentials, and each node verifies them and the image by their hashes.
+// Registries rate-limit pulls, and many nodes may need the same image at the same time. For an image with a
+// digest, the leader therefore selects one node to pull it. The other nodes wait and then download the image
+// from the nodes that have it. No node is trusted to say which image a digest refers to. The leader fetches
+// the manifests from the registry, which also confirms the credentials, and each node verifies the manifests
+// and the image by their hashes.
 
-// turnMin and turnMax bound the interval at which a waiting node asks the leader again.
+// turnMin and turnMax are the shortest and longest interval at which a node polls the leader while another
+// node pulls the image.
 const (
 	turnMin = 100 * time.Millisecond
 	turnMax = 2 * time.Second
 )
 
-// pullShared gets an image with a digest.
+// pullShared gets an image that has a digest, either from its registry or from the nodes that have already
+// pulled it, as the leader directs.
 func (x Executor) pullShared(ctx context.Context, a *api.Assignment, image string, note func(string)) error {
 	engine := x.Fetcher.cfg.Engine
 	here, err := engine.Image(ctx, image, nil)
@@ -38,16 +42,19 @@ func (x Executor) pullShared(ctx context.Context, a *api.Assignment, image strin
 		return err
 	}
 	r := api.ImageTurnRequest{Image: image, Kind: api.ImageKind(platform, manifests)}
-	for pause := turnMin; ; pause = min(2*pause, turnMax) {
+	backoff := reconcile.Backoff{Min: turnMin, Max: turnMax}
+	for {
+		pause := backoff.Next()
 		turn, err := ask(ctx, r)
-		r.Missed = "" // the same image may come back
+		r.Missed = "" // report a failed download only once, because the same image may become available again
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil, turn == api.ImageTurn{}: // a leader that cannot be asked, or does not know the request, delays nothing
+		// if the leader is unreachable or does not support the request, pull without waiting
+		case err != nil, turn == api.ImageTurn{}:
 			return x.pullForAll(ctx, a, r, note)
 		case turn.ID != "" && !turn.Proof.Proves(image, turn.ID, r.Kind):
-			x.Fetcher.log.Warn("the leader named an image that its digest does not mean; pulling it", zap.String("image", image), zap.String("id", turn.ID))
+			x.Fetcher.log.Warn("the image ID from the leader does not match the digest; pulling the image", zap.String("image", image), zap.String("id", turn.ID))
 			return x.Executor.Pull(ctx, a, note)
 		case turn.ID != "":
 			err := x.Fetcher.Fetch(ctx, Wanted{Name: image, IDs: []string{turn.ID}}, note)
@@ -58,29 +65,30 @@ func (x Executor) pullShared(ctx context.Context, a *api.Assignment, image strin
 			r.Missed = turn.ID
 			continue
 		}
-		note("waits for node " + turn.Wait + ", which asks the registry")
+		note("waiting for node " + turn.Wait + ", which is pulling the image from the registry")
 		if !notify.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}
 }
 
-// pullForAll pulls the image, and tells the leader how that went.
+// pullForAll pulls an image from its registry on behalf of all nodes, and reports the result to the leader.
 func (x Executor) pullForAll(ctx context.Context, a *api.Assignment, r api.ImageTurnRequest, note func(string)) error {
 	pulled := x.Executor.Pull(ctx, a, note)
 	r.Failed = pulled != nil
 	if pulled == nil {
 		here, err := x.Fetcher.cfg.Engine.Image(ctx, r.Image, nil)
-		if r.Pulled = here.ID; err != nil || here.ID == "" {
+		r.Pulled = here.ID
+		if err != nil || here.ID == "" {
 			r.Failed = true
 		}
 	}
-	// Without the report, the leader sees by the task's state that this node does not pull any more.
+	// If this report is lost, the leader can tell from the task's state that this node is no longer pulling.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTime)
 	defer cancel()
 	_, _ = x.Fetcher.cfg.Turn(ctx, r)
 	return pulled
 }
 
-// reportTime limits how long a task waits for its node's report.
+// reportTime is the timeout for reporting the result of a pull to the leader. The task waits for this report.
 const reportTime = time.Second

@@ -7,16 +7,16 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// manifest is what registries have of next, and pinned is its name with a digest.
+// manifest is the registry manifest of the image next, and pinned is that image's name with a digest.
 var (
 	manifest = `{"config":{"digest":"` + next.id() + `"}}`
 	pinned   = "app@" + digestOf([]byte(manifest))
 )
 
-// leader lets one node at a time ask the registry.
+// leader is a fake leader that lets only one node at a time pull from the registry.
 type leader struct {
 	mu   sync.Mutex
 	busy bool
@@ -43,7 +43,8 @@ func (l *leader) turn(_ context.Context, r api.ImageTurnRequest) (api.ImageTurn,
 	return api.ImageTurn{}, nil
 }
 
-// TestOneAsksTheRegistry: twenty nodes need an image with a digest, and its registry is asked once.
+// TestOneAsksTheRegistry checks that the registry is only asked once when twenty nodes need an image that is
+// pinned by digest.
 func TestOneAsksTheRegistry(t *testing.T) {
 	const nodes = 20
 	var engines []*fakeEngine
@@ -76,8 +77,8 @@ func TestOneAsksTheRegistry(t *testing.T) {
 	}
 }
 
-// TestMissedOnce: a node that missed an image, and waits for another one to pull it again, does not take the
-// new one for missed.
+// TestMissedOnce covers a node that failed to get an image from other nodes, and waits for another node to
+// pull it again. The node must not report the newly pulled image as missing too.
 func TestMissedOnce(t *testing.T) {
 	here, there := newFakeEngine(), newFakeEngine()
 	f := newCluster(t, here, there).fetcher(0)
@@ -97,7 +98,7 @@ func TestMissedOnce(t *testing.T) {
 	}
 }
 
-// TestOtherImage: a node never takes another image than the service's digest means.
+// TestOtherImage checks that a node never accepts an image that does not match the service's digest.
 func TestOtherImage(t *testing.T) {
 	other := fakeImage{"linux/amd64", []string{"malware"}}
 	forged := api.ImageProof{Manifest: `{"config":{"digest":"` + other.id() + `"}}`}
@@ -115,7 +116,7 @@ func TestOtherImage(t *testing.T) {
 	}
 }
 
-// TestSharingFails: whatever keeps nodes from sharing an image, the registry has it.
+// TestSharingFails checks that a node falls back to the registry whenever it cannot get an image from other nodes.
 func TestSharingFails(t *testing.T) {
 	for name, turn := range map[string]func(context.Context, api.ImageTurnRequest) (api.ImageTurn, error){
 		"no leader, or one of an earlier release": func(context.Context, api.ImageTurnRequest) (api.ImageTurn, error) {

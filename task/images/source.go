@@ -14,41 +14,44 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/klauspost/compress/zstd"
 	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"shoal/cluster/api"
+	"shoal/cluster/rpc"
 )
 
 const (
-	// transfersAtOnce limits how many nodes get images from this one at a time. Others
-	// wait, or get the image from those that have it by then.
+	// transfersAtOnce limits how many nodes can download images from this node at the same time. Other nodes
+	// wait, or download the image from nodes that have received it in the meantime.
 	transfersAtOnce = 3
-	// stalledAfter is how long a node may take to read a part of an image. One that is lost
-	// must not keep its place.
+	// stalledAfter is how long an image transfer may make no progress before it is aborted. A failed node
+	// must not keep occupying a transfer slot.
 	stalledAfter = time.Minute
-	// writeSize is how much is sent at once. The limit for the bandwidth counts it as one.
+	// writeSize is the number of bytes of image data that are sent in one write. It is also the unit that the
+	// bandwidth limiter grants at a time.
 	writeSize = 32 << 10
-	// maxRequest bounds a request: an image has 127 layers at most, but many manifests.
-	maxRequest = 256 << 10
 )
 
-// Source gives images of this node to others.
+// Source serves this node's images to other nodes.
 type Source struct {
-	engine  Engine
-	exports *exports
-	places  chan struct{}
-	caller  func(*http.Request) (string, error)
-	permits permits
-	limit   *throttle
-	damaged sync.Map // IDs of images whose blobs could not be read from the engine's files
-	log     *zap.Logger
+	engine        Engine
+	exports       *exports
+	transferSlots chan struct{}
+	caller        func(*http.Request) (string, error)
+	permits       permits
+	limit         *throttle
+	damaged       sync.Map // IDs of images whose blobs could not be read from the engine's files
+	log           *zap.Logger
 }
 
 // SourceConfig configures a Source.
 type SourceConfig struct {
 	Engine Engine
-	Dir    string // for files with layers, while they are needed
+	Dir    string // directory for temporary files that hold image layers during transfers
 	// Caller returns the ID of the node that sent a request.
 	Caller func(r *http.Request) (string, error)
-	// Permit asks the leader whether a node needs an image. Its refusals are
-	// errdefs.ErrPermissionDenied and ErrNotFound.
+	// Permit asks the leader whether a node needs an image and may therefore download it. A refusal is
+	// returned as errdefs.ErrPermissionDenied or errdefs.ErrNotFound.
 	Permit func(ctx context.Context, p Permission) error
 	Log    *zap.Logger
 }
@@ -56,59 +59,61 @@ type SourceConfig struct {
 // NewSource returns a Source.
 func NewSource(cfg SourceConfig) *Source {
 	return &Source{
-		engine: cfg.Engine, exports: newExports(cfg.Dir, cfg.Engine.SaveImage), places: make(chan struct{}, transfersAtOnce),
+		engine: cfg.Engine, exports: newExports(cfg.Dir, cfg.Engine.SaveImage), transferSlots: make(chan struct{}, transfersAtOnce),
 		caller: cfg.Caller, permits: permits{ask: cfg.Permit}, limit: newThrottle(), log: cfg.Log.Named("images"),
 	}
 }
 
-// SetLimit limits how many bytes per second this node sends to all others; 0 is no limit.
+// SetLimit limits the total bytes per second of image data that this node sends to other nodes. 0 means no limit.
 func (s *Source) SetLimit(perSecond uint64) { s.limit.set(perSecond) }
 
 // Describe answers requests for the description of an image.
-func (s *Source) Describe(r *http.Request) (any, error) {
-	req, err := s.accept(r)
-	if err != nil {
-		return nil, err
+func (s *Source) Describe(r *http.Request, req Request) (api.ImageInfo, error) {
+	if err := s.accept(r, req); err != nil {
+		return api.ImageInfo{}, err
 	}
 	return s.engine.ImageInfo(r.Context(), req.ID)
 }
 
-// accept reads a request, and checks that the node may have the image. The ID is no proof of that:
-// the leader asks all nodes which images they have.
-func (s *Source) accept(r *http.Request) (req request, err error) {
-	if req, err = read(r.Body); err != nil {
-		return req, err
+// Calls returns the RPC endpoints through which other nodes get image descriptions and image data from this node.
+func (s *Source) Calls() []rpc.Endpoint {
+	return []rpc.Endpoint{DescribeCall.Handle(s.Describe), SendCall.Handle(s.Send)}
+}
+
+// accept validates a request for an image, and checks that the requesting node is allowed to download the
+// image. Knowing the image ID does not prove that permission, because the leader sends image IDs to all nodes
+// when it asks which images they have.
+func (s *Source) accept(r *http.Request, req Request) error {
+	if err := req.validate(); err != nil {
+		return err
 	}
 	node, err := s.caller(r)
 	if err != nil {
-		return req, err
+		return err
 	}
-	return req, s.permits.check(r.Context(), Permission{NodeID: node, ImageID: req.ID})
+	return s.permits.check(r.Context(), Permission{NodeID: node, ImageID: req.ID})
 }
 
-// read reads a request. It must have a complete ID, as names mean different images on each node.
-func read(body io.Reader) (req request, err error) {
-	if err := json.NewDecoder(io.LimitReader(body, maxRequest)).Decode(&req); err != nil {
-		return req, errdefs.ErrInvalidArgument.WithMessage("unreadable request for an image: " + err.Error())
-	}
+// validate checks a request for an image. The request must contain a complete image ID, because the same
+// image name can refer to different images on different nodes.
+func (req Request) validate() error {
 	if !isDigest(req.ID) || req.Skip < 0 {
-		return req, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("no image has the ID %q", req.ID))
+		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("no image has the ID %q", req.ID))
 	}
-	return req, nil
+	return nil
 }
 
 // Send answers requests for blobs of an image.
-func (s *Source) Send(w http.ResponseWriter, r *http.Request) {
-	req, err := s.accept(r)
-	if err != nil {
+func (s *Source) Send(w http.ResponseWriter, r *http.Request, req Request) {
+	if err := s.accept(r, req); err != nil {
 		http.Error(w, err.Error(), errhttp.ToHTTP(err))
 		return
 	}
 	select {
-	case s.places <- struct{}{}:
-		defer func() { <-s.places }()
+	case s.transferSlots <- struct{}{}:
+		defer func() { <-s.transferSlots }()
 	default:
-		http.Error(w, "it gives images to other nodes", http.StatusTooManyRequests)
+		http.Error(w, "the node is busy sending images to other nodes", http.StatusTooManyRequests)
 		return
 	}
 	blobs, err := s.engine.Blobs(r.Context(), req.ID, req.Want)
@@ -121,12 +126,12 @@ func (s *Source) Send(w http.ResponseWriter, r *http.Request) {
 		defer done()
 	}
 	if err := s.send(w, r, req, blobs); err != nil {
-		s.log.Info("a node did not get all of an image", zap.String("image", req.ID), zap.Error(err))
-		panic(http.ErrAbortHandler) // otherwise the response would look complete
+		s.log.Info("another node did not receive the complete image", zap.String("image", req.ID), zap.Error(err))
+		panic(http.ErrAbortHandler) // abort the connection, so that the truncated response does not look complete
 	}
 }
 
-func (s *Source) send(w http.ResponseWriter, r *http.Request, req request, blobs []Blob) error {
+func (s *Source) send(w http.ResponseWriter, r *http.Request, req Request, blobs []Blob) error {
 	out := &limited{ctx: r.Context(), limit: s.limit, w: w, deadline: http.NewResponseController(w).SetWriteDeadline}
 	packed, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
@@ -145,19 +150,20 @@ func (s *Source) send(w http.ResponseWriter, r *http.Request, req request, blobs
 		}
 	}
 	if err != nil && out.err == nil {
-		s.damaged.Store(req.ID, true) // the engine's archive is used from now on
+		// from now on, serve this image from the engine's exported archive instead of the engine's files
+		s.damaged.Store(req.ID, true)
 	}
 	return errors.Join(err, packed.Close())
 }
 
-// limited writes at the speed that the limiter allows, and gives up on a reader that has
+// limited is a writer that enforces the bandwidth limit for image transfers. It fails if the receiver has
 // stopped reading.
 type limited struct {
 	ctx      context.Context
 	limit    *throttle
 	w        io.Writer
 	deadline func(time.Time) error
-	err      error // the last one
+	err      error // the error of the last write
 }
 
 func (l *limited) Write(p []byte) (n int, err error) {
@@ -175,4 +181,54 @@ func (l *limited) Write(p []byte) (n int, err error) {
 		n, p = n+wrote, p[wrote:]
 	}
 	return n, err
+}
+
+// throttle limits how many bytes of image data per second this node sends. A new limit takes effect
+// immediately, even for writers that are already waiting under the old limit.
+type throttle struct {
+	mu      sync.Mutex
+	limiter *rate.Limiter
+	changed chan struct{} // closed when the limiter is replaced
+}
+
+func newThrottle() *throttle {
+	return &throttle{limiter: rate.NewLimiter(rate.Inf, writeSize), changed: make(chan struct{})}
+}
+
+// set changes the limit; 0 is no limit.
+func (t *throttle) set(perSecond uint64) {
+	limit := rate.Limit(perSecond)
+	if perSecond == 0 {
+		limit = rate.Inf
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.limiter.Limit() == limit {
+		return
+	}
+	close(t.changed)
+	t.limiter, t.changed = rate.NewLimiter(limit, writeSize), make(chan struct{})
+}
+
+func (t *throttle) now() (*rate.Limiter, chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.limiter, t.changed
+}
+
+// wait blocks until n bytes may be sent. n must not exceed writeSize.
+func (t *throttle) wait(ctx context.Context, n int) error {
+	for {
+		limiter, changed := t.now()
+		due := time.NewTimer(limiter.ReserveN(time.Now(), n).Delay())
+		select {
+		case <-due.C:
+			return nil
+		case <-changed:
+			due.Stop()
+		case <-ctx.Done():
+			due.Stop()
+			return ctx.Err()
+		}
+	}
 }

@@ -13,10 +13,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// stuck is a response of which only the first part arrives.
+// stuck is a response body that stalls after its first part.
 type stuck struct {
 	io.Reader
 	ctx context.Context
@@ -32,20 +32,20 @@ func (s stuck) Read(p []byte) (int, error) {
 
 func (stuck) Close() error { return nil }
 
-// response is what a Source sends.
+// response records what a Source sends.
 type response struct{ bytes.Buffer }
 
 func (*response) Header() http.Header              { return http.Header{} }
 func (*response) WriteHeader(int)                  {}
 func (*response) SetWriteDeadline(time.Time) error { return nil }
 
-// TestStalledNode: a download gives up on a node that stops sending, and another one continues.
+// TestStalledNode checks that a download gives up on a node that stops sending, and continues from another node.
 func TestStalledNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent response
 		here, there := newFakeEngine(), newFakeEngine(next)
 		source := newSource(t, there, nil)
-		send := func(req request) []byte {
+		send := func(req Request) []byte {
 			sent.Reset()
 			blobs, _ := there.Blobs(t.Context(), req.ID, req.Want)
 			if err := source.send(&sent, (&http.Request{}).WithContext(t.Context()), req, blobs); err != nil {
@@ -60,18 +60,17 @@ func TestStalledNode(t *testing.T) {
 			Engine: here, Log: zap.NewNop(),
 			Find: func(context.Context, Wanted) (out []api.ImageSource, err error) {
 				out = append(out, api.ImageSource{NodeID: "stuck", Name: "stuck", IDs: []string{next.id()}})
-				if len(opened) > 0 { // otherwise it may come first
+				if len(opened) > 0 { // offer the good node only later, or it might be tried first
 					out = append(out, api.ImageSource{NodeID: "good", Name: "good", IDs: []string{next.id()}})
 				}
 				return out, nil
 			},
-			Ask: func(ctx context.Context, _ api.ImageSource, _ string, _, out any) (err error) {
-				*out.(*api.ImageInfo), err = there.ImageInfo(ctx, next.id())
-				return err
+			Describe: func(ctx context.Context, _ api.ImageSource, _ Request) (api.ImageInfo, error) {
+				return there.ImageInfo(ctx, next.id())
 			},
-			Open: func(ctx context.Context, s api.ImageSource, _ string, in any) (io.ReadCloser, error) {
+			Open: func(ctx context.Context, s api.ImageSource, in Request) (io.ReadCloser, error) {
 				opened = append(opened, s.Name)
-				all := send(in.(request))
+				all := send(in)
 				if s.Name == "stuck" {
 					return stuck{bytes.NewReader(all[:len(all)/2]), ctx}, nil
 				}

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// withFarSource returns the Fetcher of the last node, for which n0 is in another zone. asked is
-// called before each question to the leader, and returns for whom to wait.
+// withFarSource returns the Fetcher of the last node, for which n0 is in another zone. asked is called before
+// each request to the leader, and returns the node to wait for.
 func (c *cluster) withFarSource(asked func() (after string)) *Fetcher {
 	f := c.fetcher(len(c.engines) - 1)
 	find := f.cfg.Find
@@ -37,19 +37,19 @@ func TestImageComesFromTheSameZone(t *testing.T) {
 	}
 	nobody := func() string { return "" }
 	t.Run("a node there has it", func(t *testing.T) {
-		for range 10 { // the order is random otherwise
+		for range 10 { // repeat, because without the zone preference the order would be random
 			fetch(t, newCluster(t, newFakeEngine(first), newFakeEngine(first), newFakeEngine()), "n1", nobody)
 		}
 	})
 	t.Run("that node is busy", func(t *testing.T) {
 		c := newCluster(t, newFakeEngine(first), newFakeEngine(first), newFakeEngine())
 		for range transfersAtOnce {
-			c.sources[1].places <- struct{}{}
+			c.sources[1].transferSlots <- struct{}{}
 		}
 		questions := 0
 		fetch(t, c, "n1", func() string {
 			if questions++; questions == 3 {
-				<-c.sources[1].places
+				<-c.sources[1].transferSlots
 			}
 			return ""
 		})

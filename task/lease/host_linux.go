@@ -13,16 +13,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/atomicfile"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// Host is the Machine that this process runs on. Each task has two files: its lease, and its gate,
-// an empty file that the container mounts. Engines do not start a container without it.
+// Host implements Machine for the host that this process runs on. Each exclusive task has two files: its
+// lease, and its gate. The gate is an empty file that the container mounts, so the engine cannot start the
+// container if the gate file is missing.
 type Host struct {
-	// Dir has the files. It is below /run, so that renewals need no disk.
+	// Dir is the directory for the lease and gate files. It is below /run, so that renewing a lease needs no
+	// disk I/O.
 	Dir string
-	// Command are the arguments, from the program's name on, with which this program calls Watch.
-	// Dir is appended.
+	// Command is the command line, starting with the program name, that makes this program run Watch. Dir is
+	// appended as the last argument.
 	Command []string
 }
 
@@ -34,7 +36,8 @@ const (
 // record is the content of a lease's file.
 type record struct {
 	Lease
-	// Boot identifies the clock of its times, for hosts whose /run is on a disk.
+	// Boot is the kernel's boot ID when the lease was written. The lease's times are valid only for that
+	// boot, which matters on hosts where /run is on a disk and survives a reboot.
 	Boot string
 }
 
@@ -52,7 +55,8 @@ func (Host) Now() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// Leases implements Machine. With an error, it returns those that it could read.
+// Leases implements Machine. If some lease files cannot be read, it returns the readable leases together with
+// the error.
 func (h Host) Leases() (map[string]Lease, error) {
 	files, err := os.ReadDir(h.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +71,7 @@ func (h Host) Leases() (map[string]Lease, error) {
 		switch l, err := h.read(f.Name()); {
 		case err == nil:
 			leases[id] = l
-		case !errors.Is(err, fs.ErrNotExist): // released meanwhile
+		case !errors.Is(err, fs.ErrNotExist): // a missing file means that the lease was released in the meantime
 			errs = append(errs, fmt.Errorf("read %s: %w", h.path(f.Name()), err))
 		}
 	}
@@ -108,7 +112,7 @@ func (h Host) Put(taskID string, l Lease) error {
 
 // Remove implements Machine.
 func (h Host) Remove(taskID string) {
-	_ = os.Remove(h.path(taskID + leaseSuffix)) // one that remains runs out
+	_ = os.Remove(h.path(taskID + leaseSuffix)) // if the file cannot be removed, the lease still expires
 }
 
 // Open implements Machine.
@@ -128,14 +132,15 @@ func (h Host) IsOpen(taskID string) bool {
 // Close implements Machine.
 func (h Host) Close(taskID string) bool { return os.Remove(h.path(taskID+gateSuffix)) == nil }
 
-// Gate returns the file that a task's container has to mount. It exists until done is called,
-// because engines also look for it when they create the container.
+// Gate creates the gate file that an exclusive task's container must mount, and returns its path. The file
+// exists until done is called, because engines already check for the mount source when they create the
+// container.
 func (h Host) Gate(taskID string) (path string, done func(), err error) {
 	return h.path(taskID + gateSuffix), func() { h.Close(taskID) }, h.Open(taskID)
 }
 
-// Clear kills the containers that have a lease, and removes all files. It is for a node that has
-// left its cluster.
+// Clear kills all containers that have a lease, and removes all lease and gate files. It is used when a node
+// has left its cluster.
 func (h Host) Clear() error {
 	leases, err := h.Leases()
 	for id, l := range leases {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestOtherBoot: where /run is on a disk, times of an earlier boot would lie far ahead.
+// TestOtherBoot checks that leases from an earlier boot are ignored. If /run is on a disk, their times would
+// otherwise lie far in the future.
 func TestOtherBoot(t *testing.T) {
 	h := Host{Dir: t.TempDir()}
 	l := Lease{Stop: h.Now() + time.Hour, Kill: h.Now() + time.Hour, Container: "c"}

@@ -8,29 +8,29 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
 // Config configures a Keeper.
 type Config struct {
 	Machine Machine
-	// Renew asks the leader to renew leases, and returns the tasks for which it did. It waits for
-	// a leader as long as it takes, and fails only when ctx ends.
+	// Renew asks the leader to renew the leases of tasks, and returns the IDs of the tasks whose leases were
+	// renewed. It waits indefinitely for a leader, and fails only when ctx is canceled.
 	Renew func(ctx context.Context, taskIDs []string) (renewed []string, err error)
 	Log   *zap.Logger
 }
 
-// Keeper has the leases of a node's tasks. Its methods may be called concurrently.
+// Keeper holds and renews the leases of a node's exclusive tasks. Its methods may be called concurrently.
 type Keeper struct {
 	cfg     Config
 	machine Machine
 	log     *zap.Logger
-	asked   notify.Chan // there is another lease to renew
-	granted notify.Chan // there is another one to watch
+	asked   notify.Chan // notified when there is a new lease to renew
+	granted notify.Chan // notified when there is a new lease to watch for expiry
 
 	mu     sync.Mutex
-	leases map[string]Lease    // as the machine has them, by task ID
+	leases map[string]Lease    // copy of the leases stored on the machine, keyed by task ID
 	wanted map[string]*renewal // by task ID
 }
 
@@ -42,8 +42,8 @@ func NewKeeper(cfg Config) *Keeper {
 	}
 }
 
-// Load takes over the leases of the last daemon. Containers whose lease cannot be read have none,
-// and are stopped.
+// Load takes over the leases that the previous run of the daemon stored. A container whose lease cannot be
+// read counts as having no lease and is stopped.
 func (k *Keeper) Load() {
 	leases, err := k.machine.Leases()
 	if err != nil {
@@ -56,8 +56,9 @@ func (k *Keeper) Load() {
 	}
 }
 
-// Run renews and watches leases until ctx ends, which leaves them to the watchdog process. It
-// calls changed for a task whose State has changed by itself.
+// Run renews leases and watches them for expiry until ctx is canceled. After that, only the watchdog process
+// watches the leases. Run calls changed when the State of a task's lease changes because the lease was
+// granted or has expired.
 func (k *Keeper) Run(ctx context.Context, changed func(taskID string)) {
 	var wg sync.WaitGroup
 	wg.Go(func() { k.renew(ctx, changed) })
@@ -65,14 +66,14 @@ func (k *Keeper) Run(ctx context.Context, changed func(taskID string)) {
 	wg.Wait()
 }
 
-// watch does the work of the watchdog process once more, in case that was killed or hangs, and
-// starts it again.
+// watch runs the lease watchdog inside the daemon as a backup, in case the separate watchdog process was
+// killed or hangs. It also restarts the watchdog process.
 func (k *Keeper) watch(ctx context.Context, changed func(taskID string)) {
 	dog, failing := NewWatchdog(k.machine), false
 	for {
 		next, watching := dog.Round()
-		for _, id := range k.giveUpLapsed() {
-			k.log.Warn("the lease of an exclusive task has run out; stopping it", zap.String("task", id))
+		for _, id := range k.dropExpired() {
+			k.log.Warn("the lease of an exclusive task has expired; stopping the task", zap.String("task", id))
 			changed(id)
 		}
 		if !watching {
@@ -94,8 +95,8 @@ func (k *Keeper) watch(ctx context.Context, changed func(taskID string)) {
 	}
 }
 
-// giveUpLapsed stops renewing the leases that have run out, and returns their tasks.
-func (k *Keeper) giveUpLapsed() (taskIDs []string) {
+// dropExpired stops renewing expired leases, and returns the IDs of their tasks.
+func (k *Keeper) dropExpired() (taskIDs []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id := range k.wanted {
@@ -107,7 +108,7 @@ func (k *Keeper) giveUpLapsed() (taskIDs []string) {
 	return taskIDs
 }
 
-// State returns what may be done with a task's container.
+// State returns the state of a task's lease, which determines whether the task's container may start or run.
 func (k *Keeper) State(taskID string) State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -122,7 +123,7 @@ func (k *Keeper) state(taskID string) State {
 	return l.state(k.machine.IsOpen(taskID), k.machine.Now())
 }
 
-// Keep renews a task's lease from now on.
+// Keep starts renewing a task's lease periodically.
 func (k *Keeper) Keep(taskID string, terms api.LeaseTerms) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -132,15 +133,15 @@ func (k *Keeper) Keep(taskID string, terms api.LeaseTerms) {
 	}
 }
 
-// Drop lets a task's lease run out.
+// Drop stops renewing a task's lease, so that the lease expires.
 func (k *Keeper) Drop(taskID string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.wanted, taskID)
 }
 
-// Release ends a task's lease at once. Its container cannot start afterwards, and is killed if an
-// earlier daemon's start has succeeded just now.
+// Release ends a task's lease immediately. The task's container cannot start afterwards. If a start requested
+// by a previous run of the daemon has just succeeded, the container is killed.
 func (k *Keeper) Release(taskID string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -153,7 +154,8 @@ func (k *Keeper) Release(taskID string) {
 
 var errNoLease = errors.New("the task has no lease")
 
-// Admit must succeed before a task's container is started.
+// Admit registers the container of an exclusive task with the lease watchdog, and creates the file without
+// which the container cannot start (the task's gate). It must succeed before the container is started.
 func (k *Keeper) Admit(taskID, containerID string) error {
 	if err := k.machine.StartWatchdog(); err != nil {
 		return fmt.Errorf("start the watchdog of exclusive tasks: %w", err)
@@ -170,7 +172,8 @@ func (k *Keeper) Admit(taskID, containerID string) error {
 			return fmt.Errorf("record the task's lease: %w", err)
 		}
 	}
-	// Also after opening: this process may have been paused until the watchdog was done with the lease.
+	// Check the lease again after allowing the container to start (opening its gate). This process may have
+	// been paused for so long that the watchdog has already finished handling the expired lease.
 	if k.state(taskID) != Guarded {
 		k.machine.Close(taskID)
 		return errNoLease
@@ -178,14 +181,14 @@ func (k *Keeper) Admit(taskID, containerID string) error {
 	return nil
 }
 
-// Started tells the watchdog where to send the stop signal, and reports whether it could end the
-// container.
+// Started records the PID and stop signal of a started container for the lease watchdog. It reports whether
+// the watchdog can see that process and could therefore stop the container.
 func (k *Keeper) Started(taskID string, pid int, signal string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	l, ok := k.leases[taskID]
 	if !ok || l.Container == "" || l.PID == pid {
-		return true // nothing new
+		return true // there is nothing new to record
 	}
 	l.PID, l.Signal = pid, signal
 	if !k.machine.Sees(l) {

@@ -10,29 +10,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// idLength is that of a container's full ID. A shorter text could be part of any cgroup's name.
+// idLength is the length of a full container ID. A shorter string could match the name of an unrelated cgroup.
 const idLength = 64
 
-// inContainer reports whether a process belongs to a container. Its cgroup has the container's ID
-// in its name, with every driver and version, and before the container's own program begins.
+// inContainer reports whether a process belongs to a container, by looking for the container ID in the
+// process's cgroup name. This works with every cgroup driver and version, even before the container's program
+// has started.
 func inContainer(pid int, containerID string) bool {
 	groups, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cgroup")
 	return err == nil && len(containerID) == idLength && bytes.Contains(groups, []byte(containerID))
 }
 
-// send signals a process if it belongs to a container, and reports whether it does.
+// send sends a signal to a process if the process belongs to the given container, and reports whether it
+// belongs to the container.
 func send(pid int, containerID string, sig syscall.Signal) bool {
 	if !inContainer(pid, containerID) {
 		return false
 	}
-	// This opens a pidfd. Looking again afterwards makes sure that it is not that of another process,
-	// which got the number meanwhile.
+	// FindProcess opens a pidfd. Checking the container again afterwards ensures that the pidfd does not
+	// refer to another process that has reused the PID.
 	p, _ := os.FindProcess(pid) // never fails on Linux
 	defer func() { _ = p.Release() }()
 	if !inContainer(pid, containerID) {
 		return false
 	}
-	_ = p.Signal(sig) // it may have ended
+	_ = p.Signal(sig) // the process may have exited already
 	return true
 }
 
@@ -42,7 +44,7 @@ func (Host) Sees(l Lease) bool { return inContainer(l.PID, l.Container) }
 // Signal implements Machine.
 func (Host) Signal(l Lease) { send(l.PID, l.Container, signalNumber(l.Signal)) }
 
-// Kill implements Machine. What a process forks meanwhile ends with the container's first one.
+// Kill implements Machine. Processes that are forked while Kill runs exit together with the container's init process.
 func (Host) Kill(containerID string) bool {
 	all, err := os.ReadDir("/proc")
 	found := err != nil
@@ -54,13 +56,14 @@ func (Host) Kill(containerID string) bool {
 	return found
 }
 
-// The real-time signals, as engines number them.
+// These are the numbers that Docker engines use for the first and last real-time signals.
 const (
 	sigRTMin = 34
 	sigRTMax = 64
 )
 
-// signalNumber returns the signal for what api.KnownSignal accepts, and SIGTERM for anything else.
+// signalNumber converts a signal name or number that api.KnownSignal accepts to a signal. It returns SIGTERM
+// for any other text.
 func signalNumber(name string) syscall.Signal {
 	if n, err := strconv.Atoi(name); err == nil {
 		return syscall.Signal(n)
@@ -68,7 +71,7 @@ func signalNumber(name string) syscall.Signal {
 	name = strings.TrimPrefix(strings.ToUpper(name), "SIG")
 	for prefix, base := range map[string]int{"RTMIN": sigRTMin, "RTMAX": sigRTMax} {
 		if offset, ok := strings.CutPrefix(name, prefix); ok {
-			n, _ := strconv.Atoi(offset) // 0 if there is none
+			n, _ := strconv.Atoi(offset) // 0 if the name has no offset
 			return syscall.Signal(base + n)
 		}
 	}

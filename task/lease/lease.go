@@ -1,72 +1,75 @@
-// Package lease keeps the leases of exclusive tasks on their node: the Keeper renews them, and the
-// Watchdog ends a container whose lease has run out. The watchdog runs both in the daemon and in a
-// process of its own, because containers outlive the daemon.
+// Package lease manages the leases of exclusive tasks on their node. The Keeper renews the leases, and the
+// Watchdog stops a container whose lease has expired. The watchdog runs both in the daemon and in a separate
+// process, because containers keep running when the daemon exits.
 package lease
 
 import "time"
 
-// Lease is what a node has been allowed for one task. It is kept in a file that the watchdog
-// process reads, which may be of another release: fields must not change.
+// Lease is a node's time-limited permission to run one exclusive task. It is stored in a file that the
+// watchdog process reads. That process may be from a different shoal release, so the fields must not change.
 type Lease struct {
-	// Stop and Kill are when the container gets its stop signal, and when it is killed, on the
-	// Machine's clock.
+	// Stop is the time at which the container gets its stop signal, and Kill is the time at which it is
+	// killed. Both use the Machine's clock.
 	Stop, Kill time.Duration
 
-	Container string `json:",omitempty"` // its ID; "" until it is to start
-	PID       int    `json:",omitempty"` // of its first process; 0 until it has started
-	Signal    string `json:",omitempty"` // its stop signal as the engine names it; "" for SIGTERM
+	Container string `json:",omitempty"` // the container's ID; "" until the container is about to start
+	PID       int    `json:",omitempty"` // the PID of the container's main process; 0 until the container has started
+	Signal    string `json:",omitempty"` // the container's stop signal, as the engine names it; "" means SIGTERM
 }
 
-// Machine is the host of a node. What it is given outlives the daemon, and nothing that it does
-// needs the engine.
+// Machine is the host of a node, as far as leases need it. The data stored in a Machine survives a restart of
+// the daemon, and none of its methods needs the Docker engine.
 type Machine interface {
-	// Now returns the time on a clock that cannot be set, and goes on while the host is suspended.
+	// Now returns the time on a monotonic clock that keeps running while the host is suspended.
 	Now() time.Duration
 
-	// Leases returns what Put has stored, by task ID.
+	// Leases returns the leases that Put has stored, keyed by task ID.
 	Leases() (map[string]Lease, error)
 	Put(taskID string, l Lease) error
 	Remove(taskID string)
 
-	// The engine can start a task's container only while its gate is open. So a start that a hanging
-	// engine carries out too late fails. Close reports whether this call closed it.
+	// Open, IsOpen and Close control a task's gate, which is a file that the task's container mounts. The
+	// engine can start the container only while the gate is open, so a start request that a hung engine
+	// executes too late fails. Close reports whether this call closed the gate.
 	Open(taskID string) error
 	IsOpen(taskID string) bool
 	Close(taskID string) bool
 
-	// Sees reports whether the container's first process is visible from here.
+	// Sees reports whether the container's main process is visible to the calling process.
 	Sees(l Lease) bool
-	// Signal sends that process the stop signal.
+	// Signal sends the stop signal to the container's main process.
 	Signal(l Lease)
-	// Kill kills all processes of a container, and reports whether there may have been any.
+	// Kill kills all processes of a container, and reports whether the container may have had any processes.
 	Kill(containerID string) bool
 
-	// StartWatchdog returns once a watchdog process runs, which sees all earlier calls of Put.
+	// StartWatchdog ensures that a watchdog process is running. When it returns, that process sees all leases
+	// stored by earlier calls to Put.
 	StartWatchdog() error
 }
 
-// State is what a node may do with a task's container.
+// State is the state of a task's lease. It determines whether the node may start or run the task's container.
 type State int
 
 const (
-	// None: the leader has not renewed the lease yet, so the container must not run.
+	// None means that the leader has not granted the lease yet, so the container must not run.
 	None State = iota
-	// Granted: it may be started.
+	// Granted means that the lease is valid and the container may be started.
 	Granted
-	// Guarded: it may run, and the watchdog knows it.
+	// Guarded means that the container may run and is registered with the watchdog.
 	Guarded
-	// Lapsed: the lease has run out, for good. The watchdog ends the container.
+	// Lapsed means that the lease has expired and cannot be renewed. The watchdog stops the container.
 	Lapsed
 )
 
-// state returns the State of a lease whose gate is open or not.
+// state returns the State of a lease at the given time. open says whether the task's gate is open, that is,
+// whether the engine is able to start the task's container.
 func (l Lease) state(open bool, now time.Duration) State {
 	switch {
 	case now >= l.Stop:
 		return Lapsed
 	case l.Container == "":
 		return Granted
-	case !open: // the watchdog came just before a renewal
+	case !open: // The watchdog blocked the container from starting (closed its gate) just before the lease was renewed.
 		return Lapsed
 	}
 	return Guarded

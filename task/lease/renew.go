@@ -7,22 +7,22 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// renewal is a lease that is to be renewed.
+// renewal holds the terms of a lease and the time of its next renewal.
 type renewal struct {
 	terms api.LeaseTerms
 	due   time.Duration // on the Machine's clock
 }
 
-// attempts is how often a refused renewal is asked for in the time between two that succeed.
+// attempts is how many times per renewal interval a refused lease renewal is retried.
 const attempts = 4
 
-// renew asks for all leases together, whenever the first is due.
+// renew asks the leader to renew all leases in one request whenever the earliest renewal is due.
 func (k *Keeper) renew(ctx context.Context, changed func(taskID string)) {
 	for {
-		// Leases count from before the question, however long it takes to get there and back.
+		// A lease's duration counts from before the request is sent, regardless of how long the round trip takes.
 		asked := k.machine.Now()
 		taskIDs, first := k.toRenew()
 		var later <-chan time.Time
@@ -52,7 +52,7 @@ func (k *Keeper) renew(ctx context.Context, changed func(taskID string)) {
 	}
 }
 
-// toRenew returns the tasks that want a lease, and when the first renewal is due.
+// toRenew returns the IDs of the tasks that need a lease, and the time at which the earliest renewal is due.
 func (k *Keeper) toRenew() (taskIDs []string, first time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -65,7 +65,8 @@ func (k *Keeper) toRenew() (taskIDs []string, first time.Duration) {
 	return taskIDs, first
 }
 
-// answered records the leader's answer for a task, and reports whether that got its first lease.
+// answered records the leader's response to the renewal of a task's lease, and reports whether the task has
+// just received its first lease.
 func (k *Keeper) answered(taskID string, asked time.Duration, renewed bool) (first bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -74,7 +75,7 @@ func (k *Keeper) answered(taskID string, asked time.Duration, renewed bool) (fir
 		return false
 	}
 	r.due = now + r.terms.Renew/attempts
-	// A task does not start with a lease that has mostly passed on its way.
+	// Do not start a task with a first lease if more than half of the lease passed while the request was in flight.
 	if !renewed || was == Lapsed || was == None && now-asked > r.terms.Stop/2 {
 		return false
 	}

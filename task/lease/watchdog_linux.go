@@ -4,21 +4,22 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"slices"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/cluster/lib/helper"
 )
 
 const (
-	// lockFile is locked for as long as a watchdog process runs.
+	// lockFile is the name of the file that is locked while a watchdog process is running.
 	lockFile = "watchdog.lock"
-	// The process inherits the lock, and a pipe on which it says that it has started.
+	// The watchdog process inherits two file descriptors: the lock file, and a pipe on which it signals that
+	// it has started.
 	lockFD, readyFD = 3, 4
-	// startTime limits how long the daemon waits for that.
+	// startTime is how long the daemon waits for the watchdog process to signal that it has started.
 	startTime = 10 * time.Second
 )
 
@@ -43,16 +44,14 @@ func (h Host) StartWatchdog() error {
 		return err
 	}
 	defer started.Close()
-	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", // the program's file may have been replaced or removed
-		Args: append(slices.Clone(h.Command), h.Dir), Dir: "/", Stderr: os.Stderr,
-		ExtraFiles:  []*os.File{lock, ready},
-		SysProcAttr: &syscall.SysProcAttr{Setsid: true}, // it must outlive the daemon
-	}
-	if err := errors.Join(cmd.Start(), ready.Close()); err != nil {
+	_, err = helper.Start(helper.Command{
+		Path:  "/proc/self/exe", // the executable on disk may have been replaced or removed
+		Args:  append(slices.Clone(h.Command), h.Dir),
+		Files: []*os.File{lock, ready},
+	})
+	if err := errors.Join(err, ready.Close()); err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }()                         // it may outlive us
 	_ = started.SetReadDeadline(time.Now().Add(startTime)) // fails only on a closed pipe
 	if _, err := started.Read(make([]byte, 1)); err != nil {
 		return fmt.Errorf("the process did not start: %w", err)
@@ -60,27 +59,32 @@ func (h Host) StartWatchdog() error {
 	return nil
 }
 
-// Watch is the watchdog process for the leases in a directory. It returns when none is left to
-// watch, and not before: it ignores the signals that ask it to. It writes no log, which could block.
+// Watch is the main function of the watchdog process for the leases in a directory. It returns only when no
+// lease is left to watch, and it ignores termination signals. It writes no logs, because a write could block.
 func Watch(dir string) error {
 	if unix.Flock(lockFD, unix.LOCK_EX|unix.LOCK_NB) != nil {
-		return errors.New("this process is started by the daemon, which passes its lock")
+		return errors.New("this process must be started by the daemon, which passes it the lock file")
 	}
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0) // not allowed in all containers
-	_, _ = unix.Write(readyFD, []byte{0})                            // the daemon may have ended
+	// The error is ignored. Protecting this process from the OOM killer may fail if the daemon runs in a
+	// container that does not allow it.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
+	_, _ = unix.Write(readyFD, []byte{0}) // may fail if the daemon has already exited
 	dog := NewWatchdog(Host{Dir: dir})
 	for {
 		next, watching := dog.Round()
 		if !watching {
-			// A daemon that has just stored a lease and found the lock taken relies on this process.
+			// Check the leases once more after releasing the lock. A daemon that has just stored a lease and
+			// found the lock taken relies on this process to watch that lease.
 			_ = unix.Flock(lockFD, unix.LOCK_UN) // cannot fail on an open file
 			if next, watching = dog.Round(); !watching || unix.Flock(lockFD, unix.LOCK_EX|unix.LOCK_NB) != nil {
 				return nil
 			}
 		}
-		// Unlike Go's timers, this one is due at once when the host wakes from a suspension.
+		// Unlike Go's timers, a sleep on CLOCK_BOOTTIME counts time in suspend, so an overdue sleep returns
+		// as soon as the host resumes.
 		at := unix.NsecToTimespec(int64(next))
-		_ = unix.ClockNanosleep(unix.CLOCK_BOOTTIME, unix.TIMER_ABSTIME, &at, nil) // an interruption only adds a round
+		// an interrupted sleep only causes an extra iteration
+		_ = unix.ClockNanosleep(unix.CLOCK_BOOTTIME, unix.TIMER_ABSTIME, &at, nil)
 	}
 }

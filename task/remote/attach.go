@@ -7,40 +7,40 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task/docker"
 )
 
-// sizeRetry is how often the size of a terminal is set until its container has started. Engines below API
-// 1.42 take none before that.
+// sizeRetry is the interval between attempts to set the terminal size until the container has started.
+// Engines with an API version below 1.42 do not accept a size before the container starts.
 const sizeRetry = 5 * time.Millisecond
 
-// attach connects a client to the command of a one-off task. The stream ends with a result that only says
-// that the output is complete: the task's status has the exit code. If it breaks earlier, the container is
-// stopped, as managers may be unable to say so.
+// attach connects a client to the command of a one-off task. The stream ends with a result frame that only
+// signals the end of the output; the exit code is in the task's status. If the stream breaks before that,
+// attach stops the container, because the managers may be unable to tell the node to stop it.
 func (n *Node) attach(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writer) error {
 	c, err := n.Engine.Attach(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	context.AfterFunc(ctx, c.Close) // ends blocked reads and writes
+	context.AfterFunc(ctx, c.Close) // Closing the connection unblocks pending reads and writes.
 	var helpers sync.WaitGroup
 	defer func() {
 		cancel()
 		_ = in.Close()
 		helpers.Wait()
 	}()
-	if _, err := w.Write(nil); err != nil { // the container may start now
+	if _, err := w.Write(nil); err != nil { // The empty write signals that the container may start now.
 		return err
 	}
 	out := &frames{w: w}
 	input := make(chan []byte, api.StdinWindow)
-	helpers.Go(func() { feed(input, c, out) })
+	helpers.Go(func() { writeCommandInput(input, c, out) })
 	helpers.Go(func() {
 		defer cancel()
-		steer(ctx, in, c, input)
+		applyClientFrames(ctx, in, c, input)
 	})
 	if size := a.Options.Size; a.Options.TTY && size != (api.Size{}) {
 		helpers.Go(func() {
@@ -55,8 +55,9 @@ func (n *Node) attach(ctx context.Context, a execArgs, in io.ReadCloser, w io.Wr
 	return api.WriteFrameJSON(out, api.FrameResult, api.ExecResult{})
 }
 
-// steer carries out the client's frames until its stream ends, and closes input with the command's.
-func steer(ctx context.Context, in io.Reader, c *docker.Attached, input chan<- []byte) {
+// applyClientFrames applies the client's frames (input, terminal size, signals) to the container until the client's
+// stream ends. It closes the input channel when the client's standard input ends.
+func applyClientFrames(ctx context.Context, in io.Reader, c *docker.Attached, input chan<- []byte) {
 	endInput := sync.OnceFunc(func() { close(input) })
 	defer endInput()
 	for open := true; ; {
@@ -75,19 +76,20 @@ func steer(ctx context.Context, in io.Reader, c *docker.Attached, input chan<- [
 			open = false
 			endInput()
 		case kind == api.FrameSize && json.Unmarshal(payload, &size) == nil:
-			_ = c.Resize(ctx, size) // fails if the command has ended
+			_ = c.Resize(ctx, size) // Resizing fails if the command has exited.
 		case kind == api.FrameSignal && api.KnownSignal(string(payload)):
-			_ = c.Signal(ctx, string(payload)) // the same
+			_ = c.Signal(ctx, string(payload)) // Sending a signal fails if the command has exited.
 		}
 	}
 }
 
-// feed writes input to the command, and tells the client of each frame. If the command does not read its
-// input any more, that does not end it.
-func feed(input <-chan []byte, c *docker.Attached, out io.Writer) {
+// writeCommandInput writes the client's input to the command and acknowledges each written frame to the client. The
+// command keeps running even if it no longer reads its input.
+func writeCommandInput(input <-chan []byte, c *docker.Attached, out io.Writer) {
 	for data := range input {
 		if _, err := c.Write(data); err == nil {
-			_ = api.WriteFrame(out, api.FrameTaken, nil) // a broken stream is noticed where it is read
+			// The reader of the stream detects a broken stream, so the error can be ignored here.
+			_ = api.WriteFrame(out, api.FrameTaken, nil)
 		}
 	}
 	_ = c.CloseWrite()

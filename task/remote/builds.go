@@ -2,15 +2,16 @@ package remote
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"time"
+
+	"shoal/cluster/session"
 )
 
-const (
-	methodBuild = "build"
-	// methodContext asks when a node last built from a context.
-	methodContext = "build-context"
+var (
+	buildCall = session.Duplex[session.None]{Name: "build"}
+	// contextCall asks a node when it last built an image from a given build context.
+	contextCall = session.Question[contextArgs, time.Time]{Name: "build-context"}
 )
 
 // Builder builds images on this node; see package task/builder.
@@ -23,27 +24,24 @@ type contextArgs struct{ Stack, Context string }
 
 // ContextUses implements control.Builders.
 func (n *Nodes) ContextUses(ctx context.Context, stack, context string, nodeIDs []string) map[string]time.Time {
-	return askAll[time.Time](ctx, n, methodContext, contextArgs{stack, context}, nodeIDs...)
+	return askAll(ctx, n, contextCall, contextArgs{stack, context}, nodeIDs...)
 }
 
-// contextUse fails without an engine, which the leader may not know yet: another node then builds.
-func (n *Node) contextUse(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var a contextArgs
-	if err := json.Unmarshal(args, &a); err != nil {
-		return err
-	}
+// contextUse writes when this node last built from a build context. It fails if the node's engine is
+// unavailable, which the leader may not know yet, so that another node runs the build.
+func (n *Node) contextUse(ctx context.Context, a contextArgs) (time.Time, error) {
 	if err := n.Engine.CanBuild(ctx); err != nil {
-		return err
+		return time.Time{}, err
 	}
-	return json.NewEncoder(w).Encode(n.Builder.LastUsed(a.Stack, a.Context))
+	return n.Builder.LastUsed(a.Stack, a.Context), nil
 }
 
-// Build implements control.Builders. The request is part of the input, as it may be large and the
-// session must stay free for heartbeats.
+// Build implements control.Builders. The build request is sent in the input stream and not as an argument,
+// because it may be large and must not delay the heartbeats on the node's session.
 func (n *Nodes) Build(ctx context.Context, nodeID string) (io.ReadWriteCloser, error) {
-	return n.Sessions.Open(ctx, nodeID, methodBuild, struct{}{})
+	return buildCall.Open(ctx, n.Sessions, nodeID, session.None{})
 }
 
-func (n *Node) build(ctx context.Context, _ json.RawMessage, in io.ReadCloser, w io.Writer) error {
+func (n *Node) build(ctx context.Context, _ session.None, in io.ReadCloser, w io.Writer) error {
 	return n.Builder.Serve(ctx, in, w)
 }

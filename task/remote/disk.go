@@ -2,55 +2,61 @@ package remote
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/session"
 )
 
-// methodDisk asks what the engine has on the node's disk, and methodFileSystem only how full that is.
-const methodDisk, methodFileSystem = "disk", "file-system"
+// diskCall asks a node for the disk usage of its Docker engine. fileSystemCall asks only how full the file
+// system with the engine's data is.
+var (
+	diskCall       = session.Question[session.None, api.NodeDisk]{Name: "disk"}
+	fileSystemCall = session.Question[session.None, *api.FileSystem]{Name: "file-system"}
+)
 
 const (
-	// diskTimeout bounds how long the leader waits for the nodes. An engine may need minutes to
-	// measure large volumes, so a node answers after diskPatience with what there is by then.
-	diskTimeout  = 10 * time.Second
-	diskPatience = 8 * time.Second
+	// diskTimeout limits how long the leader waits for the nodes' disk usage. An engine may need minutes to
+	// measure large volumes, so a node answers after diskMeasureTimeout with the results that it has by then.
+	diskTimeout        = 10 * time.Second
+	diskMeasureTimeout = 8 * time.Second
 )
 
-// disk writes what the engine has on its disk.
-func (n *Node) disk(ctx context.Context, _ json.RawMessage, w io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, diskPatience)
+// disk returns the disk usage of this node's Docker engine.
+func (n *Node) disk(ctx context.Context, _ session.None) (api.NodeDisk, error) {
+	ctx, cancel := context.WithTimeout(ctx, diskMeasureTimeout)
 	defer cancel()
 	out, err := n.Engine.DiskUsage(ctx)
 	if err != nil {
-		return err
+		return api.NodeDisk{}, err
 	}
 	if out.FileSystem, err = n.FileSystem(ctx); err != nil {
-		n.Log.Warn("cannot measure the engine's disk", zap.Error(err)) // the other figures are still useful
+		n.Log.Warn("cannot measure the engine's disk", zap.Error(err)) // The other disk usage results are still useful.
 	}
-	return json.NewEncoder(w).Encode(out)
+	return out, nil
 }
 
-func (n *Node) fileSystem(ctx context.Context, _ json.RawMessage, w io.Writer) error {
+func (n *Node) fileSystem(ctx context.Context, _ session.None) (*api.FileSystem, error) {
 	found, err := n.FileSystem(ctx)
 	if err != nil {
-		return json.NewEncoder(w).Encode(nil) // the node's status says that its engine is unavailable
+		return nil, nil // The node's status already reports that its engine is unavailable.
 	}
-	return json.NewEncoder(w).Encode(found)
+	return &found, nil
 }
 
-// FileSystems returns those with the engines' data, by the nodes that answer.
+// FileSystems returns the file system that holds the engine's data on each node that answers, keyed by node ID.
 func (n *Nodes) FileSystems(ctx context.Context) map[string]api.FileSystem {
-	found := askAll[api.FileSystem](ctx, n, methodFileSystem, struct{}{})
-	maps.DeleteFunc(found, func(_ string, f api.FileSystem) bool { return f.Size == 0 })
+	found := map[string]api.FileSystem{}
+	for nodeID, f := range askAll(ctx, n, fileSystemCall, session.None{}) {
+		if f != nil && f.Size != 0 {
+			found[nodeID] = *f
+		}
+	}
 	return found
 }
 
@@ -61,16 +67,13 @@ func (n *Nodes) NodeDisks(ctx context.Context, nodeIDs []string) map[string]api.
 	}
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
-	found, err := n.Sessions.Ask(ctx, methodDisk, struct{}{}, nodeIDs...)
+	found, err := diskCall.Ask(ctx, n.Sessions, session.None{}, nodeIDs...)
 	if err != nil {
 		n.Log.Error("cannot ask the nodes", zap.Error(err))
 	}
 	answers := make(map[string]api.NodeDiskUsage, len(found))
 	for id, a := range found {
-		u := api.NodeDiskUsage{ID: id, Disk: new(api.NodeDisk)}
-		if a.Err == nil {
-			a.Err = json.Unmarshal(a.Value, u.Disk)
-		}
+		u := api.NodeDiskUsage{ID: id, Disk: &a.Value}
 		if a.Err != nil {
 			u.Disk, u.Error = nil, whyNoDisk(id, a.Err)
 		}
@@ -81,10 +84,10 @@ func (n *Nodes) NodeDisks(ctx context.Context, nodeIDs []string) map[string]api.
 
 func whyNoDisk(nodeID string, err error) string {
 	switch {
-	case unknown(methodDisk, err):
+	case isUnknownMethod(diskCall.Name, err):
 		return "its version of shoal does not measure its disk; upgrade it"
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("no answer within %s", diskTimeout)
 	}
-	return strings.TrimPrefix(err.Error(), "node "+nodeID+" is ") // the node's name stands before it
+	return strings.TrimPrefix(err.Error(), "node "+nodeID+" is ") // The caller prints the node's name in front of this text.
 }

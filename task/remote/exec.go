@@ -8,8 +8,8 @@ import (
 	"io"
 	"sync"
 
+	"shoal/cluster/api"
 	"shoal/cluster/session"
-	"shoal/internal/api"
 	"shoal/task/docker"
 )
 
@@ -20,15 +20,11 @@ type execArgs struct {
 
 // Exec runs a command in a task on the task's node.
 func Exec(ctx context.Context, s *session.Server, nodeID, taskID string, opts api.ExecOptions) (io.ReadWriteCloser, error) {
-	return s.Open(ctx, nodeID, methodExec, execArgs{taskID, opts})
+	return execCall.Open(ctx, s, nodeID, execArgs{taskID, opts})
 }
 
-// exec runs a command in a task of this node, with frames for input and output.
-func (n *Node) exec(ctx context.Context, args json.RawMessage, in io.ReadCloser, w io.Writer) error {
-	var a execArgs
-	if err := json.Unmarshal(args, &a); err != nil {
-		return err
-	}
+// exec runs a command in a task of this node. The command's input and output are sent as frames.
+func (n *Node) exec(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writer) error {
 	if a.Options.Attach {
 		return n.attach(ctx, a, in, w)
 	}
@@ -36,13 +32,14 @@ func (n *Node) exec(ctx context.Context, args json.RawMessage, in io.ReadCloser,
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, x.Close)() // ends a blocked read
-	if _, err := w.Write(nil); err != nil { // the command has started, and may not write for a long time
+	defer context.AfterFunc(ctx, x.Close)() // Closing the exec session unblocks a pending read.
+	// The empty write signals that the command has started, because it may print nothing for a long time.
+	if _, err := w.Write(nil); err != nil {
 		x.Close()
 		return err
 	}
 	heard := make(chan struct{})
-	go func() { defer close(heard); hear(ctx, in, x) }()
+	go func() { defer close(heard); forwardExecFrames(ctx, in, x) }()
 	defer func() {
 		x.Close()
 		_ = in.Close()
@@ -61,23 +58,22 @@ func (n *Node) exec(ctx context.Context, args json.RawMessage, in io.ReadCloser,
 	return api.WriteFrameJSON(out, api.FrameResult, res)
 }
 
-// hear passes the client's frames to a command. If the command does not read its input
-// any more, that does not end it.
-func hear(ctx context.Context, in io.Reader, x *docker.Exec) {
+// forwardExecFrames forwards the client's frames to a command. The command keeps running even if it no longer reads its input.
+func forwardExecFrames(ctx context.Context, in io.Reader, x *docker.Exec) {
 	for {
 		kind, payload, err := api.ReadFrame(in)
 		if err != nil {
 			_ = x.CloseWrite()
 			return
 		}
-		if hearOne(ctx, kind, payload, x) != nil {
+		if forwardExecFrame(ctx, kind, payload, x) != nil {
 			_, _ = io.Copy(io.Discard, in)
 			return
 		}
 	}
 }
 
-func hearOne(ctx context.Context, kind api.FrameKind, payload []byte, x *docker.Exec) error {
+func forwardExecFrame(ctx context.Context, kind api.FrameKind, payload []byte, x *docker.Exec) error {
 	switch kind {
 	case api.FrameStdin:
 		_, err := x.Write(payload)
@@ -89,13 +85,13 @@ func hearOne(ctx context.Context, kind api.FrameKind, payload []byte, x *docker.
 		if err := json.Unmarshal(payload, &s); err != nil {
 			return err
 		}
-		_ = x.Resize(ctx, s) // fails if the command has ended
+		_ = x.Resize(ctx, s) // Resizing fails if the command has exited.
 		return nil
 	}
 	return fmt.Errorf("unknown frame %q: %w", kind, errors.ErrUnsupported)
 }
 
-// frames lets several writers share one stream.
+// frames serializes writes, so that several goroutines can write frames to one stream.
 type frames struct {
 	mu sync.Mutex
 	w  io.Writer
@@ -107,7 +103,7 @@ func (f *frames) Write(p []byte) (int, error) {
 	return f.w.Write(p)
 }
 
-// kind returns a writer that puts its data into frames of one kind.
+// kind returns a writer that wraps the written data in frames of kind k.
 func (f *frames) kind(k api.FrameKind) io.Writer { return frameWriter{f, k} }
 
 type frameWriter struct {

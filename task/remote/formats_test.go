@@ -3,34 +3,39 @@ package remote
 import (
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
-		"calls":             []string{methodLogs, methodPorts, methodExec},
-		"usage-calls":       []string{methodUsage, methodFollow},
+		"calls":             []string{logsCall.Name, portsCall.Name, execCall.Name},
+		"usage-calls":       []string{usageCall.Name, followUsageCall.Name},
 		"usage":             new(api.NodeUsage),
-		"history-call":      methodHistory,
+		"history-call":      historyCall.Name,
 		"history-question":  new(api.UsageHistoryQuestion),
 		"history":           new(api.NodeUsageHistory),
-		"volume-calls":      []string{methodVolumes, methodVolumeJob},
+		"volume-calls":      []string{volumesCall.Name, volumeJobCall.Name},
 		"volumes-question":  new(volumesArgs),
 		"volumes":           new(api.NodeVolumes),
 		"volume-job":        new(api.VolumeJob),
 		"volume-job-report": new(jobReport),
 		"volume-jobs":       []api.JobKind{api.JobSend, api.JobActivate, api.JobDropCopy, api.JobKeepAsCopy, api.JobSetAside, api.JobDelete, api.JobBackup, api.JobRestore, api.JobListBackup},
-		"file-system-call":  methodFileSystem,
-		"build-calls":       []string{methodBuild, methodContext},
+		"file-system-call":  fileSystemCall.Name,
+		"build-calls":       []string{buildCall.Name, contextCall.Name},
 		"build-context":     new(contextArgs),
-		"access-call":       methodAccess,
-		"paths-call":        methodPaths,
+		"access-call":       accessCall.Name,
+		"paths-call":        pathsCall.Name,
 		"paths-question":    new(pathsArgs),
 		"paths":             new(api.UnderlayStatus),
-		"addresses-call":    methodAddresses,
+		"addresses-call":    addressesCall.Name,
 		"taken-address":     new(api.TakenAddr),
-		"disk-call":         methodDisk,
+		"image-copy-calls":  []string{imageInventoryCall.Name, imageCopyCall.Name},
+		"image-question":    new(api.ImageQuestion),
+		"image-inventory":   new(api.ImageInventory),
+		"image-copy":        new(api.ImageCopy),
+		"image-copy-result": new(copyResult),
+		"disk-call":         diskCall.Name,
 		"disk":              new(api.NodeDisk),
 		"access":            new(api.AccessOptions),
 		"logs":              new(logsArgs),

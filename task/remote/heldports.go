@@ -8,47 +8,49 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
-// Each node tells the leader which ports something other than the mesh uses, so that a new
-// service costs a question only to the nodes that may refuse it.
+// Each node reports to the leader which host ports are used by something other than the routing mesh. When a
+// new service publishes a port, the leader then has to ask only the nodes on which that port may be in use.
 const (
-	// lookEvery is how often a node looks for new ports of processes. One that takes a port
-	// meanwhile may race with a service, as it could while all nodes were asked; "shoal
-	// doctor" names both. A look takes a quarter of a millisecond, and a node whose ports
-	// always change sends half as many lists as heartbeats.
-	lookEvery = time.Second
-	// After a container has started or ended, a node looks at once, but where that happens
-	// all the time, it rests this long between looks, and restFactor times as long as one
-	// took.
-	leastRest  = 200 * time.Millisecond
-	restFactor = 50
-	// lookTime bounds how long a look waits for the engine.
-	lookTime = 2 * time.Second
-	// keepFor is how long a port that is free again may stay in the leader's list, where it
-	// costs one question: programs restart, and tasks with ports of the host are replaced.
-	keepFor = time.Minute
-	// maxHeldPorts bounds a list. Hosts have tens of such ports; a list of a thousand takes
-	// 6 KB, about as much as the node's description.
+	// portScanInterval is how often a node scans for ports that host processes have newly opened. A process that
+	// opens a port between two scans may race with a service for that port. The same race exists if the
+	// leader asks all nodes, and "shoal doctor" reports both users of the port. A scan takes a quarter of a
+	// millisecond, and a node whose ports change constantly sends half as many port lists as heartbeats.
+	portScanInterval = time.Second
+	// A node scans its ports immediately after a container has started or exited. If that happens constantly,
+	// the node pauses between scans for at least minPortScanPause, and for portScanPauseFactor times the duration of the last
+	// scan.
+	minPortScanPause    = 200 * time.Millisecond
+	portScanPauseFactor = 50
+	// portScanTimeout limits how long a port scan waits for the engine.
+	portScanTimeout = 2 * time.Second
+	// releasedPortTTL is how long a released port may stay in the leader's list of used ports. A stale entry only
+	// costs one extra request to the node, and ports are often reused soon: programs restart, and tasks with
+	// host-mode ports are replaced.
+	releasedPortTTL = time.Minute
+	// maxHeldPorts limits the length of a node's list of used ports. Hosts typically have tens of such ports.
+	// A list of a thousand ports takes 6 KB, about as much as the node's description.
 	maxHeldPorts = 1000
 )
 
-// WatchPorts tells for which ports HeldBy may find something, until ctx ends. It lists the
-// engine's containers only when some have started or ended.
+// WatchPorts calls the tell function with the host ports that may be in use by a process or container (see
+// HeldBy), until ctx is canceled. It lists the engine's containers only after a container has started or
+// exited.
 func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 	var (
-		published map[string]string // nil before the engine has answered
+		published map[string]string // nil until the engine has answered
 		told      *api.HeldPorts
 		at        time.Time
 	)
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(portScanInterval)
 	defer ticker.Stop()
 	for stale := true; ; {
 		began := time.Now()
 		if stale {
-			bounded, cancel := context.WithTimeout(ctx, lookTime)
+			bounded, cancel := context.WithTimeout(ctx, portScanTimeout)
 			all, err := n.Engine.Published(bounded)
 			cancel()
 			if err == nil {
@@ -57,12 +59,12 @@ func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 		}
 		if published != nil {
 			now := n.heldPorts(published)
-			if told == nil || worthTelling(told, &now, time.Since(at)) {
+			if told == nil || shouldReportPorts(told, &now, time.Since(at)) {
 				tell(now)
 				told, at = &now, time.Now()
 			}
 		}
-		if !notify.Sleep(ctx, min(max(leastRest, restFactor*time.Since(began)), lookEvery)) {
+		if !notify.Sleep(ctx, min(max(minPortScanPause, portScanPauseFactor*time.Since(began)), portScanInterval)) {
 			return ctx.Err()
 		}
 		select {
@@ -75,7 +77,7 @@ func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 	}
 }
 
-// heldPorts adds the ports of containers to those that processes listen on.
+// heldPorts returns the ports that host processes listen on, plus the ports that containers publish.
 func (n *Node) heldPorts(published map[string]string) api.HeldPorts {
 	held, err := n.Listeners()
 	if err != nil {
@@ -99,13 +101,14 @@ func (n *Node) heldPorts(published map[string]string) api.HeldPorts {
 	return held
 }
 
-// worthTelling reports whether the leader needs a new list, which is so long after the last.
-func worthTelling(told, now *api.HeldPorts, after time.Duration) bool {
+// shouldReportPorts reports whether the node should send a new list of used ports to the leader. after is the time
+// since the last list was sent.
+func shouldReportPorts(told, now *api.HeldPorts, after time.Duration) bool {
 	switch {
 	case now.Incomplete:
 		return !told.Incomplete
 	case told.Incomplete:
-		return after >= keepFor
+		return after >= releasedPortTTL
 	case now.Passing != told.Passing:
 		return true
 	}
@@ -114,5 +117,5 @@ func worthTelling(told, now *api.HeldPorts, after time.Duration) bool {
 			return true
 		}
 	}
-	return after >= keepFor && !reflect.DeepEqual(told, now)
+	return after >= releasedPortTTL && !reflect.DeepEqual(told, now)
 }

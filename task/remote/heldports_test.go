@@ -16,9 +16,9 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/session"
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/service/control"
 	"shoal/task/docker"
 )
 
@@ -44,16 +44,16 @@ func TestWorthTelling(t *testing.T) {
 		"not too many any more":     {unlisted, tcp(22), false, true},
 		"the clients' range, later": {unlisted, clients, false, true},
 	} {
-		if got := worthTelling(&tt.told, &tt.now, lookEvery); got != tt.soon {
+		if got := shouldReportPorts(&tt.told, &tt.now, portScanInterval); got != tt.soon {
 			t.Errorf("%s: told at once: %v", name, got)
 		}
-		if got := worthTelling(&tt.told, &tt.now, keepFor); got != tt.later {
+		if got := shouldReportPorts(&tt.told, &tt.now, releasedPortTTL); got != tt.later {
 			t.Errorf("%s: told later: %v", name, got)
 		}
 	}
 }
 
-// TestHeldPortsOfNode: the list has the ports of processes and of containers, each once.
+// TestHeldPortsOfNode checks that a node lists the ports of both processes and containers, each port once.
 func TestHeldPortsOfNode(t *testing.T) {
 	listeners, failed := tcp(443, 22), error(nil)
 	n := &Node{Listeners: func() (api.HeldPorts, error) { return listeners, failed }}
@@ -75,8 +75,9 @@ func TestHeldPortsOfNode(t *testing.T) {
 	}
 }
 
-// TestWhoIsAsked: of nodes that list their ports, only the one where a container publishes the
-// port is asked. One of an earlier release lists none, and always is.
+// TestWhoIsAsked checks which nodes the leader asks about a port. Of the nodes that report their ports, only
+// the node where a container publishes the port is asked. A node on an earlier release reports no ports, and
+// is always asked.
 func TestWhoIsAsked(t *testing.T) {
 	r := newRig(t, &api.Node{Meta: api.Meta{ID: "holder"}}, &api.Node{Meta: api.Meta{ID: "free"}}, &api.Node{Meta: api.Meta{ID: "old"}})
 	asked := make(chan string, 10)
@@ -96,8 +97,8 @@ func TestWhoIsAsked(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = n.Engine.Close() })
 		methods := n.Methods()
-		answer := methods[methodPorts]
-		methods[methodPorts] = func(ctx context.Context, args json.RawMessage, w io.Writer) error {
+		answer := methods[portsCall.Name]
+		methods[portsCall.Name] = func(ctx context.Context, args json.RawMessage, w io.Writer) error {
 			asked <- id
 			return answer(ctx, args, w)
 		}

@@ -10,16 +10,16 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// reuseFor is how long the nodes' answer about an image serves further requests, counted from
-// the question: whoever creates many services with one image then waits for the nodes only
-// now and then. Nobody builds an image again in that time.
-const reuseFor = 100 * time.Millisecond
+// imageAnswerTTL is how long the nodes' answer about an image is cached, counted from the time of the request. A
+// client that creates many services with the same image then only occasionally waits for the nodes. The time
+// is too short for an image to be rebuilt.
+const imageAnswerTTL = 100 * time.Millisecond
 
-// imageAnswers has what the nodes just said of images. The zero value is ready.
+// imageAnswers briefly caches the nodes' answers about images. The zero value is ready to use.
 type imageAnswers struct {
 	mu     sync.Mutex
 	recent map[string]*imageAnswer
@@ -27,23 +27,24 @@ type imageAnswers struct {
 
 type imageAnswer struct {
 	asked time.Time
-	done  chan struct{} // closed when found is set
+	done  chan struct{} // closed once the found field is set
 	found []api.NodeImage
-	next  *imageAnswer // replaces this one when that is too old; nil until somebody asks again
+	next  *imageAnswer // replaces this answer when it expires; nil until the nodes are asked again
 }
 
-// latest returns the answer that serves requests now; nil if there is none. The caller holds the lock.
+// latest returns the cached answer that is valid now, or nil if there is none. The caller must hold the lock.
 func (r *imageAnswers) latest(key string, now time.Time) *imageAnswer {
 	a := r.recent[key]
-	for a != nil && now.Sub(a.asked) >= reuseFor {
+	for a != nil && now.Sub(a.asked) >= imageAnswerTTL {
 		a = a.next
 	}
 	return a
 }
 
-// due reports whether the next request should ask again, so that all others need not wait for that later.
+// due reports whether the next request should refresh the cached answer early, so that other requests do not
+// have to wait when it expires.
 func (a *imageAnswer) due(now time.Time) bool {
-	return a.next == nil && a.answered() && now.Sub(a.asked) >= reuseFor/2
+	return a.next == nil && a.answered() && now.Sub(a.asked) >= imageAnswerTTL/2
 }
 
 func (a *imageAnswer) answered() bool {
@@ -55,14 +56,14 @@ func (a *imageAnswer) answered() bool {
 	}
 }
 
-// get returns a recent answer, or waits for a new one.
+// get returns a cached answer if it is recent enough, and otherwise waits for a new answer from the nodes.
 func (r *imageAnswers) get(key string, ask func() []api.NodeImage) []api.NodeImage {
 	now := time.Now()
 	r.mu.Lock()
 	a := r.latest(key, now)
 	if a != nil && !a.due(now) {
 		r.mu.Unlock()
-		<-a.done // ask has a time limit
+		<-a.done // This cannot block forever, because the ask function has a timeout.
 		return slices.Clone(a.found)
 	}
 	maps.DeleteFunc(r.recent, func(other string, _ *imageAnswer) bool { return r.latest(other, now) == nil })
@@ -82,7 +83,7 @@ func (r *imageAnswers) get(key string, ask func() []api.NodeImage) []api.NodeIma
 	return slices.Clone(next.found)
 }
 
-// peek returns a recent answer if there is one.
+// peek returns the cached answer if it is recent enough. It never asks the nodes.
 func (r *imageAnswers) peek(key string) (found []api.NodeImage, known bool) {
 	now := time.Now()
 	r.mu.Lock()
@@ -104,9 +105,9 @@ func (n *Nodes) KnownImages(name string, ids []string) ([]api.NodeImage, bool) {
 // NodeImages implements control.ImageFinder.
 func (n *Nodes) NodeImages(ctx context.Context, name string, ids []string) []api.NodeImage {
 	return n.images.get(imageKey(name, ids), func() []api.NodeImage {
-		ctx := context.WithoutCancel(ctx) // others may wait for the same answer
+		ctx := context.WithoutCancel(ctx) // Other requests may wait for the same answer, so one caller must not cancel it.
 		var found []api.NodeImage
-		for id, image := range askAll[api.NodeImage](ctx, n, methodImage, imageArgs{name, ids}) {
+		for id, image := range askAll(ctx, n, imageCall, imageArgs{name, ids}) {
 			image.NodeID = id
 			found = append(found, image)
 		}
@@ -114,10 +115,13 @@ func (n *Nodes) NodeImages(ctx context.Context, name string, ids []string) []api
 	})
 }
 
-// ImageSources returns the nodes that have images which another node needs for a task.
+// ImageSources returns the nodes from which a node can download an image. The requesting node must need the
+// image for a task, or must have been told to copy it.
 func (n *Nodes) ImageSources(ctx context.Context, nodeID, name string, ids []string) ([]api.ImageSource, error) {
 	v := n.Store.View()
-	if !needsImage(v, nodeID, ids) && (len(ids) != 1 || !n.mayHavePulled(ctx, v, nodeID, ids[0])) {
+	forTask := needsImage(v, nodeID, ids)
+	forCopy := len(ids) > 0 && slices.Contains(n.copies.targets(ids), nodeID)
+	if !forTask && !forCopy && (len(ids) != 1 || !n.mayHavePulled(ctx, v, nodeID, ids[0])) {
 		return nil, errdefs.ErrPermissionDenied.WithMessage("this node has no task that needs image " + name)
 	}
 	sources := []api.ImageSource{}
@@ -131,11 +135,15 @@ func (n *Nodes) ImageSources(ctx context.Context, nodeID, name string, ids []str
 			Registry: len(image.Pulled) > 0 || image.Registry && slices.Contains(ids, image.ID),
 		})
 	}
-	n.zones.mark(v, nodeID, name, ids, sources)
+	if forCopy && !forTask {
+		sources = withoutMetered(v, sources)
+	}
+	n.zones.mark(v, nodeID, name, ids, sources, n.copies.targets(ids)...)
 	return sources, nil
 }
 
-// PermitImage returns an error if a node has no task that needs an image.
+// PermitImage checks whether a node may download an image from another node. It returns an error if the node
+// has no task that needs the image and was not told to copy it.
 func (n *Nodes) PermitImage(ctx context.Context, nodeID, imageID string) error {
 	v := n.Store.View()
 	for t := range v.Tasks.By(store.ByNode, nodeID) {
@@ -143,13 +151,13 @@ func (n *Nodes) PermitImage(ctx context.Context, nodeID, imageID string) error {
 			return nil
 		}
 	}
-	if n.mayHavePulled(ctx, v, nodeID, imageID) {
+	if n.copies.allows(nodeID, imageID) || n.mayHavePulled(ctx, v, nodeID, imageID) {
 		return nil
 	}
 	return errdefs.ErrPermissionDenied.WithMessage("the node has no task that needs image " + imageID)
 }
 
-// needsImage reports whether a node has a task of a revision with these images.
+// needsImage reports whether a node has a task whose service revision uses exactly the given image IDs.
 func needsImage(v *store.View, nodeID string, ids []string) bool {
 	for t := range v.Tasks.By(store.ByNode, nodeID) {
 		if r, ok := v.Revisions.Get(t.Revision); ok && slices.Equal(r.Images.IDs, ids) {

@@ -9,12 +9,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestImageAnswers checks that requests at the same time share one question, and that later
-// ones get a new answer.
+// TestImageAnswers checks that concurrent requests share one query to the nodes, and that later requests get
+// a fresh answer.
 func TestImageAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answers imageAnswers
@@ -38,11 +38,11 @@ func TestImageAnswers(t *testing.T) {
 		if get("other") != "c" || asked != 2 {
 			t.Errorf("%d questions for two images", asked)
 		}
-		time.Sleep(reuseFor)
+		time.Sleep(imageAnswerTTL)
 		if id := get("web"); id != "d" {
 			t.Errorf("image %s was found long ago", id)
 		}
-		time.Sleep(reuseFor / 2) // one request asks again, and the others do not wait for it
+		time.Sleep(imageAnswerTTL / 2) // one request refreshes the answer, and the others do not wait for the refresh
 		if _, known := answers.peek("web"); known {
 			t.Error("nobody asks again before the answer is too old")
 		}
@@ -53,14 +53,14 @@ func TestImageAnswers(t *testing.T) {
 			t.Errorf("known: %v", known)
 		}
 		clients.Wait()
-		time.Sleep(reuseFor / 4)
+		time.Sleep(imageAnswerTTL / 4)
 		if found, known := answers.peek("web"); !known || found[0].ID != "e" || asked != 4 {
 			t.Errorf("known: %v, after %d questions", known, asked)
 		}
 	})
 }
 
-// TestWhoMayAskForImages: a node learns only who has the images of its own tasks.
+// TestWhoMayAskForImages checks that a node may only ask which nodes have the images of its own tasks.
 func TestWhoMayAskForImages(t *testing.T) {
 	s := store.New()
 	r := &api.Revision{Meta: api.Meta{ID: "r"}, Images: api.ImageSet{IDs: []string{"sha256:a"}}}

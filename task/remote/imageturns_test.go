@@ -13,12 +13,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// TestImageTurns: of many nodes that need an image, one asks the registry.
+// TestImageTurns checks that when many nodes need an image, only one of them pulls it from the registry.
 func TestImageTurns(t *testing.T) {
 	var turns imageTurns
 	key, now := turnKey{image: "web@sha256:a"}, time.Now()
@@ -42,17 +42,17 @@ func TestImageTurns(t *testing.T) {
 	var plain api.ImageTurnRequest
 	want("n1", plain, "pulls")
 	want("n2", plain, "waits for n1")
-	want("n1", plain, "pulls") // its daemon restarted
+	want("n1", plain, "pulls") // n1 asks again because its daemon restarted
 	lost["n1"] = true
 	want("n2", plain, "pulls")
 	want("n3", plain, "waits for n2")
 
 	ask("n2", api.ImageTurnRequest{Failed: true})
 	want("n3", plain, "pulls")
-	want("n4", plain, "pulls") // the failure may have been that node's own
+	want("n4", plain, "pulls") // two nodes pull now, because the failure may have been specific to n2
 	want("n5", plain, "waits for n4")
 
-	ask("n5", api.ImageTurnRequest{Pulled: "sha256:2"}) // it was not asked to
+	ask("n5", api.ImageTurnRequest{Pulled: "sha256:2"}) // ignored, because n5 was not told to pull
 	want("n5", plain, "waits for n4")
 	ask("n5", api.ImageTurnRequest{Failed: true})
 	want("n5", plain, "waits for n4")
@@ -61,11 +61,11 @@ func TestImageTurns(t *testing.T) {
 	want("n5", api.ImageTurnRequest{Missed: "sha256:1"}, "waits for n4")
 	ask("n4", api.ImageTurnRequest{Pulled: "sha256:1"})
 	want("n5", plain, "sha256:1")
-	now = now.Add(loginFor)
-	want("n5", plain, "pulls") // the credentials may have been withdrawn
+	now = now.Add(pullResultTTL)
+	want("n5", plain, "pulls") // pull again, because the credentials may have been revoked
 }
 
-// TestSlowPull: nodes whose registry is slow do not hold up the others for long.
+// TestSlowPull checks that nodes whose pull from the registry is slow do not block the other nodes for long.
 func TestSlowPull(t *testing.T) {
 	var turns imageTurns
 	now := time.Now()
@@ -83,7 +83,7 @@ func TestSlowPull(t *testing.T) {
 	}
 }
 
-// TestInventedKinds: a node cannot fill the leader's memory.
+// TestInventedKinds checks that a node cannot exhaust the leader's memory by sending made-up image kinds.
 func TestInventedKinds(t *testing.T) {
 	var turns imageTurns
 	for i := range 2 * maxKinds {
@@ -94,9 +94,9 @@ func TestInventedKinds(t *testing.T) {
 	}
 }
 
-// manifests is a registry with one image.
+// manifests is a fake registry with one image.
 type manifests struct {
-	text  string // "" if it does not answer
+	text  string // the manifest; "" if the registry does not respond
 	asked int
 }
 
@@ -107,7 +107,7 @@ func (m *manifests) ImageProofs(context.Context, string, string, []string) ([]ap
 	return []api.ImageProof{{Manifest: m.text}}, nil
 }
 
-// TestWhoGetsPulledImages: other nodes are no way around a registry's login.
+// TestWhoGetsPulledImages checks that fetching an image from other nodes cannot bypass the registry's authentication.
 func TestWhoGetsPulledImages(t *testing.T) {
 	registry := &manifests{text: `{"config":{"digest":"sha256:1"}}`}
 	n, turn := nodesWith(t, registry)
@@ -135,7 +135,8 @@ func TestWhoGetsPulledImages(t *testing.T) {
 	}
 }
 
-// TestFalseReport: a node that names another image than it was to pull gets that from nobody, and neither do others.
+// TestFalseReport covers a node that reports a different image than it was told to pull. Neither that node
+// nor any other node may then fetch the reported image.
 func TestFalseReport(t *testing.T) {
 	n, turn := nodesWith(t, &manifests{text: `{"config":{"digest":"sha256:1"}}`})
 	turn("n1", api.ImageTurnRequest{})
@@ -151,7 +152,7 @@ func TestFalseReport(t *testing.T) {
 	}
 }
 
-// TestUnverifiable: if the leader cannot learn what a digest means, each node pulls.
+// TestUnverifiable checks that every node pulls from the registry if the leader cannot resolve the image's digest.
 func TestUnverifiable(t *testing.T) {
 	_, turn := nodesWith(t, &manifests{})
 	turn("n1", api.ImageTurnRequest{})
@@ -160,10 +161,11 @@ func TestUnverifiable(t *testing.T) {
 	}
 }
 
-// pinnedImage means the manifest of the tests, whose config is sha256:1.
+// pinnedImage refers by digest to the test manifest, whose config is sha256:1.
 var pinnedImage = fmt.Sprintf("registry.example/web:v1@sha256:%x", sha256.Sum256([]byte(`{"config":{"digest":"sha256:1"}}`)))
 
-// nodesWith returns a leader. n1 and n2 have tasks with the same image and credentials, n3 has none of these.
+// nodesWith returns a leader with three nodes. n1 and n2 have tasks with the same image and credentials, and
+// n3 does not.
 func nodesWith(t *testing.T, registry Manifests) (*Nodes, func(node string, r api.ImageTurnRequest) api.ImageTurn) {
 	t.Helper()
 	s := store.New()

@@ -8,15 +8,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// zoneTurns decides on the leader which node gets an image into its zone. The others there wait, and
-// get it from that node. A new leader begins anew. The zero value is ready.
+// zoneTurns runs on the leader and decides which node downloads an image into its zone. The other nodes in
+// the zone wait, and then download the image from that node. The state is lost when the leader changes. The
+// zero value is ready to use.
 type zoneTurns struct {
 	mu sync.Mutex
-	of map[zoneKey]string // the task for which a node has the turn, by ID
+	of map[zoneKey]string // ID of the task whose node downloads the image for the zone
 }
 
 // zoneKey identifies the nodes that need the same image in the same zone.
@@ -25,15 +26,17 @@ type zoneKey struct {
 	platform  swarm.Platform
 }
 
-// mark marks the sources that are in another zone than a node, and for whom it should wait.
-func (z *zoneTurns) mark(v *store.View, nodeID, name string, ids []string, sources []api.ImageSource) {
+// mark flags the image sources that are in a different zone than the requesting node, and records which node
+// in its own zone the requesting node should wait for. copying lists the nodes that are downloading a spare
+// copy of the image.
+func (z *zoneTurns) mark(v *store.View, nodeID, name string, ids []string, sources []api.ImageSource, copying ...string) {
 	node, ok := v.Nodes.Get(nodeID)
 	if !ok || node.Zone() == "" {
 		return
 	}
 	key := zoneKey{node.Zone(), strings.Join(ids, " "), node.Description.Platform}
 	after := ""
-	if first := z.first(v, key, waitingTask(v, nodeID, name, ids), sources); first != nil && first.ID != nodeID {
+	if first := z.first(v, key, waitingTask(v, nodeID, name, ids), sources, copying); first != nil && first.ID != nodeID {
 		after = first.Description.Hostname
 	}
 	for i := range sources {
@@ -43,15 +46,23 @@ func (z *zoneTurns) mark(v *store.View, nodeID, name string, ids []string, sourc
 	}
 }
 
-// first returns the node that has the turn; if none has, that of a task, which may be "". A turn ends
-// when its task has the image or has failed, or its node is down.
-func (z *zoneTurns) first(v *store.View, key zoneKey, taskID string, sources []api.ImageSource) *api.Node {
+// first returns the node that downloads the image into the zone. If no node has been chosen yet, it returns a
+// node that is downloading a spare copy, or else chooses the node of taskID, which may be "". A node stays
+// chosen until its task has the image or has failed, or until the node is down.
+func (z *zoneTurns) first(v *store.View, key zoneKey, taskID string, sources []api.ImageSource, copying []string) *api.Node {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	maps.DeleteFunc(z.of, func(_ zoneKey, id string) bool { return preparingNode(v, id) == nil })
-	n := preparingNode(v, z.of[key])
-	if n != nil && n.Zone() == key.zone && !slices.ContainsFunc(sources, func(s api.ImageSource) bool { return s.NodeID == n.ID }) {
+	isGetting := func(n *api.Node) bool {
+		return n.Zone() == key.zone && !slices.ContainsFunc(sources, func(s api.ImageSource) bool { return s.NodeID == n.ID })
+	}
+	if n := preparingNode(v, z.of[key]); n != nil && isGetting(n) {
 		return n
+	}
+	for _, id := range copying {
+		if n, ok := v.Nodes.Get(id); ok && n.Status.State != swarm.NodeStateDown && n.Description.Platform == key.platform && isGetting(n) {
+			return n
+		}
 	}
 	if z.of == nil {
 		z.of = map[zoneKey]string{}
@@ -60,8 +71,8 @@ func (z *zoneTurns) first(v *store.View, key zoneKey, taskID string, sources []a
 	return preparingNode(v, taskID)
 }
 
-// preparingNode returns the node of a task that is wanted and has no container yet; nil for other tasks,
-// and if the node is down.
+// preparingNode returns the node of a task that should run and has no container yet. It returns nil for all
+// other tasks, and if the node is down.
 func preparingNode(v *store.View, taskID string) *api.Node {
 	t, ok := v.Tasks.Get(taskID)
 	if !ok || !api.Before(t.Status.State, swarm.TaskStateReady) || !api.Before(t.DesiredState, swarm.TaskStateShutdown) {
@@ -73,7 +84,7 @@ func preparingNode(v *store.View, taskID string) *api.Node {
 	return nil
 }
 
-// waitingTask returns a task for which a node needs an image now, or "".
+// waitingTask returns the ID of a task on the node that is waiting for the image, or "" if there is none.
 func waitingTask(v *store.View, nodeID, name string, ids []string) string {
 	for t := range v.Tasks.By(store.ByNode, nodeID) {
 		r, ok := v.Revisions.Get(t.Revision)

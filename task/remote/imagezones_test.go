@@ -7,11 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// TestImageCrossesToAZoneOnce: one node of a zone at a time may get an image from outside.
+// TestImageCrossesToAZoneOnce checks that only one node of a zone at a time may fetch an image from outside the zone.
 func TestImageCrossesToAZoneOnce(t *testing.T) {
 	s, ids := store.New(), []string{"sha256:1"}
 	put := func(objects ...api.Object) {
@@ -64,5 +64,5 @@ func TestImageCrossesToAZoneOnce(t *testing.T) {
 	put(node)
 	asks("b3", "far")
 	asks("b4", "far b3")
-	asks("b4", "far, near", "b3") // if b3 does not give it, b4 need not wait for b3
+	asks("b4", "far, near", "b3") // if b3 fails to provide the image, b4 need not wait for b3
 }

@@ -2,45 +2,41 @@ package remote
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/session"
 )
 
-// methodPaths asks for a node's paths through the WireGuard network.
-const methodPaths = "paths"
+// pathsCall asks a node for the status of its connections to other nodes through the WireGuard network.
+var pathsCall = session.Question[pathsArgs, api.UnderlayStatus]{Name: "paths"}
 
-// pathsTimeout bounds how long the leader waits for nodes that measure, which takes a second or two.
+// pathsTimeout limits how long the leader waits for nodes that measure their network paths. A measurement
+// takes one or two seconds.
 const pathsTimeout = 5 * time.Second
 
 type pathsArgs struct {
 	Measure bool
 }
 
-func (n *Node) paths(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var a pathsArgs
-	if err := json.Unmarshal(args, &a); err != nil {
-		return err
-	}
+func (n *Node) paths(ctx context.Context, a pathsArgs) (api.UnderlayStatus, error) {
 	if n.Paths == nil {
-		return errors.New("it is not part of the WireGuard network")
+		return api.UnderlayStatus{}, errors.New("it is not part of the WireGuard network")
 	}
 	ctx, cancel := context.WithTimeout(ctx, pathsTimeout)
 	defer cancel()
 	status, err := n.Paths(ctx, a.Measure)
 	if err != nil {
-		return err
+		return api.UnderlayStatus{}, err
 	}
 	status.Paths = slices.DeleteFunc(status.Paths, func(p api.Path) bool { return p.Kind == api.PathIdle })
-	return json.NewEncoder(w).Encode(status)
+	return status, nil
 }
 
 // NodePaths implements control.PathReader.
@@ -48,25 +44,21 @@ func (n *Nodes) NodePaths(ctx context.Context, nodeIDs []string, measure bool) m
 	if len(nodeIDs) == 0 {
 		return nil
 	}
-	timeout := 2 * answerTimeout // the links may be slow
+	timeout := 2 * answerTimeout // The links between the nodes may be slow.
 	if measure {
 		timeout = pathsTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	found, err := n.Sessions.Ask(ctx, methodPaths, pathsArgs{measure}, nodeIDs...)
+	found, err := pathsCall.Ask(ctx, n.Sessions, pathsArgs{measure}, nodeIDs...)
 	if err != nil {
 		n.Log.Error("cannot ask the nodes", zap.Error(err))
 	}
 	answers := make(map[string]api.NodePaths, len(found))
 	for id, a := range found {
-		status := new(api.UnderlayStatus)
-		if a.Err == nil {
-			a.Err = json.Unmarshal(a.Value, status)
-		}
 		switch {
 		case a.Err == nil:
-			answers[id] = api.NodePaths{Status: status}
+			answers[id] = api.NodePaths{Status: &a.Value}
 		case errors.Is(a.Err, context.DeadlineExceeded):
 			answers[id] = api.NodePaths{Error: fmt.Sprintf("no answer within %s", timeout)}
 		default:

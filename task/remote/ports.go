@@ -2,37 +2,34 @@ package remote
 
 import (
 	"context"
-	"encoding/json"
-	"io"
+	"net/netip"
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/control"
+	"shoal/cluster/api"
+	"shoal/cluster/session"
+	"shoal/service/control"
 )
 
-// portOwners writes which of the ports are in use on this machine, and by what.
-func (n *Node) portOwners(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var ports []api.Port
-	if err := json.Unmarshal(args, &ports); err != nil {
-		return err
-	}
+// portOwners returns which of the given ports are in use on this machine, and which process or container uses
+// each port.
+func (n *Node) portOwners(ctx context.Context, ports []api.Port) ([]api.PortOwner, error) {
 	owners := []api.PortOwner{}
 	for _, p := range ports {
 		owner, err := n.HeldBy(ctx, p)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if owner != "" {
 			owners = append(owners, api.PortOwner{Protocol: p.Protocol, Port: p.Published, Owner: owner})
 		}
 	}
-	return json.NewEncoder(w).Encode(owners)
+	return owners, nil
 }
 
-// HeldBy returns what uses a port other than the mesh, or "". The port of a container
-// belongs to a helper process of the engine, or to no process if the engine uses only
-// firewall rules.
+// HeldBy returns the name of the container or process that uses a port, or "" if only the routing mesh or
+// nothing uses it. Containers are checked first, because a container's published port belongs to a helper
+// process of the engine, or to no process if the engine uses only firewall rules.
 func (n *Node) HeldBy(ctx context.Context, p api.Port) (string, error) {
 	name, err := n.Engine.PublishedBy(ctx, p)
 	if err != nil {
@@ -44,15 +41,15 @@ func (n *Node) HeldBy(ctx context.Context, p api.Port) (string, error) {
 	return n.PortOwner(p)
 }
 
-// InUse implements control.PortChecker. It asks the nodes that may have one of the ports: they
-// know whether it is still in use, and by what.
+// InUse implements control.PortChecker. It asks only the nodes that have reported one of the ports as
+// possibly in use. Those nodes know whether the port is still in use, and by which process or container.
 func (n *Nodes) InUse(ctx context.Context, ports []api.Port) ([]control.NodePortOwner, error) {
 	nodes := n.Sessions.MayHave(ports)
 	if len(nodes) == 0 {
 		return nil, nil
 	}
 	var found []control.NodePortOwner
-	for nodeID, owners := range askAll[[]api.PortOwner](ctx, n, methodPorts, ports, nodes...) {
+	for nodeID, owners := range askAll(ctx, n, portsCall, ports, nodes...) {
 		name := nodeID
 		if n, ok := n.Store.View().Nodes.Get(nodeID); ok {
 			name = n.Description.Hostname
@@ -62,4 +59,19 @@ func (n *Nodes) InUse(ctx context.Context, ports []api.Port) ([]control.NodePort
 		}
 	}
 	return found, nil
+}
+
+// addressesCall asks a node which of the given IP addresses are already used by another machine on its local network.
+var addressesCall = session.Question[[]netip.Prefix, []api.TakenAddr]{Name: "taken-addresses"}
+
+func (n *Node) takenAddresses(ctx context.Context, all []netip.Prefix) ([]api.TakenAddr, error) {
+	return n.Probe(ctx, all), nil
+}
+
+// Taken implements control.LinkProber.
+func (n *Nodes) Taken(ctx context.Context, all []netip.Prefix, nodeIDs []string) map[string][]api.TakenAddr {
+	if len(nodeIDs) == 0 {
+		return nil
+	}
+	return askAll(ctx, n, addressesCall, all, nodeIDs...)
 }

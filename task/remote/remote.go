@@ -1,77 +1,99 @@
-// Package remote contains the requests of the leader to a node's engine, and both ends
-// of them: reading a task's output, running a command in a task, finding the owner of a
-// port or an address, and the image that a name refers to, reading the HTTP requests that the node answered,
-// asking what the node and its tasks use, jobs with volumes, and builds.
+// Package remote implements both the client and the server side of the requests that the leader sends to a node:
+//
+//   - reading a task's logs and running a command in a task
+//   - finding out what uses a port or an IP address
+//   - resolving an image name to an image
+//   - reading the log of HTTP requests that the node has answered
+//   - reading the resource usage of the node and its tasks
+//   - running volume jobs and image builds
 package remote
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"net/netip"
 	"time"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/task/docker"
 )
 
 // The methods that the leader calls on a node.
-const (
-	methodLogs  = "logs"
-	methodPorts = "ports"
-	methodImage = "image"
-	methodExec  = "exec"
-	methodUsage = "usage"
-	// methodFollow has a node report on the usage of some services' tasks.
-	methodFollow = "follow-usage"
-	methodAccess = "access"
-	methodCanary = "canary"
+var (
+	logsCall  = session.Output[logsArgs]{Name: "logs"}
+	portsCall = session.Question[[]api.Port, []api.PortOwner]{Name: "ports"}
+	imageCall = session.Question[imageArgs, api.NodeImage]{Name: "image"}
+	execCall  = session.Duplex[execArgs]{Name: "exec"}
+	usageCall = session.Question[session.None, api.NodeUsage]{Name: "usage"}
+	// followUsageCall tells a node to send regular resource usage reports for the tasks of the given services.
+	followUsageCall = session.Output[[]string]{Name: "follow-usage"}
+	accessCall      = session.Output[api.AccessOptions]{Name: "access"}
+	canaryCall      = session.Question[api.CanaryQuestion, api.CanaryMetrics]{Name: "canary"}
 )
 
-// answerTimeout bounds how long a request with new published ports, or with an image
-// that no registry has, waits for nodes in a LAN. Later answers are ignored.
+// answerTimeout limits how long an API request waits for nodes in a LAN when it publishes new ports or uses
+// an image that is in no registry. Later answers are ignored.
 const answerTimeout = time.Second
 
-// Node answers the leader's requests on a node.
+// Node runs on each node and answers the leader's requests.
 type Node struct {
 	Engine *docker.Executor
-	// PortOwner returns the name of the process other than the mesh that listens on a
-	// port; "" if none does.
+	// PortOwner returns the name of the process that listens on a port, or "" if there is none. The routing
+	// mesh does not count.
 	PortOwner func(api.Port) (string, error)
-	// Listeners returns at least the ports for which PortOwner finds one.
+	// Listeners returns the ports that host processes listen on. The list includes at least every port for
+	// which PortOwner finds a process.
 	Listeners func() (api.HeldPorts, error)
 	Usage     UsageSource
-	// FileSystem measures the one with the engine's data.
+	// FileSystem measures the file system that holds the engine's data.
 	FileSystem func(context.Context) (api.FileSystem, error)
 	AccessLog  AccessLog
 	Volumes    Volumes
 	Builder    Builder
-	// Canary counts the HTTP requests that this node led to a new version.
-	Canary func(context.Context, api.CanaryQuestion) (api.CanaryFigures, error)
+	Images     ImageCopier
+	// Canary counts the HTTP requests that this node has routed to a canary.
+	Canary func(context.Context, api.CanaryQuestion) (api.CanaryMetrics, error)
+	// RouteTraffic counts the recent responses of this node's reverse proxy.
+	RouteTraffic func(context.Context, api.RouteQuestion) ([]api.RouteTraffic, error)
 	// Paths returns the status of the WireGuard network.
 	Paths func(ctx context.Context, measure bool) (api.UnderlayStatus, error)
-	// Probe returns those of some addresses that another machine on the link has.
+	// Probe returns which of the given IP addresses are used by another machine on the local network.
 	Probe func(context.Context, []netip.Prefix) []api.TakenAddr
 	Log   *zap.Logger
 }
 
-// Methods returns the methods without input.
+// Methods returns the node's remote methods that take no input stream.
 func (n *Node) Methods() map[string]session.Method {
-	return map[string]session.Method{
-		methodLogs: n.logs, methodPorts: n.portOwners, methodImage: n.image, methodUsage: n.usage, methodFollow: n.followUsage,
-		methodAccess: n.access, methodCanary: n.canary, methodDisk: n.disk, methodHistory: n.usageHistory,
-		methodVolumes: n.volumes, methodVolumeJob: n.volumeJob, methodFileSystem: n.fileSystem, methodContext: n.contextUse, methodPaths: n.paths,
-		methodAddresses: n.takenAddresses,
-	}
+	return session.ByName(
+		logsCall.Handle(n.logs),
+		portsCall.Handle(n.portOwners),
+		imageCall.Handle(n.image),
+		usageCall.Handle(n.usage),
+		followUsageCall.Handle(n.followUsage),
+		accessCall.Handle(n.access),
+		canaryCall.Handle(n.canary),
+		routeTrafficCall.Handle(n.routeTraffic),
+		probePortsCall.Handle(n.probePorts),
+		diskCall.Handle(n.disk),
+		historyCall.Handle(n.usageHistory),
+		volumesCall.Handle(n.volumes),
+		volumeJobCall.Handle(n.volumeJob),
+		fileSystemCall.Handle(n.fileSystem),
+		contextCall.Handle(n.contextUse),
+		pathsCall.Handle(n.paths),
+		addressesCall.Handle(n.takenAddresses),
+		imageInventoryCall.Handle(n.imageInventory),
+		imageCopyCall.Handle(n.copyImage),
+	)
 }
 
-// StreamMethods returns the methods with input.
+// StreamMethods returns the node's remote methods that take an input stream.
 func (n *Node) StreamMethods() map[string]session.StreamMethod {
-	return map[string]session.StreamMethod{methodExec: n.exec, methodBuild: n.build}
+	return session.ByName(execCall.Handle(n.exec), buildCall.Handle(n.build))
 }
 
 type logsArgs struct {
@@ -81,21 +103,18 @@ type logsArgs struct {
 
 // Logs reads a task's output from the node that runs it.
 func Logs(ctx context.Context, s *session.Server, nodeID, taskID string, opts api.LogOptions) (io.ReadCloser, error) {
-	return s.Call(ctx, nodeID, methodLogs, logsArgs{taskID, opts})
+	return logsCall.Call(ctx, s, nodeID, logsArgs{taskID, opts})
 }
 
-// logs writes a task's output in its engine's format.
-func (n *Node) logs(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var a logsArgs
-	if err := json.Unmarshal(args, &a); err != nil {
-		return err
-	}
+// logs writes a task's logs in the format in which the engine returns them.
+func (n *Node) logs(ctx context.Context, a logsArgs, w io.Writer) error {
 	logs, _, err := n.Engine.Logs(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err
 	}
 	defer logs.Close()
-	if _, err := w.Write(nil); err != nil { // the first line may take long to arrive
+	// Start the answer with an empty write, because the first log line may take a long time to arrive.
+	if _, err := w.Write(nil); err != nil {
 		return err
 	}
 	_, err = io.Copy(w, logs)
@@ -107,17 +126,9 @@ type imageArgs struct {
 	IDs  []string
 }
 
-// image writes which image a name refers to on this node.
-func (n *Node) image(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var a imageArgs
-	if err := json.Unmarshal(args, &a); err != nil {
-		return err
-	}
-	found, err := n.Engine.Image(ctx, a.Name, a.IDs)
-	if err != nil {
-		return err
-	}
-	return json.NewEncoder(w).Encode(found)
+// image returns which image a name refers to on this node.
+func (n *Node) image(ctx context.Context, a imageArgs) (api.NodeImage, error) {
+	return n.Engine.Image(ctx, a.Name, a.IDs)
 }
 
 // Nodes sends requests to all connected nodes at once.
@@ -125,33 +136,41 @@ type Nodes struct {
 	Sessions *session.Server
 	Store    *store.Store
 	Log      *zap.Logger
-	// Manifests is optional: without it, nodes do not get images with a digest from each other.
+	// Manifests is optional. Without it, nodes do not download images that are pinned by digest from each other.
 	Manifests Manifests
 
 	images imageAnswers
 	turns  imageTurns
 	zones  zoneTurns
+	copies runningCopies
 }
 
-// askAll returns the answers that arrived in time, by node. It asks all nodes, or only some.
-func askAll[T any](ctx context.Context, n *Nodes, method string, args any, only ...string) map[string]T {
+// askAll calls a method on all nodes, or on the nodes listed in only. It returns the answers that arrived
+// before the timeout, keyed by node ID.
+func askAll[In, Out any](ctx context.Context, n *Nodes, q session.Question[In, Out], in In, only ...string) map[string]Out {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout+n.Sessions.Delay(only...))
 	defer cancel()
-	found, err := n.Sessions.Ask(ctx, method, args, only...)
+	found, err := q.Ask(ctx, n.Sessions, in, only...)
 	if err != nil {
 		n.Log.Error("cannot ask the nodes", zap.Error(err))
 	}
-	answers := make(map[string]T, len(found))
+	answers := make(map[string]Out, len(found))
 	for nodeID, a := range found {
-		var answer T
-		if a.Err == nil {
-			a.Err = json.Unmarshal(a.Value, &answer)
-		}
 		if a.Err != nil {
-			n.Log.Warn("a node did not answer", zap.String("node", nodeID), zap.String("question", method), zap.Error(a.Err))
+			n.Log.Warn("a node did not answer", zap.String("node", nodeID), zap.String("question", q.Name), zap.Error(a.Err))
 			continue
 		}
-		answers[nodeID] = answer
+		answers[nodeID] = a.Value
 	}
 	return answers
+}
+
+// canary returns the metrics of the HTTP requests that this node's reverse proxy has routed to a canary.
+func (n *Node) canary(ctx context.Context, q api.CanaryQuestion) (api.CanaryMetrics, error) {
+	return n.Canary(ctx, q)
+}
+
+// CanaryFigures implements control.CanaryReader.
+func (n *Nodes) CanaryFigures(ctx context.Context, q api.CanaryQuestion) map[string]api.CanaryMetrics {
+	return askAll(ctx, n, canaryCall, q)
 }

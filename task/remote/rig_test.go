@@ -11,13 +11,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/link"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/api"
-	"shoal/internal/link"
 )
 
-// rig is a leader with real sessions.
+// rig is a test leader with real node sessions.
 type rig struct {
 	*Nodes
 	t   *testing.T

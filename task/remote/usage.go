@@ -2,7 +2,6 @@ package remote
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -12,40 +11,37 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"shoal/cluster/api"
+	"shoal/cluster/session"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
 const (
-	// usageTimeout bounds how long a node may take to measure itself.
+	// usageTimeout limits how long a node may take to measure its resource usage.
 	usageTimeout = 2 * time.Second
-	// followCheck is how often the leader looks for changes of what to follow, and
-	// followAgain how often it repeats the request to a node: it may have restarted. Nodes
-	// forget the request after a minute.
+	// followCheck is how often the leader checks whether the set of services that need usage reports has
+	// changed. followAgain is how often the leader repeats its request for reports, because a node may have
+	// restarted. Nodes forget the request after a minute.
 	followCheck = time.Second
 	followAgain = 10 * time.Second
 	// followCalls limits how many nodes are asked at a time.
 	followCalls = 16
 )
 
-// UsageSource measures a node and its tasks.
+// UsageSource measures the resource usage of a node and its tasks.
 type UsageSource interface {
 	Sample(ctx context.Context) api.NodeUsage
-	// Follow selects the services whose tasks the node reports on by itself.
+	// Follow selects the services for whose tasks the node automatically sends usage reports.
 	Follow(services []string)
 	History(api.UsageHistoryQuestion) (api.NodeUsageHistory, error)
 }
 
-// usage writes what this node and its tasks use.
-func (n *Node) usage(ctx context.Context, _ json.RawMessage, w io.Writer) error {
-	return json.NewEncoder(w).Encode(n.Usage.Sample(ctx))
+// usage returns the resource usage of this node and its tasks.
+func (n *Node) usage(ctx context.Context, _ session.None) (api.NodeUsage, error) {
+	return n.Usage.Sample(ctx), nil
 }
 
-func (n *Node) followUsage(_ context.Context, args json.RawMessage, w io.Writer) error {
-	var services []string
-	if err := json.Unmarshal(args, &services); err != nil {
-		return err
-	}
+func (n *Node) followUsage(_ context.Context, services []string, w io.Writer) error {
 	n.Usage.Follow(services)
 	_, err := w.Write(nil)
 	return err
@@ -58,16 +54,13 @@ func (n *Nodes) NodeUsage(ctx context.Context, nodeIDs []string) map[string]api.
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
-	found, err := n.Sessions.Ask(ctx, methodUsage, struct{}{}, nodeIDs...)
+	found, err := usageCall.Ask(ctx, n.Sessions, session.None{}, nodeIDs...)
 	if err != nil {
 		n.Log.Error("cannot ask the nodes", zap.Error(err))
 	}
 	answers := make(map[string]api.NodeFigures, len(found))
 	for id, a := range found {
-		f := api.NodeFigures{ID: id, Usage: new(api.NodeUsage)}
-		if a.Err == nil {
-			a.Err = json.Unmarshal(a.Value, f.Usage)
-		}
+		f := api.NodeFigures{ID: id, Usage: &a.Value}
 		if a.Err != nil {
 			f.Usage, f.Error = nil, whyNoUsage(ctx, id, a.Err)
 		}
@@ -76,23 +69,23 @@ func (n *Nodes) NodeUsage(ctx context.Context, nodeIDs []string) map[string]api.
 	return answers
 }
 
-// unknown reports whether an error means that a node has a version without a method.
-func unknown(method string, err error) bool {
+// isUnknownMethod reports whether err means that the node runs a version of shoal that does not have the given method.
+func isUnknownMethod(method string, err error) bool {
 	return strings.Contains(err.Error(), fmt.Sprintf("does not know the method %q", method))
 }
 
 func whyNoUsage(ctx context.Context, nodeID string, err error) string {
 	switch {
-	case unknown(methodUsage, err):
-		return "its version of shoal has no figures; upgrade it"
+	case isUnknownMethod(usageCall.Name, err):
+		return "its version of shoal does not report usage metrics; upgrade it"
 	case ctx.Err() != nil:
 		return fmt.Sprintf("no answer within %s", usageTimeout)
 	}
-	return strings.TrimPrefix(err.Error(), "node "+nodeID+" is ") // the node's name stands before it
+	return strings.TrimPrefix(err.Error(), "node "+nodeID+" is ") // The caller prints the node's name in front of this text.
 }
 
-// FollowUsage has the nodes report on the tasks of services that follow their load, until
-// ctx ends, which is when this manager stops leading.
+// FollowUsage tells the nodes to report the resource usage of the tasks of autoscaled services. It runs until
+// ctx is canceled, which happens when this manager stops being the leader.
 func (n *Nodes) FollowUsage(ctx context.Context) error {
 	type request struct {
 		services []string
@@ -101,8 +94,8 @@ func (n *Nodes) FollowUsage(ctx context.Context) error {
 	var (
 		last = map[string]request{} // by node ID
 		look = time.NewTicker(followCheck)
-		seen uint64    // index of the state that was looked at
-		all  time.Time // when
+		seen uint64    // index of the cluster state that was last checked
+		all  time.Time // when the cluster state was last checked
 	)
 	defer look.Stop()
 	for {
@@ -116,7 +109,7 @@ func (n *Nodes) FollowUsage(ctx context.Context) error {
 			continue
 		}
 		seen, all = v.Index, now
-		wanted := followed(v)
+		wanted := autoscaledServicesByNode(v)
 		var calls errgroup.Group
 		calls.SetLimit(followCalls)
 		for id, services := range wanted {
@@ -127,10 +120,10 @@ func (n *Nodes) FollowUsage(ctx context.Context) error {
 			calls.Go(func() error {
 				ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 				defer cancel()
-				out, err := n.Sessions.Call(ctx, id, methodFollow, services)
+				out, err := followUsageCall.Call(ctx, n.Sessions, id, services)
 				if err != nil {
 					n.Log.Debug("a node does not report what its tasks use", zap.String("node", id), zap.Error(err))
-					return nil // asked again later
+					return nil // The node is asked again later.
 				}
 				return out.Close()
 			})
@@ -144,8 +137,8 @@ func (n *Nodes) FollowUsage(ctx context.Context) error {
 	}
 }
 
-// followed returns the services that follow their load, for each node with tasks of theirs.
-func followed(v *store.View) map[string][]string {
+// autoscaledServicesByNode returns, for each node, the IDs of the autoscaled services that have tasks on that node.
+func autoscaledServicesByNode(v *store.View) map[string][]string {
 	out := map[string][]string{}
 	for s := range v.Services.All() {
 		if _, ok := s.Spec.Labels[api.AutoscaleLabel]; !ok {
@@ -158,4 +151,33 @@ func followed(v *store.View) map[string][]string {
 		}
 	}
 	return out
+}
+
+// historyCall asks a node for the resource usage of its tasks during the last hour.
+var historyCall = session.Question[api.UsageHistoryQuestion, api.NodeUsageHistory]{Name: "usage-history"}
+
+func (n *Node) usageHistory(_ context.Context, q api.UsageHistoryQuestion) (api.NodeUsageHistory, error) {
+	return n.Usage.History(q)
+}
+
+// UsageHistory implements control.UsageReader.
+func (n *Nodes) UsageHistory(ctx context.Context, q api.UsageHistoryQuestion, nodeIDs []string) map[string]api.NodeUsageHistory {
+	if len(nodeIDs) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+	defer cancel()
+	found, err := historyCall.Ask(ctx, n.Sessions, q, nodeIDs...)
+	if err != nil {
+		n.Log.Error("cannot ask the nodes", zap.Error(err))
+	}
+	answers := make(map[string]api.NodeUsageHistory, len(found))
+	for id, a := range found {
+		if a.Err != nil { // Log only at debug level: the caller learns which nodes are missing, and may ask every few seconds.
+			n.Log.Debug("a node did not return its usage history", zap.String("node", id), zap.Error(a.Err))
+			continue
+		}
+		answers[id] = a.Value
+	}
+	return answers
 }

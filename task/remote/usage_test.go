@@ -8,10 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// source is a node's figures, and receives which services to follow.
+// source is a fake source of a node's metrics. It receives the list of services to monitor.
 type source chan []string
 
 func (source) Sample(context.Context) api.NodeUsage { return api.NodeUsage{CPUs: 3} }
@@ -21,7 +21,7 @@ func (source) History(q api.UsageHistoryQuestion) (api.NodeUsageHistory, error) 
 	return api.NodeUsageHistory{Services: []api.ServiceUsageHistory{{ID: q.Service, CPU: api.NewSeries(q.Steps)}}, Gaps: []int{1}}, nil
 }
 
-// TestUsage connects a node of this version and one of the first release to a leader.
+// TestUsage connects a node of the current release and a node of the first release to a leader.
 func TestUsage(t *testing.T) {
 	web, plain := &api.Service{Meta: api.Meta{ID: "web"}}, &api.Service{Meta: api.Meta{ID: "plain"}}
 	web.Spec.Labels = map[string]string{api.AutoscaleLabel: "2-10"}
@@ -44,17 +44,17 @@ func TestUsage(t *testing.T) {
 	if u := got["new"].Usage; u == nil || u.CPUs != 3 {
 		t.Errorf("the node's figures are %+v", got["new"])
 	}
-	if f := got["old"]; f.Usage != nil || f.Error != "its version of shoal has no figures; upgrade it" {
+	if f := got["old"]; f.Usage != nil || f.Error != "its version of shoal does not report usage metrics; upgrade it" {
 		t.Errorf("a node of the first release has %+v", f)
 	}
-	if _, err := Access(t.Context(), r.Sessions, "old", api.AccessOptions{}); err == nil || !strings.HasSuffix(err.Error(), "keeps no list of requests; upgrade it") {
+	if _, err := Access(t.Context(), r.Sessions, "old", api.AccessOptions{}); err == nil || !strings.HasSuffix(err.Error(), "has no access log; upgrade it") {
 		t.Errorf("requests of a node of the first release: %v", err)
 	}
 	past := r.UsageHistory(t.Context(), api.UsageHistoryQuestion{Service: "web", Steps: 2}, []string{"new", "old", "gone"})
 	if h := past["new"]; len(past) != 1 || len(h.Services) != 1 || h.Services[0].ID != "web" || len(h.Services[0].CPU) != 2 || !slices.Equal(h.Gaps, []int{1}) {
 		t.Errorf("the history is %+v, want one of the new node only", past)
 	}
-	if f := got["gone"]; f.Usage != nil || !strings.HasPrefix(f.Error, "not connected: try again; if it stays so, 'shoal doctor'") {
+	if f := got["gone"]; f.Usage != nil || !strings.HasPrefix(f.Error, "not connected: try again; if the problem persists, run 'shoal doctor'") {
 		t.Errorf("a node without a session has %+v", f)
 	}
 }

@@ -11,22 +11,25 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/session"
 )
 
-const (
-	// methodVolumes asks what the engine has of some volumes, and methodVolumeJob has a node work with them.
-	methodVolumes   = "volumes"
-	methodVolumeJob = "volume-job"
-	// progressEvery is how often a job says how far it is.
-	progressEvery = 500 * time.Millisecond
+// volumesCall asks a node for the state of the given volumes in its Docker engine. volumeJobCall tells a node
+// to run a job on volumes, such as a backup or a transfer.
+var (
+	volumesCall   = session.Question[volumesArgs, api.NodeVolumes]{Name: "volumes"}
+	volumeJobCall = session.Output[api.VolumeJob]{Name: "volume-job"}
 )
 
-// Volumes works with the volumes of this node.
+// progressEvery is how often a volume job reports its progress.
+const progressEvery = 500 * time.Millisecond
+
+// Volumes inspects the volumes of this node and runs jobs on them.
 type Volumes interface {
 	Inspect(ctx context.Context, names []string, measure bool) (api.NodeVolumes, error)
-	// Run does a job, and adds the bytes that it transfers to progress. Errors of kind
-	// errdefs.ErrUnavailable say that it may work if it is repeated.
+	// Run runs a volume job and adds the number of transferred bytes to progress. An error of kind
+	// errdefs.ErrUnavailable means that a retry may succeed.
 	Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error)
 }
 
@@ -35,45 +38,33 @@ type volumesArgs struct {
 	Measure bool `json:",omitempty"`
 }
 
-func (n *Node) volumes(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var a volumesArgs
-	if err := json.Unmarshal(args, &a); err != nil {
-		return err
-	}
-	found, err := n.Volumes.Inspect(ctx, a.Names, a.Measure)
-	if err != nil {
-		return err
-	}
-	return json.NewEncoder(w).Encode(found)
+func (n *Node) volumes(ctx context.Context, a volumesArgs) (api.NodeVolumes, error) {
+	return n.Volumes.Inspect(ctx, a.Names, a.Measure)
 }
 
 // InspectVolumes implements control.VolumeNodes.
 func (n *Nodes) InspectVolumes(ctx context.Context, names []string, measure bool, only ...string) api.VolumeAnswers {
-	found, _ := n.Sessions.Ask(ctx, methodVolumes, volumesArgs{names, measure}, only...) // names can be encoded
+	// Ask only fails if the arguments cannot be encoded, and volume names always can.
+	found, _ := volumesCall.Ask(ctx, n.Sessions, volumesArgs{names, measure}, only...)
 	answers := api.VolumeAnswers{}
 	for nodeID, a := range found {
-		var answer api.NodeVolumes
-		if a.Err == nil && json.Unmarshal(a.Value, &answer) == nil {
-			answers[nodeID] = answer
+		if a.Err == nil {
+			answers[nodeID] = a.Value
 		}
 	}
 	return answers
 }
 
-// jobReport is one line of a job's output. The last has a result or an error.
+// jobReport is one line of a volume job's output. The last line contains a result or an error.
 type jobReport struct {
 	Bytes  uint64         `json:",omitempty"`
 	Result *api.JobResult `json:",omitempty"`
 	Error  string         `json:",omitempty"`
-	Repeat bool           `json:",omitempty"` // the error may pass
+	Repeat bool           `json:",omitempty"` // the error may be temporary, so a retry may succeed
 }
 
-// volumeJob does a job for as long as the leader waits for it.
-func (n *Node) volumeJob(ctx context.Context, args json.RawMessage, w io.Writer) error {
-	var job api.VolumeJob
-	if err := json.Unmarshal(args, &job); err != nil {
-		return err
-	}
+// volumeJob runs a volume job. The job is canceled when the leader stops waiting for it.
+func (n *Node) volumeJob(ctx context.Context, job api.VolumeJob, w io.Writer) error {
 	var bytes atomic.Uint64
 	last, out := make(chan jobReport), json.NewEncoder(w)
 	go func() {
@@ -87,7 +78,7 @@ func (n *Node) volumeJob(ctx context.Context, args json.RawMessage, w io.Writer)
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
 	for {
-		_ = out.Encode(jobReport{Bytes: bytes.Load()}) // if the leader is gone, ctx ends the job
+		_ = out.Encode(jobReport{Bytes: bytes.Load()}) // If the leader has disconnected, ctx cancels the job.
 		select {
 		case r := <-last:
 			return out.Encode(r)
@@ -103,12 +94,12 @@ func (n *Nodes) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 		name = node.Description.Hostname
 	}
 	lost := errdefs.ErrUnavailable.WithMessage("the leader has no connection to node " + name)
-	out, err := n.Sessions.Call(ctx, nodeID, methodVolumeJob, job)
+	out, err := volumeJobCall.Call(ctx, n.Sessions, nodeID, job)
 	if err != nil {
 		return api.JobResult{}, lost
 	}
 	defer out.Close()
-	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // ends a blocked read, and the job
+	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // Closing the stream unblocks a pending read and cancels the job.
 	for lines := json.NewDecoder(out); ; {
 		var r jobReport
 		switch err := lines.Decode(&r); {

@@ -10,12 +10,13 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/lib/secret"
 	"shoal/lb/route"
 )
 
-// Certificate is that of an HTTP route.
+// Certificate is the TLS certificate and private key of an HTTP route.
 type Certificate struct {
 	Chain string       // PEM
 	Key   secret.Value // PEM
@@ -24,14 +25,16 @@ type Certificate struct {
 const (
 	// refreshEvery is how often the leader is asked for a newer certificate.
 	refreshEvery = time.Hour
-	// retryMin begins the backoff while the leader has none, or only a provisional one.
+	// retryMin is the initial retry delay while the leader has no certificate, or only a temporary one.
 	retryMin = 10 * time.Second
-	// askTimeout bounds one question.
+	// askTimeout is the timeout for one certificate request to the leader.
 	askTimeout = 10 * time.Second
 )
 
-// hosts returns the names whose certificates a node keeps, for a state from Select: those of the routes
-// to its own tasks. A node with the label also keeps those of tasks elsewhere, which may be at its site.
+// hosts returns the domains whose certificates a node saves to disk, given the part of the node state that is
+// saved for a reboot (see Select). These are the domains of the routes to the node's own tasks. A node with
+// the stay label, whose tasks are not rescheduled while it is down, also saves the certificates for tasks on
+// other nodes, which may be at the same site.
 func hosts(s *api.NodeState) map[string]route.Certificate {
 	var services []route.Service
 	for _, id := range slices.Sorted(maps.Keys(s.Endpoints)) {
@@ -43,7 +46,7 @@ func hosts(s *api.NodeState) map[string]route.Certificate {
 		e := s.Endpoints[by.Service]
 		return e != nil && slices.ContainsFunc(e.Backends, func(b api.Backend) bool { return s.Node.Stays() || b.NodeID == s.Node.ID })
 	}
-	table, _ := route.Compile(services) // the managers report its problems
+	table, _ := route.Compile(services) // The managers report problems with the routes, so they are ignored here.
 	all, out := table.Hosts(), map[string]route.Certificate{}
 	for _, r := range table.Routes() {
 		if !slices.ContainsFunc(r.Servers(), served) {
@@ -59,19 +62,23 @@ func hosts(s *api.NodeState) map[string]route.Certificate {
 	return out
 }
 
-// question says when to ask for the certificate of a name.
-type question struct {
-	source route.Certificate
-	due    time.Time
-	pause  time.Duration // before the next attempt that gets no lasting certificate
+// certificateRequest schedules the next request to the leader for the certificate of a domain.
+type certificateRequest struct {
+	source  route.Certificate
+	due     time.Time
+	backoff reconcile.Backoff // delay before the next attempt if this attempt gets no certificate or only a temporary one
 }
 
-// follow drops the certificates of names that are not wanted any more, and makes new ones due.
-func (k *Keeper) follow(names map[string]route.Certificate) {
-	maps.DeleteFunc(k.questions, func(name string, q *question) bool { source, ok := names[name]; return !ok || source != q.source })
+// setDomains drops the certificates of domains that are no longer needed, and schedules an immediate request for
+// the certificates of new domains.
+func (k *Keeper) setDomains(names map[string]route.Certificate) {
+	maps.DeleteFunc(k.questions, func(name string, q *certificateRequest) bool {
+		source, ok := names[name]
+		return !ok || source != q.source
+	})
 	for name, source := range names {
 		if k.questions[name] == nil {
-			k.questions[name] = &question{source: source, pause: retryMin}
+			k.questions[name] = &certificateRequest{source: source, backoff: reconcile.Backoff{Min: retryMin, Max: refreshEvery}}
 		}
 	}
 	k.certsMu.Lock()
@@ -79,11 +86,11 @@ func (k *Keeper) follow(names map[string]route.Certificate) {
 	maps.DeleteFunc(k.certs, func(name string, _ Certificate) bool { return k.questions[name] == nil })
 }
 
-// refresh asks for the certificates that are due, and returns when the next one is.
+// refresh requests the certificates that are due from the leader, and returns the time until the next request is due.
 func (k *Keeper) refresh(ctx context.Context) (next time.Duration) {
 	next = refreshEvery
 	for name, q := range k.questions {
-		if time.Now().After(q.due) && !k.ask(ctx, name, q) {
+		if time.Now().After(q.due) && !k.requestCertificate(ctx, name, q) {
 			return retryMin
 		}
 		next = min(next, time.Until(q.due))
@@ -91,8 +98,8 @@ func (k *Keeper) refresh(ctx context.Context) (next time.Duration) {
 	return next
 }
 
-// ask asks the leader for one certificate, and reports whether it has answered.
-func (k *Keeper) ask(ctx context.Context, name string, q *question) (answered bool) {
+// requestCertificate requests one certificate from the leader, and reports whether the leader answered.
+func (k *Keeper) requestCertificate(ctx context.Context, name string, q *certificateRequest) (answered bool) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	c, lasting, err := k.cfg.Certificate(ctx, name)
@@ -107,14 +114,15 @@ func (k *Keeper) ask(ctx context.Context, name string, q *question) (answered bo
 		k.certsMu.Unlock()
 	}
 	if err == nil && lasting {
-		q.due, q.pause = time.Now().Add(refreshEvery), retryMin
+		q.due = time.Now().Add(refreshEvery)
+		q.backoff.Reset()
 	} else {
-		q.due, q.pause = time.Now().Add(q.pause), min(2*q.pause, refreshEvery)
+		q.due = time.Now().Add(q.backoff.Next())
 	}
 	return true
 }
 
-// Certificate returns the kept certificate for a name that a client asks for. It may have expired.
+// Certificate returns the saved certificate for the domain that a client requests. The certificate may have expired.
 func (k *Keeper) Certificate(name string) (Certificate, bool) {
 	_, parent, _ := strings.Cut(name, ".")
 	k.certsMu.Lock()

@@ -9,43 +9,45 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/seal"
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
 )
 
-// record is what a node keeps.
+// record is the data that a node saves to disk to serve its tasks after a reboot without managers.
 type record struct {
 	State        *api.NodeState
-	Certificates map[string]Certificate `json:",omitempty"` // by name
+	Certificates map[string]Certificate `json:",omitempty"` // keyed by domain
 }
 
-// Disk says where a node keeps its state.
+// Disk describes where a node saves its state on disk.
 type Disk struct {
-	Path  string // of the sealed state
+	Path  string // path of the encrypted state file
 	Owner seal.Owner
-	// Key is a manager's data key, which autolock protects. A worker has none, and gets one in KeyPath.
+	// Key is a manager's data key, which autolock protects. A worker has no data key, so a key is created for
+	// it in the file KeyPath.
 	Key     *seal.Key
 	KeyPath string
-	// Marker is a file that a reboot removes. It exists if the managers have sent a state since then.
+	// Marker is the path of a file that is removed by a reboot. The file exists if the managers have sent a
+	// state since the last boot.
 	Marker string
 }
 
 var place = seal.Place{Kind: seal.KindNodeState}
 
-// key returns the key that seals the state.
+// key returns the key that encrypts the saved state.
 func (d Disk) key() (*seal.Key, error) {
 	if d.Key != nil {
 		return d.Key, nil
 	}
 	f, err := seal.Load(d.KeyPath, d.Owner)
-	if err != nil { // its advice is for managers
+	if err != nil { // The original error is replaced, because its advice applies only to managers.
 		return nil, errdefs.ErrDataLoss.WithMessage("its key " + d.KeyPath + " is missing or unreadable")
 	}
 	return f.Open(nil)
 }
 
-// read returns nil if nothing was kept.
+// read returns the saved record, or nil if no state was saved.
 func (d Disk) read() (*record, error) {
 	raw, err := os.ReadFile(d.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,10 +73,12 @@ func (d Disk) read() (*record, error) {
 	return &r, nil
 }
 
-// write replaces the state by an encoded record.
+// write encrypts an encoded record and replaces the state file with it.
 func (d Disk) write(plain []byte) error {
 	key, err := d.key()
-	if err != nil { // it is missing or damaged, and sealed nothing but what is replaced now
+	// The key is missing or damaged. A new key is safe, because the old key only encrypted the state that is
+	// being replaced.
+	if err != nil {
 		key = seal.NewKey(d.Owner)
 		if _, err := seal.Create(d.KeyPath, key, seal.Lock{}); err != nil {
 			return err
@@ -86,7 +90,7 @@ func (d Disk) write(plain []byte) error {
 	return atomicfile.Write(d.Path, key.Seal(place, plain), 0o600)
 }
 
-// remove removes the state, and the key without which copies of it are useless.
+// remove removes the state file and its key. Without the key, copies of the state file cannot be decrypted.
 func (d Disk) remove() error {
 	for _, path := range []string{d.Path, d.KeyPath, d.Marker} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +100,7 @@ func (d Disk) remove() error {
 	return nil
 }
 
-// mark notes that the kernel has a state from the managers.
+// mark creates the marker file, which records that a state from the managers has been applied since the host booted.
 func (d Disk) mark() error {
 	if d.marked() {
 		return nil

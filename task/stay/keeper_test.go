@@ -16,12 +16,12 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
-	"shoal/internal/api"
-	"shoal/internal/secret"
 )
 
-// node runs one Keeper after the other on the same disk.
+// node runs successive Keepers on the same disk, to simulate restarts.
 type node struct {
 	*Keeper
 	t      *testing.T
@@ -84,7 +84,7 @@ func (n *node) reboot() {
 	n.restart()
 }
 
-// after lets time pass, and returns the state that was applied.
+// after advances time, and returns the state that was applied.
 func (n *node) after(d time.Duration) *api.NodeState {
 	time.Sleep(d)
 	synctest.Wait()
@@ -93,7 +93,8 @@ func (n *node) after(d time.Duration) *api.NodeState {
 	return n.applied
 }
 
-// file returns the state's file. Each write seals it with another nonce.
+// file returns the content of the state file. Each write encrypts it with a new nonce, so the content shows
+// whether the file was rewritten.
 func (n *node) file() []byte {
 	raw, err := os.ReadFile(n.disk.Path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -122,7 +123,7 @@ func TestResume(t *testing.T) {
 		if n.after(time.Minute) != nil || n.loaded != nil {
 			t.Error("a restart of the daemon replaced the kernel's state")
 		}
-		for range 2 { // a second reboot finds the same
+		for range 2 { // a second reboot loads the same state
 			n.reboot()
 			if n.loaded == nil || n.after(resumeAfter-time.Second) != nil {
 				t.Fatal("nothing was loaded, or the managers had no time")
@@ -146,7 +147,8 @@ func TestResume(t *testing.T) {
 	})
 }
 
-// TestWrites: only changes that matter are written, and a node that does not ask for it has no files.
+// TestWrites checks that only relevant changes are written to disk, and that a node without staying tasks has
+// no state files.
 func TestWrites(t *testing.T) {
 	onNode(t, func(n *node) {
 		none := state()
@@ -174,7 +176,7 @@ func TestWrites(t *testing.T) {
 
 		n.Set(none)
 		n.after(0)
-		n.Set(state()) // during the pause
+		n.Set(state()) // this change comes during the delay between two writes
 		n.reboot()
 		if n.loaded == nil {
 			t.Error("the last change before a shutdown is lost")
@@ -201,7 +203,8 @@ func TestCertificatesFollow(t *testing.T) {
 	})
 }
 
-// TestDamage: the node warns, waits for the managers, and then keeps their state again.
+// TestDamage checks that a node with a corrupt state file logs a warning, waits for the managers, and then
+// saves their state again.
 func TestDamage(t *testing.T) {
 	for name, damage := range map[string]func(n *node) error{
 		"half a file": func(n *node) error { return os.Truncate(n.disk.Path, int64(len(n.file())/2)) },
@@ -218,7 +221,7 @@ func TestDamage(t *testing.T) {
 					t.Fatal(err)
 				}
 				n.reboot()
-				if n.after(time.Minute) != nil || n.logs.FilterMessageSnippet("cannot read the kept state").Len() != 1 {
+				if n.after(time.Minute) != nil || n.logs.FilterMessageSnippet("cannot read the saved cluster state").Len() != 1 {
 					t.Fatalf("a state was applied, or there is no warning: %v", n.logs.All())
 				}
 				n.Set(state())

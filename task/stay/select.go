@@ -1,5 +1,6 @@
-// Package stay keeps on disk what a node needs to serve its tasks with api.StayLabel after a reboot,
-// if no manager answers then.
+// Package stay saves to disk the state that a node needs after a reboot, in case no manager is reachable at
+// that time. The state covers the tasks that stay assigned to their node while the node is down
+// (api.StayLabel).
 package stay
 
 import (
@@ -7,13 +8,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Select returns the part of a state that is still right after any time without managers; nil if the
-// node keeps nothing. That part has only tasks that stay, here and elsewhere: the managers replace
-// the others, and give their addresses away. It has no credentials of registries and no floating
-// addresses, and as little as possible that changes by itself, so that it is rarely written.
+// Select returns the part of a node's state that remains valid no matter how long the managers are
+// unreachable, or nil if the node needs no saved state. That part contains only tasks with the stay label, on
+// this node and on others, because the managers replace all other tasks and reassign their IP addresses. It
+// contains no registry credentials and no floating IPs. It also omits frequently changing data where
+// possible, so that the file is rarely rewritten.
 func Select(s *api.NodeState) *api.NodeState {
 	if !wanted(s) {
 		return nil
@@ -36,13 +38,13 @@ func Select(s *api.NodeState) *api.NodeState {
 		out.Endpoints[id] = selectBackends(out, s, e)
 	}
 	for id, p := range s.Peers {
-		p.Down = false // gossip alone decides from now on
+		p.Down = false // Without managers, only gossip decides whether a peer is down.
 		out.Peers[id] = p
 	}
 	return out
 }
 
-// wanted reports whether the node or one of its tasks asks for a state on disk.
+// wanted reports whether the node or one of its tasks requires the state to be saved on disk.
 func wanted(s *api.NodeState) bool {
 	if s.Node.Stays() {
 		return true
@@ -59,7 +61,7 @@ func stays(a *api.Assignment) bool {
 	return a.Stay && a.Task.DesiredState == swarm.TaskStateRunning && !api.Terminal(a.Task.Status.State)
 }
 
-// addFiles adds the secrets and configs of a task.
+// addFiles copies the secrets and configs of a task from s to out.
 func addFiles(out, s *api.NodeState, a *api.Assignment) {
 	secrets, configs := api.FileIDs(a.Revision.Spec.TaskTemplate.ContainerSpec)
 	for _, id := range slices.Concat(secrets, configs) {
@@ -76,7 +78,8 @@ func addFiles(out, s *api.NodeState, a *api.Assignment) {
 	}
 }
 
-// selectBackends returns an endpoint with the backends that stay, and adds the routes to them.
+// selectBackends returns a copy of a service endpoint with only the tasks that stay assigned to their node
+// while it is down (the stay label). It also adds the network routes to those tasks to the node state "out".
 func selectBackends(out, s *api.NodeState, e *api.Endpoint) *api.Endpoint {
 	kept := api.Clone(e)
 	kept.Backends = nil
@@ -97,9 +100,10 @@ func selectBackends(out, s *api.NodeState, e *api.Endpoint) *api.Endpoint {
 	return kept
 }
 
-// reachable returns the addresses of a task elsewhere without those on encrypted networks: after a
-// reboot this node has a new key, which only the managers could tell the others. With a WireGuard
-// network between the nodes, its key is on disk.
+// reachable returns the IP addresses of a task on another node, except for addresses on encrypted networks.
+// After a reboot this node has a new encryption key, which only the managers could distribute to the other
+// nodes. If the nodes are connected by a WireGuard network, all addresses are returned, because the WireGuard
+// key is stored on disk.
 func reachable(s *api.NodeState, all []api.Attachment) []api.Attachment {
 	if s.Node.Underlay.Addr.IsValid() {
 		return all

@@ -9,14 +9,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 const password = "the-password-of-the-till"
 
-// state has a service till that stays, here and on a peer, a service web that does not, and a service
-// far that stays on the peer.
+// state returns a node state with three services: till has shoal.stay and runs on this node and on a peer,
+// web does not have shoal.stay, and far has shoal.stay and runs only on the peer.
 func state() *api.NodeState {
 	closed := &api.Network{}
 	closed.Spec.DriverConfiguration = &swarm.Driver{Options: map[string]string{api.OptionEncrypted: ""}}
@@ -97,7 +97,8 @@ func TestSelect(t *testing.T) {
 	expectKeys(t, "certificates of a node with the label", hosts(Select(all)), "far.test", "till.test")
 }
 
-// TestFieldsAreDecided fails for a new field of the state: Select has to keep it if networks, mesh or DNS need it.
+// TestFieldsAreDecided fails when NodeState gets a new field. Select must keep the field if networks, the
+// routing mesh or DNS need it.
 func TestFieldsAreDecided(t *testing.T) {
 	kept := []string{"ClusterID", "DataPathPort", "AddrPools", "Underlay", "Node", "Tasks", "Networks", "Endpoints", "Remotes", "Peers", "Files", "Pieces", "TrustedProxies", "Console"}
 	dropped := []string{"Index", "GossipKeys", "Trust", "WireGuardFrom", "ImageGC", "ImageLimit", "Addresses"}

@@ -14,25 +14,25 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// BenchmarkSample measures 100 tasks: processes with cgroups and a network namespace of
-// their own, as an engine makes them. It needs root.
+// BenchmarkSample measures sampling 100 tasks. Each task is a process with its own cgroups and network
+// namespace, as an engine would create it. The benchmark needs root.
 func BenchmarkSample(b *testing.B) {
 	s := benchTasks(b)
 	b.ReportAllocs()
 	for b.Loop() {
-		s.last.At = time.Time{} // the last answer would do otherwise
+		s.last.At = time.Time{} // otherwise the cached sample would be reused
 		if u := s.Sample(b.Context()); len(u.Tasks) != tasks || u.Tasks[0].Processes != 1 {
 			b.Fatalf("%d tasks were measured: %+v", len(u.Tasks), u.Tasks)
 		}
 	}
 }
 
-// BenchmarkRecord measures the same tasks for the history. Each is of a service of its own, and the
-// history is full.
+// BenchmarkRecord measures recording the usage history of 100 tasks. Each task belongs to a different
+// service, and the history is full.
 func BenchmarkRecord(b *testing.B) {
 	s := benchTasks(b)
 	h := s.cfg.History
@@ -41,7 +41,7 @@ func BenchmarkRecord(b *testing.B) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	loads, _ := s.loads()
-	for i := range remembered + 1 {
+	for i := range maxMeasurements + 1 {
 		h.add(time.Hour/2+time.Duration(i)*api.HistoryStep, loads, nil, nil)
 	}
 	runtime.GC()
@@ -53,7 +53,7 @@ func BenchmarkRecord(b *testing.B) {
 			b.Fatalf("measured %+v", h.measured[len(h.measured)-1])
 		}
 	}
-	b.ReportMetric(float64(cpuTimeUsed(b)-start)/float64(b.N), "cpu-ns/op") // on a busy machine, ns/op has the waiting
+	b.ReportMetric(float64(cpuTimeUsed(b)-start)/float64(b.N), "cpu-ns/op") // on a busy machine, ns/op includes waiting time
 	b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/tasks, "B/service")
 }
 
@@ -67,7 +67,7 @@ func cpuTimeUsed(b *testing.B) time.Duration {
 
 const tasks = 100
 
-// benchTasks returns a Sampler that has been told of the tasks.
+// benchTasks starts the benchmark's tasks and returns a Sampler that knows about them.
 func benchTasks(b *testing.B) *Sampler {
 	state := &api.NodeState{Tasks: map[string]*api.Assignment{}}
 	s := New(Config{State: func() *api.NodeState { return state }, Flows: netkit.IPv4.Flows})
@@ -79,7 +79,7 @@ func benchTasks(b *testing.B) *Sampler {
 			b.Fatal(err)
 		}
 		err := confine(b, id, p.Process.Pid)
-		b.Cleanup(func() { // before its cgroups are removed
+		b.Cleanup(func() { // kill the process before its cgroups are removed
 			_ = p.Process.Kill()
 			_ = p.Wait()
 		})
@@ -92,10 +92,10 @@ func benchTasks(b *testing.B) *Sampler {
 	return s
 }
 
-// confine moves a process to cgroups of its own.
+// confine moves a process into its own cgroups.
 func confine(b *testing.B, id string, pid int) error {
 	const mounts = "/sys/fs/cgroup"
-	dirs := []string{filepath.Join(mounts, id)} // version 2
+	dirs := []string{filepath.Join(mounts, id)} // cgroup v2
 	if _, err := os.Stat(filepath.Join(mounts, "cpuacct")); err == nil {
 		dirs = nil
 		for _, controller := range []string{"cpuacct", "memory", "pids", "blkio"} {
@@ -106,7 +106,7 @@ func confine(b *testing.B, id string, pid int) error {
 	for _, dir := range dirs {
 		errs = append(errs, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0o600))
 		b.Cleanup(func() {
-			for range 100 { // until the kernel has let go of the process
+			for range 100 { // retry until the kernel has released the process
 				if os.Remove(dir) == nil {
 					return
 				}

@@ -8,45 +8,52 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// listShare bounds the time spent on listing connections: the next list comes after this
-// many times as long as the last one took. With 100,000 connections that is some 40 s; with
-// a few thousand, every request gets its own.
+// listShare limits the share of time spent listing connections. The pause before the next listing is
+// listShare times the duration of the last listing. With 100,000 connections the pause is about 40 s. With a
+// few thousand connections, every request gets a fresh listing.
 const listShare = 200
 
-// The kernel's numbers for TCP connections that are open in at least one direction.
+// These are the kernel's conntrack state numbers for TCP connections that are open in at least one direction.
 const (
 	tcpEstablished = 3
 	tcpCloseWait   = 5
 )
 
-// connections has the open connections of the last list.
+// connections caches the connection counts from the last listing of tracked connections.
 type connections struct {
-	last *counted // nil if they cannot be listed
+	last *connectionCounts // nil if connections cannot be listed
 	next time.Time
 }
 
-// counted has the number of open connections.
-type counted struct {
-	tasks map[netip.Addr]uint64 // by the address that answers
-	// used has when each task last had a client, as far as the kernel remembers: two minutes
-	// after both sides have closed a connection.
+// connectionCounts holds the number of open connections per task and per published port.
+type connectionCounts struct {
+	tasks map[netip.Addr]uint64 // keyed by the IP address that answers the connection
+	// used holds the time when each task last had a client connection. The kernel remembers a connection for
+	// two minutes after both sides have closed it.
 	used  map[netip.Addr]time.Time
 	ports map[Port]uint64
 }
 
-// count lists the connections, unless that was done too recently for what it costs. hostAddrs
-// returns the host's addresses, on which ports are published.
-func (c *connections) count(flows func(func(netkit.Flow)) error, hostAddrs func() map[netip.Addr]bool, uses func(from, task netip.Addr) bool, now time.Time) *counted {
+// count lists and counts the tracked connections. It returns the previous result if the last listing is too
+// recent in relation to how long it took. hostAddrs returns the host's IP addresses, on which ports are
+// published.
+func (c *connections) count(
+	flows func(func(netkit.Flow)) error,
+	hostAddrs func() map[netip.Addr]bool,
+	uses func(from, task netip.Addr) bool,
+	now time.Time,
+) *connectionCounts {
 	if now.Before(c.next) || flows == nil {
 		return c.last
 	}
-	start := time.Now() // now may be earlier, if the caller had to wait
+	// Read the clock again, because the time passed in by the caller may be out of date if the caller had to wait.
+	start := time.Now()
 	own, closed := hostAddrs(), closedTimeout()
-	found := &counted{tasks: map[netip.Addr]uint64{}, used: map[netip.Addr]time.Time{}, ports: map[Port]uint64{}}
+	found := &connectionCounts{tasks: map[netip.Addr]uint64{}, used: map[netip.Addr]time.Time{}, ports: map[Port]uint64{}}
 	err := flows(func(f netkit.Flow) {
 		if uses(f.From, f.Answers) {
 			if last := lastUse(f, now, closed); last.After(found.used[f.Answers]) {
@@ -66,21 +73,22 @@ func (c *connections) count(flows func(func(netkit.Flow)) error, hostAddrs func(
 			return
 		}
 		found.tasks[f.Answers]++
-		if own[f.To] { // a virtual address is not the host's
+		if own[f.To] { // Connections to a service's virtual IP do not count, because that is not an IP address of the host.
 			found.ports[Port{protocol, f.Port}]++
 		}
 	})
 	c.next = now.Add(listShare * time.Since(start))
-	if c.last = found; err != nil {
+	c.last = found
+	if err != nil {
 		c.last = nil
 	}
 	return c.last
 }
 
-// tcpTimeWait is the kernel's number for a TCP connection that both sides have closed.
+// tcpTimeWait is the kernel's conntrack state number for a TCP connection that both sides have closed.
 const tcpTimeWait = 7
 
-// closedTimeout returns how long the kernel remembers such a connection; 0 if it does not say.
+// closedTimeout returns how long the kernel keeps tracking a closed TCP connection, or 0 if that is unknown.
 func closedTimeout() time.Duration {
 	return time.Duration(number("/proc/sys/net/netfilter", "nf_conntrack_tcp_timeout_time_wait")) * time.Second
 }
@@ -96,7 +104,7 @@ func lastUse(f netkit.Flow, now time.Time, closed time.Duration) time.Time {
 // hostAddrs returns the addresses of the host's interfaces.
 func hostAddrs() map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
-	addrs, _ := net.InterfaceAddrs() // without them, published ports have no figures
+	addrs, _ := net.InterfaceAddrs() // If the host's IP addresses are unknown, published ports have no connection metrics.
 	for _, a := range addrs {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
 			out[p.Addr()] = true
@@ -105,10 +113,10 @@ func hostAddrs() map[netip.Addr]bool {
 	return out
 }
 
-// to returns the number of open connections to a task through the cluster's networks. all is
-// false if it has others: the addresses there are the engine's, and not every driver lets the
-// host track connections.
-func (c *counted) to(a *api.Assignment, network func(id string) (*api.Network, bool)) (n uint64, all bool) {
+// to returns the number of open connections to a task through the cluster's networks. all is false if the
+// task is also on other networks. The engine assigns the IP addresses on those networks, and not every
+// network driver lets the host track connections.
+func (c *connectionCounts) to(a *api.Assignment, network func(id string) (*api.Network, bool)) (n uint64, all bool) {
 	if a == nil {
 		return 0, false
 	}
@@ -123,9 +131,9 @@ func (c *counted) to(a *api.Assignment, network func(id string) (*api.Network, b
 	return n, all
 }
 
-// of returns the number of open connections to a task. own counts those of its container, which apply
-// where not all can be tracked.
-func (c *counted) of(state *api.NodeState, taskID string, own func() uint64) uint64 {
+// of returns the number of open connections to a task. own counts the connections inside the task's
+// container, and is the fallback when the host cannot track all of the task's connections.
+func (c *connectionCounts) of(state *api.NodeState, taskID string, own func() uint64) uint64 {
 	if c == nil || state == nil {
 		return own()
 	}
@@ -136,9 +144,9 @@ func (c *counted) of(state *api.NodeState, taskID string, own func() uint64) uin
 	return max(n, own())
 }
 
-// published returns the use of the published ports through this node, of which open or
-// traffic may be unknown.
-func published(state *api.NodeState, open *counted, traffic map[Port]api.PortTraffic) (out []api.PortSample) {
+// published returns the connection counts and traffic of the published ports on this node. open and traffic
+// may each be nil if they are unknown.
+func published(state *api.NodeState, open *connectionCounts, traffic map[Port]api.PortTraffic) (out []api.PortSample) {
 	if state == nil || open == nil && traffic == nil {
 		return nil
 	}
@@ -147,7 +155,7 @@ func published(state *api.NodeState, open *counted, traffic map[Port]api.PortTra
 		for _, p := range portsOf(e, state) {
 			at := Port{p.Protocol, p.Published}
 			if seen[at] || p.Published == 0 {
-				continue // the mesh serves one service at a port, and none without a number
+				continue // The routing mesh serves only one service per port, and ignores ports that have no published number.
 			}
 			seen[at] = true
 			s := api.PortSample{Protocol: p.Protocol, Port: p.Published, Service: e.ServiceName, Untracked: open == nil}
@@ -163,7 +171,7 @@ func published(state *api.NodeState, open *counted, traffic map[Port]api.PortTra
 	return out
 }
 
-// portsOf returns the ports that a service publishes on this node, also in host mode.
+// portsOf returns the ports that a service publishes on this node, including host-mode ports.
 func portsOf(e *api.Endpoint, state *api.NodeState) []api.Port {
 	ports := slices.Clone(e.Ports)
 	for _, b := range e.Backends {

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
@@ -27,11 +27,11 @@ func TestConnections(t *testing.T) {
 	flows := []netkit.Flow{
 		flow(unix.IPPROTO_TCP, 3, "192.0.2.1", "10.0.0.5", 8080), // through the published port
 		flow(unix.IPPROTO_TCP, 3, "192.0.2.1", "10.0.0.6", 8080), // to a task on another node
-		flow(unix.IPPROTO_TCP, 3, "10.0.0.2", "10.0.0.5", 8080),  // by the virtual address
+		flow(unix.IPPROTO_TCP, 3, "10.0.0.2", "10.0.0.5", 8080),  // through the virtual IP
 		flow(unix.IPPROTO_TCP, 3, "10.0.1.5", "10.0.1.5", 80),    // redirected by another node
 		flow(unix.IPPROTO_UDP, 0, "10.0.0.5", "10.0.0.5", 53),
-		flow(unix.IPPROTO_TCP, 7, "192.0.2.1", "10.0.0.5", 8080),  // closed
-		flow(unix.IPPROTO_TCP, 3, "192.0.2.7", "192.0.2.7", 8080), // the host's own, to another one
+		flow(unix.IPPROTO_TCP, 7, "192.0.2.1", "10.0.0.5", 8080),  // a closed connection
+		flow(unix.IPPROTO_TCP, 3, "192.0.2.7", "192.0.2.7", 8080), // the host's own connection to another host
 		flow(unix.IPPROTO_TCP, 3, "192.0.2.1", "192.0.2.1", 8080), // served in userspace
 	}
 	own := func() map[netip.Addr]bool { return map[netip.Addr]bool{ip("192.0.2.1"): true} }
@@ -69,14 +69,14 @@ func TestConnections(t *testing.T) {
 		t.Errorf("from nothing came %+v", p)
 	}
 
-	// What a sample waited for before does not count as time for the list.
+	// Time that a sample spent waiting earlier does not count as time spent listing connections.
 	var late connections
 	if late.count(list, own, uses, now.Add(-time.Hour)); late.next.After(now) {
 		t.Errorf("the next list comes after %s", late.next.Sub(now))
 	}
 	lists = 1
 
-	// A list that took long is not repeated soon.
+	// If listing connections took long, it is not repeated soon.
 	c.next = now.Add(time.Second)
 	if again := c.count(list, own, uses, now); again != got || lists != 1 {
 		t.Errorf("listed %d times", lists)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readFile returns the content of a file of the kernel. These files never block, so it leaves
-// out what os.ReadFile does to be able to wait, which takes as long as the reading.
+// readFile returns the content of a file in /proc or /sys. These files never block, so readFile skips the
+// poller setup of os.ReadFile, which takes as long as the read itself.
 func readFile(name string) (string, error) {
 	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -18,7 +18,7 @@ func readFile(name string) (string, error) {
 	}
 	defer func() { _ = unix.Close(fd) }()
 	var text []byte
-	var part [8 << 10]byte // most files need only one
+	var part [8 << 10]byte // Most files fit into one buffer of this size.
 	for {
 		n, err := unix.Read(fd, part[:])
 		switch {
@@ -33,13 +33,13 @@ func readFile(name string) (string, error) {
 	}
 }
 
-// parse returns the number in a text, or 0 if it has none, such as "max".
+// parse parses text as an unsigned number. It returns 0 if the text is not a number, for example "max".
 func parse(text string) uint64 {
 	n, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
 	return n
 }
 
-// number returns the number in a file, or 0.
+// number returns the number stored in a file, or 0 if the file is unreadable or contains no number.
 func number(dir, name string) uint64 {
 	text, _ := readFile(filepath.Join(dir, name))
 	return parse(text)
@@ -59,7 +59,7 @@ func field(file, name string) (n uint64, ok bool) {
 	return 0, false
 }
 
-// kilobytes returns the bytes of a line of /proc/meminfo, such as "MemTotal:  123 kB".
+// kilobytes reads a line of /proc/meminfo, such as "MemTotal: 123 kB", and returns its value in bytes.
 func kilobytes(file, name string) uint64 {
 	text, _ := readFile(file)
 	for line := range strings.Lines(text) {
@@ -70,7 +70,8 @@ func kilobytes(file, name string) uint64 {
 	return 0
 }
 
-// interfaceBytes adds up the bytes of the interfaces in a file like /proc/net/dev.
+// interfaceBytes sums the received and sent bytes of the selected network interfaces in a file with the
+// format of /proc/net/dev.
 func interfaceBytes(file string, count func(name string) bool) (received, sent uint64) {
 	text, _ := readFile(file)
 	for line := range strings.Lines(text) {
@@ -82,8 +83,8 @@ func interfaceBytes(file string, count func(name string) bool) (received, sent u
 	return received, sent
 }
 
-// tcpCounts returns the accepted and the established connections from a file like
-// /proc/net/snmp: a line with the names, and one with the values.
+// tcpCounts returns the numbers of accepted and established TCP connections from a file with the format of
+// /proc/net/snmp, which has one line with the field names and one line with the values.
 func tcpCounts(file string) (accepted, established uint64) {
 	text, _ := readFile(file)
 	var names []string

@@ -5,32 +5,32 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
 const (
-	// reportEvery is the interval of reports to the leader. It is short so that further
-	// replicas serve within 10 s of a rise of the load, whenever in an interval that begins.
+	// reportEvery is the interval between usage reports to the leader. It is short so that additional
+	// replicas are serving within 10 s after the load rises, no matter when in the interval the rise begins.
 	reportEvery = 2 * time.Second
-	// rateOver is how many intervals the rate of CPU covers: a burst of a second or two is
-	// no load that needs more replicas.
+	// rateOver is the number of report intervals over which CPU usage is averaged, so that a burst of one or
+	// two seconds does not cause a scale-up.
 	rateOver = 2
-	// followFor is how long the leader's request for reports lasts. It repeats the request
-	// while it needs them, so that a node does not go on for a leader that is gone.
+	// followFor is how long the leader's request for usage reports stays valid. The leader repeats the
+	// request while it needs reports, so a node stops reporting when that leader is gone.
 	followFor = time.Minute
 )
 
-// following is what the leader wants reports on.
+// following holds the services for which the leader has requested usage reports.
 type following struct {
 	mu       sync.Mutex
-	services map[string]bool // by ID
+	services map[string]bool // keyed by service ID
 	until    time.Time
 	changed  notify.Chan
 }
 
-// Follow makes Run report on the tasks of these services for a minute. Labels of services
-// are not part of what a node knows of its tasks, so the leader has to name them.
+// Follow makes Run send usage reports for the tasks of the given services for one minute. The leader has to
+// name the services, because a node does not receive the service labels of its tasks.
 func (s *Sampler) Follow(services []string) {
 	f := &s.following
 	f.mu.Lock()
@@ -52,8 +52,8 @@ func (f *following) wanted() map[string]bool {
 	return f.services
 }
 
-// Run reports on the tasks that Follow selects, until ctx ends. It reads nothing while
-// there are none.
+// Run sends usage reports for the tasks of the services selected by Follow, until ctx is canceled. It
+// measures nothing while no service is selected.
 func (s *Sampler) Run(ctx context.Context, report func([]api.TaskUsage)) error {
 	before := map[string][]cpuTime{}
 	for {
@@ -88,15 +88,16 @@ func (s *Sampler) ofServices(services map[string]bool) func(taskID string) bool 
 	}
 }
 
-// cpuTime is a task's processor time at one moment.
+// cpuTime is a task's total CPU time at one point in time.
 type cpuTime struct {
 	at      time.Time
 	seconds float64
 }
 
-// usages returns a report on each selected task that was there at the last one, and what the
-// next call needs: the last processor times of each task, oldest first. A task's first report
-// comes with its second sample: a service must not be scaled by figures that nobody has.
+// usages returns a usage report for each selected task that was also present in the previous sample. It also
+// returns the input for the next call: the latest CPU times of each task, oldest first. A task is first
+// reported at its second sample, because a CPU rate needs two samples and a service must not be scaled based
+// on missing metrics.
 func usages(u api.NodeUsage, before map[string][]cpuTime, selected func(taskID string) bool) (out []api.TaskUsage, next map[string][]cpuTime) {
 	next = map[string][]cpuTime{}
 	for _, t := range u.Tasks {
@@ -105,7 +106,7 @@ func usages(u api.NodeUsage, before map[string][]cpuTime, selected func(taskID s
 		}
 		past := before[t.TaskID]
 		if n := len(past); n > 0 && !u.At.After(past[n-1].at) {
-			next[t.TaskID] = past // the same sample
+			next[t.TaskID] = past // This is the same sample as in the previous call.
 			continue
 		}
 		next[t.TaskID] = append(past[max(0, len(past)+1-rateOver):], cpuTime{u.At, t.CPUSeconds})

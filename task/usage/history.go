@@ -6,55 +6,55 @@ import (
 	"time"
 	"unique"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// remembered is how many measurements a node keeps: those of an hour, and of the time since the
-	// end of the hour that is asked for.
-	remembered = int(api.HistorySpan/api.HistoryStep) + 4
+	// maxMeasurements is the number of measurements that a node keeps: enough for one hour, plus a few for the
+	// time that has passed since the end of the requested hour.
+	maxMeasurements = int(api.HistorySpan/api.HistoryStep) + 4
 )
 
-// History has what the services' tasks on this node used during the last hour. It keeps sums by
-// service, so a task that has ended still counts, and a service needs the same however often its
-// tasks are replaced. A service costs nothing while it has no task and no requests here.
+// History stores the resource usage of the tasks on this node during the last hour. It keeps sums per
+// service, so tasks that have exited still count, and a service needs the same amount of memory however often
+// its tasks are replaced. A service needs no memory while it has no tasks and no requests on this node.
 //
-// Times are from a clock that only runs forward, and nobody outside sees them: what was measured
-// is found by its age.
+// Times come from a monotonic clock and are never exposed. Callers select measurements by their age.
 type History struct {
 	start time.Time
 
 	mu       sync.Mutex
 	measured []measurement // oldest first
-	last     time.Duration // when the counters below were read; 0 for never
+	last     time.Duration // when the counters below were last read; 0 means never
 	cpu      map[string]float64
-	routes   map[routeKey]RouteCounts // nil if they are unknown
+	routes   map[routeKey]RouteCounts // nil if the route counters are unknown
 	routesAt time.Duration
 }
 
 // NewHistory returns an empty History.
 func NewHistory() *History { return &History{start: time.Now()} }
 
-// measurement is what was used from one moment to another.
+// measurement is the resource usage during one time interval.
 type measurement struct {
 	from, to time.Duration
-	tasks    []used
-	requests []served
+	tasks    []serviceUsageSums
+	requests []serviceRequestRates
 }
 
-// used are the sums of a service's tasks. A node has 240 of them for each service, so they are small.
-type used struct {
+// serviceUsageSums holds the summed resource usage of a service's tasks. A node keeps 240 of these values per service, so
+// the fields are small.
+type serviceUsageSums struct {
 	service                         unique.Handle[string]
 	cpu, memory, tasks, connections float32
 }
 
-// served is how a service's requests were answered, per second.
-type served struct {
+// serviceRequestRates holds the HTTP metrics of a service: requests and errors per second, and latency.
+type serviceRequestRates struct {
 	service                   unique.Handle[string]
 	requests, errors, latency float32
 }
 
-// load is what a task uses.
+// load is the resource usage of one task.
 type load struct {
 	service, task string
 	cpuSeconds    float64
@@ -62,22 +62,23 @@ type load struct {
 	connections   uint64
 }
 
-// RouteCounts are totals of the requests that this node has answered by an HTTP route.
+// RouteCounts holds the cumulative counters of the requests that this node has answered for one HTTP route.
 type RouteCounts struct {
-	Service, Route   string // ID and name
-	Requests, Errors uint64 // Errors had status 5xx
-	// Durations are as in router.RouteStats.
+	Service, Route   string // service ID and route name
+	Requests, Errors uint64 // Errors counts responses with status 5xx
+	// Durations is a histogram of request durations, in the same format as in router.RouteStats.
 	Durations []uint64
 }
 
 type routeKey struct{ service, route string }
 
-// add takes what the tasks use, and what the HTTP routes have counted; nil if that is unknown.
+// add records a measurement from the tasks' resource usage and the counters of the HTTP routes. routes is nil
+// if those counters are unknown.
 func (h *History) add(now time.Duration, loads []load, routes []RouteCounts, bounds []time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m := measurement{from: h.last, to: now}
-	if now-m.from > 2*api.HistoryStep { // the machine was paused, or nobody measured
+	if now-m.from > 2*api.HistoryStep { // The machine was paused, or no measurements were taken for a while.
 		m.from = now - api.HistoryStep
 	}
 	if elapsed := (now - h.last).Seconds(); h.last > 0 && elapsed > 0 {
@@ -87,7 +88,7 @@ func (h *History) add(now time.Duration, loads []load, routes []RouteCounts, bou
 		m.requests = h.sumRequests(routes, elapsed, bounds)
 	}
 	if h.last > 0 {
-		if len(h.measured) == remembered {
+		if len(h.measured) == maxMeasurements {
 			h.measured = slices.Delete(h.measured, 0, 1)
 		}
 		h.measured = append(h.measured, m)
@@ -104,23 +105,24 @@ func (h *History) add(now time.Duration, loads []load, routes []RouteCounts, bou
 	}
 }
 
-// interrupt is called when it is unknown which tasks there are. Those that come next may have run for
-// long, so their totals say nothing about the time since the last measurement.
+// interrupt resets the baseline of the history when the node does not know its tasks. Tasks that appear
+// afterwards may have been running for a long time, so their cumulative counters say nothing about the time
+// since the last measurement.
 func (h *History) interrupt() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.last = 0
 }
 
-func (h *History) sumTasks(loads []load, elapsed float64) []used {
-	sums := map[string]*used{}
+func (h *History) sumTasks(loads []load, elapsed float64) []serviceUsageSums {
+	sums := map[string]*serviceUsageSums{}
 	for _, l := range loads {
 		s := sums[l.service]
 		if s == nil {
-			s = &used{service: unique.Make(l.service)}
+			s = &serviceUsageSums{service: unique.Make(l.service)}
 			sums[l.service] = s
 		}
-		// A container that was not there before has used everything since.
+		// For a new container, all of its CPU time was used since the last measurement.
 		s.cpu += float32(since(l.cpuSeconds, h.cpu[l.task]) / elapsed)
 		s.memory += float32(l.memory)
 		s.connections += float32(l.connections)
@@ -129,8 +131,8 @@ func (h *History) sumTasks(loads []load, elapsed float64) []used {
 	return values(sums)
 }
 
-func (h *History) sumRequests(routes []RouteCounts, elapsed float64, bounds []time.Duration) []served {
-	sums := map[string]*served{}
+func (h *History) sumRequests(routes []RouteCounts, elapsed float64, bounds []time.Duration) []serviceRequestRates {
+	sums := map[string]*serviceRequestRates{}
 	durations := map[string][]uint64{}
 	for _, r := range routes {
 		was := h.routes[routeKey{r.Service, r.Route}]
@@ -139,7 +141,7 @@ func (h *History) sumRequests(routes []RouteCounts, elapsed float64, bounds []ti
 		}
 		s := sums[r.Service]
 		if s == nil {
-			s = &served{service: unique.Make(r.Service)}
+			s = &serviceRequestRates{service: unique.Make(r.Service)}
 			sums[r.Service], durations[r.Service] = s, make([]uint64, len(r.Durations))
 		}
 		s.requests += float32(float64(since(r.Requests, was.Requests)) / elapsed)
@@ -157,7 +159,8 @@ func (h *History) sumRequests(routes []RouteCounts, elapsed float64, bounds []ti
 	return values(sums)
 }
 
-// since returns how much a total has grown. One that is smaller has begun again at zero.
+// since returns how much a cumulative counter has increased. A counter that has decreased is assumed to have
+// restarted at zero.
 func since[T float64 | uint64](now, before T) T {
 	if now < before {
 		return now
@@ -173,8 +176,8 @@ func values[T any](sums map[string]*T) []T {
 	return out
 }
 
-// quantile estimates how long a share of the requests took at most. counts has those up to each bound,
-// and those above the last one.
+// quantile estimates a quantile of the request duration from a histogram. counts has one bucket for each
+// upper bound in bounds, and a last bucket for the requests above the highest bound.
 func quantile(share float64, counts []uint64, bounds []time.Duration) time.Duration {
 	var all, below float64
 	for _, n := range counts {

@@ -14,12 +14,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const step = api.HistoryStep
 
-// ask returns the last steps of a service that end at a time.
+// ask returns the last steps of a service's usage history, up to the time end.
 func ask(t *testing.T, h *History, now, end time.Duration, steps int, service string) (api.ServiceUsageHistory, []int) {
 	t.Helper()
 	got, err := h.answer(now, api.UsageHistoryQuestion{Service: service, Steps: steps, Step: step, Ended: now - end})
@@ -44,14 +44,14 @@ func web(task string, cpu float64, memory uint64) load {
 	return load{service: "web", task: task, cpuSeconds: cpu, memory: memory, connections: 2}
 }
 
-// TestHistory: what a task used stays after it has ended, and belongs to its service.
+// TestHistory checks that a task's resource usage stays in the history of its service after the task has exited.
 func TestHistory(t *testing.T) {
 	h := NewHistory()
 	h.add(1*step, []load{web("a", 1000, 10)}, nil, nil)
 	h.add(2*step, []load{web("a", 1015, 10)}, nil, nil)                   // one core
 	h.add(3*step, []load{web("a", 1030, 10), web("b", 7.5, 5)}, nil, nil) // b is new, so it used half a core
-	h.add(4*step, []load{web("b", 15, 5)}, nil, nil)                      // a has ended
-	h.add(5*step, nil, nil, nil)                                          // b, too
+	h.add(4*step, []load{web("b", 15, 5)}, nil, nil)                      // a has exited
+	h.add(5*step, nil, nil, nil)                                          // b has exited too
 	got, gaps := ask(t, h, 5*step, 5*step, 5, "web")
 	if !slices.Equal(gaps, []int{0}) {
 		t.Errorf("gaps %v, want the time before the first measurement", gaps)
@@ -68,7 +68,7 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// TestHistorySteps: steps begin at other moments than measurements, and nothing is lost between.
+// TestHistorySteps checks that no usage is lost when the steps of a query are not aligned with the measurements.
 func TestHistorySteps(t *testing.T) {
 	h := NewHistory()
 	for i, cpu := range []float64{0, 15, 15, 15, 15} { // one core in the first interval
@@ -78,7 +78,7 @@ func TestHistorySteps(t *testing.T) {
 	if !same(got.CPU, 1, 1./3, 0, 0) || len(gaps) > 0 {
 		t.Errorf("CPU %v, gaps %v", got.CPU, gaps)
 	}
-	// The last measurement counts until the next one should have come, and not for ever.
+	// The last measurement stays valid until the next measurement is overdue, but not forever.
 	got, gaps = ask(t, h, 7*step, 7*step, 3, "web")
 	if !same(got.Memory, 10, 10, 10) || len(gaps) > 0 {
 		t.Errorf("memory %v, gaps %v", got.Memory, gaps)
@@ -88,13 +88,13 @@ func TestHistorySteps(t *testing.T) {
 	}
 }
 
-// TestHistoryGaps: nothing is made up for the time in which the machine was paused, or in which the
-// node did not know its tasks.
+// TestHistoryGaps checks that the history invents no values for the time in which the machine was paused, or
+// in which the node did not know its tasks.
 func TestHistoryGaps(t *testing.T) {
 	h := NewHistory()
 	h.add(1*step, []load{web("a", 0, 10)}, nil, nil)
 	h.add(2*step, []load{web("a", 15, 10)}, nil, nil)
-	h.add(6*step, []load{web("a", 75, 10)}, nil, nil) // a core all the time
+	h.add(6*step, []load{web("a", 75, 10)}, nil, nil) // one core during the whole time
 	got, gaps := ask(t, h, 6*step, 6*step, 5, "web")
 	if !same(got.CPU, 1, unknown, unknown, unknown, 1) || !slices.Equal(gaps, []int{1, 2, 3}) {
 		t.Errorf("after a pause: CPU %v, gaps %v", got.CPU, gaps)
@@ -107,7 +107,7 @@ func TestHistoryGaps(t *testing.T) {
 	}
 }
 
-// TestHistoryIsBounded measures for a day.
+// TestHistoryIsBounded checks that the history stays limited in size after a day of measurements.
 func TestHistoryIsBounded(t *testing.T) {
 	h := NewHistory()
 	now := step
@@ -116,7 +116,7 @@ func TestHistoryIsBounded(t *testing.T) {
 		now += step
 	}
 	now -= step
-	if len(h.measured) != remembered || cap(h.measured) > 2*remembered {
+	if len(h.measured) != maxMeasurements || cap(h.measured) > 2*maxMeasurements {
 		t.Errorf("%d measurements, room for %d", len(h.measured), cap(h.measured))
 	}
 	q := api.UsageHistoryQuestion{Steps: int(api.HistorySpan / step), Step: step, Ended: step - time.Millisecond}
@@ -131,8 +131,8 @@ func TestHistoryIsBounded(t *testing.T) {
 	}
 }
 
-// TestHistoryRequests: removing a route of a service is no rise of its requests, nor is a router that
-// has started anew.
+// TestHistoryRequests checks that neither removing a route of a service nor a restart of the reverse proxy
+// shows up as a spike in requests.
 func TestHistoryRequests(t *testing.T) {
 	bounds := []time.Duration{10 * time.Millisecond, 100 * time.Millisecond}
 	route := func(name string, ok, errs, slow uint64) RouteCounts {
@@ -142,7 +142,7 @@ func TestHistoryRequests(t *testing.T) {
 	h.add(1*step, nil, []RouteCounts{route("a", 1000, 0, 0), route("b", 9000, 0, 0)}, bounds)
 	h.add(2*step, nil, []RouteCounts{route("a", 1135, 15, 0), route("b", 9000, 0, 0)}, bounds)
 	h.add(3*step, nil, []RouteCounts{route("a", 1135, 15, 150)}, bounds)
-	h.add(4*step, nil, nil, bounds) // the router did not answer
+	h.add(4*step, nil, nil, bounds) // the reverse proxy did not respond
 	h.add(5*step, nil, []RouteCounts{route("a", 30, 0, 0)}, bounds)
 	got, _ := ask(t, h, 5*step, 5*step, 4, "web")
 	if !same(got.Requests, 10, 10, unknown, 1) || !same(got.Errors, 1, 0, unknown, 0) {
@@ -156,8 +156,8 @@ func TestHistoryRequests(t *testing.T) {
 	}
 }
 
-// TestRecord measures by files of the kernel and a clock that runs only here. The node gets its state
-// later than its daemon starts.
+// TestRecord records usage from fake kernel files, in simulated time. The node gets its state some time after
+// its daemon has started.
 func TestRecord(t *testing.T) {
 	root := kernel(t, map[string]string{
 		"proc/7/cgroup": "0::/docker/" + container + "\n",

@@ -5,29 +5,31 @@ import (
 	"math"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// maxSteps bounds what a question may ask for.
+// maxSteps limits the number of time steps in a usage history query.
 const maxSteps = 1000
 
-// Answer returns what was used in the steps of a question.
+// Answer returns the resource usage for each time step of a usage history query.
 func (h *History) Answer(q api.UsageHistoryQuestion) (api.NodeUsageHistory, error) {
 	return h.answer(time.Since(h.start), q)
 }
 
-// answer spreads the measurements over the steps, which begin at other moments: each counts in a step
-// by the time that both share, so no peak is lost or counts twice.
+// answer distributes the measurements over the requested time steps, whose boundaries differ from those of
+// the measurements. Each measurement is weighted by how long it overlaps a step, so no peak is lost or
+// counted twice.
 func (h *History) answer(now time.Duration, q api.UsageHistoryQuestion) (out api.NodeUsageHistory, err error) {
 	if q.Steps < 1 || q.Steps > maxSteps || q.Step < time.Second || q.Step > api.HistorySpan || q.Ended < 0 || q.Ended > api.HistorySpan {
-		return out, errors.New("the question for the usage of the last hour needs 1 to 1000 steps of a second to an hour, the last of which ended within the hour")
+		return out, errors.New("invalid usage history request: it needs 1 to 1000 steps of between a second and an hour, and the " +
+			"last step must end within the past hour")
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	begin := now - q.Ended - time.Duration(q.Steps)*q.Step
 	sums, covered := totals{}, make([]float64, q.Steps)
 	for i, m := range h.measured {
-		if i == len(h.measured)-1 { // it counts until the next one, which is still to come
+		if i == len(h.measured)-1 { // The latest measurement is extended until the next measurement, which has not been taken yet.
 			m.to = max(m.to, min(now, m.to+2*api.HistoryStep))
 		}
 		for step := max(0, int((m.from-begin)/q.Step)); step < q.Steps; step++ {
@@ -42,7 +44,8 @@ func (h *History) answer(now time.Duration, q api.UsageHistoryQuestion) (out api
 		}
 	}
 	for step, seconds := range covered {
-		// A step of which only a moment is known would look like a peak or a hole.
+		// A step that is only briefly covered by measurements would look like a spike or a dip, so it is
+		// reported as a gap.
 		if seconds < min(q.Step, api.HistoryStep).Seconds()/2 {
 			out.Gaps = append(out.Gaps, step)
 			seconds = math.NaN()
@@ -55,7 +58,7 @@ func (h *History) answer(now time.Duration, q api.UsageHistoryQuestion) (out api
 	return out, nil
 }
 
-// totals are figures by service ID, each multiplied by the seconds for which it held.
+// totals holds metrics by service ID. Each value is multiplied by the number of seconds for which it applied.
 type totals map[string]*api.ServiceUsageHistory
 
 func (t totals) of(service string, q api.UsageHistoryQuestion) *api.ServiceUsageHistory {
@@ -99,17 +102,18 @@ func (t totals) add(m *measurement, step int, seconds float64, q api.UsageHistor
 	}
 }
 
-// average divides the totals of a step by its seconds; NaN if the step is unknown.
+// average turns the totals of a time step into averages by dividing them by seconds. seconds is NaN if the
+// step has no data.
 func average(s *api.ServiceUsageHistory, step int, seconds float64) {
 	if s.Latency != nil {
-		s.Latency[step] /= s.Requests[step] // both are totals
+		s.Latency[step] /= s.Requests[step] // Both values are still totals, so this gives the average latency per request.
 	}
 	for _, series := range []api.Series{s.CPU, s.Memory, s.Tasks, s.Connections, s.Requests, s.Errors} {
 		if series != nil {
 			series[step] /= seconds
 		}
 	}
-	for _, series := range []api.Series{s.Tasks, s.Connections} { // there are no halves of them
+	for _, series := range []api.Series{s.Tasks, s.Connections} { // Counts of tasks and connections are whole numbers.
 		if series != nil {
 			series[step] = math.Round(series[step])
 		}

@@ -11,25 +11,25 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// ticksPerSecond is the unit of /proc/stat, which is the same on all of Linux's platforms.
+// ticksPerSecond is the time unit of /proc/stat, which is the same on all Linux platforms.
 const ticksPerSecond = 100
 
-// engineTime bounds how long an engine that hangs delays the other figures.
-const engineTime = 500 * time.Millisecond
+// engineDirTimeout limits how long an unresponsive engine can delay the other metrics.
+const engineDirTimeout = 500 * time.Millisecond
 
-// virtual are prefixes of interfaces whose bytes another one carries, too. There may be
-// thousands, so they are told by their names alone.
+// virtual lists the name prefixes of network interfaces whose traffic is also counted on another interface. A
+// host may have thousands of them, so they are recognized by name only.
 var virtual = []string{"lo", "veth", "docker", "br-", "shl", "shoal", "cni", "flannel", "virbr", "tap"}
 
-// ethernet is the kernel's number for this type of interface.
+// ethernet is the kernel's type number for Ethernet interfaces.
 const ethernet = "1"
 
-// carried reports whether another interface carries an interface's bytes, too: it lies over
-// others, such as a bond, a VLAN or a bridge, or it is a tunnel.
-func (s *Sampler) carried(name string) bool {
+// isCountedElsewhere reports whether the traffic of a network interface is also counted on another interface. That is
+// the case for tunnels and for interfaces stacked on other interfaces, such as bonds, VLANs and bridges.
+func (s *Sampler) isCountedElsewhere(name string) bool {
 	if slices.ContainsFunc(virtual, func(p string) bool { return strings.HasPrefix(name, p) }) {
 		return true
 	}
@@ -46,23 +46,24 @@ func (s *Sampler) carried(name string) bool {
 	return err == nil && !device && strings.TrimSpace(kind) != ethernet
 }
 
-// findEngine asks the engine where its data are, until it has answered once.
+// findEngine asks the engine for its data directory, unless the directory is already known.
 func (s *Sampler) findEngine(ctx context.Context) {
 	if s.engineDir == "" && s.cfg.EngineDir != nil {
-		ctx, cancel := context.WithTimeout(ctx, engineTime)
+		ctx, cancel := context.WithTimeout(ctx, engineDirTimeout)
 		defer cancel()
-		s.engineDir, _ = s.cfg.EngineDir(ctx) // asked again next time
+		s.engineDir, _ = s.cfg.EngineDir(ctx) // On failure, the engine is asked again at the next sample.
 	}
 }
 
-// host returns the figures of the node itself.
+// host returns the resource usage of the node itself.
 func (s *Sampler) host() (u api.NodeUsage) {
 	stat, _ := readFile(s.path("proc/stat"))
 	for line := range strings.Lines(stat) {
 		fields := strings.Fields(line)
 		switch {
 		case len(fields) > 8 && fields[0] == "cpu":
-			// user, nice, system, idle, iowait, irq, softirq, steal; guests count as user.
+			// The columns are user, nice, system, idle, iowait, irq, softirq and steal. The time of virtual
+			// machine guests is included in user.
 			for i, f := range fields[1:9] {
 				if i != 3 && i != 4 {
 					u.CPUSeconds += float64(parse(f)) / ticksPerSecond
@@ -74,7 +75,7 @@ func (s *Sampler) host() (u api.NodeUsage) {
 	}
 	u.MemorySize = kilobytes(s.path("proc/meminfo"), "MemTotal:")
 	u.Memory = u.MemorySize - min(u.MemorySize, kilobytes(s.path("proc/meminfo"), "MemAvailable:"))
-	u.Received, u.Sent = interfaceBytes(s.path("proc/self/net/dev"), func(name string) bool { return !s.carried(name) })
+	u.Received, u.Sent = interfaceBytes(s.path("proc/self/net/dev"), func(name string) bool { return !s.isCountedElsewhere(name) })
 	if s.engineDir != "" {
 		if fs, err := FileSystemOf(s.engineDir); err == nil {
 			u.Disk, u.DiskSize = fs.Used, fs.Size
@@ -83,7 +84,7 @@ func (s *Sampler) host() (u api.NodeUsage) {
 	return u
 }
 
-// FileSystemOf returns how full the file system with a directory is.
+// FileSystemOf returns the size and usage of the file system that contains dir.
 func FileSystemOf(dir string) (api.FileSystem, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {

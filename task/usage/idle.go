@@ -4,14 +4,15 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// idle has when each task that may be stopped for lack of clients last had one.
+// idle records when each task last had a client connection. It covers only tasks that may be stopped when
+// they are idle.
 type idle map[string]time.Time
 
-// clients returns a function that reports whether a client's connection to a task counts as
-// use. It does only for tasks of services that may sleep.
+// clients returns a function that reports whether a client's connection to a task counts as activity.
+// Connections count only for tasks of services that may scale to zero when idle.
 func clients(state *api.NodeState) func(from, task netip.Addr) bool {
 	wakes := map[netip.Addr]*api.Wake{}
 	if state != nil {
@@ -26,9 +27,9 @@ func clients(state *api.NodeState) func(from, task netip.Addr) bool {
 	return func(from, task netip.Addr) bool { return wakes[task].By(from) }
 }
 
-// update adds what a list of connections shows. A task without an earlier time counts as just
-// used, and so do all if connections cannot be listed.
-func (i idle) update(state *api.NodeState, open *counted, now time.Time) {
+// update updates the tasks' last activity times from a listing of connections. A task without a recorded time
+// counts as active just now. All tasks count as active just now if connections cannot be listed.
+func (i idle) update(state *api.NodeState, open *connectionCounts, now time.Time) {
 	if state == nil {
 		return
 	}
@@ -54,8 +55,8 @@ func (i idle) update(state *api.NodeState, open *counted, now time.Time) {
 	}
 }
 
-// idleTime returns for how long no client has had a connection to a task, as of the last sample;
-// 0 if that is unknown.
+// idleTime returns how long a task has had no client connection, as of the last sample. It returns 0 if that
+// is unknown.
 func (s *Sampler) idleTime(taskID string) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,22 +6,22 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// place is where the kernel has a container's figures.
+// place holds the cgroup and /proc paths from which a container's metrics are read.
 type place struct {
 	pid int
-	// unified is the cgroup's directory in version 2; "" with version 1, where each
-	// controller has its own.
+	// unified is the container's cgroup v2 directory. It is "" with cgroup v1, where each controller has its
+	// own directory.
 	unified                   string
 	cpu, memory, pids, blkio  string
-	interfaces, networkCounts string // files; "" if the container has the host's network
+	interfaces, networkCounts string // file paths; "" if the container uses the host's network
 }
 
-// find returns where a container's figures are, or nil if it has ended. The container's
-// cgroup has its ID in its name, whatever the engine's cgroup driver is. That also tells a
-// process that has got the number of an ended one.
+// find returns the paths of a container's metrics, or nil if the container has exited. With every cgroup
+// driver, the name of the container's cgroup contains the container ID. Checking for that ID also detects an
+// unrelated process that has reused the PID of an exited container.
 func (s *Sampler) find(containerID string, pid int) *place {
 	proc := s.path("proc", strconv.Itoa(pid))
 	text, err := readFile(filepath.Join(proc, "cgroup"))
@@ -59,7 +59,7 @@ func (s *Sampler) find(containerID string, pid int) *place {
 	}
 	switch {
 	case p.cpu != "":
-		p.unified = "" // a hybrid hierarchy, where version 2 has no controllers
+		p.unified = "" // This is a hybrid cgroup hierarchy, in which cgroup v2 has no controllers.
 	case p.unified == "":
 		return nil
 	default:
@@ -73,15 +73,15 @@ func (s *Sampler) find(containerID string, pid int) *place {
 	return p
 }
 
-// cgroupOf returns a container's cgroup from the path of its first process. An init system in
-// the container, or an engine, moves that process to a cgroup below.
+// cgroupOf derives a container's cgroup from the cgroup path of its first process. The two can differ,
+// because an init system in the container, or the engine, may move that process to a child cgroup.
 func cgroupOf(containerID, path string) (group string, ok bool) {
 	before, after, ok := strings.Cut(path, containerID)
 	rest, _, _ := strings.Cut(after, "/")
 	return before + containerID + rest, ok
 }
 
-// cpuSeconds returns a container's processor time; ok is false if it has ended.
+// cpuSeconds returns a container's total CPU time. ok is false if the container has exited.
 func (p *place) cpuSeconds() (seconds float64, ok bool) {
 	if p.unified != "" {
 		used, ok := field(filepath.Join(p.cpu, "cpu.stat"), "usage_usec")
@@ -91,7 +91,7 @@ func (p *place) cpuSeconds() (seconds float64, ok bool) {
 	return float64(parse(used)) / 1e9, err == nil
 }
 
-// workingSet returns a container's memory, as in api.TaskUsage.
+// workingSet returns a container's memory usage without the inactive page cache, as "docker stats" shows it.
 func (p *place) workingSet() uint64 {
 	stat := filepath.Join(p.memory, "memory.stat")
 	if p.unified != "" {
@@ -100,7 +100,7 @@ func (p *place) workingSet() uint64 {
 	return withoutCache(number(p.memory, "memory.usage_in_bytes"), stat, "total_inactive_file")
 }
 
-// read returns a container's figures; ok is false if it has ended.
+// read returns a container's metrics. ok is false if the container has exited.
 func (p *place) read(hostMemory uint64) (t api.TaskSample, ok bool) {
 	if t.CPUSeconds, ok = p.cpuSeconds(); !ok {
 		return t, false
@@ -111,14 +111,16 @@ func (p *place) read(hostMemory uint64) (t api.TaskSample, ok bool) {
 		t.BlockRead, t.BlockWritten = blockBytes(filepath.Join(p.blkio, "io.stat"))
 	} else {
 		t.MemoryLimit = number(p.memory, "memory.limit_in_bytes")
-		// The plain file leaves out cgroups below, and old kernels have only that one.
+		// The file without the _recursive suffix excludes child cgroups, but old kernels have only that file.
 		const file = "blkio.throttle.io_service_bytes"
-		if t.BlockRead, t.BlockWritten = blockBytes(filepath.Join(p.blkio, file+"_recursive")); t.BlockRead+t.BlockWritten == 0 {
+		t.BlockRead, t.BlockWritten = blockBytes(filepath.Join(p.blkio, file+"_recursive"))
+		if t.BlockRead+t.BlockWritten == 0 {
 			t.BlockRead, t.BlockWritten = blockBytes(filepath.Join(p.blkio, file))
 		}
 	}
 	t.Processes = number(p.pids, "pids.current")
-	if t.MemoryLimit == 0 || t.MemoryLimit > hostMemory { // "max", or version 1's largest number
+	// Without a limit, the file contains "max" in cgroup v2 or a very large number in cgroup v1.
+	if t.MemoryLimit == 0 || t.MemoryLimit > hostMemory {
 		t.MemoryLimit = hostMemory
 	}
 	if p.interfaces != "" {
@@ -128,7 +130,7 @@ func (p *place) read(hostMemory uint64) (t api.TaskSample, ok bool) {
 	return t, true
 }
 
-// withoutCache subtracts the page cache that the kernel reclaims first.
+// withoutCache subtracts the inactive page cache, which the kernel reclaims first, from the memory usage.
 func withoutCache(used uint64, stat, inactive string) uint64 {
 	if cache, ok := field(stat, inactive); ok && cache < used {
 		return used - cache
@@ -136,8 +138,8 @@ func withoutCache(used uint64, stat, inactive string) uint64 {
 	return used
 }
 
-// blockBytes adds up the bytes of all devices. Version 2 has a line per device
-// ("8:0 rbytes=1 wbytes=2 ..."), version 1 one per device and direction ("8:0 Read 1").
+// blockBytes sums the bytes read and written on all block devices. cgroup v2 has one line per device ("8:0
+// rbytes=1 wbytes=2 ..."), and cgroup v1 has one line per device and direction ("8:0 Read 1").
 func blockBytes(file string) (read, written uint64) {
 	text, _ := readFile(file)
 	for line := range strings.Lines(text) {

@@ -4,11 +4,12 @@ import (
 	"context"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Record measures for the history until ctx ends. It reads less than Sample, and shares only its
-// knowledge of where to read: reports to the leader must not get an older sample because of it.
+// Record takes measurements for the usage history until ctx is canceled. It reads fewer metrics than Sample
+// and shares only the cached cgroup paths with it, not the cached sample, so that it never causes an older
+// sample to be reported to the leader.
 func (s *Sampler) Record(ctx context.Context) error {
 	next := time.NewTicker(api.HistoryStep)
 	defer next.Stop()
@@ -36,12 +37,12 @@ func (s *Sampler) record(ctx context.Context) {
 	s.cfg.History.add(now, loads, routes, s.cfg.RouteBounds)
 }
 
-// History returns what this node's tasks used in the last hour.
+// History returns the resource usage of this node's tasks during the last hour.
 func (s *Sampler) History(q api.UsageHistoryQuestion) (api.NodeUsageHistory, error) {
 	return s.cfg.History.Answer(q)
 }
 
-// loads returns what each task uses; ok is false if the node does not know its tasks yet.
+// loads returns the resource usage of each task. ok is false if the node does not know its tasks yet.
 func (s *Sampler) loads() (out []load, ok bool) {
 	state := s.cfg.State()
 	if state == nil {
@@ -52,7 +53,7 @@ func (s *Sampler) loads() (out []load, ok bool) {
 	open := s.connections.count(s.cfg.Flows, hostAddrs, clients(state), time.Now())
 	s.running(func(id string, p *place) bool {
 		a := state.Tasks[id]
-		if a == nil { // it came or went at this moment
+		if a == nil { // The task has just been added or removed.
 			return true
 		}
 		used, running := p.cpuSeconds()

@@ -1,21 +1,21 @@
-// Package usage measures what this node and its tasks use. It is the only source of these
-// figures: metrics, "shoal top" and the autoscaler read the same.
+// Package usage measures the resource usage of this node and its tasks. It is the only source of this data:
+// the exported metrics, "shoal top" and the autoscaler all read the same values.
 //
-// Everything comes from files of the kernel, when somebody asks, and every 15 seconds for the
-// history of the last hour. The engine is not involved: its statistics cost it a stream, and about a
-// second, per container.
+// All values are read from kernel files, on request and every 15 seconds for the history of the last hour.
+// The engine's stats API is not used, because it needs one stream and about one second per container.
 //
-//   - Processor time, memory, disk bytes and processes: the container's cgroup, version 1
-//     or 2, wherever the engine's cgroup driver has put it. Memory is the working set, as
-//     "docker stats" shows it: without the inactive page cache.
-//   - Network bytes: the interfaces in the container's network namespace, except loopback.
-//   - Open connections: the kernel's connection tracking. It has those that the task was
-//     asked for, from clients and other tasks, and UDP clients until they are forgotten.
-//     Without access to it, and for tasks on networks of the engine: all established TCP
-//     connections of the container, also its own. On the host's network there are none.
-//   - Connections and bytes through published ports: the routing mesh.
-//   - Accepted connections: the TCP statistics of the container's network namespace. They
-//     include those of a health check inside the container.
+//   - CPU time, memory, disk I/O bytes and processes come from the container's cgroup (v1 or v2), wherever
+//     the engine's cgroup driver has put it. Memory is the working set as "docker stats" shows it, which
+//     excludes the inactive page cache.
+//   - Network bytes come from the interfaces in the container's network namespace, except loopback.
+//   - Open connections come from the kernel's connection tracking. They include incoming connections from
+//     clients and other tasks, and UDP clients until their entries expire. If connection tracking is not
+//     accessible, and for tasks on the engine's own networks, all established TCP connections of the
+//     container are counted, including outgoing connections. Tasks on the host's network have no connection
+//     count.
+//   - Connections and bytes through published ports come from the routing mesh.
+//   - Accepted connections come from the TCP statistics of the container's network namespace. They include
+//     the connections of a health check inside the container.
 package usage
 
 import (
@@ -25,32 +25,33 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 )
 
-// fresh is how old an answer may be: requests that come together share one.
-const fresh = 500 * time.Millisecond
+// sampleCacheTTL is how long a sample is cached, so that requests that arrive at about the same time share one sample.
+const sampleCacheTTL = 500 * time.Millisecond
 
 // Config configures a Sampler.
 type Config struct {
-	// Root is the directory with proc and sys; "" means "/".
+	// Root is the directory that contains proc and sys. "" means "/".
 	Root string
-	// State returns the last state from the managers; nil if there was none.
+	// State returns the last node state received from the managers, or nil if none has arrived yet.
 	State func() *api.NodeState
 	// EngineDir returns the directory of the engine's data.
 	EngineDir func(context.Context) (string, error)
 	// Flows calls a function with each tracked connection.
 	Flows func(func(netkit.Flow)) error
-	// Traffic returns what the routing mesh has counted; ports that it cannot count are
-	// missing. It may be nil.
+	// Traffic returns the routing mesh's traffic counters for each published port. Ports whose traffic the
+	// mesh cannot count are omitted. Traffic may be nil.
 	Traffic func() map[Port]api.PortTraffic
-	// History gets what Record measures; nil for a new one.
+	// History stores the measurements that Record takes. If it is nil, a new History is created.
 	History *History
-	// Routes returns the totals of this node's HTTP routes; nil if they are unknown. It may be nil.
+	// Routes returns the request counters of this node's HTTP routes, or nil if they are unknown. The
+	// function itself may be nil.
 	Routes func(context.Context) []RouteCounts
-	// RouteBounds are the bounds of RouteCounts.Durations.
+	// RouteBounds are the upper bounds of the histogram buckets in RouteCounts.Durations.
 	RouteBounds []time.Duration
 }
 
@@ -60,23 +61,23 @@ type Port struct {
 	Number   uint16
 }
 
-// Sampler measures this node and its tasks.
+// Sampler measures the resource usage of this node and its tasks.
 type Sampler struct {
 	cfg Config
 
 	reports   reports
 	following following
 
-	mu          sync.Mutex // held while reading: others wait for the same answer
+	mu          sync.Mutex // held while sampling, so that concurrent callers wait for the same sample
 	last        api.NodeUsage
-	ports       bool              // whether last has the published ports
+	ports       bool              // whether the last sample includes the published ports
 	places      map[string]*place // by container ID
 	connections connections
 	idle        idle
-	engineDir   string // "" until the engine has named it
+	engineDir   string // the engine's data directory; "" until the engine has reported it
 }
 
-// New returns a Sampler. It reads nothing yet.
+// New returns a Sampler. It does not take any measurements yet.
 func New(cfg Config) *Sampler {
 	if cfg.Root == "" {
 		cfg.Root = "/"
@@ -91,14 +92,14 @@ func New(cfg Config) *Sampler {
 	}
 }
 
-// reports has the last report on each task, which says what container it has.
+// reports holds the last status report of each task, which identifies the task's container.
 type reports struct {
 	mu     sync.Mutex
 	byTask map[string]api.TaskReport
-	kept   int // how many were left when those of removed tasks were last deleted
+	kept   int // number of reports that remained after the last prune
 }
 
-// minPruned is the number of reports from which on it is worth looking for removed tasks.
+// minPruned is the minimum number of stored task reports at which the reports of removed tasks are pruned.
 const minPruned = 100
 
 // prune deletes the reports on tasks that the node does not have any more.
@@ -107,9 +108,9 @@ func (r *reports) prune(state *api.NodeState) {
 	r.kept = len(r.byTask)
 }
 
-// Report learns from reports on tasks which containers they have. It forgets removed tasks
-// each time that the number of reports has doubled: so a node on which nobody asks for
-// figures does not remember every task that it ever ran, and a report costs no search.
+// Report records task status reports, from which the Sampler learns each task's container. It prunes the
+// reports of removed tasks whenever the number of reports has doubled. This way a node whose metrics are
+// never requested does not remember every task that it has ever run, and most calls need no scan.
 func (s *Sampler) Report(reports []api.TaskReport) {
 	state := s.cfg.State()
 	s.reports.mu.Lock()
@@ -122,9 +123,9 @@ func (s *Sampler) Report(reports []api.TaskReport) {
 	}
 }
 
-// Reports returns the last status of each task of this node: the managers do not repeat
-// what the node has reported, and the node does not report again what they knew when the
-// daemon started.
+// Reports returns the last status of each task on this node. It merges the node's own reports with the state
+// from the managers, because neither is complete: the managers do not send back statuses that the node has
+// reported, and the node does not report statuses that the managers already knew when the daemon started.
 func (s *Sampler) Reports() map[string]api.TaskReport {
 	state := s.cfg.State()
 	s.reports.mu.Lock()
@@ -142,21 +143,21 @@ func (s *Sampler) Reports() map[string]api.TaskReport {
 	return out
 }
 
-// Sample returns what the node and its tasks use. What cannot be read is left out.
+// Sample returns the resource usage of the node and its tasks. Metrics that cannot be read are omitted.
 func (s *Sampler) Sample(ctx context.Context) api.NodeUsage { return s.sample(ctx, true) }
 
-// sample is Sample, without the published ports if the caller needs none: with thousands of
-// them, reading their counters takes the kernel some hundred milliseconds.
+// sample implements Sample, and skips the published ports if ports is false. With thousands of published
+// ports, the kernel needs a few hundred milliseconds to read their counters.
 func (s *Sampler) sample(ctx context.Context, ports bool) api.NodeUsage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if age := time.Since(s.last.At); age >= 0 && age < fresh && (s.ports || !ports) {
+	if age := time.Since(s.last.At); age >= 0 && age < sampleCacheTTL && (s.ports || !ports) {
 		return s.last
 	}
 	s.findEngine(ctx)
 	state := s.cfg.State()
 	open := s.connections.count(s.cfg.Flows, hostAddrs, clients(state), time.Now())
-	now := time.Now() // rates refer to it, so what may take long comes before
+	now := time.Now() // Rates are computed from this timestamp, so all slow steps run before it is taken.
 	s.idle.update(state, open, now)
 	u := s.host()
 	u.At = now
@@ -180,8 +181,8 @@ func (s *Sampler) sample(ctx context.Context, ports bool) api.NodeUsage {
 	return u
 }
 
-// running calls read with each task that has a container, and the place of its figures. read returns
-// false if the container has ended. The caller holds the lock.
+// running calls read for each task that has a container, passing the paths of the container's metrics. read
+// returns false if the container has exited. The caller must hold the lock.
 func (s *Sampler) running(read func(taskID string, p *place) bool) {
 	places := map[string]*place{}
 	for id, r := range s.Reports() {

@@ -15,14 +15,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
 const container = "0123456789abcdef"
 
-// kernel writes files as a kernel has them, and returns their root. A value that begins
-// with "->" is a link.
+// kernel writes fake /proc and /sys files, and returns their root directory. A value that begins with "->"
+// creates a symbolic link.
 func kernel(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -43,7 +43,7 @@ func kernel(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// network has the files of a container's network namespace, and those of the host.
+// network holds the fake /proc files of a container's network namespace and of the host.
 var network = map[string]string{
 	"proc/7/net/dev":  "Inter-|   Receive  | Transmit\n face |bytes packets\n    lo: 9 9 0 0 0 0 0 0 9 9 0 0 0 0 0 0\n  eth0: 100 1 0 0 0 0 0 0 20 1 0 0 0 0 0 0\n  eth1: 1 1 0 0 0 0 0 0 2 1 0 0 0 0 0 0\n",
 	"proc/7/net/snmp": "Ip: Forwarding\nIp: 1\nTcp: RtoAlgorithm MaxConn ActiveOpens PassiveOpens CurrEstab\nTcp: 1 -1 5 12 3\n",
@@ -113,7 +113,7 @@ func TestSample(t *testing.T) {
 			})
 			u := s.Sample(t.Context())
 			if c.want != nil {
-				// A daemon that has just started knows the container from the managers.
+				// A daemon that has just started learns about the container from the managers.
 				r := report("t", swarm.TaskStateRunning, container, 7)
 				known := &api.NodeState{Tasks: map[string]*api.Assignment{"t": {Task: &api.Task{Status: r.Status}}}}
 				again := New(Config{Root: s.cfg.Root, State: func() *api.NodeState { return known }}).Sample(t.Context())
@@ -135,7 +135,8 @@ func report(id string, state swarm.TaskState, container string, pid int) api.Tas
 	return api.TaskReport{TaskID: id, Status: swarm.TaskStatus{State: state, ContainerStatus: &swarm.ContainerStatus{ContainerID: container, PID: pid}}}
 }
 
-// TestHostTraffic counts each byte once.
+// TestHostTraffic checks that each byte of host traffic is counted once, even with stacked interfaces such as
+// bonds and bridges.
 func TestHostTraffic(t *testing.T) {
 	root := kernel(t, map[string]string{
 		"proc/self/net/dev": "Inter-|\n    lo: 9 0 0 0 0 0 0 0 9\n  eth0: 1 0 0 0 0 0 0 0 2\n  eth1: 10 0 0 0 0 0 0 0 20\n bond0: 11 0 0 0 0 0 0 0 22\n" +
@@ -150,8 +151,8 @@ func TestHostTraffic(t *testing.T) {
 	}
 }
 
-// TestSlowEngine: the time of a sample is that of its figures, not of the question to an engine
-// that hangs.
+// TestSlowEngine checks that a sample's timestamp is the time at which its metrics were read, not the time of
+// an earlier request to a hanging engine.
 func TestSlowEngine(t *testing.T) {
 	var answered time.Time
 	s := New(Config{Root: t.TempDir(), State: func() *api.NodeState { return nil }, EngineDir: func(context.Context) (string, error) {
@@ -164,7 +165,7 @@ func TestSlowEngine(t *testing.T) {
 	}
 }
 
-// TestForget: tasks that are gone are forgotten although nobody asks for figures.
+// TestForget checks that removed tasks are dropped from memory even if metrics are never requested.
 func TestForget(t *testing.T) {
 	state := &api.NodeState{Tasks: map[string]*api.Assignment{"stays": {Task: &api.Task{}}}}
 	s := New(Config{State: func() *api.NodeState { return state }})
@@ -177,8 +178,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestConnectionsByNetwork: the host does not track what reaches a task through networks of
-// the engine, so the container's own number stays.
+// TestConnectionsByNetwork checks that the container's own connection count is used for tasks on the engine's
+// networks, because the host does not track these connections.
 func TestConnectionsByNetwork(t *testing.T) {
 	files := map[string]string{"proc/7/cgroup": "0::/docker/" + container + "\n", "sys/fs/cgroup/docker/" + container + "/cpu.stat": "usage_usec 1\n"}
 	maps.Copy(files, network)
@@ -212,8 +213,8 @@ func TestConnectionsByNetwork(t *testing.T) {
 	}
 }
 
-// TestPortsOnRequest: what the node reports by itself does not read the counters of published
-// ports, and whoever asks for these gets them even so.
+// TestPortsOnRequest checks that the node's automatic reports do not read the counters of published ports,
+// but that an explicit request still gets them.
 func TestPortsOnRequest(t *testing.T) {
 	state := &api.NodeState{Endpoints: map[string]*api.Endpoint{"web": {ServiceName: "web", Ports: []api.Port{{Protocol: "tcp", Published: 80}}}}}
 	read := 0
@@ -234,8 +235,8 @@ func TestPortsOnRequest(t *testing.T) {
 	}
 }
 
-// TestLoadShowsSoon: whenever in an interval a load begins, a report shows most of it within
-// 5 s. The autoscaler, and the start of a task, need the rest of the 10 s.
+// TestLoadShowsSoon checks that a report shows most of a new load within 5 s, wherever in the reporting
+// interval the load begins. The autoscaler and the start of a task need the rest of the 10 s budget.
 func TestLoadShowsSoon(t *testing.T) {
 	start := time.Now()
 	for begins := 10 * time.Second; begins < 10*time.Second+reportEvery; begins += 100 * time.Millisecond {
@@ -252,8 +253,8 @@ func TestLoadShowsSoon(t *testing.T) {
 	}
 }
 
-// TestUsages: rates come with the second sample of a task, and only for what was selected. They
-// cover two intervals.
+// TestUsages checks that rates are reported from the second sample of a task on, and only for the selected
+// tasks. The rates cover two intervals.
 func TestUsages(t *testing.T) {
 	start := time.Now()
 	sample := func(after time.Duration, cpu float64, ids ...string) api.NodeUsage {
@@ -273,9 +274,10 @@ func TestUsages(t *testing.T) {
 		want []api.TaskUsage
 	}{
 		{sample(5*time.Second, 3.5, "a", "b", "other"), []api.TaskUsage{{TaskID: "a", At: start.Add(5 * time.Second), CPU: 0.5, Memory: 5, Connections: 2}}},
-		{sample(5*time.Second, 3.5, "a"), nil}, // the same figures again
+		{sample(5*time.Second, 3.5, "a"), nil}, // the same sample again
 		{sample(6*time.Second, 7, "a"), []api.TaskUsage{{TaskID: "a", At: start.Add(6 * time.Second), CPU: 1, Memory: 5, Connections: 2}}},
-		{sample(7*time.Second, 0, "a"), []api.TaskUsage{{TaskID: "a", At: start.Add(7 * time.Second), Memory: 5, Connections: 2}}}, // restarted
+		// the task was restarted
+		{sample(7*time.Second, 0, "a"), []api.TaskUsage{{TaskID: "a", At: start.Add(7 * time.Second), Memory: 5, Connections: 2}}},
 	} {
 		if out, before = usages(c.u, before, selected); !cmp.Equal(out, c.want) {
 			t.Errorf("got %+v, want %+v", out, c.want)

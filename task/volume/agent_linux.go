@@ -1,5 +1,5 @@
-// Package volume is a node's part in the volumes that have a home: it does the jobs of the leader with
-// the directories of its engine, and keeps tasks from starting without their data.
+// Package volume implements the node side of volumes that have a home node (primary). It runs the leader's
+// volume jobs on the engine's volume directories, and prevents tasks from starting without their data.
 package volume
 
 import (
@@ -12,12 +12,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 )
 
-// Engine has the volumes. Errors of kind errdefs.ErrUnavailable mean that it could not be asked.
+// Engine is the container engine that stores the volumes. An error of kind errdefs.ErrUnavailable means that
+// the engine could not be reached.
 type Engine interface {
 	Volume(ctx context.Context, name string) (task.Volume, error)
 	Volumes(ctx context.Context) ([]task.Volume, error)
@@ -29,28 +30,31 @@ type Engine interface {
 	Shell(ctx context.Context, taskID, line string) error
 }
 
-// Config is what an Agent needs.
+// Config configures an Agent.
 type Config struct {
 	Engine Engine
-	State  func() *api.NodeState // the last one from the managers
-	// Exchange sends a request to another node, and returns the answer while its body is still being sent.
-	Exchange func(ctx context.Context, nodeID, addr, path string, body io.Reader) (io.ReadCloser, error)
+	State  func() *api.NodeState // returns the last node state received from the managers
+	// Exchange sends a volume replication request (CopyStream) to another node. It returns the response while
+	// the request body is still being sent.
+	Exchange func(ctx context.Context, nodeID, addr string, body io.Reader) (io.ReadCloser, error)
 	// Caller returns the ID of the node that sent a request.
 	Caller func(*http.Request) (string, error)
-	// Permit asks the leader whether another node may write this one's copy of a volume.
+	// Permit asks the leader whether another node may write to this node's replica of a volume.
 	Permit func(context.Context, api.CopyPermission) error
 	Log    *zap.Logger
 }
 
-// Agent works with the volumes of one engine.
+// Agent runs jobs on the volumes of one engine.
 type Agent struct {
 	Config
 	locks   locks
-	commits meetings
-	pausing turn // one pause at a time: the end of one would end the other
-	opening turn // one repository at a time: its passphrase takes 256 MiB for a second
+	commits namedBarriers
+	pausing contextMutex // Only one job may pause containers at a time, because ending one pause would also end the other.
+	// Only one backup repository is opened at a time, because deriving its key from the passphrase takes 256
+	// MiB of memory for a second.
+	opening contextMutex
 
-	trashing     sync.RWMutex // held for reading while data moves to the trash
+	trashing     sync.RWMutex // read-locked while volume data is being moved to the trash
 	trashChanged notify.Chan
 	usedPercent  func(dir string) float64
 }
@@ -58,15 +62,15 @@ type Agent struct {
 // New returns an Agent.
 func New(c Config) *Agent {
 	c.Log = c.Log.Named("volumes")
-	return &Agent{Config: c, pausing: newTurn(), opening: newTurn(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
+	return &Agent{Config: c, pausing: newContextMutex(), opening: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
 }
 
-// Run does a job, and adds the bytes that it transfers to progress.
+// Run runs a volume job and adds the number of transferred bytes to progress.
 func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	if len(job.Volumes) == 0 {
 		return r, fmt.Errorf("job %s has no volume", job.Kind)
 	}
-	switch job.Kind { // these do not change volumes
+	switch job.Kind { // These jobs do not change volumes, so they need no lock here.
 	case api.JobSend:
 		return a.send(ctx, job, progress)
 	case api.JobBackup:
@@ -76,7 +80,7 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	case api.JobRemoveBackup:
 		return a.removeBackups(ctx, job)
 	}
-	for _, v := range job.Volumes { // sorted by name
+	for _, v := range job.Volumes { // The volumes are sorted by name, so locks are always taken in the same order.
 		var unlock func()
 		if ctx, unlock, err = a.locks.take(ctx, v.Name, false); err != nil {
 			return r, err
@@ -86,7 +90,7 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	v := job.Volumes[0]
 	givesUpData := job.Kind == api.JobKeepAsCopy || job.Kind == api.JobSetAside || job.Kind == api.JobDelete && !job.Purge
 	if givesUpData {
-		if err := a.mayGiveUp(ctx, v.Name, v.Data); err != nil {
+		if err := a.checkDiscardable(ctx, v.Name, v.Data); err != nil {
 			return r, err
 		}
 	}
@@ -103,7 +107,7 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	case api.JobDropCopy:
 		return r, a.dropCopy(ctx, job)
 	case api.JobKeepAsCopy:
-		return a.keepAsCopy(ctx, job)
+		return a.convertToReplica(ctx, job)
 	case api.JobSetAside:
 		if r.Aside, err = a.setAside(ctx, v, job.Until); err == nil {
 			a.removeEmpty(ctx, v.Name)

@@ -12,25 +12,26 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 )
 
-// versionFile is written beside what was restored, when that is whole.
+// versionFile is the name of the file that is written next to the restored data once the restore is complete.
 const versionFile = "version"
 
-// maxNamedFiles bounds the damaged files that the result of a restore names, because the cluster stores it.
+// maxNamedFiles limits the number of damaged files that are named in the result of a restore, because the
+// result is saved in the cluster state.
 const maxNamedFiles = 10
 
-// open opens the backups of a volume at the target of a job. The caller must close the target.
+// open opens the backup repository of a volume at the job's backup target. The caller must close the target.
 func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*backup.Repository, *target.Target, error) {
 	t := job.Backup.Target
 	store, err := target.Open(ctx, target.ConfigOf(t))
 	if errors.Is(err, target.ErrHostKey) {
-		err = fmt.Errorf("%w; if that is right, name the new one with --ssh-host-key", err)
+		err = fmt.Errorf("%w; if the change is expected, pass the new key with --ssh-host-key", err)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -51,7 +52,8 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 		options.Passphrase = spellings[0]
 		options.OtherPassphrases = spellings[1:]
 	} else if trimmed := strings.TrimSpace(options.Passphrase.Reveal()); trimmed != "" && trimmed != options.Passphrase.Reveal() {
-		// An older client keeps the spaces that a newer one removed when it created the repository.
+		// Also try the passphrase without surrounding whitespace. An older client keeps the whitespace, but
+		// the repository may have been created by a newer client that removed it.
 		options.OtherPassphrases = secret.NewAll([]string{trimmed})
 	}
 	repository, err := backup.Open(ctx, store, options)
@@ -76,8 +78,8 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 	return r, err
 }
 
-// backUp saves a volume. Old backups are removed only once the new one is complete, and verified if it is
-// to be, unless the target has no room for it.
+// backUp backs up a volume. Old backups are removed only after the new backup is complete and, if requested,
+// verified. The exception is a backup target that has no space for the new backup.
 func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
 	v, own, err := a.source(ctx, job.Volumes[0], true)
@@ -114,7 +116,7 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	if lacksDump {
 		old.keep = 0
 	}
-	r.Warnings, err = a.between(ctx, commands, func() error {
+	r.Warnings, err = a.runWithBackupCommands(ctx, commands, func() error {
 		return old.withRoom(ctx, func() (sent int64, err error) {
 			read.set()
 			saved, stats, err = repository.Backup(ctx, v.Dir, options)
@@ -125,7 +127,8 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 		return r, err
 	}
 	if lacksDump {
-		r.Warnings = append(r.Warnings, "no task runs, so it lacks what "+api.BeforeBackupLabel+" writes, and no older backup was removed")
+		r.Warnings = append(r.Warnings, "no task is running, so the backup does not include the output of "+api.BeforeBackupLabel+
+			", and no older backup was removed")
 	}
 	for _, warning := range stats.Warnings {
 		a.Log.Warn("problem during a backup", zap.String("volume", name), zap.String("what", warning))
@@ -153,7 +156,8 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	return r, nil
 }
 
-// restore writes a backup beside a volume, for activate.
+// restore restores a backup into a temporary volume next to the real volume. A later call to activate makes
+// the restored data the volume's data.
 func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
 	repository, store, err := a.open(ctx, job, job.Source)
@@ -170,14 +174,16 @@ func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic
 	}
 	defer func() {
 		if err != nil {
-			_ = a.Engine.RemoveVolume(context.WithoutCancel(ctx), to.name) // else the leader has that done
+			// if this removal fails, the leader has the temporary volume removed later
+			_ = a.Engine.RemoveVolume(context.WithoutCancel(ctx), to.name)
 		}
 	}()
 	data := filepath.Join(to.Dir, dataDir)
 	if err := os.Mkdir(data, 0o700); err != nil {
 		return r, err
 	}
-	// The list only adds a warning, so another backup that cannot be read must not prevent the restore.
+	// The list of backups is only used to add a warning, so a failure to read another backup must not prevent
+	// the restore.
 	list, err := repository.List(ctx)
 	if err != nil {
 		a.Log.Warn("cannot compare the backup with earlier ones", zap.String("volume", job.Source), zap.Error(err))

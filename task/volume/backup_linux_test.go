@@ -6,12 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestBackupJobs goes through the life of one small target, because each job needs a second for its passphrase.
+// TestBackupJobs runs many scenarios in sequence on one small backup target, because each job needs a second
+// to derive the key from its passphrase.
 func TestBackupJobs(t *testing.T) {
 	a, e := newAgent(t)
 	a.State = func() *api.NodeState { return &api.NodeState{} }
@@ -35,14 +36,14 @@ func TestBackupJobs(t *testing.T) {
 		must(t, err)
 	}
 
-	// The data of a failed backup fills the target, and is removed.
+	// The leftover data of a failed backup fills the target, and must be removed.
 	pack := filepath.Join(dir, "data/packs", strings.Repeat("0", 32))
-	_ = os.WriteFile(pack, make([]byte, 1<<20), 0o600) // it fails when the last byte is taken
+	_ = os.WriteFile(pack, make([]byte, 1<<20), 0o600) // the write fails once the disk is full
 	_, err := backUp(treetest.Bytes(1, 1<<20), 0)
 	must(t, err)
 	remain(3)
 
-	// The target is full, and a lower Keep frees it.
+	// The target is full, and a lower Keep value frees space on it.
 	_, err = backUp(treetest.Bytes(2, 1<<20), 14)
 	if err == nil || !strings.Contains(err.Error(), "a lower --keep") {
 		t.Fatalf("on a full target: %v", err)
@@ -54,7 +55,7 @@ func TestBackupJobs(t *testing.T) {
 		t.Errorf("%+v", r.Repository)
 	}
 
-	// A far smaller backup removes nothing, and its restore says so.
+	// A much smaller backup removes no old backups, and restoring it reports that it is much smaller.
 	r, err = backUp([]byte("initialized"), 1)
 	must(t, err)
 	remain(2)
@@ -67,7 +68,8 @@ func TestBackupJobs(t *testing.T) {
 		t.Errorf("the restore does not warn: %+v", r)
 	}
 
-	// The repository of an earlier release opens with the second spelling, and a confirmation ends the hold.
+	// The repository of an earlier release opens with the second spelling of the passphrase, and a
+	// confirmation lets old backups be removed again.
 	plan.Spellings = secret.NewAll([]string{"correct horse", "correct horse "})
 	job.ConfirmPrune = true
 	r, err = backUp([]byte("initialized"), 1)

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 func backUpTo(t *testing.T, a *Agent, dir string, confirm bool) (api.JobResult, error) {
@@ -18,7 +18,8 @@ func backUpTo(t *testing.T, a *Agent, dir string, confirm bool) (api.JobResult, 
 	}, new(atomic.Uint64))
 }
 
-// TestNewVolumeDoesNotPruneTheOldOne, although both have the same name and size.
+// TestNewVolumeDoesNotPruneTheOldOne checks that backups of a new volume do not prune the backups of an old
+// volume, even though both have the same name and size.
 func TestNewVolumeDoesNotPruneTheOldOne(t *testing.T) {
 	a, e := newAgent(t)
 	dir := t.TempDir()

@@ -9,21 +9,23 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const (
-	// beforeTimeout bounds the command before a backup, which may dump a large database, and afterTimeout
-	// the one after it, which also runs if the backup was canceled.
+	// beforeTimeout limits the command that runs before a backup, which may dump a large database.
+	// afterTimeout limits the command that runs after a backup, which also runs if the backup was canceled.
 	beforeTimeout, afterTimeout = 6 * time.Hour, 5 * time.Minute
 )
 
-// command has what one service runs around a backup. Each has that of its own mount, in one of its own tasks:
-// nobody gets to run commands in the tasks of others.
-type command struct{ service, taskID, before, after string }
+// backupCommands holds the commands that one service runs before and after a backup. Each service runs only the
+// commands from its own volume mount, in one of its own tasks, so that a service cannot run commands in the
+// tasks of other services.
+type backupCommands struct{ service, taskID, before, after string }
 
-// commands returns those of the tasks that run with a volume.
-func (a *Agent) commands(ctx context.Context, name string) (all []command, err error) {
+// commands returns the pre-backup and post-backup commands of the running tasks that use a volume, with one
+// entry per service.
+func (a *Agent) commands(ctx context.Context, name string) (all []backupCommands, err error) {
 	users, err := a.Engine.VolumeUsers(ctx, name)
 	state := a.State()
 	for _, u := range users {
@@ -33,18 +35,21 @@ func (a *Agent) commands(ctx context.Context, name string) (all []command, err e
 		}
 		for _, m := range api.VolumeMounts(as.Task.ServiceID, &as.Revision.Spec, as.Task.Slot) {
 			if s, _ := api.ReadVolumeSettings(m.Labels); m.Name == name && s.Before+s.After != "" {
-				all = append(all, command{as.Revision.Spec.Name, u.TaskID, s.Before, s.After})
+				all = append(all, backupCommands{as.Revision.Spec.Name, u.TaskID, s.Before, s.After})
 			}
 		}
 	}
-	slices.SortFunc(all, func(x, y command) int { return strings.Compare(x.service, y.service) })
-	return slices.CompactFunc(all, func(x, y command) bool { return x.service == y.service }), err
+	slices.SortFunc(all, func(x, y backupCommands) int { return strings.Compare(x.service, y.service) })
+	return slices.CompactFunc(all, func(x, y backupCommands) bool { return x.service == y.service }), err
 }
 
-// between runs save between commands. One that fails afterwards takes nothing from the backup, so it is a warning.
-func (a *Agent) between(ctx context.Context, commands []command, save func() error) (warnings []string, err error) {
+// runWithBackupCommands runs the pre-backup commands, then the save function, and then the post-backup commands. A failed
+// post-backup command does not affect the backup, so it is reported as a warning.
+func (a *Agent) runWithBackupCommands(ctx context.Context, commands []backupCommands, save func() error) (warnings []string, err error) {
 	for _, c := range commands {
-		defer func() { // also if the first one fails: it may have locked something
+		// run the post-backup command even if the pre-backup command fails, because that command may have
+		// locked something
+		defer func() {
 			if err := a.shell(context.WithoutCancel(ctx), afterTimeout, c, api.AfterBackupLabel, c.after); err != nil {
 				warnings = append(warnings, err.Error())
 			}
@@ -56,7 +61,7 @@ func (a *Agent) between(ctx context.Context, commands []command, save func() err
 	return nil, save()
 }
 
-func (a *Agent) shell(ctx context.Context, limit time.Duration, c command, label, line string) error {
+func (a *Agent) shell(ctx context.Context, limit time.Duration, c backupCommands, label, line string) error {
 	if line == "" {
 		return nil
 	}

@@ -11,13 +11,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task/volume/mirror"
 )
 
-// keepAsCopy makes a volume that has moved away the replica of its new home. The result has its size if that worked.
-func (a *Agent) keepAsCopy(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
+// convertToReplica turns a volume that has moved to another node into a replica of the volume on its new home node.
+// If the conversion succeeds, the result contains the size of the replica.
+func (a *Agent) convertToReplica(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
 	v := job.Volumes[0]
 	own, ok, err := a.find(ctx, v.Name)
 	if err != nil {
@@ -27,8 +28,8 @@ func (a *Agent) keepAsCopy(ctx context.Context, job api.VolumeJob) (r api.JobRes
 	if err != nil {
 		return r, err
 	}
-	// After an earlier attempt, a volume of this name is another one. If that was interrupted, or there is no
-	// data, the next transfer completes the replica.
+	// If an earlier attempt already converted the data, a volume with this name is a different volume. If the
+	// earlier attempt was interrupted, or the volume has no data, the next transfer completes the replica.
 	replica, err := mirror.Open(to.Dir)
 	if ok && own.hasData() && (err != nil || replica.State().Version != job.Version) {
 		replica, err = a.adopt(ctx, own, to, job)
@@ -43,23 +44,25 @@ func (a *Agent) keepAsCopy(ctx context.Context, job api.VolumeJob) (r api.JobRes
 	return r, nil
 }
 
-// adopt makes the data of a volume that of a replica.
+// adopt moves the data of a volume into the volume's replica on this node.
 func (a *Agent) adopt(ctx context.Context, own, to local, job api.VolumeJob) (*mirror.Replica, error) {
 	v := job.Volumes[0]
-	if err := errors.Join(a.unused(ctx, own.name), to.mayGiveUp(v.Data)); err != nil {
+	if err := errors.Join(a.checkNotInUse(ctx, own.name), to.mayGiveUp(v.Data)); err != nil {
 		return nil, err
 	}
 	if err := a.clearReplica(ctx, to, v, "a volume replica that newer data has replaced"); err != nil {
 		return nil, err
 	}
 	was, _ := own.record()
-	if job.BeginsGeneration { // a restored cluster learns from the replica that the volume has moved
+	// Store the new generation of the volume's data in the replica's metadata record. If the cluster is later
+	// restored from a backup, it learns from this record that the volume has moved.
+	if job.BeginsGeneration {
 		was.Data = was.Data.Adopt(v.Data)
 	}
 	if _, err := to.editRecord(func(r *record) { *r = record{Data: was.Data, At: job.Until, HadData: true} }); err != nil {
 		return nil, err
 	}
-	if err := own.takeData(to.replicaData().Dir); err != nil {
+	if err := own.moveDataTo(to.replicaData().Dir); err != nil {
 		return nil, err
 	}
 	return mirror.Adopt(ctx, to.Dir, job.Version)
@@ -67,28 +70,29 @@ func (a *Agent) adopt(ctx context.Context, own, to local, job api.VolumeJob) (*m
 
 const removeTries, removePause = 10, 200 * time.Millisecond
 
-// delete moves the data of a volume to the trash, or deletes it if the job says so.
+// delete moves the data of a volume to the trash, or deletes the data permanently if job.Purge is set.
 func (a *Agent) delete(ctx context.Context, job api.VolumeJob) error {
 	v := job.Volumes[0]
 	own, ok, err := a.find(ctx, v.Name)
 	if err != nil || !ok {
 		return err
 	}
-	if err := a.unused(ctx, v.Name); err != nil {
+	if err := a.checkNotInUse(ctx, v.Name); err != nil {
 		return fmt.Errorf("delete volume %s: %w", v.Name, err)
 	}
 	if strings.HasPrefix(v.Name, api.TrashPrefix) {
 		defer a.trashChanged.Notify()
 	}
 	if own.hasData() && !job.Purge {
-		err = a.toTrash(ctx, v, cmp.Or(job.Reason, "the volume was moved or removed"), own.Dir, own.takeData)
+		err = a.toTrash(ctx, v, cmp.Or(job.Reason, "the volume was moved or removed"), own.Dir, own.moveDataTo)
 	} else {
 		err = own.purge()
 	}
 	if err != nil {
 		return fmt.Errorf("delete volume %s: %w", v.Name, err)
 	}
-	// The container of a task that has just ended has the volume until the engine has removed it.
+	// Retry, because the container of a task that has just exited still references the volume until the
+	// engine has removed the container.
 	for range removeTries {
 		if !errdefs.IsConflict(a.Engine.RemoveVolume(ctx, v.Name)) || !notify.Sleep(ctx, removePause) {
 			break
@@ -98,13 +102,14 @@ func (a *Agent) delete(ctx context.Context, job api.VolumeJob) error {
 	return nil
 }
 
-// purge deletes the data of a volume. The data is renamed first, so that the volume never has half of it.
+// purge permanently deletes the data of a volume. The data directory is renamed first, so that the volume
+// never contains partly deleted data.
 func (v local) purge() error {
 	deleted := v.beside(purgeDir)
 	if err := errors.Join(os.RemoveAll(deleted), os.MkdirAll(v.Dir, 0o755)); err != nil {
 		return err
 	}
-	if err := v.takeData(deleted); err != nil {
+	if err := v.moveDataTo(deleted); err != nil {
 		return err
 	}
 	return os.RemoveAll(deleted)

@@ -12,38 +12,41 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/atomicfile"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/task"
 )
 
-// Copies and restored backups are volumes of the engine, too. So they are on the file system of the
-// volume, whose data they become by a rename.
+// Volume replicas and restored backups are also stored as Docker volumes. They are therefore on the same file
+// system as the real volume, and can become the volume's data with a simple rename.
 const (
 	copyPrefix    = "shoal-copy."
 	restorePrefix = "shoal-restore."
-	// ownerLabel names the volume that one of these belongs to.
+	// ownerLabel is the label that names the volume to which a replica or a restored backup belongs.
 	ownerLabel = "com.shoal.volume"
-	// dataDir is the folder in them that becomes the volume's.
+	// dataDir is the subdirectory of a replica or restored backup that becomes the data directory of the volume.
 	dataDir = "data"
 )
 
-// Files beside the data of a volume, which the engine ignores, and removes with it.
+// These files are stored next to the data directory of a volume. The Docker engine ignores them, and removes
+// them together with the volume.
 const (
-	// leftFile says that the data was taken away. An engine keeps a volume while stopped containers have it.
+	// leftFile marks a volume whose data was moved away. The empty volume can remain because the engine keeps
+	// a volume as long as stopped containers reference it.
 	leftFile = "shoal-left"
-	// arrivedFile names the directory that the last activation made the volume's.
+	// arrivedFile identifies the directory that became the volume's data directory in the most recent activation.
 	arrivedFile = "shoal-arrived"
-	// recordFile has the record of the data.
+	// recordFile stores the metadata record that describes the volume's data.
 	recordFile = "shoal-data.json"
-	// unmountedFile identifies a disk of the volume that has been missing. Unlike the record, it outlasts a restore.
+	// unmountedFile identifies a disk that belongs to the volume and has been found missing. Unlike the
+	// volume's record, this file survives a restore.
 	unmountedFile = "shoal-unmounted"
 	// trashFile describes a volume that is in the trash.
 	trashFile = "shoal-trash.json"
-	// purgeDir has data while it is being deleted.
+	// purgeDir holds a volume's data while the data is being deleted.
 	purgeDir = "shoal-trash"
 )
 
-// local is a volume whose data is a directory of this machine.
+// local is a volume whose data is stored in a directory on this machine.
 type local struct {
 	task.Volume
 	name string
@@ -51,11 +54,12 @@ type local struct {
 
 func (v local) beside(name string) string { return filepath.Join(filepath.Dir(v.Dir), name) }
 
-// hasData reports whether the volume is not empty. One that cannot be read may have data.
+// hasData reports whether the volume is not empty. A volume that cannot be read is assumed to have data.
 func (v local) hasData() bool {
 	f, err := os.Open(v.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return !exists(filepath.Dir(v.Dir)) // the engine is on another machine, or a rename was interrupted
+		// the data directory is missing because the engine is on another machine, or because a rename was interrupted
+		return !exists(filepath.Dir(v.Dir))
 	}
 	if err != nil {
 		return true
@@ -65,15 +69,15 @@ func (v local) hasData() bool {
 	return !errors.Is(err, io.EOF)
 }
 
-// left reports whether the volume is only what remains after its data was taken away.
-func (v local) left() bool { return exists(v.beside(leftFile)) && !v.hasData() }
+// dataMovedAway reports whether the volume is only the empty directory that remains after its data was moved away.
+func (v local) dataMovedAway() bool { return exists(v.beside(leftFile)) && !v.hasData() }
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
 
-// find returns a volume of the engine; ok is false if there is none.
+// find looks up a volume in the Docker engine. ok is false if the volume does not exist.
 func (a *Agent) find(ctx context.Context, name string) (v local, ok bool, err error) {
 	found, err := a.Engine.Volume(ctx, name)
 	if errdefs.IsNotFound(err) {
@@ -86,7 +90,7 @@ func (a *Agent) find(ctx context.Context, name string) (v local, ok bool, err er
 	return v, true, v.usable()
 }
 
-// create returns a volume of the engine, which it creates if there is none.
+// create returns the Docker volume with the given name, and creates the volume if it does not exist.
 func (a *Agent) create(ctx context.Context, name string, labels map[string]string) (local, error) {
 	made, err := a.Engine.CreateVolume(ctx, name, labels)
 	if err != nil {
@@ -102,16 +106,17 @@ func (a *Agent) createFor(ctx context.Context, prefix, name string) (local, erro
 
 func (v local) usable() error {
 	if v.Driver != "" {
-		return fmt.Errorf("volume %s is none of the engine's own directories: its driver (%s) says where its data is", v.name, v.Driver)
+		return fmt.Errorf("volume %s is not a local directory of the Docker engine: its driver (%s) manages where the data is stored", v.name, v.Driver)
 	}
 	if _, err := os.Stat(filepath.Dir(v.Dir)); err != nil {
-		return fmt.Errorf("the daemon cannot reach the files of volume %s; it has to run as root beside its engine: %w", v.name, err)
+		return fmt.Errorf("the daemon cannot access the files of volume %s; it must run as root on the same host as its Docker engine: %w", v.name, err)
 	}
 	return nil
 }
 
-// unused returns an error if a running container has a volume. A task may be about to stop.
-func (a *Agent) unused(ctx context.Context, name string) error {
+// checkNotInUse returns an error if a running container uses the volume. The error may be temporary, because the
+// container's task may be about to stop.
+func (a *Agent) checkNotInUse(ctx context.Context, name string) error {
 	users, err := a.Engine.VolumeUsers(ctx, name)
 	if err != nil || len(users) == 0 {
 		return err
@@ -119,30 +124,36 @@ func (a *Agent) unused(ctx context.Context, name string) error {
 	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("volume %s is in use by container %s", name, users[0].Name))
 }
 
-// takeData makes the volume's data the directory to, which is empty or missing, and leaves the volume empty.
-func (v local) takeData(to string) error {
+// moveDataTo moves the volume's data to the given destination directory, which must be empty or not exist, and
+// leaves the volume empty.
+func (v local) moveDataTo(to string) error {
 	if err := atomicfile.Write(v.beside(leftFile), nil, 0o600); err != nil {
 		return err
 	}
 	if err := moveDir(v.Dir, to); err != nil {
 		if v.hasData() {
-			_ = v.forgetLeft() // otherwise, a disk that is unmounted later would look like data that has moved
+			// remove the marker for moved data; otherwise a disk that is unmounted later would look as if its
+			// data had been moved away
+			_ = v.forgetLeft()
 		}
 		return err
 	}
 	return errors.Join(os.Mkdir(v.Dir, 0o755), v.forgetRecord())
 }
 
-// moveDir renames a directory over an empty one, and returns when that is on disk.
+// moveDir renames a directory, replacing an empty destination directory, and returns once the rename is
+// synced to disk.
 func moveDir(from, to string) error {
-	if err := unix.Rename(from, to); err != nil { // os.Rename refuses any directory as the target
+	// os.Rename cannot be used because it rejects any existing directory as the destination
+	if err := unix.Rename(from, to); err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
 	}
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(to)), atomicfile.SyncDir(filepath.Dir(from)))
 }
 
-// removeEmpty removes a volume whose data was taken, unless stopped containers still have it. A volume whose disk
-// has been missing stays, too: the node has to remember that if the volume returns, and then the disk.
+// removeEmpty removes a volume whose data was moved away, unless stopped containers still reference the
+// volume. A volume whose disk has been found missing is also kept. The node must remember the missing disk in
+// case the volume moves back to this node and the disk is then mounted again.
 func (a *Agent) removeEmpty(ctx context.Context, name string) {
 	v, ok, err := a.find(ctx, name)
 	if err != nil || !ok || v.hasData() {
@@ -150,10 +161,13 @@ func (a *Agent) removeEmpty(ctx context.Context, name string) {
 	}
 	lacksDisk := exists(v.beside(unmountedFile))
 	if lacksDisk {
-		_ = v.forgetRecord() // otherwise the disk's return makes this node a former home again, which gets no replica
+		// Delete the volume's metadata record. Otherwise, when the missing disk is mounted again, this node
+		// would count as a former home node (primary) of the volume, and such a node gets no replica.
+		_ = v.forgetRecord()
 	}
 	stays := lacksDisk || a.Engine.RemoveVolume(ctx, name) != nil
-	if stays && !v.left() {
-		_ = atomicfile.Write(v.beside(leftFile), nil, 0o600) // no task is sent here anyway
+	if stays && !v.dataMovedAway() {
+		// the error can be ignored because no task that uses the volume is scheduled on this node anyway
+		_ = atomicfile.Write(v.beside(leftFile), nil, 0o600)
 	}
 }

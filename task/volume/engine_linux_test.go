@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree/treetest"
@@ -20,19 +20,19 @@ import (
 
 var must = treetest.Must
 
-// engine keeps volumes in a directory, as the local driver does.
+// engine is a fake engine that keeps volumes in a directory, as Docker's local driver does.
 type engine struct {
 	t   *testing.T
 	dir string
 
 	mu       sync.Mutex
 	users    map[string][]task.VolumeUser
-	stopped  map[string]bool     // volumes that a stopped container has
+	stopped  map[string]bool     // volumes that a stopped container uses
 	prunable map[string]bool     // volumes that release fffd74c has created
 	mounts   map[string][]string // the volumes of each container
-	leaving  int                 // so many removals of a volume fail, as its container is being removed
+	leaving  int                 // how many removals of a volume fail because its container is still being removed
 	calls    int
-	failAt   int // the call from which on all fail; 0 for none
+	failAt   int // the number of the first call that fails, along with all later calls; 0 for none
 }
 
 func newAgent(t *testing.T) (*Agent, *engine) {
@@ -103,18 +103,18 @@ func (e *engine) VolumeUsers(_ context.Context, name string) ([]task.VolumeUser,
 func (e *engine) RootDir(context.Context) (string, error)     { return e.dir, e.call() }
 func (e *engine) Shell(context.Context, string, string) error { return errors.ErrUnsupported }
 
-// put gives a volume one file with a text.
+// put writes a single file with the given text into a volume.
 func (e *engine) put(name, text string) {
 	must(e.t, os.MkdirAll(e.data(name), 0o755), os.WriteFile(filepath.Join(e.data(name), "file"), []byte(text), 0o644))
 }
 
-// text returns what put wrote; "" if the volume does not have it.
+// text returns the text that put wrote, or "" if the volume does not have the file.
 func (e *engine) text(name string) string {
 	text, _ := os.ReadFile(filepath.Join(e.data(name), "file"))
 	return string(text)
 }
 
-// putCopy makes a copy of a volume, as put does.
+// putCopy creates a replica of a volume that has a single file with the given text.
 func (e *engine) putCopy(name, version, text string) {
 	dir := e.data(copyPrefix + name)
 	must(e.t, os.MkdirAll(filepath.Join(dir, dataDir), 0o755), os.WriteFile(filepath.Join(dir, dataDir, "file"), []byte(text), 0o644))

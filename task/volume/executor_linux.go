@@ -10,25 +10,26 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/task"
 )
 
-// Executor creates and starts no container whose volume has lost its data: the application would initialize
-// the empty directory. It also keeps the records of volumes up to date as containers start and exit.
+// Executor refuses to create or start a container whose volume has lost its data, because the application
+// would initialize the empty directory. Executor also keeps the metadata records of volumes up to date as
+// containers start and exit.
 type Executor struct {
 	task.Executor
 	engine Engine
 	node   string // this node's hostname
 
 	mu         sync.Mutex
-	containers map[string][]api.TaskVolume // the volumes of each container that has been seen
+	containers map[string][]api.TaskVolume // the volumes of each known container, by container ID
 }
 
-// NewExecutor returns an Executor that leaves the containers themselves to inner.
+// NewExecutor returns an Executor that checks volumes and delegates all container operations to inner.
 func NewExecutor(inner task.Executor, engine Engine) *Executor {
-	node, _ := os.Hostname() // only for messages
+	node, _ := os.Hostname() // the hostname is only used in messages, so an error can be ignored
 	return &Executor{Executor: inner, engine: engine, node: node, containers: map[string][]api.TaskVolume{}}
 }
 
@@ -36,7 +37,7 @@ func NewExecutor(inner task.Executor, engine Engine) *Executor {
 func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (id, warning string, err error) {
 	var notes, created []string
 	for _, v := range a.Task.Volumes {
-		isNew, err := e.expect(ctx, v, a, s.Node.Description.Hostname)
+		isNew, err := e.checkExpectedData(ctx, v, a, s.Node.Description.Hostname)
 		if err != nil {
 			return "", "", err
 		}
@@ -57,9 +58,9 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	return id, strings.Join(notes, "; "), err
 }
 
-// expect returns an error if a volume does not have the data that a task needs. isNew reports that the engine
-// will create the volume.
-func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assignment, node string) (isNew bool, err error) {
+// checkExpectedData returns an error if a volume does not have the data that a task needs. isNew is true if the volume
+// does not exist yet and the engine will create it.
+func (e *Executor) checkExpectedData(ctx context.Context, want api.TaskVolume, a *api.Assignment, node string) (isNew bool, err error) {
 	found, err := e.engine.Volume(ctx, want.Name)
 	v, missing := local{found, want.Name}, errdefs.IsNotFound(err)
 	switch {
@@ -69,14 +70,15 @@ func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assig
 		return false, e.reserve(ctx, want.Name, a)
 	case want.Arriving:
 		return false, nil
-	case want.Expected && (missing || v.left()):
+	case want.Expected && (missing || v.dataMovedAway()):
 		return false, missingError(want.Name, node, api.VolumeRemoved)
 	case missing:
 		return true, nil
 	}
-	// A leader of release fffd74c has no other way to say that the user wants to start without the data.
+	// A leader that runs release fffd74c has no other way to signal that the user wants to start the task
+	// without the volume's data.
 	startsAnew := !want.Expected && want.Data.IsUnset()
-	if v.left() || startsAnew && v.facts().Lost != "" {
+	if v.dataMovedAway() || startsAnew && v.facts().Lost != "" {
 		if err := v.forgetRecord(); err != nil {
 			return false, err
 		}
@@ -87,13 +89,16 @@ func (e *Executor) expect(ctx context.Context, want api.TaskVolume, a *api.Assig
 	return false, v.claim(want, node, "")
 }
 
-// missingError is the error of a task whose volume has lost its data. Only the leader knows which remedies apply.
+// missingError returns the error for a task whose volume has lost its data. The message suggests no specific
+// fix, because only the leader knows which fixes apply.
 func missingError(name, node, why string) error {
-	return fmt.Errorf("%s; \"shoal volume ls\" says what you can do", api.VolumeMissing(name, node, why))
+	err := fmt.Errorf("%s; \"shoal volume ls\" shows the options", api.VolumeMissing(name, node, why))
+	return api.WithReason(err, api.Reason{Code: api.ReasonVolumeMissing})
 }
 
-// claim returns an error if the volume has lost its data. Otherwise it records the task's identity for the
-// data, and that a container starts, unless containerID is empty.
+// claim returns an error if the volume has lost its data. Otherwise it copies the data identity, which says
+// which version of the volume's data the task expects, to the volume's metadata record. If containerID is not
+// empty, claim also records that the container is starting.
 func (v local) claim(want api.TaskVolume, node, containerID string) error {
 	if v.usable() != nil {
 		return nil
@@ -109,12 +114,12 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 		return nil
 	}
 	var loss string
-	// A record that cannot be written, as on a full disk, must not keep the task from starting.
+	// A failure to write the volume's record, for example on a full disk, must not prevent the task from starting.
 	_, _ = v.editRecord(func(r *record) {
 		if !want.Data.IsUnset() {
 			r.assign(want.Data)
 		}
-		if !want.Data.IsUnset() || want.Arriving { // otherwise, the volume's settings are unknown
+		if !want.Data.IsUnset() || want.Arriving { // in all other cases, the task does not carry the volume's settings
 			r.MayShrink = want.MayShrink
 		}
 		if loss = r.see(v.look()); loss == "" && containerID != "" {
@@ -141,7 +146,7 @@ func (e *Executor) Start(ctx context.Context, containerID string) error {
 			return err
 		}
 		v := local{found, want.Name}
-		if want.Arriving && v.left() { // the data was removed before the container was created
+		if want.Arriving && v.dataMovedAway() { // the volume's data was removed before the container was created
 			return missingError(want.Name, e.node, api.VolumeRemoved)
 		}
 		if err := v.claim(want, e.node, containerID); err != nil {
@@ -164,8 +169,8 @@ func (e *Executor) Inspect(ctx context.Context, containerID string) (*task.Conta
 	return c, err
 }
 
-// exited records what a container has left in its volumes. If that fails, a volume that is emptied later
-// is taken for one that the container has emptied.
+// exited records the state in which an exited container left its volumes. If this recording fails and a
+// volume is emptied later, the container is assumed to have emptied the volume.
 func (e *Executor) exited(ctx context.Context, containerID string) {
 	volumes, _ := e.volumesOf(ctx, containerID)
 	for _, want := range volumes {
@@ -175,12 +180,14 @@ func (e *Executor) exited(ctx context.Context, containerID string) {
 		}
 		v := local{found, want.Name}
 		r, _ := v.record()
-		if !slices.Contains(r.Containers, containerID) || v.left() {
+		if !slices.Contains(r.Containers, containerID) || v.dataMovedAway() {
 			continue
 		}
-		// The exits of others may have been missed, as when the node left the swarm.
+		// Also check the other recorded containers. Their exits may have been missed, for example when the
+		// node left the swarm.
 		ended := slices.DeleteFunc(r.Containers, func(id string) bool { return id != containerID && !e.hasExited(ctx, id) })
-		// A task's container that is older than the record, as after an upgrade, is not listed in it.
+		// A task container that is older than the volume's record, for example after an upgrade, is not
+		// listed in the record. So also ask the engine which containers use the volume.
 		running, err := e.engine.VolumeUsers(ctx, want.Name)
 		mayBeInUse := err != nil || slices.ContainsFunc(running, func(u task.VolumeUser) bool { return u.TaskID != "" })
 		_, _ = v.editRecord(func(r *record) {
@@ -198,7 +205,8 @@ func (e *Executor) hasExited(ctx context.Context, containerID string) bool {
 	return errdefs.IsNotFound(err) || err == nil && c.Phase == task.Exited
 }
 
-// volumesOf returns the volumes of a container. Of one that an earlier daemon created, only their names are known.
+// volumesOf returns the volumes of a container. If the container was created before the daemon restarted,
+// only the names of the volumes are known.
 func (e *Executor) volumesOf(ctx context.Context, containerID string) ([]api.TaskVolume, error) {
 	e.mu.Lock()
 	volumes, known := e.containers[containerID]
@@ -229,8 +237,8 @@ func (e *Executor) forget(containerID string) {
 	delete(e.containers, containerID)
 }
 
-// reserve creates the volume that the engine would create for a container, but as one without data: that may
-// never arrive.
+// reserve creates the volume that the engine would otherwise create for a container, and marks the volume as
+// not having its data. The data is expected to be moved here, but may never arrive.
 func (e *Executor) reserve(ctx context.Context, name string, a *api.Assignment) error {
 	var labels map[string]string
 	for _, m := range api.VolumeMounts(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot) {

@@ -12,16 +12,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/volume/tree/treetest"
 )
 
-// containers creates volumes as an engine does, and has every container exit at once.
+// containers is a fake executor that creates volumes as an engine does, and whose containers exit immediately.
 type containers struct {
 	task.Executor
 	engine *engine
-	mount  mount.Mount // of the last container
+	mount  mount.Mount // the mount of the last container
 }
 
 func (c *containers) Create(ctx context.Context, _ *api.NodeState, a *api.Assignment) (string, string, error) {
@@ -38,7 +38,7 @@ func (*containers) Inspect(_ context.Context, id string) (*task.Container, error
 	return &task.Container{ID: id, Phase: task.Exited}, nil
 }
 
-// host runs tasks with the volume "data".
+// host is a test node that runs tasks with the volume "data".
 type host struct {
 	*testing.T
 	*engine
@@ -67,7 +67,7 @@ func (h *host) start() (err error) {
 	return h.executor.Start(h.Context(), h.last)
 }
 
-// run starts a first task that writes the volume, and has the leader look at it.
+// run starts a first task that writes to the volume, and simulates the leader inspecting the volume.
 func (h *host) run() {
 	must(h.T, h.start())
 	h.put("data", "rows")
@@ -90,7 +90,7 @@ func (h *host) facts() api.VolumeFacts {
 
 func (h *host) removeFiles() { must(h.T, os.Remove(filepath.Join(h.data("data"), "file"))) }
 
-// replaceDirectory leaves an empty directory in place of the volume's.
+// replaceDirectory replaces the volume's directory with an empty directory.
 func (h *host) replaceDirectory() {
 	must(h.T, os.Rename(h.data("data"), filepath.Join(h.TempDir(), "old")), os.Mkdir(h.data("data"), 0o755))
 }
@@ -158,8 +158,8 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 	}
 }
 
-// TestDiskIsNotMounted: the directory below the mount point has files, too, and the container is started again
-// by a new daemon, as after a reboot without managers.
+// TestDiskIsNotMounted covers a volume whose disk is not mounted while the directory under the mount point
+// also has files. A new daemon restarts the container, as after a reboot without managers.
 func TestDiskIsNotMounted(t *testing.T) {
 	h := newHost(t)
 	h.put("data", "from before the disk was added")
@@ -192,7 +192,8 @@ func TestNewVolumeSurvivesPrune(t *testing.T) {
 	}
 }
 
-// TestOlderLeaderStartsAnew: a leader of release fffd74c only stops expecting the volume.
+// TestOlderLeaderStartsAnew covers a leader on release fffd74c. To let a volume start empty, such a leader
+// only stops marking the volume as expected.
 func TestOlderLeaderStartsAnew(t *testing.T) {
 	h := newHost(t)
 	h.run()
@@ -205,7 +206,8 @@ func TestOlderLeaderStartsAnew(t *testing.T) {
 	must(t, h.start())
 }
 
-// TestRecordBeginsUnderRunningTask, as at an upgrade. The task removes its socket when it stops.
+// TestRecordBeginsUnderRunningTask covers a volume record that is created while a task is running, as during
+// an upgrade. The task removes its socket file when it stops, which must not count as data loss.
 func TestRecordBeginsUnderRunningTask(t *testing.T) {
 	h := newHost(t)
 	h.put("data", "socket")
@@ -225,7 +227,8 @@ func TestTaskDoesNotStartOnOlderGeneration(t *testing.T) {
 	}
 }
 
-// TestQueueWithBackups: the label counts from the next backup on, whatever the task was told.
+// TestQueueWithBackups checks that the label that allows a volume to shrink takes effect with the next
+// backup, whatever setting the task was started with.
 func TestQueueWithBackups(t *testing.T) {
 	h := newHost(t)
 	h.run()
@@ -238,20 +241,22 @@ func TestQueueWithBackups(t *testing.T) {
 	must(t, err)
 }
 
-// TestUnlistedContainerMayEmptyItsVolume: the service's container is older than the record, as after an upgrade.
+// TestUnlistedContainerMayEmptyItsVolume checks that a container may empty its volume if the container is
+// older than the volume's record, as after an upgrade.
 func TestUnlistedContainerMayEmptyItsVolume(t *testing.T) {
 	h := newHost(t)
 	h.put("data", "a queued message")
 	h.users["data"] = []task.VolumeUser{{Name: "queue.1", TaskID: "old"}}
 	must(t, runOn(t, h.agent, api.VolumeJob{Kind: api.JobIdentify}, api.JobVolume{Name: "data", Data: h.volume.Data}))
 	h.volume.Expected, h.volume.Identified = true, true
-	must(t, h.start()) // such as "shoal run"
+	must(t, h.start()) // a second task, such as one from "shoal run"
 	h.exit()
 	h.removeFiles()
 	must(t, h.start())
 }
 
-// TestValuedVolumeIsGuardedFromItsFirstTask, also before the first transfer or backup on its new home.
+// TestValuedVolumeIsGuardedFromItsFirstTask checks that a volume with replicas or backups is protected
+// against data loss from its first task on, even before the first transfer or backup on its new home node.
 func TestValuedVolumeIsGuardedFromItsFirstTask(t *testing.T) {
 	h := newHost(t)
 	h.volume.Valued = true
@@ -263,7 +268,8 @@ func TestValuedVolumeIsGuardedFromItsFirstTask(t *testing.T) {
 	}
 }
 
-// TestMissingDiskReturns: a user continues without a disk, and a later boot mounts it over the newer data.
+// TestMissingDiskReturns covers a user who continues without a missing disk, which a later boot then mounts
+// over the newer data.
 func TestMissingDiskReturns(t *testing.T) {
 	do := func(h *host, job api.VolumeJob) {
 		h.volume.Data = h.volume.Data.NextLine(occasion)
@@ -304,7 +310,7 @@ func TestMissingDiskReturns(t *testing.T) {
 			if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeHidden) {
 				t.Fatalf("a task on the old disk: %v", err)
 			}
-			h.volume.Data = h.volume.Data.NextLine(occasion) // "volume confirm"
+			h.volume.Data = h.volume.Data.NextLine(occasion) // simulates "shoal volume confirm"
 			h.volume.Identified = false
 			must(t, h.start())
 			h.exit()
@@ -317,7 +323,7 @@ func TestDataMayMoveToADisk(t *testing.T) {
 	h := newHost(t)
 	h.run()
 	h.exit()
-	otherDisk := []byte(`{"Inode":2,"Born":1,"Mounted":true}`) // that was missing earlier
+	otherDisk := []byte(`{"Inode":2,"Born":1,"Mounted":true}`) // a different disk, which was missing earlier
 	must(t, os.WriteFile(filepath.Join(h.data("data"), "..", unmountedFile), otherDisk, 0o600))
 	must(t, unix.Mount(treetest.Tmpfs(t, "1m"), h.data("data"), "", unix.MS_BIND, ""))
 	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
@@ -327,7 +333,7 @@ func TestDataMayMoveToADisk(t *testing.T) {
 		t.Error("the node does not report the disk")
 	}
 
-	// Its data cannot be set aside, and no empty volume claims to have it.
+	// The data on a mounted disk cannot be set aside, and no empty volume may be left that claims to have it.
 	job := api.VolumeJob{Kind: api.JobSetAside, Until: occasion}
 	if runOn(t, h.agent, job, api.JobVolume{Name: "data"}) == nil || h.text("data") != "rows" {
 		t.Error("the data was set aside")
@@ -348,7 +354,8 @@ func TestStandaloneContainerDoesNotExcuseALoss(t *testing.T) {
 	}
 }
 
-// TestArrivedDataIsRemovedBeforeItsTask: the task was assigned during a move, and needed long for its image.
+// TestArrivedDataIsRemovedBeforeItsTask covers a task that was assigned during a volume move and took long to
+// pull its image. The moved data is removed before the task starts.
 func TestArrivedDataIsRemovedBeforeItsTask(t *testing.T) {
 	h := newHost(t)
 	h.volume = api.TaskVolume{Name: "data", Arriving: true}
@@ -357,8 +364,8 @@ func TestArrivedDataIsRemovedBeforeItsTask(t *testing.T) {
 	}
 }
 
-// TestInventoryReportsDiskBesideReplica: a volume that a user has created for a disk has no record, but the leader
-// needs to know that the replica on this node cannot be promoted.
+// TestInventoryReportsDiskBesideReplica covers a volume that a user has created to mount a disk on. The
+// volume has no record, but the leader needs to know that the replica on this node cannot be promoted.
 func TestInventoryReportsDiskBesideReplica(t *testing.T) {
 	h := newHost(t)
 	h.putCopy("data", "v1", "rows")
@@ -374,7 +381,8 @@ func TestInventoryReportsDiskBesideReplica(t *testing.T) {
 	}
 }
 
-// TestDiskOnFormerHomeIsReported: the empty volume that a former home keeps cannot be replaced either.
+// TestDiskOnFormerHomeIsReported checks that a disk is also reported if it is mounted on the empty volume
+// that a former home node keeps, because that volume cannot be replaced either.
 func TestDiskOnFormerHomeIsReported(t *testing.T) {
 	h := newHost(t)
 	_, err := h.CreateVolume(t.Context(), "data", nil)

@@ -15,28 +15,32 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 )
 
-// Containers are frozen by their cgroups, not by the engine: that marks a paused container as unhealthy,
-// which would end its task, and takes far longer than most pauses.
+// Containers are frozen directly through their cgroups instead of being paused by the Docker engine. The
+// engine marks a paused container as unhealthy, which would stop its task. Pausing through the engine also
+// takes far longer than most of these pauses last.
 
 const (
 	cgroupRoot = "/sys/fs/cgroup"
-	// freezeTimeout bounds the wait for processes that are inside a system call, such as a long fsync.
+	// freezeTimeout limits how long to wait for processes that are inside a system call, such as a long fsync.
 	freezeTimeout = 10 * time.Second
 	freezePoll    = time.Millisecond
 )
 
-// freezer is the file that freezes a cgroup, with what it takes.
+// freezer describes the control file that freezes a cgroup, and the values to write to the file to freeze and
+// unfreeze the cgroup.
 type freezer struct {
 	file, on, off string
-	// state is the file that has the line frozen once all processes are.
+	// state is the path of a cgroup status file. frozen is the line that appears in that file once all
+	// processes are frozen.
 	state, frozen string
 }
 
-// freezerOf returns that of a container. Its cgroup has its ID in its name, whatever the engine's driver is.
+// freezerOf returns the cgroup freezer of a container. The name of the container's cgroup contains the
+// container ID, regardless of the engine's cgroup driver.
 func freezerOf(c task.VolumeUser) (f freezer, err error) {
 	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(c.PID), "cgroup"))
 	if err != nil {
@@ -48,7 +52,8 @@ func freezerOf(c task.VolumeUser) (f freezer, err error) {
 		if !ok || len(fields) != 3 {
 			continue
 		}
-		rest, _, _ := strings.Cut(after, "/") // an init system in the container moves to a cgroup below
+		// an init system inside the container moves itself to a child cgroup, so drop the child's part of the path
+		rest, _, _ := strings.Cut(after, "/")
 		group := before + c.ID + rest
 		switch {
 		case fields[1] == "freezer":
@@ -65,7 +70,7 @@ func freezerOf(c task.VolumeUser) (f freezer, err error) {
 	return f, nil
 }
 
-// isFrozen reports whether no process of the cgroup runs, which includes that it has ended.
+// isFrozen reports whether no process in the cgroup is running. This is also true if the cgroup no longer exists.
 func (f freezer) isFrozen() bool {
 	text, err := os.ReadFile(f.state)
 	return errors.Is(err, fs.ErrNotExist) || strings.Contains("\n"+string(text), "\n"+f.frozen+"\n")
@@ -84,15 +89,18 @@ func (f freezer) set(value string) error {
 	return err
 }
 
-// thawScript waits for the end of its input, which also comes when the daemon is killed. Its arguments
-// are pairs of a value and a file.
+// thawScript is a shell script that unfreezes cgroups once its standard input is closed, which also happens
+// when the daemon is killed. The arguments are pairs of a value and the file to write the value to.
 const thawScript = `trap '' HUP INT TERM; read -r _; while [ $# -gt 0 ]; do echo "$1" >"$2"; shift 2; done`
 
-// freeze stops all processes of some containers. If daemon and guard are both killed, the next pause
-// of the same containers ends this one, too.
+// freeze suspends all processes of the given containers. A guard process unfreezes the containers if the
+// daemon is killed. If the daemon and the guard are both killed, the containers stay frozen until the next
+// pause of the same containers ends.
 func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err error) {
 	var all []freezer
-	args := []string{"-c", thawScript, "thaw"} // not named after shoal, or "pkill -f shoal" would end both
+	// the guard process must not have "shoal" in its name, or "pkill -f shoal" would kill both the daemon and
+	// the guard
+	args := []string{"-c", thawScript, "thaw"}
 	for _, c := range containers {
 		f, err := freezerOf(c)
 		if err != nil {
@@ -110,11 +118,11 @@ func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err
 		err = guard.Start()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("start the process that ends a pause if the daemon is killed: %w", err)
+		return nil, fmt.Errorf("start the process that unpauses containers if the daemon is killed: %w", err)
 	}
 	thaw = func() {
 		for _, f := range all {
-			_ = f.set(f.off) // the guard does it once more
+			_ = f.set(f.off) // the error can be ignored because the guard process unfreezes the cgroup again
 		}
 		_ = alive.Close()
 		_ = guard.Wait()
@@ -122,7 +130,7 @@ func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
 	for _, f := range all {
-		// Version 1 needs to be told again about processes that were starting.
+		// With cgroup v1, the freeze request must be repeated to catch processes that were just starting.
 		for err = f.set(f.on); err == nil && !f.isFrozen(); err = f.set(f.on) {
 			if !notify.Sleep(ctx, freezePoll) {
 				thaw()

@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/volume/tree/treetest"
 )
 
-// contained starts a process in a cgroup of its own that can be frozen.
+// contained runs a test with a process in its own cgroup, which can be frozen.
 func contained(t *testing.T, test func(*testing.T, task.VolumeUser, freezer)) {
 	treetest.NeedRoot(t)
 	root := filepath.Join(cgroupRoot, "freezer")
@@ -42,7 +42,8 @@ func contained(t *testing.T, test func(*testing.T, task.VolumeUser, freezer)) {
 	test(t, c, f)
 }
 
-// TestOnePauseForAllVolumes: it lasts from when the last volume is ready until the last is done.
+// TestOnePauseForAllVolumes checks that containers are paused once for all volumes, from when the last volume
+// is ready until the last volume is done.
 func TestOnePauseForAllVolumes(t *testing.T) {
 	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
 		a, e := newAgent(t)
@@ -69,7 +70,7 @@ func TestOnePauseForAllVolumes(t *testing.T) {
 	})
 }
 
-// TestKilledInPause: containers go on without the daemon.
+// TestKilledInPause checks that paused containers are resumed if the daemon is killed.
 func TestKilledInPause(t *testing.T) {
 	const variable = "SHOAL_TEST_FREEZE"
 	if id, pid, ok := strings.Cut(os.Getenv(variable), " "); ok {

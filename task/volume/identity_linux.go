@@ -5,16 +5,17 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// identify stores the identity of a volume's data. The result has the identity that the data has afterwards.
+// identify stores the identity of a volume's data in the volume's record. The result contains the identity
+// that the data has afterwards.
 func (a *Agent) identify(ctx context.Context, v api.JobVolume) (api.JobResult, error) {
 	own, ok, err := a.find(ctx, v.Name)
 	if err != nil {
 		return api.JobResult{}, err
 	}
-	if !ok || own.left() {
+	if !ok || own.dataMovedAway() {
 		return api.JobResult{}, fmt.Errorf("volume %s is gone from its engine", v.Name)
 	}
 	r, err := own.editRecord(func(r *record) {
@@ -25,18 +26,20 @@ func (a *Agent) identify(ctx context.Context, v api.JobVolume) (api.JobResult, e
 	return api.JobResult{Data: r.Data}, err
 }
 
-// mayGiveUp returns an error if the leader wants to get rid of data without knowing that it is newer than
-// the volume's, or has diverged from it. The leader then finds the data in the node's inventory.
-func (a *Agent) mayGiveUp(ctx context.Context, name string, known api.DataIdentity) error {
+// checkDiscardable returns an error if the leader wants to discard local data without knowing that this data is
+// newer than the volume's current data, or has diverged from it. The leader then discovers the data in the
+// node's volume inventory.
+func (a *Agent) checkDiscardable(ctx context.Context, name string, known api.DataIdentity) error {
 	v, ok, err := a.find(ctx, name)
-	if err != nil || !ok || v.left() {
+	if err != nil || !ok || v.dataMovedAway() {
 		return err
 	}
 	return v.mayGiveUp(known)
 }
 
 func (v local) mayGiveUp(known api.DataIdentity) error {
-	// The leader ignores an incomplete replica, so it would never learn of that generation.
+	// An incomplete replica may always be discarded. The leader ignores incomplete replicas, so it would
+	// never learn about the generation of the replica's data.
 	if strings.HasPrefix(v.name, copyPrefix) && !v.replicaFacts().Complete {
 		return nil
 	}
@@ -46,21 +49,21 @@ func (v local) mayGiveUp(known api.DataIdentity) error {
 	return nil
 }
 
-// settingsOf returns the settings of a job's volume. Labels that are wrong keep their defaults.
+// settingsOf returns the settings of a job's volume. Settings whose labels are invalid keep their default values.
 func settingsOf(v api.JobVolume) api.VolumeSettings {
 	settings, _ := api.ReadVolumeSettings(v.Labels)
 	return settings
 }
 
-// source returns a volume that is to be read, and so has to have its data. valued says that the user has asked for
-// a replica or a backup of this very volume.
+// source returns a volume that is about to be read, and fails if the volume has lost its data. valued is true
+// if the user has asked for a replica or a backup of this specific volume.
 func (a *Agent) source(ctx context.Context, volume api.JobVolume, valued bool) (local, record, error) {
 	name := volume.Name
 	v, ok, err := a.find(ctx, name)
 	if err != nil {
 		return v, record{}, err
 	}
-	if !ok || v.left() {
+	if !ok || v.dataMovedAway() {
 		return v, record{}, fmt.Errorf("volume %s is gone from its engine", name)
 	}
 	r, loss := v.observe(func(r *record) { r.MayShrink = settingsOf(volume).MayShrink })

@@ -13,17 +13,19 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// measureTime bounds how long the sizes of all volumes in a question are measured.
+// measureTime limits the total time that one request spends measuring the sizes of volumes.
 const measureTime = 3 * time.Second
 
-// remapped matches the directory of an engine with userns-remap, whose name is the first user and group.
+// remapped matches the name of the data directory of a Docker engine that uses userns-remap. The name
+// consists of the first remapped user ID and group ID.
 var remapped = regexp.MustCompile(`^\d+\.\d+$`)
 
-// Inspect returns what the engine has of some volumes. With measure, it adds what a move needs to know.
-// Without names, it returns an inventory.
+// Inspect returns the state of the named volumes on this node's engine. If measure is set, the result also
+// includes the information that is needed to move a volume, such as sizes and free space. If names is empty,
+// Inspect returns the node's volume inventory.
 func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.NodeVolumes, error) {
 	if len(names) == 0 {
 		return a.inventory(ctx)
@@ -51,7 +53,7 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 	}
 	out.Free, out.Owners = freeSpace(filepath.Join(root, "volumes")), remapped.FindString(filepath.Base(root))
 	all, err := a.Engine.Volumes(ctx)
-	for _, t := range trashAmong(all) { // the trash gives way when the disk fills
+	for _, t := range trashAmong(all) { // count the trash as free space, because the trash is deleted when the disk fills up
 		if t.Bytes != nil && !t.empty {
 			out.Free += *t.Bytes
 		}
@@ -59,7 +61,8 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 	return out, err
 }
 
-// inspect returns what the engine has of one volume. It measures the size until a time, unless that is zero.
+// inspect returns the state of one volume on this node's engine. Unless measureUntil is zero, inspect also
+// measures the volume's size, with measureUntil as the deadline.
 func (a *Agent) inspect(ctx context.Context, name string, measureUntil time.Time) (f api.VolumeFacts, err error) {
 	found, err := a.Engine.Volume(ctx, name)
 	if err == nil {
@@ -85,8 +88,8 @@ func (a *Agent) inspect(ctx context.Context, name string, measureUntil time.Time
 	return f, nil
 }
 
-// inspectReplica returns what the engine has of a volume's replica; nil if nothing. What is left of a restore
-// counts as an incomplete replica, because the same job removes both.
+// inspectReplica returns the state of a volume's replica on this node, or nil if there is no replica. Data
+// left over from a restore counts as an incomplete replica, because the same job removes both.
 func (a *Agent) inspectReplica(ctx context.Context, name string) (*api.ReplicaFacts, error) {
 	found, err := a.Engine.Volume(ctx, copyPrefix+name)
 	if err == nil {
@@ -101,13 +104,13 @@ func (a *Agent) inspectReplica(ctx context.Context, name string) (*api.ReplicaFa
 	return &api.ReplicaFacts{}, err
 }
 
-// facts returns what the files of a volume show.
+// facts returns the state of a volume, as determined from its files on disk.
 func (v local) facts() api.VolumeFacts {
 	if v.Driver != "" {
 		return api.VolumeFacts{Exists: true, Driver: v.Driver, HostPath: v.HostPath, Labels: v.Labels}
 	}
 	mounted := v.look().Mounted
-	if v.left() {
+	if v.dataMovedAway() {
 		return api.VolumeFacts{Mounted: mounted} // a mounted disk still prevents a move, failover or restore to this node
 	}
 	r, loss := v.observe(nil)
@@ -117,8 +120,8 @@ func (v local) facts() api.VolumeFacts {
 	return api.VolumeFacts{Exists: true, HasData: v.hasData(), Labels: v.Labels, Data: r.Data, Prunable: v.Prunable, Mounted: mounted}
 }
 
-// inventory returns the volumes whose data has an identity, the replicas and the trash. It takes one request
-// to the engine.
+// inventory lists the volumes whose data has a recorded identity, the volume replicas, and the volumes in the
+// trash. It needs only one request to the engine.
 func (a *Agent) inventory(ctx context.Context) (api.NodeVolumes, error) {
 	out := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}}
 	all, err := a.Engine.Volumes(ctx)
@@ -147,7 +150,8 @@ func (a *Agent) inventory(ctx context.Context) (api.NodeVolumes, error) {
 			out.Volumes[v.name] = f
 		}
 	}
-	// A volume that a user has created for a disk has no record, but the disk prevents a failover to the replica.
+	// A volume that a user created as the mount point for a disk has no record. Report the mounted disk
+	// anyway, because it prevents a failover to the replica on this node.
 	for _, found := range all {
 		v := local{found, found.Name}
 		if f := out.Volumes[v.name]; f.Replica != nil && !exists(v.beside(recordFile)) {
@@ -163,7 +167,7 @@ func (a *Agent) inventory(ctx context.Context) (api.NodeVolumes, error) {
 	return out, nil
 }
 
-// freeSpace returns the bytes that a directory's file system has left; 0 if that is unknown.
+// freeSpace returns the number of free bytes on the file system that contains dir, or 0 if the number is unknown.
 func freeSpace(dir string) uint64 {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) != nil {
@@ -172,7 +176,8 @@ func freeSpace(dir string) uint64 {
 	return disk.Bavail * uint64(disk.Bsize)
 }
 
-// diskUsage returns the bytes that the files in a directory take, or nil if that is not known in time.
+// diskUsage returns the number of bytes that the files in a directory use, or nil if the size cannot be
+// determined before the deadline.
 func diskUsage(dir string, until time.Time) *uint64 {
 	var total uint64
 	linked := map[uint64]bool{}
@@ -182,13 +187,13 @@ func diskUsage(dir string, until time.Time) *uint64 {
 			return err
 		case time.Now().After(until):
 			return context.DeadlineExceeded
-		case err != nil || !d.Type().IsRegular(): // files come and go
+		case err != nil || !d.Type().IsRegular(): // ignore errors, because files may be created and removed during the walk
 			return nil
 		}
 		if info, err := d.Info(); err == nil {
 			s := info.Sys().(*syscall.Stat_t)
 			if !linked[s.Ino] {
-				total += uint64(min(s.Size, s.Blocks*512)) // without holes
+				total += uint64(min(s.Size, s.Blocks*512)) // holes in sparse files are not counted
 			}
 			if s.Nlink > 1 {
 				linked[s.Ino] = true

@@ -5,12 +5,12 @@ import (
 	"sync"
 )
 
-// turn is a lock that can be waited for until a context ends.
-type turn chan struct{}
+// contextMutex is a mutex whose callers stop waiting when their context is canceled.
+type contextMutex chan struct{}
 
-func newTurn() turn { return make(turn, 1) }
+func newContextMutex() contextMutex { return make(contextMutex, 1) }
 
-func (t turn) take(ctx context.Context) error {
+func (t contextMutex) take(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -19,21 +19,22 @@ func (t turn) take(ctx context.Context) error {
 	}
 }
 
-func (t turn) release() { <-t }
+func (t contextMutex) release() { <-t }
 
-// locks let one job or transfer at a time write what this node has of a volume.
+// locks ensures that only one job or transfer at a time writes to this node's data for a volume.
 type locks struct {
 	mu   sync.Mutex
 	held map[string]*holder
 }
 
 type holder struct {
-	yield    context.CancelFunc // nil unless it gives way
+	// cancels the lock holder's work; nil unless the holder gives up the lock when another caller wants it
+	yield    context.CancelFunc
 	released chan struct{}
 }
 
-// take locks a volume. If yields is set, the context that it returns ends as soon as another wants the
-// lock: a transfer from a node that was lost must not hold up the failover.
+// take locks a volume. If yields is set, the returned context is canceled as soon as another caller wants the
+// lock. This prevents a transfer from a failed node from delaying the failover.
 func (l *locks) take(ctx context.Context, name string, yields bool) (context.Context, func(), error) {
 	for {
 		l.mu.Lock()
@@ -70,27 +71,28 @@ func (l *locks) take(ctx context.Context, name string, yields bool) (context.Con
 	}, nil
 }
 
-// meetings are barriers by name.
-type meetings struct {
+// namedBarriers is a set of synchronization barriers, identified by name.
+type namedBarriers struct {
 	mu   sync.Mutex
-	open map[string]*meeting
+	open map[string]*barrierState
 }
 
-type meeting struct {
+type barrierState struct {
 	waiting int
 	total   int64
 	all     chan struct{}
 }
 
-// wait returns when size callers wait under the same name, with the sum of their amounts.
-func (m *meetings) wait(ctx context.Context, name string, size int, amount int64) (int64, error) {
+// wait blocks until the number of callers that wait on the named barrier reaches size. It returns the sum of
+// the amounts that those callers passed.
+func (m *namedBarriers) wait(ctx context.Context, name string, size int, amount int64) (int64, error) {
 	m.mu.Lock()
 	if m.open == nil {
-		m.open = map[string]*meeting{}
+		m.open = map[string]*barrierState{}
 	}
 	at := m.open[name]
 	if at == nil {
-		at = &meeting{all: make(chan struct{})}
+		at = &barrierState{all: make(chan struct{})}
 		m.open[name] = at
 	}
 	at.total += amount
@@ -107,7 +109,9 @@ func (m *meetings) wait(ctx context.Context, name string, size int, amount int64
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.open[name] != at {
-		return at.total, nil // the last one has come, and counts on this one
+		// the last caller has already reached the barrier and relies on this caller to continue, so ignore
+		// the cancellation
+		return at.total, nil
 	}
 	if at.waiting--; at.waiting == 0 {
 		delete(m.open, name)

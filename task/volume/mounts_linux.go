@@ -6,12 +6,12 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// withMountOptions returns an assignment whose mounts are adapted to the state of their volumes. The engine
-// must not fill a volume whose data has yet to arrive with the image's files, and the volumes that it creates
-// have to survive a prune.
+// withMountOptions returns the assignment with mount options that suit the state of its volumes. The engine
+// must not copy the image's files into a volume whose data has not arrived yet, and the volumes that the
+// engine creates must survive a prune.
 func withMountOptions(a *api.Assignment, created []string) *api.Assignment {
 	var arriving []string
 	for _, v := range a.Task.Volumes {
@@ -22,7 +22,7 @@ func withMountOptions(a *api.Assignment, created []string) *api.Assignment {
 	if len(arriving)+len(created) == 0 {
 		return a
 	}
-	names := map[string]string{} // by source, which may have placeholders
+	names := map[string]string{} // volume names by mount source, which may contain placeholders
 	for _, m := range api.VolumeMounts(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot) {
 		names[m.Source] = m.Name
 	}

@@ -3,8 +3,8 @@ package volume
 import (
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 // TestPassphraseOfAnOlderClient uses one passphrase file, which ends with a space, with clients of two releases.

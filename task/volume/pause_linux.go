@@ -10,19 +10,21 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/volume/tree"
 )
 
-// maxPause is after how long containers go on whatever has been read: a service is worth more than its copy.
+// maxPause is the longest time that containers stay paused, even if not all changes have been read. The
+// availability of a service is more important than its volume replica.
 const maxPause = 30 * time.Second
 
-// pauser returns what pauses the containers that write some volumes. Each volume's capture calls it once; it
-// pauses when the last one does, and resumes when the last is done, so that all are of the same moment.
+// pauser returns a function that pauses the containers that write to the given volumes. The capture of each
+// volume calls the function once. The containers are paused when the last capture calls it, and resumed when
+// the last capture is done, so that all volumes are captured at the same point in time.
 func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
 	var (
-		ready  meetings
+		ready  namedBarriers
 		mu     sync.Mutex
 		resume func() error
 		left   = len(volumes)
@@ -44,14 +46,14 @@ func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
 			mu.Lock()
 			defer mu.Unlock()
 			if left--; left > 0 {
-				return nil // if the pause does not hold, the last one fails for all
+				return nil // if the pause was interrupted, the last capture reports the error for all volumes
 			}
 			return resume()
 		}, nil
 	}
 }
 
-// moment is when the data of a copy or backup was read.
+// moment holds the time at which the data for a replica or backup was read.
 type moment struct {
 	mu sync.Mutex
 	at time.Time
@@ -69,7 +71,8 @@ func (m *moment) age() time.Duration {
 	return time.Since(m.at)
 }
 
-// pause freezes the containers that write some volumes, until resume is called, ctx ends, or maxPause is over.
+// pause freezes the containers that write to the given volumes, until resume is called, ctx is canceled, or
+// maxPause has passed.
 func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func() error, err error) {
 	if err := a.pausing.take(ctx); err != nil {
 		return nil, err
@@ -95,7 +98,11 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func
 		cancel()
 		<-thawed
 		if errors.Is(late, context.DeadlineExceeded) && ctx.Err() == nil {
-			return fmt.Errorf("the last changes could not be read within a pause of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)", maxPause, api.PauseLabel)
+			return fmt.Errorf(
+				"the last changes could not be read within a pause of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)",
+				maxPause,
+				api.PauseLabel,
+			)
 		}
 		after, err := a.writers(ctx, volumes)
 		if i := slices.IndexFunc(after, func(u task.VolumeUser) bool { return !slices.Contains(before, u) }); i >= 0 {

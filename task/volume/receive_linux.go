@@ -15,14 +15,21 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/rpc"
 	"shoal/task/volume/mirror"
 )
 
-// Receive answers PathCopy.
+// Calls returns the handlers for the requests that other nodes send to this node's volume agent.
+func (a *Agent) Calls() []rpc.Endpoint {
+	return []rpc.Endpoint{CopyStream.Handle(http.HandlerFunc(a.Receive))}
+}
+
+// Receive handles a replication request (CopyStream), in which a volume's home node sends changes to the
+// replica on this node.
 func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
-	_ = control.EnableFullDuplex() // HTTP/2 is anyway
+	_ = control.EnableFullDuplex() // HTTP/2 is always full duplex
 	_ = control.Flush()
 	index := httputil.NewChunkedWriter(w)
 	ended := false
@@ -34,18 +41,19 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 	}
 	var got receipt
 	if err := a.receive(r, index, endIndex, control, &got); err != nil {
-		// The node's own troubles last. All else is the sender's, the leader's or the connection's.
+		// Errors of this node itself are permanent. All other errors come from the sender, the leader or the
+		// connection, and a retry may fix them.
 		var errno syscall.Errno
 		var path *fs.PathError
-		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(shrunkError)) || errors.As(err, new(lastingError))
+		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(shrunkError)) || errors.As(err, new(permanentError))
 		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !lasts}
 	}
 	endIndex()
-	_ = json.NewEncoder(w).Encode(got) // the sender notices if that is lost
+	_ = json.NewEncoder(w).Encode(got) // the sender notices if the receipt does not arrive
 }
 
-// lastingError marks an error that repeating the transfer does not fix, such as an engine with a full disk.
-type lastingError struct{ error }
+// permanentError marks an error that repeating the transfer does not fix, such as an engine with a full disk.
+type permanentError struct{ error }
 
 func (a *Agent) hostname() string {
 	if s := a.State(); s != nil && s.Node != nil {
@@ -54,7 +62,7 @@ func (a *Agent) hostname() string {
 	return "the other node"
 }
 
-// receive takes one transfer, and adds its warnings to a receipt.
+// receive receives the transfer of one volume, and adds its warnings to the receipt.
 func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), control *http.ResponseController, got *receipt) error {
 	from, err := a.Caller(r)
 	if err != nil {
@@ -83,14 +91,14 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	})()
 	to, err := a.replicaFor(ctx, o)
 	if err != nil && !errdefs.IsUnavailable(err) && ctx.Err() == nil {
-		return lastingError{err}
+		return permanentError{err}
 	}
 	if err != nil {
 		return err
 	}
 	o.Guarded = o.Guarded && to.wasComplete()
 	replica, err := mirror.Open(to.Dir)
-	if err != nil && mirror.Release(to.Dir) == nil { // its last commit cannot be finished: it begins anew with what it has
+	if err != nil && mirror.Release(to.Dir) == nil { // the last commit cannot be finished, so start over from the existing files
 		replica, err = mirror.Open(to.Dir)
 	}
 	if err != nil {
@@ -106,7 +114,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	if err := checkShrinking(o, replica); err != nil {
 		return err
 	}
-	// The sender may have stopped being the home meanwhile.
+	// Check again, because the sender may no longer be the volume's home node.
 	if err := a.Permit(ctx, permission); err != nil {
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
@@ -117,8 +125,8 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	return nil
 }
 
-// interruptAt calls interrupt when ctx ends, but never after stop has returned: net/http panics if a
-// response is touched after its handler.
+// interruptAt calls interrupt when ctx is canceled, but never after stop has returned, because net/http
+// panics if a response is used after its handler has returned.
 func interruptAt(ctx context.Context, interrupt func()) (stop func()) {
 	done := make(chan struct{})
 	prevent := context.AfterFunc(ctx, func() {
@@ -132,7 +140,8 @@ func interruptAt(ctx context.Context, interrupt func()) (stop func()) {
 	}
 }
 
-// commit changes a copy once it is known that all of the transfer can: some new and some old are of no use.
+// commit commits the changes to a replica once all replicas of the transfer are known to be able to commit. A
+// mix of new and old replicas would be useless for a failover.
 func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, transfer string, o offer) error {
 	if o.Of > 1 {
 		need, err := replica.Prepare()

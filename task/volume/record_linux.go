@@ -12,57 +12,59 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 )
 
 // record is what a node remembers about the data of a volume or of a replica. It is stored next to the
 // data, not in it: applications such as PostgreSQL refuse a directory with files that they do not know.
 type record struct {
 	Data api.DataIdentity `json:",omitzero"`
-	// At is when the source of a replica had its data.
+	// At is the point in time of the source volume that a replica reflects.
 	At time.Time `json:",omitzero"`
 	// HadData is set if Directory was not empty when it was last seen.
 	HadData   bool      `json:",omitempty"`
 	Directory directory `json:",omitzero"`
-	// Containers lists those of tasks that were started with the volume, and were not seen to exit.
+	// Containers lists the task containers that were started with the volume and have not been seen to exit.
 	Containers []string `json:",omitempty"`
-	// Idle is set while no task is known to use the data. It is not set in a record that begins while a task runs.
+	// Idle is set while no task is known to use the data. It is not set in a record that is created while a
+	// task is running.
 	Idle bool `json:",omitempty"`
-	// Valued is set once the user has had the data replicated or backed up.
+	// Valued is set once the user has configured replication or backups for the data.
 	Valued bool `json:",omitempty"`
-	// MayShrink is the volume's setting, as of its last task or transfer.
+	// MayShrink is the volume's setting that allows its data to shrink, as of the last task or transfer.
 	MayShrink bool `json:",omitempty"`
 }
 
-// maxContainers limits record.Containers, in case exits are missed.
+// maxContainers limits the length of record.Containers, in case container exits are missed.
 const maxContainers = 64
 
-// directory tells one directory from another one at the same path.
+// directory identifies a directory, so that it can be distinguished from another directory at the same path.
 type directory struct {
 	Inode   uint64 `json:",omitempty"`
-	Born    int64  `json:",omitempty"` // 0 if the file system does not say
-	Mounted bool   `json:",omitempty"` // a file system is mounted on it
+	Born    int64  `json:",omitempty"` // the creation time; 0 if the file system does not report it
+	Mounted bool   `json:",omitempty"` // a file system is mounted on the directory
 }
 
-// sighting is the present state of a volume's directory.
-type sighting struct {
+// directoryState is the current state of a volume's directory.
+type directoryState struct {
 	directory
 	hasData bool
-	// wasMissing is set if the directory is on a disk that the volume has been found without.
+	// wasMissing is set if the directory is on a disk that was earlier found to be unmounted from the volume.
 	wasMissing bool
 }
 
-// loss returns why a directory no longer has the data that the record describes; "" if it has.
+// loss returns the reason why a directory no longer has the data that the record describes, or "" if it still
+// has the data.
 //
-// An application may empty its own volume, as it does with a queue or a folder for sockets. That counts as a
-// loss only if the user has shown that the data matters.
-func (r record) loss(now sighting) string {
+// An application may empty its own volume, for example a queue or a directory for sockets. That only counts
+// as data loss if the user has shown that the data matters.
+func (r record) loss(now directoryState) string {
 	switch {
 	case r.Directory.Mounted && !now.Mounted:
 		return api.VolumeUnmounted
 	case now.wasMissing && !r.Directory.Mounted && r.Directory != directory{}:
-		return api.VolumeHidden // a user has continued without the disk, and a later boot has mounted it
+		return api.VolumeHidden // a user continued without the disk, and a later boot mounted the disk again
 	case now.hasData || !r.HadData:
 		return ""
 	case now.directory != r.Directory:
@@ -75,8 +77,9 @@ func (r record) loss(now sighting) string {
 	return ""
 }
 
-// see updates the record with the present state of the directory. It changes nothing if the data is lost.
-func (r *record) see(now sighting) (loss string) {
+// see updates the record with the current state of the directory. If the data is lost, it changes nothing and
+// returns the reason.
+func (r *record) see(now directoryState) (loss string) {
 	if loss = r.loss(now); loss == "" {
 		r.HadData = now.hasData
 		r.Directory = now.directory
@@ -84,8 +87,9 @@ func (r *record) see(now sighting) (loss string) {
 	return loss
 }
 
-// assign applies the identity that the leader has for the data. A new line means that a user has accepted
-// whatever the directory has now.
+// assign stores the data identity, which says which version of the volume's data this is, as the leader has
+// recorded it. If the identity starts a new history, a user has accepted the directory's current content, so
+// earlier observations of the directory are discarded.
 func (r *record) assign(data api.DataIdentity) {
 	next := r.Data.Adopt(data)
 	if next.Line != r.Data.Line {
@@ -107,9 +111,9 @@ func (r *record) exited(containerID string) {
 	r.Idle = len(r.Containers) == 0
 }
 
-// look returns the present state of the volume's directory.
-func (v local) look() sighting {
-	now := sighting{hasData: v.hasData() && !isNewFileSystem(v.Dir)}
+// look returns the current state of the volume's directory.
+func (v local) look() directoryState {
+	now := directoryState{hasData: v.hasData() && !isNewFileSystem(v.Dir)}
 	var own, parent unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, v.Dir, 0, unix.STATX_INO|unix.STATX_BTIME, &own) != nil {
 		return now
@@ -119,7 +123,8 @@ func (v local) look() sighting {
 		now.Born = own.Btime.Sec*int64(time.Second) + int64(own.Btime.Nsec)
 	}
 	now.Mounted = own.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
-	// The device also shows a mount on kernels before 5.8, and a disk that a symbolic link leads to.
+	// Comparing devices also detects a mount on kernels before 5.8, and a disk that is reached through a
+	// symbolic link.
 	if unix.Statx(unix.AT_FDCWD, filepath.Dir(v.Dir), 0, 0, &parent) == nil {
 		now.Mounted = now.Mounted || own.Dev_major != parent.Dev_major || own.Dev_minor != parent.Dev_minor
 	}
@@ -127,15 +132,16 @@ func (v local) look() sighting {
 	return now
 }
 
-// missingDisk returns the disk that the volume was last found without; the zero value if there is none.
+// missingDisk returns the disk that was last found to be unmounted from the volume, or the zero value if
+// there is none.
 func (v local) missingDisk() (disk directory) {
 	if raw, err := os.ReadFile(v.beside(unmountedFile)); err == nil {
-		_ = json.Unmarshal(raw, &disk) // a damaged file counts as none
+		_ = json.Unmarshal(raw, &disk) // a corrupt file is treated as missing
 	}
 	return disk
 }
 
-// isNewFileSystem reports whether a directory has only the folder that mkfs creates.
+// isNewFileSystem reports whether a directory contains only the lost+found directory that mkfs creates.
 func isNewFileSystem(dir string) bool {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -146,7 +152,7 @@ func isNewFileSystem(dir string) bool {
 	return slices.Equal(names, []string{"lost+found"})
 }
 
-// record returns the volume's record; ok is false if it has none. A damaged record counts as none.
+// record returns the volume's record. ok is false if the record is missing or corrupt.
 func (v local) record() (r record, ok bool) {
 	raw, err := os.ReadFile(v.beside(recordFile))
 	if err != nil || json.Unmarshal(raw, &r) != nil {
@@ -155,10 +161,11 @@ func (v local) record() (r record, ok bool) {
 	return r, true
 }
 
-// editRecord changes the volume's record, and writes it if it differs. It returns the new record also if
-// that cannot be written.
+// editRecord applies change to the volume's record, and writes the record if it has changed. It returns the
+// new record even if the write fails.
 func (v local) editRecord(change func(*record)) (record, error) {
-	// Jobs and tasks both edit records, and closing the directory releases the lock.
+	// Lock the parent directory, because both volume jobs and tasks edit records. Closing the directory
+	// releases the lock.
 	lock, err := os.Open(filepath.Dir(v.Dir))
 	if err == nil {
 		defer lock.Close()
@@ -178,12 +185,13 @@ func (v local) editRecord(change func(*record)) (record, error) {
 	return r, atomicfile.Write(v.beside(recordFile), raw, 0o600)
 }
 
-// observe changes the volume's record and brings it up to date, if there is one. It returns why the data is lost.
+// observe applies change to the volume's record, if there is one, and updates the record with the current
+// state of the directory. If the data is lost, it also returns the reason.
 func (v local) observe(change func(*record)) (r record, loss string) {
 	if _, ok := v.record(); !ok {
 		return record{}, ""
 	}
-	// A record that cannot be written, as on a full disk, still shows whether the data is there.
+	// Even if the record cannot be written, for example on a full disk, it still shows whether the data is there.
 	r, _ = v.editRecord(func(r *record) {
 		if change != nil {
 			change(r)
@@ -191,8 +199,8 @@ func (v local) observe(change func(*record)) (r record, loss string) {
 		loss = r.see(v.look())
 	})
 	if loss == api.VolumeUnmounted && v.missingDisk() != r.Directory {
-		raw, _ := json.Marshal(r.Directory)                       // numbers and a boolean
-		_ = atomicfile.Write(v.beside(unmountedFile), raw, 0o600) // the next look tries again
+		raw, _ := json.Marshal(r.Directory)                       // cannot fail for numbers and a boolean
+		_ = atomicfile.Write(v.beside(unmountedFile), raw, 0o600) // the next call retries the write
 	}
 	return r, loss
 }

@@ -11,30 +11,34 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/task/volume/mirror"
 )
 
-// The jobs here give whole directories another role, by renaming them. Each finds out what an earlier
-// attempt has done, so it can be killed anywhere, and no state has half of the data.
+// The jobs in this file change the role of a whole directory (volume, replica, set aside) by renaming it.
+// Each job detects what an earlier attempt has already done, so it can be killed at any point, and the data
+// is never left half moved.
 
-// errRemoved ends the error of an activation whose data no longer exists.
+// errRemoved is the last part of the error for an activation whose source data no longer exists.
 var errRemoved = errors.New("was removed from the engine")
 
-// arrival is a directory that is to become the data of a volume.
+// arrival is a directory that is about to become the data of a volume.
 type arrival struct {
 	api.JobVolume
-	from    local  // the replica, what was restored, or a volume in the trash
-	dir     string // the directory in it
+	from local // the replica, the restored backup, or a volume in the trash
+	// dir is the directory with the data, inside the replica, restored backup or trashed volume that the data
+	// comes from.
+	dir     string
 	version string
 }
 
-// activate makes copies, or a restored backup, the data of volumes. What these have is set aside.
+// activate turns replicas, or a restored backup, into the data of volumes. The existing data of these volumes
+// is set aside.
 func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
 	var due []arrival
-	for _, v := range job.Volumes { // all are checked before any changes
-		if err := a.unused(ctx, v.Name); err != nil {
+	for _, v := range job.Volumes { // check all volumes before changing any
+		if err := a.checkNotInUse(ctx, v.Name); err != nil {
 			return r, err
 		}
 		if own, ok, err := a.find(ctx, v.Name); err != nil {
@@ -50,9 +54,9 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 		case err != nil:
 			return r, err
 		case job.Version != "" && next.version != job.Version:
-			return r, fmt.Errorf("what has arrived of volume %s is not what was sent last", v.Name)
+			return r, fmt.Errorf("the received data of volume %s is not the version that was sent last", v.Name)
 		case len(due) > 0 && next.version != due[0].version:
-			return r, fmt.Errorf("the copies of volumes %s and %s are of different moments", due[0].Name, v.Name)
+			return r, fmt.Errorf("the replicas of volumes %s and %s were taken at different times", due[0].Name, v.Name)
 		}
 		due = append(due, next)
 	}
@@ -72,7 +76,7 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 	return r, nil
 }
 
-// check returns the data that a job makes the volume, if that is whole.
+// check returns the data that a job will turn into the volume, or an error if that data is incomplete.
 func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (arrival, error) {
 	name := copyPrefix + v.Name
 	switch {
@@ -91,7 +95,7 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	}
 	if job.Undelete != "" {
 		next.dir, next.version = from.Dir, job.Version
-		return next, a.unused(ctx, name)
+		return next, a.checkNotInUse(ctx, name)
 	}
 	if job.Restored {
 		version, err := os.ReadFile(filepath.Join(from.Dir, versionFile))
@@ -105,7 +109,8 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	if err != nil {
 		return next, fmt.Errorf("the copy of volume %s cannot be used: %w", v.Name, err)
 	}
-	// A leader of release fffd74c assigns no identity. The data still needs one that replaces that of its source.
+	// A leader on release fffd74c assigns no data identity. The data still needs an identity that supersedes
+	// the identity of its source.
 	if r, _ := from.record(); v.Data.IsUnset() && !r.Data.IsUnset() {
 		next.Data = r.Data.Next(time.Now())
 	}
@@ -135,7 +140,7 @@ func (a *Agent) replace(ctx context.Context, next arrival, occasion time.Time) e
 	return own.finishArrival(next.Data)
 }
 
-// finishArrival gives the data that has arrived its identity.
+// finishArrival stores the identity of the data that has just become the volume.
 func (v local) finishArrival(data api.DataIdentity) error {
 	if !data.IsUnset() {
 		_, err := v.editRecord(func(r *record) {
@@ -150,7 +155,8 @@ func (v local) finishArrival(data api.DataIdentity) error {
 	return v.forgetLeft()
 }
 
-// arrivalOf names a directory, whatever its path, and why it becomes a volume's.
+// arrivalOf returns a string that identifies a directory by its inode, independently of its path, together
+// with the time of the operation that makes it a volume's data.
 func arrivalOf(dir string, occasion time.Time) string {
 	info, err := os.Lstat(dir)
 	if err != nil {
@@ -171,7 +177,8 @@ func (v local) forgetLeft() error {
 	return nil
 }
 
-// setAside gives the data of a volume another name, and returns the volume's if there is any under that.
+// setAside moves the data of a volume into a volume with another name. It returns the original volume's name
+// if set-aside data exists afterwards.
 func (a *Agent) setAside(ctx context.Context, v api.JobVolume, until time.Time) (aside []string, err error) {
 	name := api.AsideName(v.Name, until)
 	own, ok, err := a.find(ctx, v.Name)
@@ -179,15 +186,15 @@ func (a *Agent) setAside(ctx context.Context, v api.JobVolume, until time.Time) 
 		return nil, err
 	}
 	if ok && own.hasData() {
-		if err := a.unused(ctx, v.Name); err != nil {
+		if err := a.checkNotInUse(ctx, v.Name); err != nil {
 			return nil, err
 		}
 		to, err := a.create(ctx, name, own.Labels)
 		if err == nil {
-			err = own.takeData(to.Dir)
+			err = own.moveDataTo(to.Dir)
 		}
 		if err != nil {
-			a.removeEmpty(ctx, name) // otherwise it would be listed as having the data
+			a.removeEmpty(ctx, name) // otherwise the empty volume would be listed as having the data
 			return nil, fmt.Errorf("set the data of volume %s aside: %w", v.Name, err)
 		}
 	}
@@ -197,7 +204,8 @@ func (a *Agent) setAside(ctx context.Context, v api.JobVolume, until time.Time) 
 	return aside, err
 }
 
-// undelete is activate for data in the trash, or data that was set aside. The volume that had it is removed.
+// undelete works like activate, but takes the data from the trash or from a volume that was set aside. The
+// volume that held the data is removed.
 func (a *Agent) undelete(ctx context.Context, job api.VolumeJob) (api.JobResult, error) {
 	ctx, unlock, err := a.locks.take(ctx, job.Undelete, false)
 	if err != nil {

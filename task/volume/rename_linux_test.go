@@ -12,13 +12,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 )
 
 var occasion = time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)
 
-// TestJobsAreRepeated: a job that has ended at any call of the engine, or at none, leads to the same when it is repeated.
+// TestJobsAreRepeated checks that repeating a job gives the same result, whether the first attempt failed at
+// any engine call or completed.
 func TestJobsAreRepeated(t *testing.T) {
 	aside := api.AsideName("a", occasion)
 	for name, c := range map[string]struct {
@@ -71,7 +72,8 @@ func TestJobsAreRepeated(t *testing.T) {
 	}
 }
 
-// TestKilledAfterRename: the volume's directory is missing, as the daemon was killed before it made a new one.
+// TestKilledAfterRename covers a missing volume directory: the daemon was killed after the rename and before
+// it created a new directory.
 func TestKilledAfterRename(t *testing.T) {
 	a, e := newAgent(t)
 	e.put("a", "old")
@@ -84,12 +86,12 @@ func TestKilledAfterRename(t *testing.T) {
 	}
 }
 
-// TestActivationRefuses what is not whole, before any volume changes.
+// TestActivationRefuses checks that an activation refuses incomplete data before it changes any volume.
 func TestActivationRefuses(t *testing.T) {
 	for want, spoil := range map[string]func(*engine, *api.VolumeJob){
-		"of different moments":   func(e *engine, _ *api.VolumeJob) { e.putCopy("b", "v2", "newer") },
-		"not what was sent last": func(_ *engine, job *api.VolumeJob) { job.Version = "v2" },
-		"was removed from the":   func(e *engine, _ *api.VolumeJob) { must(t, e.RemoveVolume(t.Context(), copyPrefix+"b")) },
+		"taken at different times":           func(e *engine, _ *api.VolumeJob) { e.putCopy("b", "v2", "newer") },
+		"not the version that was sent last": func(_ *engine, job *api.VolumeJob) { job.Version = "v2" },
+		"was removed from the":               func(e *engine, _ *api.VolumeJob) { must(t, e.RemoveVolume(t.Context(), copyPrefix+"b")) },
 		"cannot be used": func(e *engine, _ *api.VolumeJob) {
 			must(t, os.Remove(filepath.Join(e.data(copyPrefix+"b"), dataDir, "file")))
 		},
@@ -108,7 +110,7 @@ func TestActivationRefuses(t *testing.T) {
 	}
 }
 
-// TestNoEmptyCopy: a volume that is gone does not become a copy that counts as complete.
+// TestNoEmptyCopy checks that a volume that no longer exists does not turn into a replica that counts as complete.
 func TestNoEmptyCopy(t *testing.T) {
 	a, _ := newAgent(t)
 	if r, err := run(t, a, api.VolumeJob{Kind: api.JobKeepAsCopy, Version: "v1"}, "a"); err != nil || len(r.Bytes) > 0 {
@@ -116,7 +118,8 @@ func TestNoEmptyCopy(t *testing.T) {
 	}
 }
 
-// TestKeptCopyStays: a job that is repeated does not take a new volume of the same name for the one that moved.
+// TestKeptCopyStays checks that a repeated job does not mistake a new volume with the same name for the
+// volume that has moved.
 func TestKeptCopyStays(t *testing.T) {
 	a, e := newAgent(t)
 	for _, text := range []string{"moved", "another"} {
@@ -129,7 +132,7 @@ func TestKeptCopyStays(t *testing.T) {
 	}
 }
 
-// creator records the assignment of the last container.
+// creator is a fake executor that records the assignment of the last container.
 type creator struct {
 	task.Executor
 	got *api.Assignment
@@ -175,7 +178,7 @@ func TestExecutor(t *testing.T) {
 		t.Errorf("only the arriving volume of this task is to do without the image's files: %+v", m)
 	}
 
-	// Once a user has chosen to start empty, the volume is an ordinary one.
+	// Once a user has chosen to start with an empty volume, the volume is treated like any other.
 	for _, expected := range []bool{false, true} {
 		_, err = create(api.TaskVolume{Expected: expected})
 		must(t, err)
@@ -193,7 +196,7 @@ func TestDeleteWaitsForTheRemovalOfAContainer(t *testing.T) {
 	}
 }
 
-// TestTransferYields: a job does not wait for a transfer from a node that was lost.
+// TestTransferYields checks that a job does not wait for an incoming transfer from a node that has failed.
 func TestTransferYields(t *testing.T) {
 	a, e := newAgent(t)
 	e.putCopy("a", "v1", "new")

@@ -9,12 +9,12 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task"
 	"shoal/task/volume/mirror"
 )
 
-// replicaData returns the directory with the data of a replica, in the form of a volume.
+// replicaData returns the data directory of a replica, wrapped as a volume.
 func (v local) replicaData() local {
 	return local{task.Volume{Dir: filepath.Join(v.Dir, dataDir)}, v.name}
 }
@@ -26,21 +26,21 @@ func (v local) replicaFacts() *api.ReplicaFacts {
 	return &api.ReplicaFacts{Complete: mirror.LooksComplete(v.Dir) && !emptied, Data: r.Data, At: r.At}
 }
 
-// replicated records what a replica has after a commit.
+// replicated writes the record of a replica after a commit.
 func (v local) replicated(r record) error {
 	r.HadData = v.replicaData().hasData()
 	_, err := v.editRecord(func(old *record) { *old = r })
 	return err
 }
 
-// wasComplete reports whether a replica has data that was complete at some time. Half of a first transfer is
-// not worth keeping.
+// wasComplete reports whether a replica has data that was complete at some time. The data of an unfinished
+// initial transfer is not worth keeping.
 func (v local) wasComplete() bool {
 	_, recorded := v.record()
 	return (recorded || mirror.LooksComplete(v.Dir)) && exists(v.replicaData().Dir) && v.replicaData().hasData()
 }
 
-// clearReplica moves the data of a replica to the trash, and leaves the replica empty.
+// clearReplica empties a volume replica. Data that was once complete moves to the trash, and other data is deleted.
 func (a *Agent) clearReplica(ctx context.Context, replica local, v api.JobVolume, reason string) error {
 	data := replica.replicaData().Dir
 	if replica.wasComplete() {
@@ -55,7 +55,7 @@ func (a *Agent) clearReplica(ctx context.Context, replica local, v api.JobVolume
 	return errors.Join(os.RemoveAll(data), replica.forgetRecord())
 }
 
-// dropCopy removes the replica of a volume, and what was restored for it.
+// dropCopy removes the replica of a volume, and any backup data that was downloaded for a restore of the volume.
 func (a *Agent) dropCopy(ctx context.Context, job api.VolumeJob) error {
 	v := job.Volumes[0]
 	replica, ok, err := a.find(ctx, copyPrefix+v.Name)
@@ -70,7 +70,7 @@ func (a *Agent) dropCopy(ctx context.Context, job api.VolumeJob) error {
 	return errors.Join(a.Engine.RemoveVolume(ctx, copyPrefix+v.Name), a.Engine.RemoveVolume(ctx, restorePrefix+v.Name))
 }
 
-// replicaFor returns the replica that may be overwritten with the data of an offer.
+// replicaFor returns the replica that may be overwritten with the data of an incoming transfer.
 func (a *Agent) replicaFor(ctx context.Context, o offer) (local, error) {
 	v := api.JobVolume{Name: o.Volume, Labels: o.Labels}
 	replica, err := a.createFor(ctx, copyPrefix, v.Name)
@@ -87,24 +87,25 @@ func (a *Agent) replicaFor(ctx context.Context, o offer) (local, error) {
 			return replica, err
 		}
 	}
-	if replica.Prunable && a.unused(ctx, replica.name) == nil {
+	if replica.Prunable && a.checkNotInUse(ctx, replica.name) == nil {
 		return a.guardReplica(ctx, replica, v)
 	}
 	return replica, nil
 }
 
-// guardReplica protects a replica of release fffd74c from a prune. An engine cannot change the options of a
-// volume, so the volume is created again. The trash holds the data meanwhile, in case the daemon is killed.
+// guardReplica protects a replica created by release fffd74c from a volume prune. The engine cannot change
+// the options of a volume, so the volume is recreated. The data is kept in the trash in the meantime, in case
+// the daemon is killed.
 func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume) (local, error) {
 	r, recorded := replica.record()
-	v.Labels = nil // the data must not expire at once
+	v.Labels = nil // ignore the volume's trash setting, so that the data does not expire immediately
 	a.trashing.RLock()
 	defer a.trashing.RUnlock()
-	parked, err := a.fillTrash(ctx, v, "a volume replica whose upgrade was interrupted", replica.Dir, replica.takeData)
+	parked, err := a.fillTrash(ctx, v, "a volume replica whose upgrade was interrupted", replica.Dir, replica.moveDataTo)
 	if err != nil {
 		return replica, err
 	}
-	_ = a.Engine.RemoveVolume(ctx, replica.name) // if a stopped container has it, it stays as it is
+	_ = a.Engine.RemoveVolume(ctx, replica.name) // if a stopped container uses the volume, it is not removed and stays unprotected
 	if replica, err = a.createFor(ctx, copyPrefix, v.Name); err != nil {
 		return replica, err
 	}
@@ -114,8 +115,9 @@ func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume
 	return replica, replica.replicated(r)
 }
 
-// maxScratchBytes is the size below which a volume without replicas of its own may shrink. It is only replicated
-// along with another volume of its service, and a cache or a folder for sockets must not hold that one up.
+// maxScratchBytes is the size below which a volume that has no replicas configured may shrink without
+// confirmation. Such a volume is only replicated along with another volume of its service, and a cache or a
+// directory for sockets must not block the replication of that other volume.
 const maxScratchBytes = 100 << 20
 
 // shrunkError is the error of a transfer that needs a user's confirmation.
@@ -133,7 +135,7 @@ func (e shrunkError) Error() string {
 		"otherwise \"shoal volume failover --force %[1]s\" goes back to the replica", e.volume, size(e.now), size(e.next), api.ShrinkLabel)
 }
 
-// checkShrinking returns an error if a transfer would replace a replica with far less data.
+// checkShrinking returns an error if a transfer would replace the data of a replica with much less data.
 func checkShrinking(o offer, replica *mirror.Replica) error {
 	now, next := replica.Sizes()
 	settings, _ := api.ReadVolumeSettings(o.Labels)

@@ -14,10 +14,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// pair is the home of volume "a", and the node with its replica.
+// pair is the home node of volume "a", and the node with its replica.
 type pair struct {
 	t             *testing.T
 	home, replica *Agent
@@ -35,8 +35,8 @@ func newPair(t *testing.T) *pair {
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	p.home.Exchange = func(ctx context.Context, _, _, path string, body io.Reader) (io.ReadCloser, error) {
-		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+path, body)
+	p.home.Exchange = func(ctx context.Context, _, _ string, body io.Reader) (io.ReadCloser, error) {
+		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+CopyStream.Path, body)
 		response, err := server.Client().Do(request)
 		if err != nil {
 			return nil, err
@@ -138,7 +138,8 @@ func TestReplicaKeepsNewerData(t *testing.T) {
 	}
 }
 
-// TestEarlierReplicaIsGuarded: a replica of release fffd74c is protected from a prune, and is not sent again.
+// TestEarlierReplicaIsGuarded checks that a replica created by release fffd74c becomes protected from a
+// prune, without being transferred again.
 func TestEarlierReplicaIsGuarded(t *testing.T) {
 	p := newPair(t)
 	p.to.putCopy("a", "v1", "rows")
@@ -154,7 +155,8 @@ func TestEarlierReplicaIsGuarded(t *testing.T) {
 	}
 }
 
-// TestReplicaNamesWhatItLeavesOut, and a move leaves out nothing.
+// TestReplicaNamesWhatItLeavesOut checks that replication reports the entries that it skips, and that a move
+// fails instead of skipping any.
 func TestReplicaNamesWhatItLeavesOut(t *testing.T) {
 	p := newPair(t)
 	dir, err := os.OpenRoot(p.from.data("a"))
@@ -176,7 +178,8 @@ func TestReplicaNamesWhatItLeavesOut(t *testing.T) {
 	}
 }
 
-// TestRefusedOffer: the sender reports the receiver's reason, not that it got no index.
+// TestRefusedOffer checks that when the receiver refuses a transfer, the sender reports the receiver's reason
+// instead of a missing index.
 func TestRefusedOffer(t *testing.T) {
 	p := newPair(t)
 	p.replica.Permit = func(context.Context, api.CopyPermission) error { return errors.New("not the home") }

@@ -7,16 +7,16 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 )
 
-// retention removes old backups around a new one, and records what happened.
+// retention removes old backups before or after a new backup, and records what it removed.
 type retention struct {
 	repository *backup.Repository
-	keep       int  // 0 keeps all
-	confirm    bool // a person has confirmed the data of the new backup
+	keep       int  // the number of backups to keep; 0 keeps all
+	confirm    bool // a user has confirmed the data of the new backup
 	mayShrink  bool
 	limit      int64
 
@@ -32,12 +32,13 @@ func newRetention(repository *backup.Repository, job api.VolumeJob) *retention {
 		confirm:    job.ConfirmPrune,
 		mayShrink:  settings.MayShrink,
 		limit:      int64(job.Limit),
-		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.Spelling()},
+		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.PassphraseIndex()},
 	}
 }
 
-// withRoom calls save, which returns how many bytes it has sent. If the target refuses the data, withRoom makes
-// room, and calls save again if that has freed more than the failed attempt had taken.
+// withRoom calls save, which returns how many bytes it has sent. If the backup target refuses the data,
+// withRoom frees space on the target. It calls save again if it has removed a backup, or freed more space
+// than the failed attempt used.
 func (r *retention) withRoom(ctx context.Context, save func() (sent int64, err error)) error {
 	sent, err := save()
 	if errors.Is(err, backup.ErrWrite) && ctx.Err() == nil {
@@ -58,8 +59,9 @@ func (r *retention) withRoom(ctx context.Context, save func() (sent int64, err e
 	return err
 }
 
-// makeRoom removes the backups beyond keep after every refused write, because not all servers say that they are
-// full. The data of failed backups goes only from a full target: elsewhere, the next backup builds on it.
+// makeRoom removes the backups that exceed the number to keep. It does so after every refused write, because
+// not all servers report that they are full. The data of failed backups is only removed from a full target,
+// because otherwise the next backup reuses that data.
 func (r *retention) makeRoom(ctx context.Context, isFull bool) error {
 	err := r.pruneEarly(ctx)
 	if !isFull || len(r.report.Removed) > 0 {
@@ -74,7 +76,7 @@ func (r *retention) pruneEarly(ctx context.Context) error {
 	if r.keep == 0 {
 		return nil
 	}
-	// The volume may have got its data back, and then the newest backups are the bad ones.
+	// The volume may have got its lost data back, in which case the newest backups are the bad ones.
 	if r.confirm {
 		return errors.New("--confirm-prune applies only after a complete backup")
 	}
@@ -93,7 +95,8 @@ func (r *retention) record(done backup.Pruned) {
 	r.report.Freed += uint64(done.Freed)
 }
 
-// apply removes the old backups after a new one. A failure does not fail that backup, and goes into the report.
+// apply removes old backups after a new backup. A failure to remove them is added to the report and does not
+// fail the new backup.
 func (r *retention) apply(ctx context.Context) {
 	err := r.prune(ctx)
 	shrink, isShrunk := errors.AsType[*backup.ShrinkError](err)
@@ -102,7 +105,9 @@ func (r *retention) apply(ctx context.Context) {
 		r.report.Pruned = r.keep > 0
 	case isShrunk:
 		r.report.Shrunk = shrink.Error()
-	case errors.Is(err, backup.ErrBusy): // This passes without anybody's help, so it raises no alert.
+	// The backup repository is busy. That condition is temporary, so it causes only a warning and does not
+	// raise an alert.
+	case errors.Is(err, backup.ErrBusy):
 		r.warnings = append(r.warnings, err.Error())
 	default:
 		r.report.PruneProblem = err.Error()

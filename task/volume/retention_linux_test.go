@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestFailedBackupConfirmsNothing follows the docs after a loss of data: the data is restored, and the
-// next backup has --confirm-prune. If the target refuses that backup, the only good one must stay.
+// TestFailedBackupConfirmsNothing follows the documented steps after a data loss: restore the data, then run
+// the next backup with --confirm-prune. If the backup target rejects that new backup, the only good backup
+// must not be pruned.
 func TestFailedBackupConfirmsNothing(t *testing.T) {
 	a, e := newAgent(t)
 	a.State = func() *api.NodeState { return &api.NodeState{} }

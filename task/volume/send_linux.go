@@ -19,49 +19,56 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/rpc"
 	"shoal/task/volume/mirror"
 )
 
-// PathCopy is where a node gets the copy of a volume from its home, in one request whose body and answer
-// flow at the same time:
+// CopyStream is the endpoint at which a node receives a volume replica from the volume's home node (primary).
+// The transfer is one HTTP request whose request body and response body are streamed at the same time:
 //
-//	home -> copy   a line with the offer
-//	copy -> home   the copy's index, in HTTP's chunks, which have an end
-//	home -> copy   what differs
-//	copy -> home   a line with the receipt, once the copy is on disk
-const PathCopy = "/shoal/volume/copy"
+//   - The home node sends one line that describes the transfer (the offer).
+//   - The receiving node sends the file index of its replica, in HTTP chunked encoding, which marks the end
+//     of the index.
+//   - The home node sends the data that differs from the replica.
+//   - The receiving node sends one line with the result (the receipt), once the replica is on disk.
+var CopyStream = rpc.Stream{Path: "/shoal/volume/copy", Who: rpc.Nodes, Where: rpc.AnyNode}
 
-// offer begins the transfer of one volume.
+// offer is the first message in the transfer of one volume.
 type offer struct {
 	Volume  string
 	Version string
-	// Transfer is the same for all volumes of a job, and Of their number. None is committed before all can be.
+	// Transfer is an ID shared by all volumes of a job, and Of is the number of these volumes. No replica is
+	// committed until all of them can be committed.
 	Transfer string
 	Of       int
-	// Data identifies what is sent, and At is when the transfer began, if its data is fit for a failover.
+	// Data is the identity of the data that is sent. At is the start time of the transfer, and is only set if
+	// the data is usable for a failover.
 	Data   api.DataIdentity  `json:",omitzero"`
 	At     time.Time         `json:",omitzero"`
 	Labels map[string]string `json:",omitempty"` // the volume's settings
-	// Guarded is set if the replica refuses data that has shrunk. A move needs the data as it is.
+	// Guarded is set if the receiving node must reject the transfer when the volume's data has shrunk. It is
+	// not set when a volume move needs the data exactly as it is.
 	Guarded bool `json:",omitempty"`
 }
 
-// receipt ends it.
+// receipt is the receiver's final message in the transfer of one volume.
 type receipt struct {
 	Error  string `json:",omitempty"`
-	Repeat bool   `json:",omitempty"` // the error may pass
-	// Warnings say what the replica could not store.
+	Repeat bool   `json:",omitempty"` // the error may be temporary
+	// Warnings lists what the replica could not store.
 	Warnings []string `json:",omitempty"`
 }
 
-// send brings the copies on another node up to date.
+// send brings the volume replicas on another node up to date.
 func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	var read moment
 	read.set()
 	progress.Store(0)
 	t := transfer{job: job, progress: progress, offer: offer{Transfer: api.NewID(), Of: len(job.Volumes), Guarded: job.Guarded}}
-	if job.Pause || job.Final || job.Guarded { // otherwise, this is an early pass of a move, and of no single moment
+	// Record the transfer's start time only for a point-in-time snapshot of the volume. An early copy pass of
+	// a volume move is not such a snapshot.
+	if job.Pause || job.Final || job.Guarded {
 		t.offer.At = time.Now().UTC()
 	}
 	t.offer.Version = cmp.Or(job.Version, t.offer.Transfer)
@@ -93,12 +100,12 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 	return r, err
 }
 
-// transfer is what the volumes of a job share.
+// transfer holds the state that all volumes of a send job share.
 type transfer struct {
 	job      api.VolumeJob
 	offer    offer
 	options  mirror.SendOptions
-	limit    *rate.Limiter // nil for none
+	limit    *rate.Limiter // nil if the bandwidth is not limited
 	progress *atomic.Uint64
 }
 
@@ -106,7 +113,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	name := volume.Name
 	v, own, err := a.source(ctx, volume, settingsOf(volume).Copies > 1)
 	if err == nil && t.job.Final {
-		err = a.unused(ctx, name)
+		err = a.checkNotInUse(ctx, name)
 	}
 	if err != nil {
 		return stats, err
@@ -121,9 +128,9 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	offered := make(chan struct{})
 	go func() {
 		defer close(offered)
-		_ = json.NewEncoder(w).Encode(t.offer) // if that fails, so does the request
+		_ = json.NewEncoder(w).Encode(t.offer) // if this write fails, the request fails too
 	}()
-	answer, err := a.Exchange(ctx, t.job.To, t.job.ToAddr, PathCopy, body)
+	answer, err := a.Exchange(ctx, t.job.To, t.job.ToAddr, body)
 	if err != nil {
 		_ = body.Close()
 		<-offered
@@ -133,11 +140,11 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	<-offered
 	from := bufio.NewReader(answer)
 	index := bufio.NewReader(httputil.NewChunkedReader(from))
-	_, noIndex := index.Peek(1) // the receiver has refused the offer
+	_, noIndex := index.Peek(1) // an error here means that the receiver has refused the offer
 	out := &counted{ctx: ctx, w: w, transfer: t}
 	stats, sendErr := mirror.Send(ctx, out, index, v.Dir, t.options)
 	_ = w.Close()
-	// If both have failed, the receiver's reason is the first, unless it only passes on the sender's.
+	// If both sides have failed, prefer the receiver's error, unless it only repeats the sender's error.
 	var got receipt
 	if _, err = io.Copy(io.Discard, index); err == nil {
 		err = json.NewDecoder(from).Decode(&got)
@@ -152,13 +159,13 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 		return stats, errdefs.ErrUnavailable.WithMessage(got.Error)
 	case got.Error != "":
 		return stats, errors.New(got.Error)
-	case t.job.Final: // no container has started meanwhile
-		return stats, a.unused(ctx, name)
+	case t.job.Final: // check that no container has started to use the volume during the transfer
+		return stats, a.checkNotInUse(ctx, name)
 	}
 	return stats, nil
 }
 
-// offeredLabels returns the labels that the receiver needs. An offer is limited to 4 KiB.
+// offeredLabels returns only the volume labels that the receiver needs, because an offer is limited to 4 KiB.
 func offeredLabels(labels map[string]string) map[string]string {
 	offered := map[string]string{}
 	for _, name := range []string{api.CopiesLabel, api.ShrinkLabel, api.TrashLabel} {
@@ -173,10 +180,10 @@ func (t transfer) lost(err error) error {
 	return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("the connection to %s failed: %v", t.job.ToAddr, err))
 }
 
-// limitBurst is how many bytes are sent at once under a limit.
+// limitBurst is how many bytes are sent at once when the bandwidth is limited.
 const limitBurst = 64 << 10
 
-// counted is the stream of a transfer, with its limit.
+// counted is a writer that applies the bandwidth limit of a transfer and counts its progress.
 type counted struct {
 	transfer
 	ctx    context.Context

@@ -5,10 +5,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// storageOf says what kind of file system the directory of a backup target is on, or "" if that is unknown.
+// storageOf returns the kind of file system that the directory of a backup target is on, or "" if the kind is
+// unknown.
 func storageOf(targetDir, dataDir string) api.BackupStorage {
 	var target, data unix.Stat_t
 	if unix.Stat(targetDir, &target) != nil || unix.Stat(dataDir, &data) != nil {
@@ -28,7 +29,7 @@ func storageOf(targetDir, dataDir string) api.BackupStorage {
 	return ""
 }
 
-// isInside reports whether a directory is another one or lies below it, whatever links lead there.
+// isInside reports whether dir is the same as other or is below it, after resolving symbolic links.
 func isInside(dir, other string) bool {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {

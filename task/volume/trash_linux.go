@@ -13,27 +13,29 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
-	"shoal/internal/atomicfile"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 )
 
-// Data that shoal no longer needs is renamed into a volume of its own, and deleted later. Each node empties
-// its own trash, so that a full disk is freed even while there is no leader.
+// Volume data that shoal no longer needs is moved into a separate trash volume, and deleted later. Each node
+// empties its own trash, so that a full disk is freed even while the cluster has no leader.
 
 const (
 	// trashCheckEvery is how often a node with data in the trash checks whether its disk is full.
 	trashCheckEvery = 5 * time.Second
-	// trashRetry is the wait after the engine could not list its volumes or remove one.
+	// trashRetry is the delay before a retry after the engine failed to list its volumes or to remove a volume.
 	trashRetry = 30 * time.Second
-	// Above diskLow percent of disk usage, data stays in the trash only for shortTrashTime. A large disk can be that
-	// full for years, and a mistake still needs time to be noticed. Above diskFull percent, data is deleted at once.
+	// Above diskLow percent of disk usage, data stays in the trash only for shortTrashTime. It is not deleted
+	// immediately, because a large disk can be that full for years, and users still need time to notice a
+	// mistake. Above diskFull percent, data is deleted immediately.
 	diskLow, diskFull = 85.0, 95.0
 	shortTrashTime    = 24 * time.Hour
 )
 
-// toTrash moves a directory with data of a volume to the trash. move renames it to the given empty directory.
+// toTrash moves a directory with data of a volume to the trash. The move function must rename the directory
+// to the empty directory that it is given.
 func (a *Agent) toTrash(ctx context.Context, v api.JobVolume, reason, dir string, move func(to string) error) error {
 	a.trashing.RLock()
 	defer a.trashing.RUnlock()
@@ -41,7 +43,7 @@ func (a *Agent) toTrash(ctx context.Context, v api.JobVolume, reason, dir string
 	return err
 }
 
-// fillTrash is toTrash for a caller that holds a.trashing. It returns the volume in the trash.
+// fillTrash is like toTrash, but the caller must hold a.trashing. It returns the new trash volume.
 func (a *Agent) fillTrash(ctx context.Context, v api.JobVolume, reason, dir string, move func(to string) error) (local, error) {
 	now, id := time.Now().UTC(), api.NewID()
 	entry := api.TrashEntry{
@@ -76,11 +78,11 @@ func (a *Agent) fillTrash(ctx context.Context, v api.JobVolume, reason, dir stri
 type trashed struct {
 	api.TrashEntry
 	dir string
-	// empty is set if the data never arrived, or has become a volume again.
+	// empty is set if the data was never moved into the trash volume, or has been restored from it.
 	empty bool
 }
 
-// trashAmong returns the trash among the volumes of an engine, oldest first.
+// trashAmong returns the trash volumes among the volumes of an engine, oldest first.
 func trashAmong(all []task.Volume) (trash []trashed) {
 	for _, found := range all {
 		if !strings.HasPrefix(found.Name, api.TrashPrefix) || found.Labels[ownerLabel] == "" || found.Driver != "" {
@@ -97,7 +99,8 @@ func trashAmong(all []task.Volume) (trash []trashed) {
 	return trash
 }
 
-// isDue reports whether a volume in the trash is to be deleted now. One without a description never expires.
+// isDue reports whether a volume in the trash should be deleted now. A trash volume without a metadata file
+// has no expiry time.
 func (t trashed) isDue(now time.Time, usedPercent float64) bool {
 	switch {
 	case t.empty, usedPercent > diskFull:
@@ -108,8 +111,8 @@ func (t trashed) isDue(now time.Time, usedPercent float64) bool {
 	return !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
 }
 
-// RunTrash deletes data in the trash when it expires or the disk is full, until ctx ends. While the trash is
-// empty, it does nothing.
+// RunTrash deletes data in the trash when it expires or when the disk is full, until ctx is canceled. It is
+// idle while the trash is empty.
 func (a *Agent) RunTrash(ctx context.Context) error {
 	for {
 		trash, err := a.emptyTrash(ctx, time.Now())
@@ -126,7 +129,8 @@ func (a *Agent) RunTrash(ctx context.Context) error {
 	}
 }
 
-// awaitTrash waits until the trash has changed, or some of it is due. It returns false when ctx ends.
+// awaitTrash waits until the trash has changed or an entry is due for deletion. It returns false when ctx is
+// canceled.
 func (a *Agent) awaitTrash(ctx context.Context, trash []trashed) bool {
 	for {
 		var check <-chan time.Time
@@ -147,9 +151,9 @@ func (a *Agent) awaitTrash(ctx context.Context, trash []trashed) bool {
 	}
 }
 
-// emptyTrash deletes what is due, oldest first, and returns the rest.
+// emptyTrash deletes the trash entries that are due, oldest first, and returns the remaining entries.
 func (a *Agent) emptyTrash(ctx context.Context, now time.Time) (rest []trashed, failed error) {
-	// A volume that is just being filled must not be taken for an empty one.
+	// Hold the lock, so that a trash volume that is being filled is not mistaken for an empty one.
 	a.trashing.Lock()
 	all, err := a.Engine.Volumes(ctx)
 	trash := trashAmong(all)
@@ -164,7 +168,7 @@ func (a *Agent) emptyTrash(ctx context.Context, now time.Time) (rest []trashed, 
 			continue
 		}
 		if err := a.deleteFromTrash(ctx, t); err != nil {
-			failed = err // a container may have it, which must not hold up the others
+			failed = err // a container may be using this volume, which must not block the deletion of the others
 		} else if !t.empty {
 			a.Log.Info("data deleted from the trash", zap.String("name", t.Name), zap.Int("disk-used-percent", int(used)))
 		}
@@ -181,11 +185,11 @@ func (a *Agent) deleteFromTrash(ctx context.Context, t trashed) error {
 	return a.Engine.RemoveVolume(ctx, t.Name)
 }
 
-// usedPercent returns how full the file system of a volume's directory is: its blocks or its inodes, whichever
-// is more. It returns 0 if that is unknown.
+// usedPercent returns the usage of the file system that holds a volume's directory, as the higher of its
+// block and inode usage in percent. It returns 0 if the usage is unknown.
 func usedPercent(dir string) (percent float64) {
 	var disk unix.Statfs_t
-	volumes := filepath.Dir(filepath.Dir(dir)) // it also exists after the volume was removed
+	volumes := filepath.Dir(filepath.Dir(dir)) // this directory still exists after the volume has been removed
 	if unix.Statfs(volumes, &disk) != nil {
 		return 0
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree/treetest"
 )
@@ -26,7 +26,8 @@ func runOn(t *testing.T, a *Agent, job api.VolumeJob, v api.JobVolume) error {
 	return err
 }
 
-// TestDeletedDataIsInTheTrash, wherever the job was interrupted, and can become the volume again.
+// TestDeletedDataIsInTheTrash checks that deleted volume data ends up in the trash and can be restored as the
+// volume, no matter at which step the delete job was interrupted.
 func TestDeletedDataIsInTheTrash(t *testing.T) {
 	for kind, want := range map[api.JobKind]string{api.JobDelete: "volume", api.JobDropCopy: "replica", api.JobKeepAsCopy: "replica"} {
 		for failAt, reached := 1, true; reached; failAt++ {
@@ -88,7 +89,8 @@ func TestTrashIsEmptied(t *testing.T) {
 	}
 	left(time.Minute, "hour older newer")
 	left(2*time.Hour, "older newer")
-	a.usedPercent = func(string) float64 { return 84 + 6*float64(len(trashOf(t, a))) } // 96, then 90
+	// The disk is 96% full at first, and 90% full after one trash entry is removed.
+	a.usedPercent = func(string) float64 { return 84 + 6*float64(len(trashOf(t, a))) }
 	left(2*time.Hour, "newer")
 	a.usedPercent = func(string) float64 { return 85 }
 	left(api.DefaultTrashTime-time.Minute, "newer")
@@ -113,7 +115,8 @@ func TestUsedPercent(t *testing.T) {
 	}
 }
 
-// TestUndeleteOfExpiredData: the node says that the data is gone only while the volume is untouched.
+// TestUndeleteOfExpiredData covers an undelete of data that has already expired from the trash. The node may
+// report that there is nothing to undelete only if it has not yet changed the existing volume.
 func TestUndeleteOfExpiredData(t *testing.T) {
 	a, e := newAgent(t)
 	e.put("a", "present")
@@ -122,14 +125,16 @@ func TestUndeleteOfExpiredData(t *testing.T) {
 	if err != nil || !r.NothingToUndelete || e.text("a") != "present" {
 		t.Fatalf("%+v, %v; the volume has %q", r, err, e.text("a"))
 	}
-	_, err = a.setAside(t.Context(), api.JobVolume{Name: "a"}, occasion) // as an interrupted attempt does
+	// Move the volume's data aside, as an interrupted undelete would have done.
+	_, err = a.setAside(t.Context(), api.JobVolume{Name: "a"}, occasion)
 	must(t, err)
 	if r, err = run(t, a, job, "a"); err == nil || r.NothingToUndelete {
 		t.Errorf("after the volume's data was set aside: %+v, %v", r, err)
 	}
 }
 
-// TestUnknownDataIsNotGivenUp: the leader's record is older than what the node has.
+// TestUnknownDataIsNotGivenUp checks that a node refuses to delete or replace volume data that is newer than
+// the generation in the leader's record.
 func TestUnknownDataIsNotGivenUp(t *testing.T) {
 	recorded := api.DataIdentity{}.Next(occasion)
 	newer := recorded.Next(occasion)
@@ -145,7 +150,9 @@ func TestUnknownDataIsNotGivenUp(t *testing.T) {
 	}
 }
 
-// TestIncompleteReplicaOfUnknownDataIsGivenUp: the leader only learns the generations of complete replicas.
+// TestIncompleteReplicaOfUnknownDataIsGivenUp checks that a node drops an incomplete volume replica even if
+// the leader does not know its generation, because the leader learns only the generations of complete
+// replicas.
 func TestIncompleteReplicaOfUnknownDataIsGivenUp(t *testing.T) {
 	a, e := newAgent(t)
 	recorded := api.DataIdentity{}.Next(occasion)

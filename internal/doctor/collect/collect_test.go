@@ -13,8 +13,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/task"
 )
 
@@ -71,10 +71,10 @@ func TestNodesWithOneHostname(t *testing.T) {
 }
 
 func TestDiskLook(t *testing.T) {
-	l := newDiskLook()
+	l := newDiskProbe()
 	dir := t.TempDir()
 	var looks sync.WaitGroup
-	for range 4 { // concurrently, as for several users
+	for range 4 { // Run the disk check concurrently, as if several users requested it.
 		looks.Go(func() {
 			d := l.look(t.Context(), dir)
 			if d.Error != "" || d.Sync <= 0 || d.Free == 0 || d.Total < d.Free {
@@ -89,7 +89,7 @@ func TestDiskLook(t *testing.T) {
 	if d := l.look(t.Context(), dir+"/nosuch"); d.Error == "" {
 		t.Error("a directory that is not there can be written")
 	}
-	l.busy <- struct{}{} // like a write that does not return
+	l.busy <- struct{}{} // Simulate a disk write that hangs.
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if d := l.look(ctx, dir); d.Error == "" {

@@ -6,7 +6,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/doctor"
 )
 
@@ -20,8 +20,8 @@ func encrypts(s *api.NodeState) bool {
 	return false
 }
 
-// encryptedAnywhere reports whether WireGuard's port has to be open, as far as this
-// node knows: a manager also knows networks that it is not on.
+// encryptedAnywhere reports whether this node knows of any encrypted network, in which case the WireGuard
+// port must be open. A manager also considers networks that it is not attached to.
 func (n *Node) encryptedAnywhere(s *api.NodeState) bool {
 	if encrypts(s) || n.Store == nil {
 		return encrypts(s)
@@ -66,7 +66,7 @@ func encryptedPeers(s *api.NodeState, device *wgtypes.Device) []doctor.Encrypted
 	var out []doctor.Encrypted
 	for id, p := range s.Peers {
 		if p.Down || p.Networkless || !p.DataPath.IsValid() || p.WireGuard.Error == api.SharedAddress {
-			continue // other checks report these
+			continue // Other checks report the problems of these nodes.
 		}
 		o := doctor.Encrypted{Name: cmp.Or(p.Hostname, id)}
 		if p.WireGuard.Key == "" {

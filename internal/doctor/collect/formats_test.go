@@ -10,6 +10,6 @@ func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"echo-request": new(probeRequest),
 		"echo":         new(probeReply),
-		"echo-ports":   []int{wayGossip, wayTunnel, wayWire},
+		"echo-ports":   []int{probePortGossip, probePortTunnel, probePortWireGuard},
 	})
 }

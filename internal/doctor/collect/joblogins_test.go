@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 	"shoal/internal/doctor"
 )
 

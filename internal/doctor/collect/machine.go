@@ -1,6 +1,5 @@
-// Package collect gathers the facts that package doctor evaluates: about the machine,
-// its engine and kernel, the parts of the node, and the ports between this node and
-// others.
+// Package collect gathers the facts that package doctor evaluates: facts about the machine, its Docker Engine
+// and kernel, the node's components, and the ports between this node and other nodes.
 package collect
 
 import (
@@ -15,34 +14,37 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
 
+	"shoal/cluster/store"
 	"shoal/internal/doctor"
+	"shoal/lb/nft"
 	"shoal/network/netkit"
+	"shoal/network/overlay"
 )
 
 const (
-	// diagnoseTime limits a whole diagnosis, peersTime the checks with other nodes,
-	// diskTime the disk measurement, and askEngineTime each request to the engine.
+	// These are timeouts: diagnoseTime for a whole diagnosis, peersTime for the checks with other nodes,
+	// diskTime for the disk measurement, and askEngineTime for each request to Docker Engine.
 	diagnoseTime  = 5 * time.Second
 	peersTime     = 3 * time.Second
 	diskTime      = 3 * time.Second
 	askEngineTime = 2 * time.Second
 )
 
-// Engine is the part of the engine's API that the checks need.
+// Engine is the subset of the Docker Engine API that the diagnostic checks need.
 type Engine interface {
 	Info(ctx context.Context) (system.Info, error)
 }
 
-// Machine is the host of a node.
+// Machine runs the diagnostic checks on the host that a node runs on.
 type Machine struct {
 	engine  Engine
 	dataDir string
-	disk    diskLook
+	disk    diskProbe
 }
 
 // NewMachine returns a Machine.
 func NewMachine(engine Engine, dataDir string) *Machine {
-	return &Machine{engine: engine, dataDir: dataDir, disk: newDiskLook()}
+	return &Machine{engine: engine, dataDir: dataDir, disk: newDiskProbe()}
 }
 
 // Diagnose checks this machine and, if node is not nil, its state in the cluster and
@@ -52,7 +54,7 @@ func (m *Machine) Diagnose(ctx context.Context, f doctor.Facts, node *Node) []do
 	ctx, cancel := context.WithTimeout(ctx, node.limit(diagnoseTime))
 	defer cancel()
 	f.Now = time.Now()
-	f.Name, _ = os.Hostname() // without a name the other checks are still useful
+	f.Name, _ = os.Hostname() // The other checks are still useful without a hostname.
 	var parts sync.WaitGroup
 	parts.Go(func() { f.Engine = m.engineFacts(ctx) })
 	parts.Go(func() { f.Kernel = kernelFacts() })
@@ -96,6 +98,11 @@ func kernelFacts() doctor.Kernel {
 		}
 		k.Missing = missing
 	}
+	// Only test loading the nftables rules if no kernel feature is missing, because a missing feature is the
+	// more useful finding.
+	if k.NetAdmin && len(k.Missing) == 0 {
+		k.Refused, k.RefusedIPv6 = refusedRules()
+	}
 	k.Forwarding = readNumber("/proc/sys/net/ipv4/ip_forward") == 1
 	k.ForwardsNext = forwardsAtBoot(os.DirFS("/"))
 	k.Conntrack, k.ConntrackMax = readNumber("/proc/sys/net/netfilter/nf_conntrack_count"), readNumber("/proc/sys/net/netfilter/nf_conntrack_max")
@@ -110,24 +117,24 @@ func readNumber(path string) int {
 	return n
 }
 
-// diskLook measures the disk of the data directory, once at a time: if the disk hangs,
-// the measurement hangs, too.
-type diskLook struct{ busy chan struct{} }
+// diskProbe measures the disk that holds the data directory. It runs only one measurement at a time, because a
+// measurement hangs if the disk hangs.
+type diskProbe struct{ busy chan struct{} }
 
-func newDiskLook() diskLook { return diskLook{make(chan struct{}, 1)} }
+func newDiskProbe() diskProbe { return diskProbe{make(chan struct{}, 1)} }
 
-func (l diskLook) look(ctx context.Context, dir string) doctor.Disk {
+func (l diskProbe) look(ctx context.Context, dir string) doctor.Disk {
 	ctx, cancel := context.WithTimeout(ctx, diskTime)
 	defer cancel()
 	d := doctor.Disk{Dir: dir}
 	select {
 	case l.busy <- struct{}{}:
 	case <-ctx.Done():
-		d.Error = "a small write that was begun before has not reached the disk yet"
+		d.Error = "a small test write from an earlier check has still not completed"
 		return d
 	}
 	done := make(chan doctor.Disk, 1)
-	go func() { // the next measurement waits for it
+	go func() { // If this goroutine hangs, the next measurement waits for it.
 		defer func() { <-l.busy }()
 		d := d
 		if err := measure(&d); err != nil {
@@ -138,12 +145,12 @@ func (l diskLook) look(ctx context.Context, dir string) doctor.Disk {
 	select {
 	case d = <-done:
 	case <-ctx.Done():
-		d.Error = "a small write has not reached the disk for seconds"
+		d.Error = "a small test write has not completed after several seconds"
 	}
 	return d
 }
 
-// syncs is how many writes are measured; the median counts.
+// syncs is the number of synced test writes whose latency is measured. The median is reported.
 const syncs = 5
 
 func measure(d *doctor.Disk) error {
@@ -158,7 +165,7 @@ func measure(d *doctor.Disk) error {
 		return err
 	}
 	defer file.Close()
-	if err := os.Remove(file.Name()); err != nil { // without a name, the file disappears when it is closed
+	if err := os.Remove(file.Name()); err != nil { // Unlink the file now, so that it disappears when it is closed.
 		return err
 	}
 	var took []time.Duration
@@ -175,4 +182,36 @@ func measure(d *doctor.Disk) error {
 	slices.Sort(took)
 	d.Sync = took[len(took)/2]
 	return nil
+}
+
+// refusedRules test-loads the nftables tables of the overlay network and the routing mesh in temporary
+// network namespaces. For each IP version, it returns the reason why the kernel rejects the tables, or "" if
+// the kernel accepts them.
+func refusedRules() (ipv4, ipv6 string) {
+	try := func(f netkit.Family) string {
+		err := netkit.TryRulesets(f, append(overlay.SampleRulesets(f), nft.SampleRuleset(f)))
+		if err == nil {
+			return ""
+		}
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		return first
+	}
+	var both sync.WaitGroup
+	both.Go(func() { ipv4 = try(netkit.IPv4) })
+	if netkit.CheckIPv6() == nil {
+		both.Go(func() { ipv6 = try(netkit.IPv6) })
+	}
+	both.Wait()
+	return ipv4, ipv6
+}
+
+// networkProblems returns the reasons why other nodes cannot set up their networks, keyed by hostname.
+func networkProblems(v *store.View, self string) map[string]string {
+	problems := map[string]string{}
+	for n := range v.Nodes.All() {
+		if n.ID != self && strings.HasPrefix(n.Networkless, overlay.ProblemPrefix) {
+			problems[n.Description.Hostname] = n.Networkless
+		}
+	}
+	return problems
 }

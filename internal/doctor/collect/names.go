@@ -6,16 +6,16 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/doctor"
 )
 
-// nameClashes returns the names that services of several stacks have, on the networks
-// that this node knows.
+// nameClashes returns the DNS names that services of several stacks share on the same network. It checks only
+// the networks that this node knows about.
 func nameClashes(s *api.NodeState) (all []doctor.NameClash) {
 	for id, n := range s.Networks {
-		members := map[string]string{}           // by stack, one of its services or containers
-		owners := map[string]map[string]string{} // by name and stack, one of the services with that name
+		members := map[string]string{}           // maps a stack to the name of one of its services or containers on the network
+		owners := map[string]map[string]string{} // maps a DNS name and a stack to one of the stack's services that has that name
 		for _, e := range s.Endpoints {
 			for _, on := range e.Names {
 				if on.NetworkID != id {

@@ -4,12 +4,12 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/doctor"
 )
 
-// TestNameClashes: two stacks may use the same service name, which is reported only if
-// a client outside of these stacks can look it up.
+// TestNameClashes checks that two stacks may use the same service name. The conflict is only reported if a
+// client outside both stacks can resolve the name.
 func TestNameClashes(t *testing.T) {
 	service := func(stack, name string, aliases ...string) *api.Endpoint {
 		return &api.Endpoint{ServiceName: name, Stack: stack, Names: []api.ServiceNames{{NetworkID: "n1", Aliases: aliases}}}

@@ -13,31 +13,32 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
 	"shoal/cluster/ca"
-	"shoal/cluster/clusterapi"
 	"shoal/cluster/gossip"
-	"shoal/cluster/nodenet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/store"
-	"shoal/internal/alert"
-	"shoal/internal/api"
-	"shoal/internal/audit"
-	"shoal/internal/control"
 	"shoal/internal/doctor"
+	"shoal/internal/nodenet"
 	"shoal/network/inuse"
 	"shoal/network/netkit"
 	"shoal/network/wireguard"
 	"shoal/service"
+	"shoal/service/alert"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/health"
 	"shoal/service/volumeapi"
 	"shoal/task"
 )
 
-// Node provides access to the parts of a node.
+// Node gives the diagnostic checks access to a node's components.
 type Node struct {
 	NodeID       string
 	DataPathPort uint32
 	State        func() *api.NodeState // last state from the managers; nil before the first
-	Kept         func() bool           // State is the one that the node kept on disk
+	Kept         func() bool           // reports whether State returns the state that the node saved on disk
 	Managers     *rpc.Managers
 	Hosts        *gossip.Gossip
 	Cluster      *cluster.Node
@@ -46,42 +47,51 @@ type Node struct {
 
 	Network interface {
 		Differences() ([]string, error)
+		Problem() string
 		WireGuard() api.WireGuard
 	}
-	Mesh       interface{ Differs() (string, error) }
-	Routes     Routes
-	Names      interface{ Problem() string }
-	WireGuard  *wireguard.Device                                                   // nil if encrypted networks are not possible
-	Underlay   *nodenet.Network                                                    // nil if the node cannot be part of one
-	Paths      func(ctx context.Context, measure bool) (api.UnderlayStatus, error) // through Underlay
+	Mesh      interface{ Differs() (string, error) }
+	Routes    Routes
+	Names     interface{ Problem() string }
+	WireGuard *wireguard.Device // nil if encrypted networks are not possible
+	// Underlay is the WireGuard network between nodes. It is nil if this node cannot be part of such a network.
+	Underlay *nodenet.Network
+	// returns the paths to other nodes through the WireGuard network
+	Paths      func(ctx context.Context, measure bool) (api.UnderlayStatus, error)
 	InUse      *inuse.Watcher
 	Floating   interface{ HeldAddrs() []api.HeldAddr }
 	Containers func(ctx context.Context, clusterID string) ([]task.Container, error)
 	HeldBy     func(ctx context.Context, p api.Port) (owner string, err error)
-	// FileSystem measures the one with the engine's data. ImagesStuck says why no image can be
-	// removed although it is too full.
+	// FileSystem measures the file system that holds Docker Engine's data. ImagesStuck returns the reason why
+	// no image can be removed even though that file system is too full.
 	FileSystem  func(context.Context) (api.FileSystem, error)
 	ImagesStuck func() string
 
-	// Store is set on managers only.
+	// Store holds the replicated cluster state. It is set only on managers.
 	Store *store.Store
-	// Session reports whether this manager leads and has a session with a node.
+	// Session reports whether this manager is the leader and has an open session with the given node.
 	Session func(nodeID string) bool
-	// Refused says why this node does not follow the leader that it found; "" if it does.
+	// Refused returns the reason why this node rejected the leader that it found, or "" if it accepted the leader.
 	Refused func() string
-	// Replaced reports whether this node is a manager that others have replaced.
+	// Replaced reports whether this node is a manager that other managers have replaced.
 	Replaced func() bool
+	// ImageProblems returns the images that are stored on too few nodes. It is nil on a worker.
+	ImageProblems func() []api.ImageProblem
+
+	testing sync.Mutex // held while test packets are sent
 }
 
-// Routes serves HTTP routes.
+// Routes is the built-in reverse proxy, as seen by the diagnostic checks.
 type Routes interface {
 	Differs() (string, error)
-	// LeftTo says which service serves HTTP requests instead; "" if there is none.
+	// LeftTo returns the service that serves HTTP requests instead of the built-in reverse proxy, or "" if
+	// there is none.
 	LeftTo() string
 }
 
-// lacking returns an address if none of the host's interfaces has it; "" otherwise, or if that is unknown.
-func lacking(addr string) string {
+// missingHostAddr returns addr if none of the host's interfaces has that IP address. It returns "" if an interface
+// has the address, or if the interfaces cannot be listed.
+func missingHostAddr(addr string) string {
 	own, err := net.InterfaceAddrs()
 	if err != nil || slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), addr+"/") }) {
 		return ""
@@ -89,27 +99,35 @@ func lacking(addr string) string {
 	return addr
 }
 
-// facts returns the facts about a node in a cluster.
+// facts collects the diagnostic data about this node's membership in the cluster, which "shoal doctor" evaluates.
 func (n *Node) facts(ctx context.Context) doctor.Member {
 	f := doctor.Member{Certificate: n.certificateFacts(), Addresses: n.InUse.Conflicts(), Refused: n.Refused(), Replaced: n.Replaced()}
 	state := n.State()
 	var parts sync.WaitGroup
 	parts.Go(func() { f.EngineDisk = n.engineDisk(ctx, state) })
 	if state != nil {
-		f.Names, f.Floating, f.Conflict = nameClashes(state), n.held(state), state.Node.Conflict()
-		f.Lacks = lacking(state.Node.DataPath)
+		f.Names, f.Floating, f.Conflict = nameClashes(state), n.floatingIPStatus(state), state.Node.Conflict()
+		f.Lacks = missingHostAddr(state.Node.DataPath)
 		parts.Go(func() { f.NoIPv6 = noIPv6(state) })
 		parts.Go(func() { f.Drift = n.drift(ctx, state) })
-		parts.Go(func() { f.Ports = n.heldPorts(ctx, state) })
+		parts.Go(func() {
+			f.Ports = n.heldPorts(ctx, state)
+			f.Firewall = firewallFacts(ctx, state, f.Ports)
+		})
 		parts.Go(func() { f.Encryption = n.encryptionFacts(state) })
+		f.NetworkProblem = n.Network.Problem()
+		parts.Go(func() { f.Traffic = n.trafficFacts(ctx, state) })
 	} else {
-		state = n.remembered()
+		state = n.fallbackState()
 	}
 	parts.Go(func() { f.Underlay = n.underlayFacts(ctx, state) })
-	parts.Go(func() { f.Peers = n.examineAll(ctx, state) })
+	parts.Go(func() { f.Peers = n.probeAllPeers(ctx, state) })
 	parts.Wait()
 	for _, p := range f.Peers {
 		f.Session = f.Session || p.Session
+	}
+	if n.ImageProblems != nil {
+		f.Images = n.ImageProblems()
 	}
 	if n.Store != nil {
 		f.Nodes, f.Floating = nodeFacts(n.Store.View()), clusterapi.AddressesIn(n.Store.View())
@@ -121,7 +139,9 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		}
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
+		f.FailingRoutes = failingRoutes(n.Store.View())
 		f.JobLeftovers = jobLeftovers(n.Store.View())
+		f.NetworkProblems = networkProblems(n.Store.View(), n.NodeID)
 		st := n.Cluster.Raft.Stats()
 		f.Raft = &doctor.Raft{State: st.State, Leader: st.LeaderID, Applied: st.AppliedIndex, Last: st.LastIndex}
 		for _, s := range st.Servers {
@@ -133,7 +153,8 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 	return f
 }
 
-// noIPv6 returns why containers here have no IPv6 addresses; "" if they do, or no network has any.
+// noIPv6 returns the reason why containers on this node get no IPv6 addresses. It returns "" if they do, or
+// if no network uses IPv6.
 func noIPv6(s *api.NodeState) string {
 	for _, n := range s.Networks {
 		if !n.IPv6.IsValid() || s.Node == nil || s.Node.Networkless != "" {
@@ -147,8 +168,8 @@ func noIPv6(s *api.NodeState) string {
 	return ""
 }
 
-// held returns the floating addresses that this node should hold.
-func (n *Node) held(s *api.NodeState) (all []api.AddressStatus) {
+// floatingIPStatus returns the status of the floating IPs that are assigned to this node.
+func (n *Node) floatingIPStatus(s *api.NodeState) (all []api.AddressStatus) {
 	for _, a := range s.Addresses {
 		one := api.AddressStatus{Address: a.String(), NodeID: s.Node.ID, Node: s.Node.Description.Hostname}
 		for _, h := range n.Floating.HeldAddrs() {
@@ -161,13 +182,13 @@ func (n *Node) held(s *api.NodeState) (all []api.AddressStatus) {
 	return all
 }
 
-// engineDisk measures the disk with the engine's data.
+// engineDisk measures the disk that holds Docker Engine's data.
 func (n *Node) engineDisk(ctx context.Context, s *api.NodeState) *doctor.EngineDisk {
 	ctx, cancel := context.WithTimeout(ctx, askEngineTime)
 	defer cancel()
 	fs, err := n.FileSystem(ctx)
 	if err != nil {
-		return nil // the engine does not answer, which has a finding of its own
+		return nil // Docker Engine does not respond, which a separate check reports.
 	}
 	d := &doctor.EngineDisk{FileSystem: fs, Stuck: n.ImagesStuck()}
 	if s != nil {
@@ -176,7 +197,7 @@ func (n *Node) engineDisk(ctx context.Context, s *api.NodeState) *doctor.EngineD
 	return d
 }
 
-// nodeFacts returns what the managers know of all nodes.
+// nodeFacts returns the facts about all nodes from the managers' store.
 func nodeFacts(v *store.View) []doctor.Node {
 	held := service.BlockedByAvailability(v)
 	named := map[string]int{}
@@ -187,13 +208,17 @@ func nodeFacts(v *store.View) []doctor.Node {
 	for n := range v.Nodes.All() {
 		name := n.Description.Hostname
 		if name == "" || named[name] > 1 {
-			name = n.ID // commands refuse a name that several nodes have
+			name = n.ID // Use the ID, because commands reject a hostname that several nodes share.
 		}
+		// Other checks report the managers that cannot be reached.
+		state := health.OfStoredNode(n, nil).State
+		down := state == health.NodeDown || state == health.NodeLeft
 		d := doctor.Node{
 			Name: name, Manager: n.Role == swarm.NodeRoleManager,
-			Ready: n.Status.State == swarm.NodeStateReady, Down: n.Status.State == swarm.NodeStateDown, DownSince: n.DownSince,
-			Left: n.Status.Message == control.NodeLeft, NoEngine: n.NoEngine, Message: n.Status.Message, Conflict: n.Conflict(), HoldsUp: held[n.ID],
+			Ready: !down && state != health.NodeUnknown, Down: down, DownSince: n.DownSince,
+			Left: state == health.NodeLeft, NoEngine: n.NoEngine, Message: n.Status.Message, Conflict: n.Conflict(), HoldsUp: held[n.ID],
 		}
+		d.Flapping, d.Duplicate = n.Outages.Flapping, n.DuplicateReason()
 		if due := clusterapi.RemovalTime(n); d.Down && !due.IsZero() {
 			d.Removal, d.Kept = due, clusterapi.WhyKept(v, n)
 		}
@@ -214,9 +239,9 @@ func nodeFacts(v *store.View) []doctor.Node {
 	return out
 }
 
-// remembered replaces the managers' state before the first one arrives: with this
-// manager's own state or, on a worker, with the last known addresses of the managers.
-func (n *Node) remembered() *api.NodeState {
+// fallbackState returns a substitute for the desired state until the first state arrives from the managers. A
+// manager builds it from its own store, and a worker from the last known addresses of the managers.
+func (n *Node) fallbackState() *api.NodeState {
 	s := &api.NodeState{Peers: map[string]api.Peer{}, DataPathPort: n.DataPathPort}
 	for _, p := range n.Managers.List() {
 		s.Peers[p.NodeID] = api.Peer{NodeID: p.NodeID, Addr: p.Addr, Manager: true}
@@ -238,8 +263,8 @@ func (n *Node) certificateFacts() doctor.Certificate {
 	return c
 }
 
-// examineAll checks the connections to all peers at once.
-func (n *Node) examineAll(ctx context.Context, s *api.NodeState) []doctor.Peer {
+// probeAllPeers checks the connections to all peers at once.
+func (n *Node) probeAllPeers(ctx context.Context, s *api.NodeState) []doctor.Peer {
 	if len(s.Peers) == 0 {
 		return nil
 	}
@@ -247,7 +272,7 @@ func (n *Node) examineAll(ctx context.Context, s *api.NodeState) []doctor.Peer {
 	defer cancel()
 	probes, err := netkit.OpenProbes(ctx)
 	if err != nil {
-		probes = nil // the kernel check reports why
+		probes = nil // The kernel check reports why probes cannot be opened.
 	} else {
 		defer probes.Close()
 	}
@@ -262,13 +287,13 @@ func (n *Node) examineAll(ctx context.Context, s *api.NodeState) []doctor.Peer {
 	out := make([]doctor.Peer, len(peers))
 	var all sync.WaitGroup
 	for i, p := range peers {
-		all.Go(func() { out[i] = n.examine(ctx, probes, p, s.DataPathPort, wire && p.WireGuard.Key != "") })
+		all.Go(func() { out[i] = n.probePeer(ctx, probes, p, s.DataPathPort, wire && p.WireGuard.Key != "") })
 	}
 	all.Wait()
 	return out
 }
 
-// drift compares the desired state with the kernel and the engine.
+// drift compares the node's desired state with the actual state of the kernel and Docker Engine.
 func (n *Node) drift(ctx context.Context, s *api.NodeState) doctor.Drift {
 	d := doctor.Drift{Known: true, Kept: n.Kept()}
 	network, err := n.Network.Differences()
@@ -276,7 +301,7 @@ func (n *Node) drift(ctx context.Context, s *api.NodeState) doctor.Drift {
 		network = append(network, "cannot be read: "+err.Error())
 	}
 	if why := n.Names.Problem(); why != "" {
-		network = append(network, "containers cannot ask for names: "+why)
+		network = append(network, "containers cannot resolve DNS names: "+why)
 	}
 	d.Network = network
 	mesh, err := n.Mesh.Differs()
@@ -301,8 +326,8 @@ func (n *Node) drift(ctx context.Context, s *api.NodeState) doctor.Drift {
 	return d
 }
 
-// compareTasks returns the tasks without a running container that are RUNNING for the
-// managers, and the running containers without a task.
+// compareTasks returns the tasks that the managers consider RUNNING but that have no running container, and
+// the running containers that have no active task.
 func compareTasks(s *api.NodeState, have []task.Container) (missing, superseded []string) {
 	runs := map[string]bool{}
 	for _, c := range have {
@@ -310,8 +335,8 @@ func compareTasks(s *api.NodeState, have []task.Container) (missing, superseded 
 			continue
 		}
 		runs[c.TaskID] = true
-		// A task that was told to stop may take any time; one that has ended for the
-		// managers must not run.
+		// A task that was told to stop may take any amount of time to exit. But a task that the managers
+		// consider finished must not have a running container.
 		if a, ok := s.Tasks[c.TaskID]; !ok || api.Terminal(a.Task.Status.State) {
 			superseded = append(superseded, c.ID[:min(12, len(c.ID))])
 		}
@@ -326,8 +351,7 @@ func compareTasks(s *api.NodeState, have []task.Container) (missing, superseded 
 	return missing, superseded
 }
 
-// heldPorts returns the mesh's ports that a program or container of this host uses,
-// too.
+// heldPorts returns the routing mesh's published ports that another program or container on this host also uses.
 func (n *Node) heldPorts(ctx context.Context, s *api.NodeState) []doctor.HeldPort {
 	ctx, cancel := context.WithTimeout(ctx, askEngineTime)
 	defer cancel()
@@ -341,4 +365,23 @@ func (n *Node) heldPorts(ctx context.Context, s *api.NodeState) []doctor.HeldPor
 	}
 	slices.SortFunc(out, func(a, b doctor.HeldPort) int { return cmp.Compare(a.Port, b.Port) })
 	return out
+}
+
+// jobLeftovers returns the git-deployed stacks and the webhooks that CI jobs have set up. A stack that is
+// pinned to a commit is left out, because it never deploys another commit.
+func jobLeftovers(v *store.View) (all []doctor.JobLeftover) {
+	for g := range v.GitStacks.All() {
+		if control.IsJobLogin(g.Requester) && !g.Pinned() {
+			all = append(all, doctor.JobLeftover{Stack: g.Stack, Login: g.Requester.Name})
+		}
+	}
+	for h := range v.Hooks.All() {
+		if control.IsJobLogin(h.Requester) {
+			all = append(all, doctor.JobLeftover{Hook: h.Name, Login: h.Requester.Name})
+		}
+	}
+	slices.SortFunc(all, func(a, b doctor.JobLeftover) int {
+		return cmp.Or(cmp.Compare(a.Hook, b.Hook), cmp.Compare(a.Stack, b.Stack))
+	})
+	return all
 }

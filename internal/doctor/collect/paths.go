@@ -10,22 +10,22 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/doctor"
 	"shoal/network/netkit"
 )
 
 const (
-	// slowLinks is how much longer all checks with other nodes may take in a WireGuard network, where a round trip
-	// may take half a second.
+	// slowLinks is the factor by which the timeouts of all checks with other nodes are multiplied in a
+	// WireGuard network, where a round trip may take half a second.
 	slowLinks = 3
-	// pathsTime limits the search for paths.
+	// pathsTime is the timeout for measuring the WireGuard paths to other nodes.
 	pathsTime = 4 * time.Second
 )
 
 func (n *Node) inUnderlay() bool { return n != nil && n.Underlay != nil && n.Underlay.View().On() }
 
-// limit returns how long a check with other nodes may take.
+// limit returns the timeout for a check with other nodes, which is longer in a WireGuard network.
 func (n *Node) limit(d time.Duration) time.Duration {
 	if n.inUnderlay() {
 		return slowLinks * d
@@ -57,7 +57,8 @@ func (n *Node) underlayFacts(ctx context.Context, s *api.NodeState) *doctor.Unde
 
 func nameIn(s *api.NodeState, nodeID string) string { return cmp.Or(s.Peers[nodeID].Hostname, nodeID) }
 
-// tryOutside asks managers and other relays at once, at their addresses outside the WireGuard network.
+// tryOutside probes the managers and other relay nodes concurrently, at their addresses outside the WireGuard
+// network.
 func (n *Node) tryOutside(ctx context.Context, s *api.NodeState, peers []api.UnderlayPeer) (out []doctor.Outer) {
 	ctx, cancel := context.WithTimeout(ctx, n.limit(peersTime))
 	defer cancel()
@@ -87,8 +88,8 @@ func (n *Node) tryOutside(ctx context.Context, s *api.NodeState, peers []api.Und
 	return out
 }
 
-// handshakeFailure reports whether an error says that something else than a node of this cluster answered, or that
-// its certificate is not valid at this time.
+// handshakeFailure classifies a TLS handshake error. foreign means that the peer is not a node of this
+// cluster, and outOfDate means that the peer's certificate is not valid at the current time.
 func handshakeFailure(err error) (foreign, outOfDate bool) {
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {

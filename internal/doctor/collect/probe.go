@@ -3,7 +3,6 @@ package collect
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -17,64 +16,75 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/rpc"
-	"shoal/internal/api"
 	"shoal/internal/doctor"
 	"shoal/network/netkit"
 	"shoal/network/overlay"
 )
 
-// Two nodes check each other's ports together. The examining node sends the other a
-// request. While that is under way, both send probes to each other's UDP ports and
-// listen for them, and the other node connects back. This checks each port in each
-// direction separately.
+// Two nodes check each other's ports together. The node that runs the check sends a request to the other
+// node. While the request is in progress, both nodes send probes to each other's UDP ports and listen for the
+// other's probes, and the other node opens a TCP connection back. This checks each port separately in each
+// direction.
 
 const (
-	// probeEvery is the interval between probes, and minRounds their minimum number. At
-	// 30% packet loss, all eight are lost once in 15,000 times.
+	// probeEvery is the interval between probes, and minRounds is the minimum number of probes. At 30% packet
+	// loss, all eight probes are lost in one of 15,000 checks.
 	probeEvery = 40 * time.Millisecond
 	minRounds  = 8
-	// echoTime is how long a node listens and connects for another before it reports
-	// that nothing arrived.
-	echoTime = 1200 * time.Millisecond
-	// dialTime limits an attempt to connect.
+	// probeAnswerTimeout is how long a node that answers a probe request listens for probes and tries to connect back,
+	// before it reports that nothing arrived.
+	probeAnswerTimeout = 1200 * time.Millisecond
+	// dialTime is the timeout for connecting to another node.
 	dialTime = 1200 * time.Millisecond
-	// maxEchoes is how many nodes are served at a time.
-	maxEchoes = 32
+	// maxConcurrentProbeRequests is the maximum number of probe requests from other nodes that are served at the same time.
+	maxConcurrentProbeRequests = 32
 )
 
-// The UDP ports of a node, as numbered in probes.
+// These numbers identify a node's UDP ports in probe packets.
 const (
-	wayGossip = 1
-	wayTunnel = 2
-	wayWire   = 3
+	probePortGossip    = 1
+	probePortTunnel    = 2
+	probePortWireGuard = 3
 )
 
 type probeRequest struct {
 	ID   netkit.ProbeID
 	Wire bool `json:",omitempty"` // check WireGuard's port, too
+	// MTU is the size of the largest IP packets that the requesting node's tunnel sends. It is 0 if large
+	// packets are not checked.
+	MTU int `json:",omitempty"`
 }
 
-// probeReply describes the answering node, and the connections from the node that asks.
+// probeReply describes the node that answers a probe request, and the connectivity from the requesting node.
 type probeReply struct {
 	Received, Answered time.Time
 
-	Listened bool   // it could listen for probes
+	Listened bool   // the answering node was able to listen for probes
 	Gossip   bool   // a probe arrived at gossip's port
 	Tunnel   bool   // a probe arrived at the tunnel's port
 	Wire     bool   // a probe arrived at WireGuard's port
-	Back     string // why it could not connect to the asking node; "" if it could
+	Back     string // why the answering node could not connect to the requesting node; "" if it could
 
-	Conflict bool `json:",omitempty"` // the leader refuses an address or a key of it
+	// MTU is the size of the largest probes that the answering node sent, which is the smaller of the two
+	// nodes' tunnel packet sizes. Largest is the size of the largest probe that it received. Release fffd74c
+	// sends neither field.
+	MTU     int `json:",omitempty"`
+	Largest int `json:",omitempty"`
+
+	Conflict bool `json:",omitempty"` // the leader rejects a tunnel address or key of the answering node
 
 	Leader  string // ID of the leader, if known; only from managers
 	Applied uint64
-	Session bool // it leads, and has a session with the asking node
+	Session bool // the answering node is the leader and has a session with the requesting node
 }
 
-// PathProbe is the path of probe requests, the only ones that a worker answers.
-const PathProbe = "/shoal/echo"
+// ProbeCall asks a node to test its connections to the calling node.
+var ProbeCall = rpc.Call[probeRequest, probeReply]{
+	Path: "/shoal/echo", Who: rpc.Nodes, Where: rpc.AnyNode, Unreadable: "unreadable request for an echo",
+}
 
 // Prober answers other nodes' probe requests.
 type Prober struct {
@@ -83,31 +93,32 @@ type Prober struct {
 }
 
 // NewProber returns a Prober for a node.
-func NewProber(n *Node) *Prober { return &Prober{node: n, room: make(chan struct{}, maxEchoes)} }
+func NewProber(n *Node) *Prober {
+	return &Prober{node: n, room: make(chan struct{}, maxConcurrentProbeRequests)}
+}
 
-// Answer serves only members of the cluster. It connects only to the address that the
-// managers or gossip have for the asking node.
-func (e *Prober) Answer(r *http.Request) (any, error) {
+// Calls returns the RPC endpoints at which this node answers other nodes' connectivity tests.
+func (e *Prober) Calls() []rpc.Endpoint { return []rpc.Endpoint{ProbeCall.Handle(e.answer)} }
+
+// answer handles another node's request for a connectivity test. It serves only members of the cluster, and
+// connects back only to the address that the managers or gossip have recorded for the requesting node.
+func (e *Prober) answer(r *http.Request, q probeRequest) (probeReply, error) {
 	out := probeReply{Received: time.Now()}
 	nodeID, err := rpc.Identify(r)
 	if err != nil {
-		return nil, err
+		return probeReply{}, err
 	}
 	peer, port, err := e.node.peer(nodeID)
 	if err != nil {
-		return nil, err
-	}
-	var q probeRequest
-	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
-		return nil, errdefs.ErrInvalidArgument.WithMessage("unreadable request for an echo: " + err.Error())
+		return probeReply{}, err
 	}
 	select {
 	case e.room <- struct{}{}:
 		defer func() { <-e.room }()
 	default:
-		return nil, errdefs.ErrUnavailable.WithMessage("this node examines its ports with many others at the moment")
+		return probeReply{}, errdefs.ErrUnavailable.WithMessage("this node is busy with port checks for too many other nodes")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), e.node.limit(echoTime))
+	ctx, cancel := context.WithTimeout(r.Context(), e.node.limit(probeAnswerTimeout))
 	defer cancel()
 
 	var dial sync.WaitGroup
@@ -121,11 +132,14 @@ func (e *Prober) Answer(r *http.Request) (any, error) {
 	if probes, err := netkit.OpenProbes(ctx); err == nil {
 		defer probes.Close()
 		out.Listened = true
-		e.node.targets(peer, port, q.Wire).send(ctx, probes, q.ID, func() bool {
-			out.Gossip = probes.Heard(q.ID, wayGossip)
-			out.Tunnel = probes.Heard(q.ID, wayTunnel)
-			out.Wire = probes.Heard(q.ID, wayWire)
-			return out.Gossip && out.Tunnel && (out.Wire || !q.Wire) && isClosed(dialled)
+		udp := e.node.targets(peer, port, q.Wire)
+		out.MTU = max(0, min(q.MTU, udp.tunnelMTU()))
+		udp.send(ctx, probes, q.ID, out.MTU, func() bool {
+			out.Largest = udp.largest(probes, q.ID)
+			out.Gossip = probes.Heard(q.ID, probePortGossip)
+			out.Tunnel = probes.Heard(q.ID, probePortTunnel)
+			out.Wire = probes.Heard(q.ID, probePortWireGuard)
+			return out.Gossip && out.Tunnel && (out.Largest >= q.MTU || out.MTU < q.MTU) && (out.Wire || !q.Wire) && isClosed(dialled)
 		})
 	}
 	dial.Wait()
@@ -140,8 +154,8 @@ func (e *Prober) Answer(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// peer returns a member of the cluster, and the port of the tunnels, according to the
-// last state from the managers. A manager without a leader uses its own state.
+// peer returns a cluster member and the tunnel port from the last state that the managers sent. A manager
+// that has not received a state from a leader uses its own store.
 func (n *Node) peer(nodeID string) (p api.Peer, tunnels uint32, err error) {
 	if s := n.State(); s != nil {
 		if p, ok := s.Peers[nodeID]; ok {
@@ -154,12 +168,20 @@ func (n *Node) peer(nodeID string) (p api.Peer, tunnels uint32, err error) {
 			return peerOf(o), n.DataPathPort, nil
 		}
 	}
-	return p, 0, errdefs.ErrUnavailable.WithMessage("this node has not heard from the managers yet")
+	return p, 0, errdefs.ErrUnavailable.WithMessage("this node has not received any state from the managers yet")
 }
 
 func peerOf(n *api.Node) api.Peer {
-	at, _ := netip.ParseAddr(n.DataPath) // if it is invalid, that port is not checked
-	return api.Peer{NodeID: n.ID, Hostname: n.Description.Hostname, Addr: n.Addr, Manager: n.Role == swarm.NodeRoleManager, DataPath: at, Second: n.Second, WireGuard: n.WireGuard}
+	at, _ := netip.ParseAddr(n.DataPath) // If the address is invalid, the tunnel port is not checked.
+	return api.Peer{
+		NodeID:    n.ID,
+		Hostname:  n.Description.Hostname,
+		Addr:      n.Addr,
+		Manager:   n.Role == swarm.NodeRoleManager,
+		DataPath:  at,
+		Second:    n.Second,
+		WireGuard: n.WireGuard,
+	}
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -177,26 +199,27 @@ type targets map[byte]netip.AddrPort
 func (n *Node) targets(p api.Peer, tunnels uint32, wire bool) targets {
 	t := targets{}
 	if a, err := netip.ParseAddrPort(n.peerAddr(p)); err == nil {
-		t[wayGossip] = a
+		t[probePortGossip] = a
 	}
 	if at := cmp.Or(n.addrs().TunnelTo(p.Addrs()), p.DataPath); at.IsValid() && tunnels != 0 {
-		t[wayTunnel] = netip.AddrPortFrom(at, uint16(tunnels))
+		t[probePortTunnel] = netip.AddrPortFrom(at, uint16(tunnels))
 		if wire {
-			t[wayWire] = netip.AddrPortFrom(at, overlay.WirePort(uint16(tunnels)))
+			t[probePortWireGuard] = netip.AddrPortFrom(at, overlay.WirePort(uint16(tunnels)))
 		}
 	}
 	return t
 }
 
 // send sends probes until ctx ends, or until done returns true after the minimum number
-// of rounds.
-func (t targets) send(ctx context.Context, probes *netkit.Probes, id netkit.ProbeID, done func() bool) {
+// of rounds. Unless mtu is zero, it also sends large probes to the tunnel's port.
+func (t targets) send(ctx context.Context, probes *netkit.Probes, id netkit.ProbeID, mtu int, done func() bool) {
 	tick := time.NewTicker(probeEvery)
 	defer tick.Stop()
 	for round := 1; ; round++ {
 		for way, to := range t {
 			probes.Send(to, id, way)
 		}
+		t.sendLarge(probes, id, mtu, round)
 		if finished := done(); finished && round >= minRounds {
 			return
 		}
@@ -209,7 +232,8 @@ func (t targets) send(ctx context.Context, probes *netkit.Probes, id netkit.Prob
 	}
 }
 
-// peerAddr returns the address of a peer. Gossip learns of a new one first.
+// peerAddr returns the address of a peer node. It prefers the address from gossip, because gossip learns of
+// an address change first.
 func (n *Node) peerAddr(p api.Peer) string {
 	if addr, ok := n.Hosts.Addr(p.NodeID); ok {
 		return addr
@@ -220,7 +244,8 @@ func (n *Node) peerAddr(p api.Peer) string {
 	return p.Addr
 }
 
-// addrs returns this node's addresses as the managers know them; zero before their first state.
+// addrs returns this node's addresses as the managers know them. The result is zero until the first state
+// arrives from the managers.
 func (n *Node) addrs() api.NodeAddrs {
 	if s := n.State(); s != nil {
 		return s.Node.Addrs()
@@ -237,8 +262,8 @@ func (n *Node) tryTCP(ctx context.Context, p api.Peer) error {
 	return conn.Close()
 }
 
-// examine checks all ports between this node and a peer.
-func (n *Node) examine(ctx context.Context, probes *netkit.Probes, p api.Peer, tunnels uint32, wire bool) doctor.Peer {
+// probePeer checks all ports between this node and a peer.
+func (n *Node) probePeer(ctx context.Context, probes *netkit.Probes, p api.Peer, tunnels uint32, wire bool) doctor.Peer {
 	out := doctor.Peer{
 		ID: p.NodeID, Hostname: p.Hostname, Addr: n.peerAddr(p), Manager: p.Manager, Gossip: n.Hosts.Reachability(p.NodeID).String(),
 	}
@@ -248,7 +273,7 @@ func (n *Node) examine(ctx context.Context, probes *netkit.Probes, p api.Peer, t
 	}
 	out.Outbound.TCP.Tried = true
 	id, udp := netkit.NewProbeID(), n.targets(p, tunnels, wire)
-	if at, ok := udp[wayTunnel]; ok {
+	if at, ok := udp[probePortTunnel]; ok {
 		out.DataPath = at.String()
 	}
 	e, rtt, err := n.exchange(ctx, probes, id, p.NodeID, out.Addr, udp)
@@ -263,20 +288,26 @@ func (n *Node) examine(ctx context.Context, probes *netkit.Probes, p api.Peer, t
 	if probes == nil || !e.Listened {
 		return out
 	}
-	if _, ok := udp[wayGossip]; ok {
-		out.Outbound.UDP, out.Inbound.UDP = heard(e.Gossip), heard(probes.Heard(id, wayGossip))
+	if _, ok := udp[probePortGossip]; ok {
+		out.Outbound.UDP, out.Inbound.UDP = udpProbeResult(e.Gossip), udpProbeResult(probes.Heard(id, probePortGossip))
 	}
-	if _, ok := udp[wayTunnel]; ok {
-		out.Outbound.Tun, out.Inbound.Tun = heard(e.Tunnel), heard(probes.Heard(id, wayTunnel))
+	if _, ok := udp[probePortTunnel]; ok {
+		out.Outbound.Tun, out.Inbound.Tun = udpProbeResult(e.Tunnel), udpProbeResult(probes.Heard(id, probePortTunnel))
+		out.Inbound.Size = doctor.Size{Sent: e.MTU, Arrived: udp.largest(probes, id)}
+		// A peer with a smaller MTU does not have to receive larger packets, because it announces its smaller
+		// size to TCP clients.
+		if e.MTU == udp.tunnelMTU() {
+			out.Outbound.Size = doctor.Size{Sent: e.MTU, Arrived: e.Largest}
+		}
 	}
-	if at, ok := udp[wayWire]; ok {
+	if at, ok := udp[probePortWireGuard]; ok {
 		out.WirePort = at.Port()
-		out.Outbound.Wire, out.Inbound.Wire = heard(e.Wire), heard(probes.Heard(id, wayWire))
+		out.Outbound.Wire, out.Inbound.Wire = udpProbeResult(e.Wire), udpProbeResult(probes.Heard(id, probePortWireGuard))
 	}
 	return out
 }
 
-func heard(ok bool) doctor.Probe {
+func udpProbeResult(ok bool) doctor.Probe {
 	p := doctor.Probe{Tried: true}
 	if !ok {
 		p.Error = "no packet arrives"
@@ -284,23 +315,29 @@ func heard(ok bool) doctor.Probe {
 	return p
 }
 
-// roundTrip has the times of a request and its answer, by this node's clock.
+// roundTrip holds the times at which a request was sent and its response arrived, measured by this node's clock.
 type roundTrip struct {
 	from, to time.Time
 	took     time.Duration
 }
 
-// skew returns how far the clock of the node that answered is ahead.
+// skew returns how far the clock of the answering node is ahead of this node's clock.
 func (r roundTrip) skew(e probeReply) time.Duration {
 	return (e.Received.Sub(r.from) + e.Answered.Sub(r.to)) / 2
 }
 
-// exchange sends a probe request to a peer, while it sends probes to it and listens for
-// the peer's.
-func (n *Node) exchange(ctx context.Context, probes *netkit.Probes, id netkit.ProbeID, nodeID, addr string, udp targets) (e probeReply, rtt roundTrip, err error) {
+// exchange sends a probe request to a peer node. While the request is in progress, it sends UDP probes to the
+// peer and listens for the peer's probes.
+func (n *Node) exchange(
+	ctx context.Context,
+	probes *netkit.Probes,
+	id netkit.ProbeID,
+	nodeID, addr string,
+	udp targets,
+) (e probeReply, rtt roundTrip, err error) {
 	dialCtx, cancel := context.WithTimeout(ctx, n.limit(dialTime))
 	defer cancel()
-	// Connect first: the time for that would look like clock skew.
+	// Connect before starting the measurement, because the connection setup time would look like clock skew.
 	conn, err := n.Cluster.Port.Dial(dialCtx, addr, cluster.ProtocolHTTP, ca.Peer{NodeID: nodeID})
 	if err != nil {
 		return e, rtt, err
@@ -309,26 +346,27 @@ func (n *Node) exchange(ctx context.Context, probes *netkit.Probes, id netkit.Pr
 	t := rpc.Over(conn)
 	defer t.CloseIdleConnections()
 
+	request := probeRequest{ID: id, Wire: udp[probePortWireGuard].IsValid(), MTU: udp.tunnelMTU()}
 	sending, stop := context.WithCancel(ctx)
 	var sender sync.WaitGroup
 	if probes != nil {
-		sender.Go(func() { udp.send(sending, probes, id, func() bool { return false }) })
+		sender.Go(func() { udp.send(sending, probes, id, request.MTU, func() bool { return false }) })
 	}
 	rtt.from = time.Now()
-	err = rpc.Ask(ctx, t, http.MethodPost, "https://"+addr+PathProbe, probeRequest{ID: id, Wire: udp[wayWire].IsValid()}, &e)
+	e, err = ProbeCall.Ask(ctx, rpc.ToHost(t, addr), request)
 	rtt.to = time.Now()
 	rtt.took = rtt.to.Sub(rtt.from)
 	rtt.from, rtt.to = rtt.from.Round(0), rtt.to.Round(0)
 	stop()
 	sender.Wait()
 	if err != nil {
-		err = fmt.Errorf("it takes connections, and does not answer: %w", err)
+		err = fmt.Errorf("the node accepts connections, but does not answer: %w", err)
 	}
 	return e, rtt, err
 }
 
-// reason returns why a node was not reached, without the address and the system call,
-// which the reader knows.
+// reason returns a short description of why a node could not be reached. It leaves out the address and the
+// system call, which the user does not need.
 func reason(err error) string {
 	var sys syscall.Errno
 	var late net.Error

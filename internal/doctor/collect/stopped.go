@@ -12,10 +12,10 @@ import (
 	"shoal/internal/doctor"
 )
 
-// Stopped checks a machine whose daemon does not run.
+// Stopped runs the doctor checks on a machine whose daemon is not running.
 func Stopped(ctx context.Context, engine Engine, dataDir string) []doctor.Finding {
 	words := lastLogged(ctx, dataDir)
-	for dataDir != "/" { // it may not be there yet
+	for dataDir != "/" { // The data directory may not exist yet, so use its nearest existing parent.
 		if _, err := os.Stat(dataDir); err == nil {
 			break
 		}
@@ -24,21 +24,21 @@ func Stopped(ctx context.Context, engine Engine, dataDir string) []doctor.Findin
 	return NewMachine(engine, dataDir).Diagnose(ctx, doctor.Facts{State: doctor.Stopped, LastLogged: words}, nil)
 }
 
-// lastLogged returns the last line that the daemon has logged, if there is a log: in systemd's journal, or in the file
-// of a daemon that "swarm init" has started.
+// lastLogged returns the last line of the daemon's log, if a log exists. It looks in the systemd journal, and
+// then in the log file of a daemon that was started by "swarm init".
 func lastLogged(ctx context.Context, dataDir string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	// Without systemd this fails, and there is only the file.
+	// Without systemd, journalctl fails, and only the log file is used.
 	journal, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=20", "_SYSTEMD_UNIT=shoal.service").Output()
 	if line := lastLine(string(journal)); line != "" {
 		return line
 	}
-	file, _ := os.ReadFile(filepath.Join(dataDir, "daemon.log")) // there may be none
+	file, _ := os.ReadFile(filepath.Join(dataDir, "daemon.log")) // The error is ignored, because the log file may not exist.
 	return lastLine(string(file))
 }
 
-// lastLine returns the last line with text.
+// lastLine returns the last non-empty line of a text.
 func lastLine(text string) (last string) {
 	lines := bufio.NewScanner(strings.NewReader(text))
 	lines.Buffer(nil, 1<<20)

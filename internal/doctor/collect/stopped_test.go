@@ -24,7 +24,7 @@ func TestStopped(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "daemon.log"), []byte("first\nno space\tleft\n\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]string{dir: "ends with: no space left", filepath.Join(dir, "not", "there"): "the daemon does not run"} {
+	for dir, want := range map[string]string{dir: "ends with: no space left", filepath.Join(dir, "not", "there"): "the daemon is not running"} {
 		for _, f := range Stopped(t.Context(), noEngine{}, dir) {
 			if f.Check == doctor.CheckCluster && !strings.Contains(f.Text, want) {
 				t.Errorf("%s: %q lacks %q", dir, f.Text, want)

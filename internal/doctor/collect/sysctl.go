@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// sysctlDirs are the directories of files with kernel settings that are read at boot. A file hides
-// those of the same name in later directories (sysctl.d(5)).
+// sysctlDirs lists the directories with kernel settings that are applied at boot. A file overrides files with
+// the same name in later directories; see sysctl.d(5).
 var sysctlDirs = []string{"etc/sysctl.d", "run/sysctl.d", "usr/local/lib/sysctl.d", "usr/lib/sysctl.d", "lib/sysctl.d"}
 
-// forwardsAtBoot reports whether a host's files turn on IPv4 forwarding. The files count in the
-// order of their names, and the last setting wins.
+// forwardsAtBoot reports whether a host's sysctl files enable IPv4 forwarding at boot. The files are applied
+// in the order of their names, and the last setting wins.
 func forwardsAtBoot(root fs.FS) (on bool) {
 	files := map[string]string{}
 	for _, dir := range slices.Backward(sysctlDirs) {
-		found, _ := fs.Glob(root, dir+"/*.conf") // a missing directory has no files
+		found, _ := fs.Glob(root, dir+"/*.conf") // A missing directory simply yields no files.
 		for _, name := range found {
 			files[path.Base(name)] = name
 		}
@@ -27,7 +27,7 @@ func forwardsAtBoot(root fs.FS) (on bool) {
 		order[i] = files[name]
 	}
 	for _, name := range append(order, "etc/sysctl.conf") {
-		text, _ := fs.ReadFile(root, name) // one that cannot be read sets nothing
+		text, _ := fs.ReadFile(root, name) // A file that cannot be read is treated as empty.
 		for line := range strings.Lines(string(text)) {
 			key, value, _ := strings.Cut(line, "=")
 			switch strings.ReplaceAll(strings.TrimPrefix(strings.TrimSpace(key), "-"), "/", ".") {

@@ -21,7 +21,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/target"
 )
 
@@ -29,9 +29,9 @@ const bucket, accessKey, secretKey = "backups", "test-access-key", "test-secret-
 
 // S3 starts an S3 server with one bucket at an address such as 127.0.0.1:0.
 //
-// It is gofakes3, which keeps objects in memory, behind a check of signatures. If SHOAL_VERSITYGW
-// names the program of github.com/versity/versitygw, it is that server, which is made for
-// production, but takes minutes to build.
+// By default, the server is gofakes3, which keeps objects in memory, with an added check of request
+// signatures. If SHOAL_VERSITYGW is the path of a github.com/versity/versitygw binary, that server is used
+// instead. versitygw is a production server, but takes minutes to build.
 func S3(t testing.TB, address string) target.Config {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
@@ -52,7 +52,7 @@ func S3(t testing.TB, address string) target.Config {
 	}
 }
 
-// signed refuses requests whose signature does not match the request as it arrived.
+// signed wraps a handler so that it rejects requests whose signature does not match the request as received.
 func signed(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		signer := sigv4.New(func(o *v4.SignerOptions) {
@@ -83,7 +83,8 @@ func signedHeadersOf(r *http.Request) signedHeaders {
 	return strings.Split(names, ";")
 }
 
-// IsSigned also covers the headers that every client must sign.
+// IsSigned reports whether the client chose to sign a header, or whether every client is required to sign
+// that header.
 func (h signedHeaders) IsSigned(name string) bool {
 	return name == "host" || strings.HasPrefix(name, "x-amz-") || slices.Contains(h, name)
 }
@@ -99,7 +100,7 @@ func startVersity(t testing.TB, program, address string) {
 	cmd := exec.CommandContext(t.Context(), program, "--quiet", "--port", address, "--access", accessKey, "--secret", secretKey, "posix", dir)
 	cmd.Stderr = t.Output()
 	check(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
+	t.Cleanup(func() { _ = cmd.Wait() }) // canceling the test's context has already killed the server process
 	for tick, timeout := time.Tick(20*time.Millisecond), time.After(30*time.Second); ; {
 		select {
 		case <-timeout:

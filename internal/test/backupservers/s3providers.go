@@ -9,18 +9,19 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/target"
 )
 
-// LockedS3 starts an S3 server on loopback whose bucket behaves like one at AWS with Object Lock and a
-// default retention period: it has versions, requires a checksum for uploads, and deletes no version.
+// LockedS3 starts an S3 server on the loopback interface. Its bucket behaves like an AWS bucket with Object
+// Lock and a default retention period: the bucket is versioned, requires a checksum for uploads, and refuses
+// to delete object versions.
 func LockedS3(t testing.TB) target.Config {
 	t.Helper()
 	objects := s3mem.New()
 	check(t, objects.CreateBucket(bucket))
 	check(t, objects.SetVersioningConfiguration(bucket, gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}))
-	next := gofakes3.New(objects).Server() // it compares Content-MD5 with the body
+	next := gofakes3.New(objects).Server() // gofakes3 verifies the Content-MD5 header against the request body
 	return serveS3(t, func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "":

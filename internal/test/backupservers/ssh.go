@@ -1,4 +1,4 @@
-// Package backupservers starts the servers that backups go to, for tests. They end with the test.
+// Package backupservers starts servers that tests use as backup targets. The servers stop when the test ends.
 package backupservers
 
 import (
@@ -20,17 +20,17 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/internal/test/testbed"
 	"shoal/task/volume/target"
 )
 
-// SSHServer is OpenSSH's server. It offers only SFTP, to the current user.
+// SSHServer is an OpenSSH server that offers only SFTP, and only to the current user.
 type SSHServer struct {
-	Config   target.Config // without a host key
+	Config   target.Config // configuration of the backup target, without a host key
 	Address  string
-	Dir      string   // the target's directory
-	HostKeys []string // Ed25519 and ECDSA
+	Dir      string   // directory in which the backups are stored
+	HostKeys []string // the server's Ed25519 and ECDSA host keys
 }
 
 // SSH starts an SSH server at an address such as 127.0.0.1:0.
@@ -70,14 +70,14 @@ ForceCommand internal-sftp
 	return s
 }
 
-// sshd returns the command of an SSH server that sees dir and the test's other temporary directories:
-// the machine's server, or else Debian's in a file system of its own, which has its user and its
-// helper programs.
+// sshd returns the command line of an SSH server that can access dir and the test's other temporary
+// directories. It uses the machine's own sshd if one is installed. Otherwise it runs Debian's sshd in a
+// separate root file system that contains the sshd user and helper programs.
 func sshd(t testing.TB, dir string) []string {
 	t.Helper()
 	root := os.Geteuid() == 0
 	if testbed.HasSSHD() {
-		if root { // sshd needs it, and only its service creates it
+		if root { // sshd needs the directory /run/sshd, which normally only the sshd system service creates
 			check(t, os.MkdirAll("/run/sshd", 0o755))
 		}
 		return []string{testbed.SSHD}
@@ -90,8 +90,8 @@ func sshd(t testing.TB, dir string) []string {
 	return debian.CommandWith(dir, testbed.SSHD)
 }
 
-// serveEach runs a program for each connection, as inetd does. So the port is open from the start,
-// and no other process can take it.
+// serveEach runs a program for each connection, as inetd does. This way the port is open from the start, and
+// no other process can take the port.
 func serveEach(t testing.TB, listener net.Listener, program string, args ...string) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -108,11 +108,11 @@ func serveEach(t testing.TB, listener net.Listener, program string, args ...stri
 					return
 				}
 				defer socket.Close()
-				// The program's children have the socket, too, and end when it is shut down.
+				// The program's child processes also hold the socket, and they exit when the socket is shut down.
 				defer conn.(*net.TCPConn).CloseRead()
 				cmd := exec.CommandContext(t.Context(), program, args...)
 				cmd.Stdin, cmd.Stdout = socket, socket
-				_ = cmd.Run() // it fails whenever a client disconnects abruptly
+				_ = cmd.Run() // ignore the error, because the program fails whenever a client disconnects abruptly
 			})
 		}
 	})

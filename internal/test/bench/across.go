@@ -15,23 +15,23 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// Ports of the paths that across compares. Those of services are open on every
-// node; HAProxy listens on the others.
+// These are the ports of the network paths that the cross-host benchmark compares. The service ports are
+// published on every node, and HAProxy listens on the remaining ports.
 const (
 	nearPort = 8080
 	farPort  = 8081
 	userPort = 8082
-	taskPort = 8083 // of the service whose task is behind HAProxy
+	taskPort = 8083 // port of the service whose task is behind HAProxy
 
 	haproxyPort     = 8084
 	haproxyTaskPort = 8085
 )
 
-// bulk is the size of a response in the throughput measurement.
+// bulk is the size in bytes of a response in the throughput measurement.
 const bulk = 4 << 20
 
-// across compares the paths to a server on another host than the one that the
-// client connects to, among them alternatives to the mesh.
+// across compares network paths to a server that runs on a different host than the host that the client
+// connects to. The paths include the routing mesh and alternatives to it.
 func across(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 1, 2, func(m *many) (err error) {
 		a := &crossing{many: m, entry: m.hosts[0], user: m.hosts[1], server: m.hosts[2]}
@@ -64,16 +64,16 @@ func across(ctx context.Context, l *lab) error {
 	})
 }
 
-// crossing is a cluster with a client that reaches servers on one host by
-// several paths. Each path has a server of its own: see ways.
+// crossing is a cluster with a client that reaches servers on one host over several network paths. Each path
+// has its own server; see the type ways.
 type crossing struct {
 	*many
 	ways
 	entry  *testbed.Host // the host that the client connects to
-	user   *testbed.Host // the same, with the userspace data plane
-	server *testbed.Host // runs all servers
+	user   *testbed.Host // another host that the client connects to, which uses the userspace data plane
+	server *testbed.Host // the host that runs all servers
 
-	direct, tunnel, haproxy, haproxyTask string // URLs
+	direct, tunnel, haproxy, haproxyTask string // URL of the server for each network path
 }
 
 func (a *crossing) subjects(load func(ctx context.Context, page string) ([]float64, error)) []*subject {
@@ -127,8 +127,8 @@ func (a *crossing) prepare(ctx context.Context) error {
 		if plain[i], err = a.run(ctx, engine, nil); err != nil {
 			return err
 		}
-		// The engine drops packets that other hosts send directly to a
-		// container.
+		// Add a firewall exception, because the Docker engine drops packets that other hosts send directly to
+		// a container.
 		if err := a.server.Run(ctx, "iptables", "-w", "-I", "DOCKER-USER", "-d", plain[i], "-j", "ACCEPT").Err(); err != nil {
 			return err
 		}
@@ -150,19 +150,17 @@ func (a *crossing) prepare(ctx context.Context) error {
 	if a.haproxy, err = a.startHAProxy(ctx, a.entry, haproxyPort, plain[2]); err != nil {
 		return err
 	}
-	// HAProxy reaches the task through the overlay, as the userspace plane
-	// does.
+	// HAProxy reaches the task through the overlay network, as the userspace data plane does.
 	if a.haproxyTask, err = a.startHAProxy(ctx, a.user, haproxyTaskPort, task); err != nil {
 		return err
 	}
 	return a.reachable(ctx)
 }
 
-// bareTunnel routes the client's packets to a container through the entry host
-// and a VXLAN device like the overlay's, without any firewall rules, and the
-// container's answers back the same way.
+// bareTunnel routes the client's packets to a container through the entry host and a VXLAN device like the
+// overlay network's device, without any firewall rules. The container's responses take the same route back.
 func (a *crossing) bareTunnel(ctx context.Context, container string) error {
-	// The client's route has the tunnel's MTU, as after path MTU discovery.
+	// The client's route uses the MTU of the tunnel, as it would after path MTU discovery.
 	const dev, table, tunnelMTU = "bare", "77", "1450"
 	client := a.bed.Client()
 	for i, h := range []*testbed.Host{a.entry, a.server} {
@@ -196,8 +194,8 @@ func (a *crossing) bareTunnel(ctx context.Context, container string) error {
 	return nil
 }
 
-// startHAProxy makes HAProxy forward TCP from a host to a container, in place
-// of the mesh.
+// startHAProxy starts HAProxy to forward TCP connections from a host to a container, as an alternative to the
+// routing mesh.
 func (a *crossing) startHAProxy(ctx context.Context, on *testbed.Host, port int, container string) (page string, err error) {
 	file := filepath.Join(a.bed.Dir(), fmt.Sprintf("haproxy%d.cfg", port))
 	conf := fmt.Sprintf(`global
@@ -221,13 +219,13 @@ listen web
 	}
 	a.later(func(context.Context) error {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // the error is that it was killed
+		_ = cmd.Wait() // the error only reports that the process was killed
 		return nil
 	})
 	return fmt.Sprintf("http://%s:%d/", on.IP, port), nil
 }
 
-// reachable waits until the server of every path answers.
+// reachable waits until the server of every network path responds.
 func (a *crossing) reachable(ctx context.Context) error {
 	for _, s := range a.subjects(func(ctx context.Context, page string) ([]float64, error) {
 		return nil, testbed.Poll(ctx, convergence, func() error {
@@ -242,7 +240,7 @@ func (a *crossing) reachable(ctx context.Context) error {
 	return nil
 }
 
-// forgetConnections does what lab.forgetConnections does, on every host.
+// forgetConnections flushes the conntrack table on every host; see lab.forgetConnections.
 func (a *crossing) forgetConnections(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, h := range a.hosts {

@@ -28,8 +28,8 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-// TestRatioIsWithinRounds: a round in which everything was slow must not change
-// the ratio.
+// TestRatioIsWithinRounds checks that a benchmark round in which all subjects were equally slow does not
+// change the ratio between the subjects.
 func TestRatioIsWithinRounds(t *testing.T) {
 	if got := ratio([]float64{2, 200, 4}, []float64{1, 100, 2}); got != 2 {
 		t.Errorf("ratio = %v, want 2", got)

@@ -28,7 +28,7 @@ func main() {
 }
 `
 	deployedDockerfile = "FROM " + testbed.WebV1 + "\nCOPY server /server\nCMD [\"/server\"]\n"
-	// deployedStack is what shoal deploy does, for docker stack deploy.
+	// deployedStack is the stack file that makes docker stack deploy create the same service as shoal deploy.
 	deployedStack = `version: "3.8"
 services:
   web:
@@ -40,9 +40,10 @@ services:
 `
 )
 
-// deploy measures the way of a changed line of a Go program to its first answer on three nodes: with shoal
-// deploy, and with docker build, a registry and docker stack deploy. No image with a compiler can be had here, so
-// the program is compiled before, and its binary is what changes in the context.
+// deploy measures the time from changing one line of a Go program to the first response of the new version on
+// three nodes. It compares shoal deploy with the combination of docker build, a registry and docker stack
+// deploy. No image with a Go compiler is available in the testbed, so the program is compiled beforehand, and
+// the binary is the file that changes in the build context.
 func deploy(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 1, 2, func(m *many) error {
 		registry, err := m.bed.StartRegistry(ctx)
@@ -71,16 +72,17 @@ func deploy(ctx context.Context, l *lab) error {
 	})
 }
 
-// folder is a program's source, and the cluster that it is deployed to.
+// folder holds the source directory of a program and the cluster that the program is deployed to.
 type folder struct {
 	*many
 	dir   string
-	image string // in the registry
+	image string // name of the image in the registry
 }
 
 func (f *folder) context() string { return filepath.Join(f.dir, "app") }
 
-// measure returns a measurement of a way to deploy, which returns how long its build took.
+// measure returns a function that measures one deployment method. The deploy function performs the deployment
+// and returns how long the image build took.
 func (f *folder) measure(port string, deploy func(ctx context.Context, port string) (time.Duration, error)) func(context.Context) ([]float64, error) {
 	return func(ctx context.Context) ([]float64, error) {
 		version := time.Now().String()
@@ -114,7 +116,8 @@ func (f *folder) compile(ctx context.Context, version string) error {
 	return nil
 }
 
-// withShoal counts as building the time from the engine's first step to its last. Sending the files is not part of it.
+// withShoal deploys with shoal deploy and returns the build time, measured from the engine's first build step
+// to its last. The time to upload the files is not included.
 func (f *folder) withShoal(ctx context.Context, port string) (time.Duration, error) {
 	h := f.hosts[0]
 	cmd := h.Command(ctx, h.ShoalBinary(), "deploy", "--detach", "--name", "folder", "--replicas", "3", "--publish", port+":80", f.context())
@@ -156,7 +159,8 @@ func (f *folder) withRegistry(_ context.Context, port string) (time.Duration, er
 	return building, h.Docker("stack", "deploy", "--detach", "-c", file, "pushed").Err()
 }
 
-// awaitAnswer asks with new connections, as each may reach another task, until one is answered by this version.
+// awaitAnswer sends requests until the given version of the program responds. Each request uses a new
+// connection, because each connection may reach a different task.
 func (f *folder) awaitAnswer(ctx context.Context, port, version string) error {
 	client := f.bed.Client().HTTP()
 	ctx, cancel := context.WithTimeout(ctx, convergence)
@@ -167,7 +171,7 @@ func (f *folder) awaitAnswer(ctx context.Context, port, version string) error {
 	}
 	for request.Close = true; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
 		if response, err := client.Do(request); err == nil {
-			body, _ := io.ReadAll(response.Body) // what is cut off is not the version
+			body, _ := io.ReadAll(response.Body) // a read error can be ignored, because a truncated body does not match the version
 			if _ = response.Body.Close(); string(body) == version {
 				return nil
 			}
@@ -176,7 +180,8 @@ func (f *folder) awaitAnswer(ctx context.Context, port, version string) error {
 	return fmt.Errorf("the new version does not answer on port %s: %w", port, ctx.Err())
 }
 
-// awaitUpdates keeps the rest of one update out of the next measurement.
+// awaitUpdates waits until all service updates have finished, so that one update does not affect the next
+// measurement.
 func (f *folder) awaitUpdates(ctx context.Context) error {
 	return testbed.Poll(ctx, convergence, func() error {
 		services, err := f.apis[f.hosts[0]].ServiceList(ctx, swarm.ServiceListOptions{Status: true})

@@ -19,17 +19,18 @@ import (
 )
 
 const (
-	// failovers is how many leaders each kind of loss takes per round.
+	// failovers is the number of leader failures that are measured per round for each kind of failure.
 	failovers = 4
-	// writeEvery is the interval between writes during an election, and so the
+	// writeEvery is the interval between write attempts during a leader election, which is also the
 	// resolution of the result.
 	writeEvery = 20 * time.Millisecond
 )
 
-// loss is a way to lose a leader.
+// loss describes one way in which the benchmark makes the leader fail.
 type loss struct {
 	name string
-	// prepare returns what loses the leader at once, so that the time begins there.
+	// prepare returns a function that makes the leader fail immediately, so that the measured time can start
+	// when the function is called.
 	prepare func(*testbed.Host) (lose func() error, err error)
 	back    func(context.Context, *testbed.Host) error
 }
@@ -43,7 +44,7 @@ func losses() []loss {
 				return func() error { return unix.Kill(pid, unix.SIGKILL) }, err
 			},
 			func(ctx context.Context, h *testbed.Host) error {
-				if err := h.KillShoal(ctx); err != nil { // waits until it has ended
+				if err := h.KillShoal(ctx); err != nil { // waits until the daemon has exited
 					return err
 				}
 				return h.StartShoal(ctx)
@@ -57,8 +58,8 @@ func losses() []loss {
 	}
 }
 
-// failover measures how long three managers accept no writes after their leader
-// is lost, and how much of that they have no leader.
+// failover measures how long a cluster of three managers accepts no writes after its leader fails, and for
+// how much of that time the cluster has no leader.
 func failover(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 3, 0, func(m *many) error {
 		fmt.Printf("\nTime until a write succeeds again\n")
@@ -78,7 +79,8 @@ func failover(ctx context.Context, l *lab) error {
 	})
 }
 
-// loseLeader returns the time until another manager leads, and until it has accepted a write.
+// loseLeader makes the leader fail. It returns the time until another manager is the leader, and the time
+// until the new leader has accepted a write.
 func (m *many) loseLeader(ctx context.Context, way loss, n int) (elected, written float64, err error) {
 	_, leader, err := m.look(ctx)
 	if err != nil {
@@ -111,7 +113,7 @@ func (m *many) loseLeader(ctx context.Context, way loss, n int) (elected, writte
 	return milliseconds(led.Sub(at)), written, m.tidy(ctx, api)
 }
 
-// firstLeader returns when one of the hosts became the leader, by their logs.
+// firstLeader returns the earliest time at which one of the hosts became the leader, according to the hosts' logs.
 func firstLeader(hosts []*testbed.Host, after time.Time) (first time.Time, err error) {
 	for _, h := range hosts {
 		log, err := os.ReadFile(filepath.Join(h.LogDir(), "shoal.log"))
@@ -132,7 +134,7 @@ func firstLeader(hosts []*testbed.Host, after time.Time) (first time.Time, err e
 	return first, nil
 }
 
-// firstWrite starts writes until one has succeeded.
+// firstWrite keeps starting write requests until one of them succeeds.
 func firstWrite(ctx context.Context, api *client.Client) error {
 	ctx, stop := context.WithTimeout(ctx, convergence)
 	var wg sync.WaitGroup
@@ -163,7 +165,7 @@ func firstWrite(ctx context.Context, api *client.Client) error {
 // callers is the number of clients per manager during a leadership transfer.
 const callers = 2
 
-// handover counts the calls that fail during a planned change of leader.
+// handover counts the API calls that fail during a planned leadership transfer.
 func handover(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 3, 0, func(m *many) error {
 		fmt.Printf("\nCalls by clients of the two other managers while the leader goes\n")
@@ -286,7 +288,7 @@ func (c *calls) one(ctx context.Context, api *client.Client, n int, name string)
 	}
 }
 
-// more waits until n more calls were made.
+// more waits until n more API calls have been made.
 func (c *calls) more(ctx context.Context, n int) {
 	until := c.made.Load() + int64(n)
 	for c.made.Load() < until && ctx.Err() == nil {

@@ -22,20 +22,21 @@ import (
 
 const (
 	figureTasks  = 100
-	serviceTasks = 20 // of each service: the engine takes a while to start many
-	// readEvery is how often each source is asked, as by Prometheus, and readTimes how often
-	// in one measurement.
+	serviceTasks = 20 // number of tasks per service, kept small because the engine is slow to start many containers at once
+	// readEvery is the interval at which each metrics source is scraped, as Prometheus would do. readTimes is
+	// the number of scrapes in one measurement.
 	readEvery = 5 * time.Second
 	readTimes = 6
 
-	// cadvisor is an old version: the Go modules of current ones lack the program.
+	// cadvisor is pinned to an old version, because the Go modules of current versions do not include the
+	// cAdvisor program.
 	cadvisor     = "github.com/google/cadvisor@v0.36.0"
 	cadvisorPort = "8089"
 )
 
-// figures compares what it costs to know what 100 containers use: from shoal's metrics, from
-// "docker stats", and from cAdvisor. Processes that run anyway count with what they use more
-// than without being asked.
+// figures compares the cost of collecting the resource usage of 100 containers from shoal's metrics, from
+// "docker stats", and from cAdvisor. For processes that run anyway, only the additional usage caused by the
+// queries is counted.
 func figures(ctx context.Context, l *lab) (err error) {
 	api, err := l.shoal.API()
 	if err != nil {
@@ -99,14 +100,15 @@ func figures(ctx context.Context, l *lab) (err error) {
 	return t.Flush()
 }
 
-// reading is what a process used per second while it was asked.
+// reading is the resource usage of a process, per second, while its metrics were being scraped.
 type reading struct {
-	cpu  float64 // ms
-	rss  float64 // MB
+	cpu  float64 // CPU time in milliseconds
+	rss  float64 // resident memory in MB
 	took time.Duration
 }
 
-// readRegularly reads figures regularly, and returns what that cost a process.
+// readRegularly reads metrics at a fixed interval, and returns the resources that the given process used in
+// that time.
 func readRegularly(ctx context.Context, pid int, read func() error) (r reading, err error) {
 	before, err := usageOf(pid)
 	if err != nil {
@@ -128,7 +130,7 @@ func readRegularly(ctx context.Context, pid int, read func() error) (r reading, 
 	return r, err
 }
 
-// onSocket returns a client for the daemon's API.
+// onSocket returns an HTTP client that connects to the daemon's API on a Unix socket.
 func onSocket(path string) *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
@@ -148,8 +150,8 @@ func scrape(c *http.Client, url string) error {
 	return err
 }
 
-// cadvisor builds cAdvisor in a temporary directory and measures it. Without it, the other
-// rows remain.
+// cadvisor builds cAdvisor in a temporary directory and measures it. If cAdvisor cannot be built, its row is
+// omitted and the other results are still reported.
 func (l *lab) cadvisor(ctx context.Context, row func(string, int, func() error) error) error {
 	dir, err := os.MkdirTemp("", "cadvisor")
 	if err != nil {
@@ -160,14 +162,14 @@ func (l *lab) cadvisor(ctx context.Context, row func(string, int, func() error) 
 		fmt.Printf("cAdvisor cannot be built: %v\n", err)
 		return nil
 	}
-	// Its defaults, as the host's only program for figures.
+	// Run cAdvisor with its default settings, as if it were the only metrics collector on the host.
 	run := l.shoal.Command(ctx, filepath.Join(dir, "cadvisor"), "-port", cadvisorPort)
 	if err := l.shoal.StartOn(run); err != nil {
 		return err
 	}
 	defer func() {
 		_ = run.Process.Kill()
-		_ = run.Wait() // the error is that it was killed
+		_ = run.Wait() // the error only reports that the process was killed
 	}()
 	url := "http://127.0.0.1:" + cadvisorPort + "/metrics"
 	if err := testbed.Poll(ctx, convergence, func() error { return scrape(l.shoal.HTTP(), url) }); err != nil {
@@ -179,8 +181,8 @@ func (l *lab) cadvisor(ctx context.Context, row func(string, int, func() error) 
 	return row("cAdvisor 0.36", run.Process.Pid, func() error { return scrape(l.shoal.HTTP(), url) })
 }
 
-// buildCadvisor builds the program "cadvisor" in a directory, from a copy of its source: it
-// sets a flag before the flag is defined, which Go refuses since 1.21.
+// buildCadvisor builds the "cadvisor" program in a directory from a patched copy of its source. The original
+// source sets a flag before the flag is defined, which Go rejects since version 1.21.
 func buildCadvisor(ctx context.Context, dir string) error {
 	tool := func(args ...string) ([]byte, error) {
 		cmd := exec.CommandContext(ctx, "go", args...)

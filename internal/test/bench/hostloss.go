@@ -14,25 +14,25 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/internal/test/testbed"
 )
 
 const (
-	// spreadTasks is the number of tasks, on four hosts.
+	// spreadTasks is the number of tasks that are spread across the four hosts.
 	spreadTasks = 8
 	// callEvery is the interval between new connections.
 	callEvery = 10 * time.Millisecond
-	// listEvery is the interval at which a client lists the tasks after the loss. Shorter
-	// ones take processor time from the starts.
+	// listEvery is the interval at which a client lists the tasks after a host fails. A shorter interval
+	// would take CPU time away from the starting containers.
 	listEvery = 25 * time.Millisecond
-	// callTime is the timeout after which a connection counts as one to the
-	// lost host: many times what any other takes, and less than the kernel
+	// callTime is the timeout after which a connection is assumed to have been routed to the failed host. The
+	// timeout is many times longer than any other connection takes, and shorter than the time the kernel
 	// waits before it sends a second SYN.
 	callTime = 900 * time.Millisecond
 )
 
-// hostloss measures how long the loss of a worker's host has an effect.
+// hostloss measures how long the failure of a worker's host affects a service.
 func hostloss(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 3, 1, func(m *many) error {
 		if err := m.createPlainNetworks(ctx, m.hosts[:3]); err != nil {
@@ -56,15 +56,15 @@ func hostloss(ctx context.Context, l *lab) error {
 	}, "--log-level", "debug")
 }
 
-// workerLosses has the results of all trials.
+// workerLosses holds the results of all worker failure trials.
 type workerLosses struct {
 	silent, elsewhere []float64
 	steps             timeline
 	tasks             *subject
-	plain             []*subject // in the order of plainNetworks
+	plain             []*subject // results for plain containers, in the same order as plainNetworks
 }
 
-// loseWorker adds one trial to all, and restores the cluster.
+// loseWorker runs one worker failure trial, adds the results to the all parameter, and then restores the cluster.
 func (m *many) loseWorker(ctx context.Context, all *workerLosses) error {
 	api, lost := m.apis[m.hosts[0]], m.hosts[3]
 	made, err := api.ServiceCreate(ctx, publish(webService(spreadTasks), meshPort), swarm.ServiceCreateOptions{})
@@ -86,7 +86,8 @@ func (m *many) loseWorker(ctx context.Context, all *workerLosses) error {
 	defer calls.end()
 
 	at := time.Now()
-	if err := lost.LinkDown(); err != nil { // otherwise its kernel would still answer
+	// take the network link down first, because otherwise the host's kernel would still respond
+	if err := lost.LinkDown(); err != nil {
 		return err
 	}
 	go func() { calls.crashed <- lost.Crash(ctx) }()
@@ -113,7 +114,8 @@ func (m *many) loseWorker(ctx context.Context, all *workerLosses) error {
 		return err
 	}
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return lost.StartEngine(gctx) }) // concurrently, as at a boot: each may need the other
+	// start the engine and shoal concurrently, as during boot, because each may depend on the other
+	g.Go(func() error { return lost.StartEngine(gctx) })
 	g.Go(func() error { return lost.StartShoal(gctx) })
 	if err := g.Wait(); err != nil {
 		return err
@@ -134,8 +136,8 @@ func (m *many) loseWorker(ctx context.Context, all *workerLosses) error {
 	})
 }
 
-// compareStarts starts plain containers where the replacements started, while a client calls
-// the service as it did then.
+// compareStarts starts plain containers on the hosts where the replacement tasks started, to compare the
+// start times. Meanwhile a client calls the service, as it did while the replacement tasks started.
 func (m *many) compareStarts(ctx context.Context, all *workerLosses, r replaced) error {
 	defer m.call(ctx).end()
 	all.tasks.samples = append(all.tasks.samples, []float64{r.took})
@@ -149,8 +151,8 @@ func (m *many) compareStarts(ctx context.Context, all *workerLosses, r replaced)
 	return nil
 }
 
-// awaitElsewhere waits until all tasks run on other nodes. The interval of testbed.Poll grows
-// with the time, and would add to the result.
+// awaitElsewhere waits until all tasks run on nodes other than the given node. It does not use testbed.Poll,
+// whose polling interval grows over time and would inflate the result.
 func awaitElsewhere(ctx context.Context, api *client.Client, nodeID string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, convergence)
 	defer cancel()
@@ -162,8 +164,7 @@ func awaitElsewhere(ctx context.Context, api *client.Client, nodeID string) (err
 	return errors.Join(ctx.Err(), err)
 }
 
-// runsBut returns an error unless all tasks run, none of them on the given
-// node.
+// runsBut returns an error unless all tasks are running and none of them runs on the given node.
 func runsBut(ctx context.Context, api *client.Client, nodeID string) error {
 	all, err := api.TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("desired-state", "running"))})
 	if err != nil {
@@ -188,7 +189,7 @@ type callStream struct {
 	crashed chan error
 
 	mu       sync.Mutex
-	lastLost time.Time // start of the last connection that failed
+	lastLost time.Time // start time of the most recent connection that failed
 }
 
 func (m *many) call(ctx context.Context) *callStream {

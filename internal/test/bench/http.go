@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	tlsOffset  = 100 // between the ports of a rival, without and with TLS
-	manyOffset = 10  // and between those with one route and with manyRoutes
+	tlsOffset  = 100 // offset between a competing proxy's plain HTTP port and its TLS port
+	manyOffset = 10  // offset between the ports of a proxy with one route and the same proxy with manyRoutes routes
 	manyRoutes = 5000
 )
 
-// routed is the host name that all routers lead to the same task.
+// routed is the host name that all compared reverse proxies route to the same task.
 const routed = "bench.test"
 
-// router is one of those that httpRoutes compares.
+// router is one of the reverse proxies that the httpRoutes benchmark compares.
 type router struct {
 	name       string
-	plain, tls int // ports
+	plain, tls int // the ports for plain HTTP and for TLS
 	is         func(argv []string) bool
 }
 
-// httpRoutes compares shoal's HTTP routes with other routers, all on one host and in front of
-// the same task.
+// httpRoutes compares shoal's built-in reverse proxy with other reverse proxies. All proxies run on the same
+// host and in front of the same task.
 func httpRoutes(ctx context.Context, l *lab) (err error) {
 	w := &ways{}
 	defer func() { err = errors.Join(err, w.close(context.WithoutCancel(ctx))) }()
@@ -45,7 +45,7 @@ func httpRoutes(ctx context.Context, l *lab) (err error) {
 	for i := range many {
 		many[i] = fmt.Sprintf("r%d.%s", i, routed)
 	}
-	// A route that answers with and without TLS, as the others do.
+	// Create a route that serves both HTTP and HTTPS, as the other reverse proxies do.
 	task, err := l.route(ctx, w, "routed", taskPort, map[string]string{
 		"shoal.http": "traefik", "traefik.http.routers.bench.rule": "Host(`" + routed + "`)", "traefik.http.services.bench.loadbalancer.server.port": "80",
 	})
@@ -77,11 +77,19 @@ func httpRoutes(ctx context.Context, l *lab) (err error) {
 	if routers, err = l.startRouters(ctx, w, task, many, manyOffset); err != nil {
 		return err
 	}
-	return l.compareRouters(ctx, routers, fmt.Sprintf("1 KB, connections kept alive, %d routes", manyRoutes), "bytes?n=1024", many[manyRoutes/2], false, []string{"-c", "64"})
+	return l.compareRouters(
+		ctx,
+		routers,
+		fmt.Sprintf("1 KB, connections kept alive, %d routes", manyRoutes),
+		"bytes?n=1024",
+		many[manyRoutes/2],
+		false,
+		[]string{"-c", "64"},
+	)
 }
 
-// route starts a service with labels for routes, and returns the address of its task. The API shows
-// that only if the service has a published port.
+// route starts a service with labels that define reverse proxy routes, and returns the IP address of the
+// service's task. The API shows the task's IP address only if the service has a published port.
 func (l *lab) route(ctx context.Context, w *ways, name string, port uint32, labels map[string]string) (task string, err error) {
 	shoal, err := l.shoal.API()
 	if err != nil {
@@ -102,7 +110,8 @@ func (l *lab) route(ctx context.Context, w *ways, name string, port uint32, labe
 	return taskAddress(ctx, shoal, name)
 }
 
-// startRouters starts the rivals that are installed. hosts are those of their routes.
+// startRouters starts the competing reverse proxies that are installed. The hosts parameter lists the host
+// names of their routes.
 func (l *lab) startRouters(ctx context.Context, w *ways, task string, hosts []string, offset int) ([]router, error) {
 	routers := []router{{"shoal", 80, 443, testbed.IsRouter}}
 	for _, r := range rivals() {
@@ -128,7 +137,7 @@ func (l *lab) startRouters(ctx context.Context, w *ways, task string, hosts []st
 	return routers, nil
 }
 
-// compareRouters measures one kind of requests.
+// compareRouters measures all reverse proxies with one kind of request.
 func (l *lab) compareRouters(ctx context.Context, routers []router, name, page, host string, tls bool, flags []string) error {
 	var subjects []*subject
 	for _, r := range routers {
@@ -136,7 +145,7 @@ func (l *lab) compareRouters(ctx context.Context, routers []router, name, page, 
 		if tls {
 			url = fmt.Sprintf("https://%s:%d/%s", l.shoal.IP, r.tls, page)
 		}
-		if err := testbed.Poll(ctx, convergence, func() error { // all answer before any is measured
+		if err := testbed.Poll(ctx, convergence, func() error { // wait until every proxy responds before measuring any of them
 			return l.client.Run(ctx, "curl", "-fsSk", "-o", "/dev/null", "-H", "Host: "+host, url).Err()
 		}); err != nil {
 			return fmt.Errorf("%s: %w", r.name, err)
@@ -176,6 +185,6 @@ func parseCount(said string) float64 {
 	if m == nil {
 		return 0
 	}
-	n, _ := strconv.ParseFloat(m[1], 64) // there are only digits
+	n, _ := strconv.ParseFloat(m[1], 64) // parsing cannot fail, because the match contains only digits
 	return n
 }

@@ -15,9 +15,8 @@ import (
 
 const (
 	idleTasks = 20
-	// settling is how long a daemon runs undisturbed before it counts as idle.
-	// idleTime is how long it is then measured: several periods of its slowest
-	// relevant timer.
+	// settling is how long a daemon runs undisturbed before it counts as idle. idleTime is how long the idle
+	// daemon is then measured, and covers several periods of the daemon's slowest relevant timer.
 	settling = 10 * time.Second
 	idleTime = 20 * time.Second
 )
@@ -32,8 +31,7 @@ func size(_ context.Context, l *lab) error {
 	return nil
 }
 
-// idle measures the memory and CPU time of idle daemons, with no tasks and with
-// twenty.
+// idle measures the memory use and CPU time of idle daemons, first with no tasks and then with twenty tasks.
 func idle(ctx context.Context, l *lab) error {
 	fmt.Printf("\nIdle daemons, over %s\n", idleTime)
 	t := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
@@ -75,7 +73,7 @@ func idle(ctx context.Context, l *lab) error {
 	return t.Flush()
 }
 
-// watchIdle measures all daemons at the same time.
+// watchIdle measures the resource usage of all idle daemons at the same time.
 func (l *lab) watchIdle(ctx context.Context, t *tabwriter.Writer, tasks int) error {
 	shoal, err := l.shoal.ShoalPID()
 	if err != nil {
@@ -123,9 +121,9 @@ func (l *lab) watchIdle(ctx context.Context, t *tabwriter.Writer, tasks int) err
 
 // usage is a process's use of memory and CPU.
 type usage struct {
-	rss, pss float64       // in MB
-	cpu      time.Duration // of the process itself
-	all      time.Duration // including commands that it ran
+	rss, pss float64       // resident and proportional set size, in MB
+	cpu      time.Duration // CPU time of the process itself
+	all      time.Duration // CPU time including the child processes that the process ran
 	wakeups  int           // voluntary context switches of all threads
 }
 
@@ -143,11 +141,11 @@ func usageOf(pid int) (u usage, err error) {
 	if err != nil {
 		return u, err
 	}
-	// The process name, in parentheses, may contain anything; only numbers
-	// follow it.
+	// In /proc/PID/stat, the process name is in parentheses and may contain any characters. Only numbers
+	// follow the name.
 	_, rest, _ := bytes.Cut(stat, []byte(") "))
 	words := strings.Fields(string(rest))
-	const utime = 11 // followed by stime, cutime and cstime
+	const utime = 11 // index of the utime field, which is followed by stime, cutime and cstime
 	for i, w := range words[utime : utime+4] {
 		n, err := strconv.Atoi(w)
 		if err != nil {

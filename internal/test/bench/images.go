@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// imageSize is that of the layer which does not change: an application's libraries.
+	// imageSize is the size of the image layer that does not change between versions. The layer represents an
+	// application's libraries.
 	imageSize = 200 << 20
-	// Images that no registry has.
+	// These are names of images that do not exist in any registry.
 	librariesName = "127.0.0.1:9/libraries:latest"
 	localName     = "127.0.0.1:9/app:latest"
 )
 
-// images measures how long a service on three nodes takes to run an image in which one line
-// changed: got from the node that built it, and pushed to a registry.
+// images measures how long a service on three nodes takes to run an image in which one line has changed. It
+// compares fetching the image from the node that built it with pushing the image to a registry.
 func images(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 1, 2, func(m *many) error {
 		registry, err := m.bed.StartRegistry(ctx)
@@ -53,7 +54,12 @@ func images(ctx context.Context, l *lab) error {
 		if err := takeTurns(ctx, l.rounds, subjects); err != nil {
 			return err
 		}
-		printTable(os.Stdout, fmt.Sprintf("Time until three nodes run an image of %d MB with a changed line (%d rounds)", imageSize>>20, l.rounds), []string{"ms"}, subjects)
+		printTable(
+			os.Stdout,
+			fmt.Sprintf("Time until three nodes run an image of %d MB with a changed line (%d rounds)", imageSize>>20, l.rounds),
+			[]string{"ms"},
+			subjects,
+		)
 		return nil
 	})
 }
@@ -77,8 +83,8 @@ func buildLibraries(h *testbed.Host) error {
 	return h.EngineDocker("build", "-q", "-t", librariesName, dir).Err()
 }
 
-// update returns a measurement: it builds a new version, which is not measured, publishes it
-// and has a global service use it.
+// update returns a measurement function. The function builds a new version of the image, publishes the image,
+// and makes a global service use it. The build time is not measured.
 func (m *many) update(dir, name, image string, publish func(context.Context) error) func(context.Context) ([]float64, error) {
 	created := false
 	return func(ctx context.Context) ([]float64, error) {
@@ -118,10 +124,10 @@ func (m *many) update(dir, name, image string, publish func(context.Context) err
 	}
 }
 
-// running returns the IDs of a service's running tasks, without some.
+// running returns the IDs of a service's running tasks, excluding the IDs in the but parameter.
 func (m *many) running(ctx context.Context, service string, but map[string]bool) (map[string]bool, error) {
 	tasks, err := m.apis[m.hosts[0]].TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", service))})
-	if err != nil && !errdefs.IsNotFound(err) { // before its first round the service does not exist
+	if err != nil && !errdefs.IsNotFound(err) { // the service does not exist yet before the first benchmark round
 		return nil, err
 	}
 	ids := map[string]bool{}

@@ -1,9 +1,8 @@
-// Command bench compares shoal with the Docker engine alone, which it is built
-// on, and with Docker Swarm, which it replaces. Each experiment prints a table.
+// Command bench compares shoal with the plain Docker engine, on which shoal is built, and with Docker Swarm,
+// which shoal replaces. Each experiment prints a table.
 //
-// Only ratios within one table are meaningful: the subjects are measured in
-// turn, round after round, so that other load on the machine affects all of
-// them alike.
+// Only the ratios within one table are meaningful. The subjects are measured in turn, round after round, so
+// that other load on the machine affects all of them equally.
 package main
 
 import (
@@ -79,11 +78,11 @@ func names() (ns []string) {
 	return ns
 }
 
-// lab has two hosts with an engine each, one that runs shoal and one that runs
-// Docker Swarm, and a client host. They are in a testbed that is removed afterwards.
+// lab is the benchmark environment. It has a host that runs shoal and a host that runs Docker Swarm, each
+// with its own Docker engine, and a client host. The hosts are in a testbed that is removed afterwards.
 type lab struct {
 	shoalPath   string
-	manyName    string // testbed of experiments that need several hosts
+	manyName    string // name of the testbed for experiments that need several hosts
 	shoal, peer *testbed.Host
 	client      *testbed.Host
 	rounds      int
@@ -130,7 +129,7 @@ func (l *lab) measure(ctx context.Context, bedName, only string) (err error) {
 	return nil
 }
 
-// found creates both clusters.
+// found creates the shoal cluster and the Docker Swarm cluster.
 func (l *lab) found(ctx context.Context) error {
 	if err := l.shoal.StartShoal(ctx); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// many is a cluster of several hosts: managers first, then workers.
+// many is a benchmark cluster of several hosts. The hosts list has the managers first, then the workers.
 type many struct {
 	bed     *testbed.Bed
 	hosts   []*testbed.Host
@@ -24,8 +24,7 @@ type many struct {
 	engines map[*testbed.Host]*client.Client
 }
 
-// withMany creates a cluster whose daemons have the given flags, runs an experiment on it
-// and removes it.
+// withMany creates a cluster whose daemons run with the given flags, runs a benchmark on it, and removes the cluster.
 func withMany(ctx context.Context, l *lab, managers, workers int, run func(*many) error, flags ...string) (err error) {
 	if err := testbed.Remove(ctx, l.manyName, zap.NewNop()); err != nil {
 		return err
@@ -72,7 +71,7 @@ func withMany(ctx context.Context, l *lab, managers, workers int, run func(*many
 	return run(m)
 }
 
-// enter creates the cluster on the first host, and joins other hosts to it.
+// enter initializes the cluster if h is the first host, and otherwise joins h to the cluster.
 func (m *many) enter(h *testbed.Host, manager bool) error {
 	first := m.hosts[0]
 	if h == first {
@@ -93,9 +92,9 @@ func join(h, manager *testbed.Host, role string) error {
 	return h.Shoal("swarm", "join", "--token", strings.TrimSpace(token.Stdout), manager.IP.String()+":2377").Err()
 }
 
-// rest is how long the cluster runs undisturbed before the next fault: a
-// manager that joined or returned is reachable shortly before it has caught up
-// and votes, and clients cannot see when it does.
+// rest is how long the cluster runs undisturbed before the next fault is injected. A manager that has joined
+// or restarted is listed as reachable shortly before it has caught up and can vote, and clients cannot see
+// when that happens.
 const rest = time.Second
 
 // whole waits until every node is ready and the given number of managers is
@@ -127,8 +126,7 @@ func (m *many) whole(ctx context.Context, managers int) error {
 	})
 }
 
-// look lists the nodes, as reported by the first manager that answers, and
-// finds the leader's host.
+// look returns the node list from the first manager that answers, and the host of the leader.
 func (m *many) look(ctx context.Context) (nodes []swarm.Node, leader *testbed.Host, err error) {
 	for _, h := range m.hosts {
 		if nodes, err = m.apis[h].NodeList(ctx, swarm.NodeListOptions{}); err == nil {
@@ -151,19 +149,19 @@ func (m *many) look(ctx context.Context) (nodes []swarm.Node, leader *testbed.Ho
 	return nil, nil, errors.New("nobody leads")
 }
 
-// others returns the managers except one.
+// others returns the hosts of all managers except the given host.
 func (m *many) others(managers int, but *testbed.Host) []*testbed.Host {
 	return slices.DeleteFunc(slices.Clone(m.hosts[:managers]), func(h *testbed.Host) bool { return h == but })
 }
 
-// small returns a service without tasks, which costs only its write to raft.
+// small returns the spec of a service with zero replicas. Creating such a service costs only one Raft write.
 func small(name string) swarm.ServiceSpec {
 	s := webService(0)
 	s.Name = name
 	return s
 }
 
-// tidy removes all services, once there is a leader.
+// tidy removes all services, retrying until the cluster has a leader.
 func (m *many) tidy(ctx context.Context, api *client.Client) error {
 	return testbed.Poll(ctx, convergence, func() error {
 		all, err := api.ServiceList(ctx, swarm.ServiceListOptions{})

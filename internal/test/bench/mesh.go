@@ -23,14 +23,14 @@ import (
 const (
 	connections = 16
 	loadTime    = 2 * time.Second
-	patience    = 10 * time.Second // for an answer; a busy machine is slow, and that counts as a result too
-	meshPort    = 8080
-	enginePort  = 8081
-	directPort  = 8082
+	// timeout for one response; it is long because slow responses on a busy machine are valid results
+	patience   = 10 * time.Second
+	meshPort   = 8080
+	enginePort = 8081
+	directPort = 8082
 )
 
-// mesh measures the cost of a published port. All servers are alike, so that
-// only the path differs.
+// mesh measures the overhead of a published port. All servers are identical, so only the network path differs.
 func mesh(ctx context.Context, l *lab) (err error) {
 	w, err := l.serve(ctx)
 	defer func() { err = errors.Join(err, w.close(context.WithoutCancel(ctx))) }()
@@ -77,14 +77,13 @@ func mesh(ctx context.Context, l *lab) (err error) {
 	return nil
 }
 
-// ways has the URLs of the paths that are compared. Each path has a server of
-// its own: a server keeps a closed connection in TIME_WAIT for a minute, and
-// one from the same source port by another path would look like the same
-// connection.
+// ways holds the URLs of the network paths that the benchmark compares. Each path has its own server, because
+// a server keeps a closed connection in TIME_WAIT for a minute, and a new connection from the same source
+// port over another path would look like the same connection.
 type ways struct {
-	container  string // direct, to a plain container
+	container  string // direct connection to a plain container
 	dockerPort string // a port published by the engine
-	task       string // direct, to a task
+	task       string // direct connection to a task
 	mesh       string // a service's published port
 
 	undo []func(context.Context) error
@@ -99,23 +98,22 @@ func (w *ways) close(ctx context.Context) (err error) {
 	return err
 }
 
-// manyPorts lets a host use nearly all TCP ports for outgoing connections: with
-// a connection for each request, the default range is used up within two
-// seconds.
+// manyPorts lets a host use nearly all TCP ports for outgoing connections. With a new connection for each
+// request, the default port range is exhausted within two seconds.
 func manyPorts(ctx context.Context, h *testbed.Host) error {
 	return h.Run(ctx, "sysctl", "-qw", "net.ipv4.ip_local_port_range=1024 65535").Err()
 }
 
-// forgetConnections flushes the connection tracking table, which keeps closed
-// connections for two minutes. It would be full after a few rounds, and the
-// kernel would then drop new connections on every path.
+// forgetConnections flushes the connection tracking table, which keeps closed connections for two minutes.
+// Otherwise the table would be full after a few rounds, and the kernel would drop new connections on every
+// network path.
 func (l *lab) forgetConnections(ctx context.Context) error {
 	return l.shoal.Run(ctx, "conntrack", "-F").Err()
 }
 
-// serve starts two services of one task and two plain containers. The overlay's
-// rules make a task's own address unreachable from other hosts, so the client's
-// direct route leads to a plain container.
+// serve starts two services with one task each, and two plain containers. The overlay network's firewall
+// rules make a task's own IP address unreachable from other hosts, so the client's direct connection goes to
+// a plain container.
 func (l *lab) serve(ctx context.Context) (*ways, error) {
 	w := &ways{
 		dockerPort: fmt.Sprintf("http://%s:%d/", l.shoal.IP, enginePort),
@@ -165,7 +163,7 @@ func (l *lab) serve(ctx context.Context) (*ways, error) {
 	return w, allow(ctx, "-I")
 }
 
-// run starts a plain container and returns its address.
+// run starts a plain container and returns its IP address.
 func (w *ways) run(ctx context.Context, engine *client.Client, ports nat.PortMap) (string, error) {
 	made, err := engine.ContainerCreate(ctx, &container.Config{Image: testbed.WebV1}, &container.HostConfig{PortBindings: ports}, nil, nil, "")
 	if err != nil {
@@ -184,7 +182,7 @@ func (w *ways) run(ctx context.Context, engine *client.Client, ports nat.PortMap
 	return in.NetworkSettings.Networks["bridge"].IPAddress, nil
 }
 
-// taskAddress returns the address of a service's only task.
+// taskAddress returns the IP address of a service's only task.
 func taskAddress(ctx context.Context, shoal *client.Client, service string) (string, error) {
 	tasks, err := shoal.TaskList(ctx, swarm.TaskListOptions{
 		Filters: filters.NewArgs(filters.Arg("service", service), filters.Arg("desired-state", "running")),
@@ -205,13 +203,13 @@ var (
 	failures  = regexp.MustCompile(`(?m)(Socket errors|Non-2xx).*`)
 )
 
-// wrk loads a server from a host. It returns requests per second, and the 99th
-// percentile of the latency in milliseconds.
+// wrk runs the wrk load generator against a URL from the given host. It returns the requests per second and
+// the 99th percentile latency in milliseconds.
 func wrk(ctx context.Context, from *testbed.Host, url string, flags []string) ([]float64, error) {
 	return wrkFor(ctx, from, url, flags, parseLoad)
 }
 
-// wrkFor loads a server and parses wrk's output with read.
+// wrkFor runs the wrk load generator against a URL and parses its output with read.
 func wrkFor(ctx context.Context, from *testbed.Host, url string, flags []string, read func(string) ([]float64, error)) ([]float64, error) {
 	args := append([]string{"wrk", "--latency", "-t", "1", "-c", strconv.Itoa(connections), "-d", loadTime.String(), "--timeout", patience.String()}, flags...)
 	r := from.Run(ctx, append(args, url)...)

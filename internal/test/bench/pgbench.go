@@ -18,10 +18,11 @@ const (
 	pgPassword = "bench"
 	pgScale    = 20 // 300 MB of tables
 	pgClients  = 4
-	pgDir      = "/var/lib/pgbench" // on the client
+	pgDir      = "/var/lib/pgbench" // directory on the client host
 )
 
-// pgScript is pgbench's own transaction. It also numbers itself, so that a lost one can be found.
+// pgScript is pgbench's default transaction, extended with a sequence number so that lost transactions can be
+// detected.
 const pgScript = `\set n :n + 1
 \set aid random(1, 100000 * :scale)
 \set bid random(1, :scale)
@@ -36,13 +37,13 @@ INSERT INTO pgbench_history VALUES (:tid, :bid, :aid, :delta, CURRENT_TIMESTAMP,
 END;
 `
 
-// database is a PostgreSQL as the client host sees it.
+// database is a PostgreSQL server as seen from the client host.
 type database struct {
 	debian     testbed.Debian
 	client     *testbed.Host
 	host, port string
-	runs       int            // of pgbench
-	committed  map[[2]int]int // how many commits each client of each run has seen succeed
+	runs       int            // number of pgbench runs so far
+	committed  map[[2]int]int // number of successful commits, keyed by pgbench run and client
 }
 
 func (d *database) command(program string, args ...string) []string {
@@ -62,9 +63,10 @@ func (d *database) initialize(ctx context.Context) error {
 	return d.client.Run(ctx, d.command("pgbench", "--initialize", "--quiet", fmt.Sprint("--scale=", pgScale))...).Err()
 }
 
-// underLoad runs pgbench around an event, and returns the longest time in which no transaction was committed.
+// underLoad runs pgbench before, during and after an event, and returns the longest time in which no
+// transaction was committed.
 func (d *database) underLoad(ctx context.Context, event func(context.Context) error) (time.Duration, error) {
-	const margin = 2 * time.Second // of load, before and after
+	const margin = 2 * time.Second // how long the load runs before and after the event
 	load, stop := context.WithTimeout(ctx, copyTime)
 	defer stop()
 	ended := make(chan error, 1)
@@ -74,7 +76,7 @@ func (d *database) underLoad(ctx context.Context, event func(context.Context) er
 	if err == nil {
 		err = event(ctx)
 	}
-	if err == nil { // a running server may still be starting
+	if err == nil { // The server may not accept connections yet even though its container is running.
 		err = testbed.Poll(ctx, convergence, func() error { return d.client.Run(ctx, d.command("pg_isready")...).Err() })
 	}
 	end := time.Now()
@@ -90,11 +92,12 @@ func (d *database) underLoad(ctx context.Context, event func(context.Context) er
 	return longestGap(commits, begin, end)
 }
 
-// load runs pgbench until ctx ends. pgbench gives up when it loses its server, so it is started again
-// as soon as the port accepts connections.
+// load runs pgbench until ctx is canceled. pgbench exits when it loses the connection to the server, so it is
+// restarted as soon as the port accepts connections again.
 func (d *database) load(ctx context.Context) error {
 	for pause(ctx, 20*time.Millisecond) == nil {
-		attempt, cancel := context.WithTimeout(ctx, 100*time.Millisecond) // the kernel would retransmit only after a second
+		// Use a short timeout, because the kernel would retransmit the SYN only after a second.
+		attempt, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		conn, err := d.client.Dial(attempt, "tcp", d.host+":"+d.port)
 		cancel()
 		if err != nil {
@@ -105,16 +108,17 @@ func (d *database) load(ctx context.Context) error {
 		cmd := d.client.Command(ctx, d.command("pgbench", "--no-vacuum", "--file", pgDir+"/script", "--time=3600",
 			fmt.Sprint("--client=", pgClients), fmt.Sprint("--scale=", pgScale), "--define=n=0", fmt.Sprint("--define=run=", d.runs),
 			"--log", fmt.Sprintf("--log-prefix=%s/log.%d", pgDir, d.runs))...)
-		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGALRM) } // its time is over, and it finishes its log
+		// SIGALRM makes pgbench act as if its run time were over, so it finishes writing its log.
+		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGALRM) }
 		if err := d.client.StartOn(cmd); err != nil && ctx.Err() == nil {
 			return err
 		}
-		_ = cmd.Wait() // the log says what it has achieved
+		_ = cmd.Wait() // The results are read from pgbench's log, so its exit status does not matter.
 	}
 	return nil
 }
 
-// readLogs counts the commits in the logs of pgbench, removes these, and returns the times of the commits.
+// readLogs counts the commits in pgbench's log files, removes the files, and returns the times of the commits.
 func (d *database) readLogs() (commits []time.Time, err error) {
 	logs, err := filepath.Glob(filepath.Join(d.client.Dir(), pgDir, "log.*"))
 	if err != nil {
@@ -139,7 +143,7 @@ func (d *database) readLogs() (commits []time.Time, err error) {
 	return commits, nil
 }
 
-// longestGap returns the longest time between two commits that overlaps the time from begin to end.
+// longestGap returns the longest interval between two consecutive commits that overlaps the period from begin to end.
 func longestGap(commits []time.Time, begin, end time.Time) (longest time.Duration, err error) {
 	slices.SortFunc(commits, time.Time.Compare)
 	if len(commits) == 0 || commits[0].After(begin) || commits[len(commits)-1].Before(end) {
@@ -153,7 +157,8 @@ func longestGap(commits []time.Time, begin, end time.Time) (longest time.Duratio
 	return longest, nil
 }
 
-// verify returns how many commits the clients have seen succeed, or an error unless the database has each of them.
+// verify returns the number of commits that succeeded according to the clients. It returns an error if any of
+// these commits is missing from the database.
 func (d *database) verify(ctx context.Context) (int, error) {
 	const balanced = `SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)`
 	res := d.client.Run(ctx, d.command("psql", "-At", "-c", balanced, "-c", "SELECT filler FROM pgbench_history")...)
@@ -167,7 +172,8 @@ func (d *database) verify(ctx context.Context) (int, error) {
 	return findAll(d.committed, history)
 }
 
-// findAll looks for each commit in a history, whose lines have a run, a client and a number.
+// findAll checks that each commit is in the history. Each line of the history contains a run, a client and a
+// sequence number.
 func findAll(committed map[[2]int]int, history string) (found int, err error) {
 	has := map[string]bool{}
 	for line := range strings.Lines(history) {

@@ -13,20 +13,21 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// plainNetwork is a network of the engine alone, for containers that shoal has no part in.
+// plainNetwork is a local Docker network for containers that shoal does not manage.
 type plainNetwork struct {
 	name, title string
-	options     *network.CreateOptions // nil if every engine has it
+	options     *network.CreateOptions // nil for a predefined network that every engine has
 }
 
-// dualNetwork has addresses of both families, as the networks of a cluster do.
+// dualNetwork is the name of a network with both IPv4 and IPv6 addresses, like the networks of a cluster.
 const dualNetwork = "dual"
 
 func dualOptions() network.CreateOptions {
 	return network.CreateOptions{EnableIPv6: new(true), IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: "fd00:be::/64"}}}}
 }
 
-// plainNetworks returns networks from what a published task has to the least that a container can have.
+// plainNetworks returns the networks to compare, ordered from the setup of a task with a published port down
+// to no network at all.
 func plainNetworks() []plainNetwork {
 	return []plainNetwork{
 		{dualNetwork, "plain containers, IPv4 and IPv6", new(dualOptions())},
@@ -50,8 +51,8 @@ func (m *many) createPlainNetworks(ctx context.Context, hosts []*testbed.Host) e
 	return nil
 }
 
-// startPlain measures the time to create and start a container for each entry of engines at once,
-// and removes them.
+// startPlain concurrently creates and starts one container for each entry of engines, measures how long that
+// takes, and removes the containers.
 func startPlain(ctx context.Context, engines []*client.Client, on plainNetwork) (float64, error) {
 	ids := make([]string, len(engines))
 	var starts, removals errgroup.Group

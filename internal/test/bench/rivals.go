@@ -10,18 +10,19 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// rival is another HTTP router, which reads its configuration from files.
+// rival is a third-party reverse proxy that shoal is compared with. It reads its configuration from files.
 type rival struct {
 	name, program string
 	port          int
-	// files by name. DIR, PORT, TLSPORT, TASK and HOST are filled in, and MORE is replaced by a
-	// copy of more for each further route.
+	// files holds the configuration files by name. The placeholders DIR, PORT, TLSPORT, TASK and HOST are
+	// filled in, and MORE is replaced by one copy of the more field for each additional route.
 	files map[string]string
 	more  string
 	args  []string
 }
 
-// rivals are configured as their manuals say, and write an access log, as shoal does.
+// rivals returns the reverse proxies that shoal is compared with. They are configured according to their
+// manuals, and write an access log as shoal does.
 func rivals() []rival {
 	return []rival{
 		{"nginx", "nginx", 8091, map[string]string{"nginx.conf": `
@@ -81,7 +82,7 @@ MOREtls:
 	}
 }
 
-// start runs the router on a host until w is closed. hosts are those of its routes.
+// start runs the reverse proxy on a test host until w is closed. hosts lists the domains of its routes.
 func (r rival) start(ctx context.Context, on *testbed.Host, dir, task string, hosts []string, w *ways) error {
 	var more strings.Builder
 	for _, h := range hosts[1:] {
@@ -104,11 +105,12 @@ func (r rival) start(ctx context.Context, on *testbed.Host, dir, task string, ho
 	}
 	w.later(func(context.Context) error {
 		_ = cmd.Process.Signal(os.Interrupt)
-		_ = cmd.Wait() // the error is that it was interrupted
+		_ = cmd.Wait() // The error only says that the process was interrupted.
 		return nil
 	})
 	return nil
 }
 
-// is reports whether a process belongs to the router. nginx has several.
+// is reports whether a process with the given command line belongs to the reverse proxy. nginx runs several
+// processes.
 func (r rival) is(argv []string) bool { return len(argv) > 0 && strings.HasPrefix(argv[0], r.program) }

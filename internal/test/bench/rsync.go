@@ -14,10 +14,10 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// rsyncDir has the keys and settings on both hosts, and the copy on one.
+// rsyncDir holds the SSH keys and configuration on both hosts, and the copied data on the destination host.
 const rsyncDir = "/var/lib/rsync"
 
-// rsyncCipher is shoal's, too. With AES instructions it is faster than OpenSSH's default.
+// rsyncCipher is the same cipher that shoal uses. On CPUs with AES instructions it is faster than OpenSSH's default.
 const rsyncCipher = "aes128-gcm@openssh.com"
 
 // rsync copies directories from one host to another with Debian's rsync.
@@ -41,17 +41,30 @@ func newRsync(ctx context.Context, from, to *testbed.Host) (rsync, error) {
 	}
 	private, err1 := os.ReadFile(here + "/key")
 	public, err2 := os.ReadFile(here + "/key.pub")
-	return r, errors.Join(err1, err2,
-		os.WriteFile(here+"/known_hosts", append([]byte("* "), public...), 0o600), // one key serves the user and the host
+	return r, errors.Join(
+		err1,
+		err2,
+		// The same key is used as the user key and the host key.
+		os.WriteFile(here+"/known_hosts", append([]byte("* "), public...), 0o600),
 		os.WriteFile(there+"/key", private, 0o600),
 		os.WriteFile(there+"/key.pub", public, 0o600),
-		os.WriteFile(there+"/sshd_config", fmt.Appendf(nil, "HostKey %s/key\nAuthorizedKeysFile %[1]s/key.pub\nAuthenticationMethods publickey\nStrictModes no\n", rsyncDir), 0o600),
-		os.WriteFile(there+"/rsyncd.conf", fmt.Appendf(nil, "[copy]\npath = %s/copy\nread only = no\nuid = 0\ngid = 0\nuse chroot = no\nreverse lookup = no\n", rsyncDir), 0o600))
+		os.WriteFile(
+			there+"/sshd_config",
+			fmt.Appendf(nil, "HostKey %s/key\nAuthorizedKeysFile %[1]s/key.pub\nAuthenticationMethods publickey\nStrictModes no\n", rsyncDir),
+			0o600,
+		),
+		os.WriteFile(
+			there+"/rsyncd.conf",
+			fmt.Appendf(nil, "[copy]\npath = %s/copy\nread only = no\nuid = 0\ngid = 0\nuse chroot = no\nreverse lookup = no\n", rsyncDir),
+			0o600,
+		),
+	)
 }
 
 func (r rsync) copyDir() string { return filepath.Join(r.to.Dir(), rsyncDir, "copy") }
 
-// copy copies a directory below /var, and returns the processor time of both ends once the data is on disk.
+// copy copies a directory below /var with rsync, waits until the data is on disk, and returns the CPU time
+// used on both hosts.
 func (r rsync) copy(ctx context.Context, dir string, encrypted bool) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyTime)
 	defer cancel()
@@ -67,7 +80,12 @@ func (r rsync) copy(ctx context.Context, dir string, encrypted bool) (time.Durat
 	send := []string{"rsync", "-a", dir + "/", "rsync://" + listener.Addr().String() + "/copy"}
 	if encrypted {
 		serve = []string{testbed.SSHD, "-i", "-f", rsyncDir + "/sshd_config"}
-		ssh := fmt.Sprintf("ssh -p %d -c %s -i %s/key -o UserKnownHostsFile=%[3]s/known_hosts -o BatchMode=yes", listener.Addr().(*net.TCPAddr).Port, rsyncCipher, rsyncDir)
+		ssh := fmt.Sprintf(
+			"ssh -p %d -c %s -i %s/key -o UserKnownHostsFile=%[3]s/known_hosts -o BatchMode=yes",
+			listener.Addr().(*net.TCPAddr).Port,
+			rsyncCipher,
+			rsyncDir,
+		)
 		send = []string{"rsync", "-a", "-e", ssh, dir + "/", r.to.IP.String() + ":" + rsyncDir + "/copy"}
 	}
 	server, client := r.to.Command(ctx, r.debian.CommandWith(rsyncDir, serve...)...), r.from.Command(ctx, r.debian.CommandWith(dir, send...)...)
@@ -82,7 +100,7 @@ func (r rsync) copy(ctx context.Context, dir string, encrypted bool) (time.Durat
 		err = fmt.Errorf("%s: %w\n%s", strings.Join(send, " "), err, &said)
 		cancel()
 	}
-	_ = listener.Close() // in case the client never connected
+	_ = listener.Close() // Closing the listener unblocks the server in case the client never connected.
 	if err = errors.Join(err, <-served); err != nil {
 		return 0, err
 	}
@@ -95,7 +113,8 @@ func (r rsync) copy(ctx context.Context, dir string, encrypted bool) (time.Durat
 	return processorTime(client) + processorTime(server) + processorTime(sync), err
 }
 
-// serveOnce gives a server one connection, as inetd does. So it ends with the copy, and its processor time is known.
+// serveOnce passes a single connection to a server process, as inetd does. The server therefore exits when
+// the copy is done, and its CPU time can be measured.
 func (r rsync) serveOnce(listener net.Listener, server *exec.Cmd) error {
 	conn, err := listener.Accept()
 	if err != nil {
@@ -110,7 +129,9 @@ func (r rsync) serveOnce(listener net.Listener, server *exec.Cmd) error {
 	err = r.to.StartOn(server)
 	_ = socket.Close()
 	if err == nil {
-		_ = server.Wait() // sshd fails whenever its client disconnects; the client says whether the copy worked
+		// sshd always exits with an error when its client disconnects. The client's result shows whether the
+		// copy worked.
+		_ = server.Wait()
 	}
 	return err
 }

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// containers is how many are started at once: more than the cores of most
-	// machines that run this.
+	// containers is the number of containers that are started concurrently. It is higher than the number of
+	// CPU cores of most machines that run this benchmark.
 	containers = 6
 
-	// lookEvery is the interval at which an orchestrator's tasks are polled. It
-	// is the resolution of the result, and costs both orchestrators the same.
+	// lookEvery is the interval at which an orchestrator's tasks are polled. It determines the resolution of
+	// the result, and the polling overhead is the same for both orchestrators.
 	lookEvery = 5 * time.Millisecond
 
-	// convergence is the timeout of one round.
+	// convergence is the timeout of one benchmark round.
 	convergence = time.Minute
 
 	serviceName = "measured"
@@ -52,10 +52,9 @@ func start(ctx context.Context, l *lab) (err error) {
 	}
 	defer shoal.Close()
 
-	// On a user-defined network each container gets a name server, which costs
-	// the engine more than its default bridge does. Tasks of a published
-	// service are on such a network, so they are compared with containers on
-	// one.
+	// On a user-defined network each container gets an embedded DNS server, so the engine needs longer than
+	// on its default bridge. Tasks of a service with a published port are on a user-defined network, so they
+	// are compared with containers on such a network.
 	if _, err := engine.NetworkCreate(ctx, ownNetwork, network.CreateOptions{}); err != nil {
 		return err
 	}
@@ -105,8 +104,7 @@ func start(ctx context.Context, l *lab) (err error) {
 	return nil
 }
 
-// startContainers measures the time to start six containers at once, and
-// removes them.
+// startContainers measures the time to start six containers concurrently, and then removes them.
 func startContainers(ctx context.Context, engine *client.Client, run func(context.Context) error) ([]float64, error) {
 	begin := time.Now()
 	g, gctx := errgroup.WithContext(ctx)
@@ -142,8 +140,8 @@ func runContainer(ctx context.Context, engine *client.Client, networks ...string
 	return engine.ContainerStart(ctx, made.ID, container.StartOptions{})
 }
 
-// startService measures the time until a service runs, and removes it. engine
-// is the one that runs its containers.
+// startService measures the time until all tasks of a new service are running, and then removes the service.
+// engine is the Docker engine that runs the service's containers.
 func startService(ctx context.Context, api, engine *client.Client, spec swarm.ServiceSpec) ([]float64, error) {
 	begin := time.Now()
 	if err := createService(ctx, api, spec); err != nil {

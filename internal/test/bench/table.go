@@ -9,16 +9,16 @@ import (
 	"text/tabwriter"
 )
 
-// subject is one of the things that an experiment compares. A measurement
-// returns a figure for each of the experiment's columns.
+// subject is one of the variants that a benchmark compares. Each measurement returns one value per column of
+// the benchmark's result table.
 type subject struct {
 	name    string
 	measure func(ctx context.Context) ([]float64, error)
-	samples [][]float64 // by round, by column
+	samples [][]float64 // indexed by round, then by column
 }
 
-// takeTurns measures every subject once per round. The first round does not
-// count, because it fills caches.
+// takeTurns measures every subject once per round. An additional warm-up round runs first and is discarded,
+// because it fills caches.
 func takeTurns(ctx context.Context, rounds int, subjects []*subject) error {
 	if err := countTurns(ctx, 1, subjects); err != nil {
 		return err
@@ -29,7 +29,7 @@ func takeTurns(ctx context.Context, rounds int, subjects []*subject) error {
 	return countTurns(ctx, rounds, subjects)
 }
 
-// countTurns is like takeTurns, but every round counts.
+// countTurns is like takeTurns, but without a warm-up round.
 func countTurns(ctx context.Context, rounds int, subjects []*subject) error {
 	for range rounds {
 		for _, s := range subjects {
@@ -43,7 +43,7 @@ func countTurns(ctx context.Context, rounds int, subjects []*subject) error {
 	return nil
 }
 
-// column returns one figure of every round.
+// column returns the value of column i from every round.
 func (s *subject) column(i int) (xs []float64) {
 	for _, figures := range s.samples {
 		xs = append(xs, figures[i])
@@ -60,8 +60,8 @@ func median(xs []float64) float64 {
 	return (xs[(len(xs)-1)/2] + xs[len(xs)/2]) / 2
 }
 
-// ratio returns the median of the ratios within each round: what slowed a round
-// affected both values.
+// ratio returns the median of the per-round ratios of two series. Ratios are taken within a round, because
+// anything that slowed a round down affected both values.
 func ratio(xs, to []float64) float64 {
 	var rs []float64
 	for i := range min(len(xs), len(to)) {
@@ -91,8 +91,7 @@ func printTable(w io.Writer, title string, columns []string, subjects []*subject
 	_ = t.Flush()
 }
 
-// digits formats x with three significant digits, or as a whole number from
-// 100.
+// digits formats x with three significant digits, or as a whole number if it is 100 or more.
 func digits(x float64) string {
 	switch {
 	case math.Abs(x) < 10:

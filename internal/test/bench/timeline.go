@@ -22,8 +22,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// timeline has the steps from the loss of a host until its tasks run elsewhere, in
-// milliseconds since the loss.
+// timeline records the steps from the failure of a host until its tasks run on other hosts, in milliseconds
+// since the failure.
 type timeline struct {
 	steps []string
 	at    map[string][]float64
@@ -51,13 +51,14 @@ func (t *timeline) print() {
 	_ = w.Flush()
 }
 
-// loggedStep is a step that daemons log with the ID of the lost node.
+// loggedStep is a failover step that the daemons log together with the ID of the failed node.
 type loggedStep struct {
 	step, message string
-	leader        bool // only the leader's log counts, instead of the first manager's
+	leader        bool // use only the leader's log, instead of the log of whichever manager logs the step first
 }
 
-// loggedSteps returns the steps to look for. Some are debug messages.
+// loggedSteps returns the failover steps to search for in the daemons' logs. Some of the messages are logged
+// at debug level.
 func loggedSteps() []loggedStep {
 	return []loggedStep{
 		{"a ping got no answer", "Failed UDP ping", false},
@@ -67,8 +68,8 @@ func loggedSteps() []loggedStep {
 	}
 }
 
-// trace adds the steps of one loss. It reads what daemons and engines have recorded, so
-// that measuring takes no time from them.
+// trace adds the steps of one host failure to the timeline. It reads the daemons' logs and the engines'
+// events afterwards, so that measuring does not slow them down.
 func (m *many) trace(ctx context.Context, t *timeline, leader *testbed.Host, lostID string, at time.Time) (r replaced, err error) {
 	for _, l := range loggedSteps() {
 		hosts := m.hosts[:3]
@@ -120,10 +121,10 @@ func (m *many) trace(ctx context.Context, t *timeline, leader *testbed.Host, los
 	return r, nil
 }
 
-// replaced describes the start of the lost tasks' replacements.
+// replaced describes how the replacements for the tasks of a failed host were started.
 type replaced struct {
-	engines []*client.Client // one entry for each container
-	took    float64          // milliseconds from the plan until the last one was started
+	engines []*client.Client // the engine of each replacement container
+	took    float64          // milliseconds from scheduling the replacements until the last container was started
 }
 
 func later(a, b time.Time) time.Time {
@@ -133,8 +134,8 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// firstLogged returns when a host's daemon first logged a message with a word since a
-// time, or zero.
+// firstLogged returns the time at which a host's daemon first logged the given message containing word, at or
+// after since. It returns the zero time if there is no such log entry.
 func firstLogged(h *testbed.Host, since time.Time, message, word string) (time.Time, error) {
 	f, err := os.Open(filepath.Join(h.LogDir(), "shoal.log"))
 	if err != nil {
@@ -155,7 +156,7 @@ func firstLogged(h *testbed.Host, since time.Time, message, word string) (time.T
 	return time.Time{}, lines.Err()
 }
 
-// startEvents returns an engine's events of containers that were created or started since a time.
+// startEvents returns an engine's container create and start events since the given time.
 func startEvents(ctx context.Context, engine *client.Client, since time.Time) (all []events.Message, err error) {
 	stamp := func(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 	past, failed := engine.Events(ctx, events.ListOptions{

@@ -15,14 +15,14 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// change is what happens to a volume between two copies.
+// change is a modification of a volume's data between two replication runs.
 type change struct {
 	name string
 	make func(dir string) error
-	cold bool // the home reads the volume from its disk
+	cold bool // the home node reads the volume from disk instead of the page cache
 }
 
-// largeFile measures copies of a volume with one file.
+// largeFile measures the replication of a volume that contains one large file.
 func (m *many) largeFile(ctx context.Context, l *lab) error {
 	size := int64(l.volumeGB * 1e9)
 	scattered := func(dir string) error { return changeLarge(dir+"/file", size, true) }
@@ -33,14 +33,15 @@ func (m *many) largeFile(ctx context.Context, l *lab) error {
 		change{name: "the same, read from the disk", make: scattered, cold: true})
 }
 
-// smallFiles measures copies of a volume with many files.
+// smallFiles measures the replication of a volume that contains many small files.
 func (m *many) smallFiles(ctx context.Context, l *lab) error {
 	return m.copies(ctx, l, "small", fmt.Sprintf("%d files of %d bytes", smallFileCount, smallFileSize),
 		func(dir string) error { return writeSmall(dir, smallFileCount) },
 		change{name: "1 % of the files changed", make: func(dir string) error { return writeSmall(dir, smallFileCount/100) }})
 }
 
-// copies compares the first copy of a volume with rsync, and the later ones with the first.
+// copies compares the initial replication of a volume with rsync, and the later incremental replications with
+// the initial replication.
 func (m *many) copies(ctx context.Context, l *lab, name, what string, fill func(dir string) error, changes ...change) error {
 	v, err := m.newVolume(ctx, name, "/data", testbed.WebV1)
 	if err != nil {
@@ -66,7 +67,8 @@ func (m *many) copies(ctx context.Context, l *lab, name, what string, fill func(
 	for _, c := range changes {
 		own = append(own, &subject{name: c.name, measure: v.measureCopy(c, v.nextCopy)})
 	}
-	// There is no round to warm up: it would take minutes, and each subject finds the source in the cache.
+	// There is no warm-up round, because it would take minutes and the source data is already in the page
+	// cache for each variant.
 	for range l.volumeRounds {
 		if err := countTurns(ctx, 1, slices.Concat(rivals, own[1:])); err != nil {
 			return err
@@ -84,7 +86,8 @@ func (m *many) copies(ctx context.Context, l *lab, name, what string, fill func(
 	return errors.Join(empty(v.dir(m.hosts[0])), v.remove(ctx))
 }
 
-// prepare gives all subjects the same start: nothing is left to write, and the source is cached unless cold.
+// prepare gives all benchmark variants the same starting conditions: all pending writes are flushed, and the
+// source data is in the page cache unless cold is set.
 func (v volume) prepare(cold bool) error {
 	unix.Sync()
 	if cold {
@@ -105,7 +108,8 @@ func (v volume) measureRsync(r rsync, encrypted bool) func(context.Context) ([]f
 	}
 }
 
-// measureCopy returns a measurement of run, which says when its copy was complete.
+// measureCopy returns a function that measures run. run replicates the volume and returns the time at which
+// replication finished.
 func (v volume) measureCopy(c change, run func(context.Context) (time.Time, error)) func(context.Context) ([]float64, error) {
 	return func(ctx context.Context) ([]float64, error) {
 		var err error
@@ -129,7 +133,7 @@ func (v volume) measureCopy(c change, run func(context.Context) (time.Time, erro
 	}
 }
 
-// daemons returns the processor time of all daemons, and the peak memory of each since the last call, in MB.
+// daemons returns the total CPU time of all daemons, and the peak memory of each daemon since the last call, in MB.
 func (m *many) daemons() (cpu time.Duration, peaks []float64, err error) {
 	for _, h := range m.hosts {
 		pid, err := h.ShoalPID()

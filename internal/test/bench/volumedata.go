@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	pageSize       = 8 << 10 // that of PostgreSQL
+	pageSize       = 8 << 10 // PostgreSQL's page size
 	smallFileCount = 100_000
 	smallFileSize  = 4000
 )
 
-// noise returns data that cannot be compressed, and is new each time.
+// noise returns a stream of incompressible random data that differs on each call.
 func noise() io.Reader {
 	return rand.NewChaCha8([32]byte(fmt.Appendf(nil, "%032x", rand.Uint64())))
 }
@@ -33,7 +33,8 @@ func writeLarge(path string, size int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// changeLarge overwrites a hundredth of a file: single pages all over it, as a database does, or one range.
+// changeLarge overwrites 1% of a file, either in single pages scattered over the file, as a database does, or
+// in one contiguous range.
 func changeLarge(path string, size int64, scattered bool) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -51,13 +52,13 @@ func changeLarge(path string, size int64, scattered bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeSmall writes some of the small files, of which a directory has a hundred.
+// writeSmall writes count of the small test files. Each directory holds a hundred files.
 func writeSmall(dir string, count int) error {
 	data, content := noise(), make([]byte, smallFileSize)
 	some := rand.Perm(smallFileCount)[:count]
 	for i, n := range some {
 		if count == smallFileCount {
-			n = i // in order, which is faster
+			n = i // Writing the files in order is faster.
 		}
 		path := filepath.Join(dir, fmt.Sprint(n/100), fmt.Sprint(n))
 		_, err := io.ReadFull(data, content)
@@ -82,7 +83,8 @@ func eachFile(dir string, do func(*os.File) error) error {
 	})
 }
 
-// cache reads files into the page cache, so that no subject reads from the disk for the next one.
+// cache reads files into the page cache, so that no benchmark variant pays for disk reads from which the next
+// variant benefits.
 func cache(dir string) error {
 	buf := make([]byte, 256<<10)
 	return eachFile(dir, func(f *os.File) error {
@@ -98,8 +100,8 @@ func uncache(dir string) error {
 	})
 }
 
-// empty deletes what is in a directory, many files at a time: a file system that discards freed blocks
-// waits for the disk after each one.
+// empty deletes the contents of a directory. It deletes many files concurrently, because a file system that
+// discards freed blocks waits for the disk after each deletion.
 func empty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	var group errgroup.Group

@@ -12,9 +12,12 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// limitedMove measures how fast a move with --limit sends, by the counter of its host's network interface.
+// limitedMove measures the transfer rate of a volume move with --limit, using the byte counter of the sending
+// host's network interface.
 func (m *many) limitedMove(ctx context.Context, _ *lab) error {
-	const size, limit = 160e6, "20MB/s" // of 1024 × 1024 bytes, as in Docker's limits: 21.0 of the MB here
+	// The limit uses MB of 1024 × 1024 bytes, as Docker's limits do. It equals 21.0 of the decimal MB used
+	// in this benchmark.
+	const size, limit = 160e6, "20MB/s"
 	v, err := m.newVolume(ctx, "limited", "/data", testbed.WebV1)
 	if err != nil {
 		return err
@@ -40,7 +43,8 @@ func (m *many) limitedMove(ctx context.Context, _ *lab) error {
 	return v.remove(ctx)
 }
 
-// sentBytes returns what the host of a process has sent to others, with all headers.
+// sentBytes returns the number of bytes, including all headers, that the host of the given process has sent
+// to other hosts.
 func sentBytes(pid int) (int, error) {
 	counter := fmt.Sprintf("/proc/%d/root/sys/class/net/eth0/statistics/tx_bytes", pid)
 	raw, err := os.ReadFile(counter)

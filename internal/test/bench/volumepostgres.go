@@ -10,11 +10,12 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
-// postgres measures for how long a move and a copy stop the transactions of a PostgreSQL.
+// postgres measures how long a volume move and a volume replication interrupt the transactions of a
+// PostgreSQL server.
 func (m *many) postgres(ctx context.Context, l *lab) error {
 	v, moved, plain, err := m.databases(ctx)
 	if err != nil {
@@ -75,7 +76,7 @@ func (m *many) postgres(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// databases starts two equal servers: a service with a volume, and a plain container.
+// databases starts two identical PostgreSQL servers: one as a service with a volume, and one as a plain container.
 func (m *many) databases(ctx context.Context) (v volume, service, plain *database, err error) {
 	const data = "/var/lib/postgresql/data"
 	debian, err := testbed.MakeDebian(ctx)
@@ -86,7 +87,8 @@ func (m *many) databases(ctx context.Context) (v volume, service, plain *databas
 	if err := errors.Join(debian.Import(ctx, h), debian.Import(ctx, m.hosts[1])); err != nil {
 		return v, nil, nil, err
 	}
-	// SIGINT is the stop signal of the public image: the server does not wait for its clients.
+	// SIGINT is the stop signal of the public PostgreSQL image. With this signal the server does not wait for
+	// its clients to disconnect.
 	server := []string{
 		"--stop-signal", "SIGINT", "--env", "PGDATA=" + data + "/files", "--env", "POSTGRES_PASSWORD_FILE=/tmp/given", "--entrypoint", "sh", testbed.Postgres,
 		"-c", "echo " + pgPassword + " >/tmp/given; rm -f /tmp/password; exec postgres-entrypoint postgres -c jit=off",

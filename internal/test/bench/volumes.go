@@ -12,14 +12,14 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
-// copyTime bounds a copy or a move.
+// copyTime is the timeout for replicating or moving a volume.
 const copyTime = 20 * time.Minute
 
-// volumes measures how volumes are copied and moved between two hosts.
+// volumes benchmarks replicating and moving volumes between two hosts.
 func volumes(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 1, 1, func(m *many) error {
 		for _, part := range []experiment{{"large", m.largeFile}, {"small", m.smallFiles}, {"limit", m.limitedMove}, {"postgres", m.postgres}} {
@@ -35,7 +35,7 @@ func volumes(ctx context.Context, l *lab) error {
 	})
 }
 
-// volume is a volume with a home, in a cluster of two hosts. A service of the same name mounts it.
+// volume is a volume with a home node (primary) in a cluster of two hosts. A service with the same name mounts it.
 type volume struct {
 	*many
 	name string
@@ -46,7 +46,8 @@ func (m *many) newVolume(ctx context.Context, name, target string, service ...st
 	v, h := volume{m, name}, m.hosts[0]
 	mount := fmt.Sprintf("type=volume,source=%s,target=%s,volume-label=%s=true", name, target, api.HomeLabel)
 	create := []string{"service", "create", "--quiet", "--no-resolve-image", "--name", name, "--mount", mount}
-	// The host that has data becomes the home. A constraint would forbid moves.
+	// The host that already has data for the volume becomes its home node. A placement constraint cannot be
+	// used for this, because it would forbid moving the volume.
 	if err := h.EngineDocker("volume", "create", name).Err(); err != nil {
 		return v, err
 	}
@@ -63,7 +64,7 @@ func (m *many) newVolume(ctx context.Context, name, target string, service ...st
 	return v, err
 }
 
-// remove frees the disk for the next measurement.
+// remove removes the service and its volume to free disk space for the next measurement.
 func (v volume) remove(ctx context.Context) error {
 	if err := v.hosts[0].Shoal("service", "rm", v.name).Err(); err != nil {
 		return err
@@ -77,13 +78,14 @@ func (v volume) remove(ctx context.Context) error {
 }
 
 func gone(dir string) error {
-	if entries, _ := os.ReadDir(dir); len(entries) > 0 { // a missing directory has none
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 { // A missing directory counts as empty.
 		return fmt.Errorf("%s still has files", dir)
 	}
 	return nil
 }
 
-// path is where a host has the data. dir and copyDir are where the machine sees the data and the copy of a host.
+// path returns the volume's data directory as seen inside a test host. dir and copyDir return the directories
+// of a test host's volume data and volume replica as seen from the machine that runs the benchmark.
 func (v volume) path() string                   { return "/var/lib/docker/volumes/" + v.name + "/_data" }
 func (v volume) dir(h *testbed.Host) string     { return filepath.Join(h.Dir(), v.path()) }
 func (v volume) copyDir(h *testbed.Host) string { return volume{name: "shoal-copy." + v.name}.dir(h) }
@@ -105,8 +107,9 @@ func (v volume) status(ctx context.Context) (s api.VolumeStatus, err error) {
 	return s, json.Unmarshal(body, &s)
 }
 
-// await polls the volume until it is done, late by 10 ms or a hundredth at most. A failed copy is an error:
-// the time until the next attempt would pass for a result.
+// await polls the volume's status until done returns true. It notices the change at most 10 ms or 1% of the
+// elapsed time late. A failed replication is an error, because the delay until the retry would distort the
+// result.
 func (v volume) await(ctx context.Context, done func(api.VolumeStatus) bool) (api.VolumeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyTime)
 	defer cancel()
@@ -130,13 +133,14 @@ func (v volume) label(label, value string) error {
 	return v.hosts[0].Shoal("volume", "update", "--label-add", label+"="+value, v.name).Err()
 }
 
-// copied waits until the other host has data that the home had after a time. All hosts have the machine's clock.
+// copied waits until the volume replica on the other host has data that the home node had after the given
+// time. All test hosts share the same clock.
 func (v volume) copied(ctx context.Context, after time.Time) error {
 	_, err := v.await(ctx, func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].At.After(after) })
 	return err
 }
 
-// firstCopy gives the volume a copy, which is not refreshed until nextCopy.
+// firstCopy creates a replica of the volume. The replica is not refreshed until nextCopy is called.
 func (v volume) firstCopy(ctx context.Context) error {
 	begin := time.Now()
 	err := v.hosts[0].Shoal("volume", "update", "--label-add", api.CopiesLabel+"=2", "--label-add", api.CopyEveryLabel+"=24h", v.name).Err()
@@ -146,10 +150,11 @@ func (v volume) firstCopy(ctx context.Context) error {
 	return v.copied(ctx, begin)
 }
 
-// shortestPeriod is that of copies. nextCopy starts at once only if the last one is that old.
+// shortestPeriod is the shortest replication interval. nextCopy starts a replication immediately only if the
+// previous replication is at least that old.
 const shortestPeriod = time.Second
 
-// nextCopy refreshes the copy once, and returns when that was complete.
+// nextCopy refreshes the volume replica once, and returns the time at which the refresh finished.
 func (v volume) nextCopy(ctx context.Context) (time.Time, error) {
 	begin := time.Now()
 	err := v.label(api.CopyEveryLabel, shortestPeriod.String())
@@ -160,7 +165,7 @@ func (v volume) nextCopy(ctx context.Context) (time.Time, error) {
 	return end, errors.Join(err, v.label(api.CopyEveryLabel, "24h"))
 }
 
-// dropCopy removes the copy, and waits until its files are deleted.
+// dropCopy removes the volume replica and waits until its files are deleted.
 func (v volume) dropCopy(ctx context.Context) error {
 	if err := v.label(api.CopiesLabel, "1"); err != nil {
 		return err
@@ -168,7 +173,7 @@ func (v volume) dropCopy(ctx context.Context) error {
 	return v.alone(ctx)
 }
 
-// alone waits until only the home has the data.
+// alone waits until only the volume's home node has the data.
 func (v volume) alone(ctx context.Context) error {
 	s, err := v.await(ctx, func(s api.VolumeStatus) bool { return len(s.Copies) == 0 })
 	if err != nil {
@@ -178,7 +183,7 @@ func (v volume) alone(ctx context.Context) error {
 	return testbed.Poll(ctx, copyTime, func() error { return errors.Join(gone(v.dir(other)), gone(v.copyDir(other))) })
 }
 
-// other returns the host that is not the home.
+// other returns the host that is not the volume's home node.
 func (v volume) other(s api.VolumeStatus) *testbed.Host {
 	if s.Node == v.hosts[0].Name {
 		return v.hosts[1]
@@ -186,7 +191,7 @@ func (v volume) other(s api.VolumeStatus) *testbed.Host {
 	return v.hosts[0]
 }
 
-// move moves the volume, and waits until its task runs there.
+// move moves the volume to the given host and waits until the service's task runs on that host.
 func (v volume) move(ctx context.Context, to *testbed.Host, flags ...string) error {
 	if err := v.hosts[0].Shoal(slices.Concat([]string{"volume", "move", "--detach"}, flags, []string{v.name, to.Name})...).Err(); err != nil {
 		return err

@@ -25,8 +25,8 @@ const (
 	sleepingPort = 9102
 )
 
-// wake measures how long the first client of a service without tasks waits for its response,
-// beside what the engine takes to create and start a container that answers.
+// wake measures how long the first client of a service that is scaled to zero waits for a response. For
+// comparison, it measures how long the engine takes to create and start a container until it responds.
 func wake(ctx context.Context, l *lab) (err error) {
 	engine, err := l.shoal.Engine()
 	if err != nil {
@@ -67,7 +67,7 @@ func wake(ctx context.Context, l *lab) (err error) {
 	return removeService(ctx, api, engine, spec.Name)
 }
 
-// startAndAsk runs a plain container until it has answered.
+// startAndAsk starts a plain container and measures the time until it answers an HTTP request.
 func (l *lab) startAndAsk(ctx context.Context, engine *client.Client) ([]float64, error) {
 	begin := time.Now()
 	port := nat.Port("80/tcp")
@@ -105,7 +105,7 @@ func (l *lab) ask(ctx context.Context, port int) error {
 	return err
 }
 
-// sleep removes all replicas of a service, and waits until their containers have ended.
+// sleep scales a service to zero replicas and waits until its containers have exited.
 func sleep(ctx context.Context, api, engine *client.Client, name string) error {
 	s, _, err := api.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
 	if err != nil {

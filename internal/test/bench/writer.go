@@ -13,12 +13,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// writer is a client that keeps one connection and costs little, as it shares the processors with the
-// daemons that it measures.
+// writer is a minimal API client that keeps one connection open. It must use little CPU, because it shares
+// the CPUs with the daemons that it measures.
 type writer struct {
 	conn    net.Conn
 	in      *bufio.Reader
-	created []string // IDs of services
+	created []string // IDs of the services that this writer has created
 }
 
 func newWriter(ctx context.Context, socket string) (*writer, error) {
@@ -45,7 +45,7 @@ func (w *writer) create(spec []byte) error {
 	return nil
 }
 
-// removeAll removes the services that the writer has created, as far as it can.
+// removeAll removes the services that the writer has created, ignoring errors.
 func (w *writer) removeAll() {
 	for _, id := range w.created {
 		_, _ = w.request(http.MethodDelete, "/services/"+id, http.StatusOK, nil)

@@ -16,11 +16,11 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// writeFor is how long each group of clients writes.
+// writeFor is how long each group of clients sends write requests.
 const writeFor = 3 * time.Second
 
-// writes measures how many services clients create per second through the leader of three managers, first
-// with the managers' data on the disk that they share, and then in memory.
+// writes measures how many services per second clients can create through the leader of three managers. It
+// runs first with the managers' data on their shared disk, and then with the data in memory.
 func writes(ctx context.Context, l *lab) error {
 	return withMany(ctx, l, 3, 0, func(m *many) error {
 		syncs, err := fsyncs(m.bed.Dir())
@@ -39,7 +39,7 @@ func writes(ctx context.Context, l *lab) error {
 		if err := m.write(ctx, "memory", 128, 0); err != nil {
 			return err
 		}
-		// Tasks that no node takes cost the managers, but no engine.
+		// With all nodes drained, tasks stay unscheduled, so they put load on the managers but not on any engine.
 		if err := m.drainAll(ctx); err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func writes(ctx context.Context, l *lab) error {
 	})
 }
 
-// write has clients create services, prints the figures and removes the services.
+// write lets the given number of clients create services, prints the results and removes the services.
 func (m *many) write(ctx context.Context, data string, clients int, replicas uint64) error {
 	_, leader, err := m.look(ctx)
 	if err != nil {
@@ -92,7 +92,7 @@ func (m *many) write(ctx context.Context, data string, clients int, replicas uin
 	fmt.Printf("writes clients=%d managers=%d replicas=%d data=%s services_per_s=%.0f failed=%d cpu_us_leader=%s cpu_us_followers=%s cpu_us_clients=%s\n",
 		clients, len(m.hosts), replicas, data, float64(done.Load())/took.Seconds(), failed.Load(), each(0), each(1), each(2))
 	eachWriter(writers, func(_ int, w *writer) { w.removeAll() })
-	return m.tidy(ctx, m.apis[leader]) // what a writer could not remove
+	return m.tidy(ctx, m.apis[leader]) // Remove any services that the writers failed to remove.
 }
 
 func eachWriter(writers []*writer, do func(i int, w *writer)) {
@@ -103,7 +103,7 @@ func eachWriter(writers []*writer, do func(i int, w *writer)) {
 	all.Wait()
 }
 
-// cpuTimes returns the processor time that the leader's daemon, all others and this process have taken.
+// cpuTimes returns the CPU time used by the leader's daemon, by all other daemons together, and by this process.
 func (m *many) cpuTimes(leader *testbed.Host) (t [3]time.Duration, err error) {
 	for _, h := range m.hosts {
 		used, err := h.CPUTime(func(argv []string) bool { return len(argv) > 1 && argv[1] == "daemon" })
@@ -121,7 +121,7 @@ func (m *many) cpuTimes(leader *testbed.Host) (t [3]time.Duration, err error) {
 	return t, err
 }
 
-// toMemory restarts the managers with their data on a tmpfs, which shows what they take without the disk.
+// toMemory restarts the managers with their data on a tmpfs, to measure their performance without disk I/O.
 func (m *many) toMemory(ctx context.Context) error {
 	const move = "mount -t tmpfs tmpfs /mnt && cp -a /var/lib/shoal/. /mnt && mount --move /mnt /var/lib/shoal"
 	for _, h := range m.hosts {
@@ -138,7 +138,7 @@ func (m *many) toMemory(ctx context.Context) error {
 	return m.whole(ctx, len(m.hosts))
 }
 
-// drainAll keeps tasks away from all nodes.
+// drainAll drains all nodes, so that no tasks are scheduled on them.
 func (m *many) drainAll(ctx context.Context) error {
 	nodes, leader, err := m.look(ctx)
 	for _, n := range nodes {

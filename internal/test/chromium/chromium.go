@@ -1,4 +1,4 @@
-// Package chromium drives Debian's chromium, for tests of the console and its pictures.
+// Package chromium controls Debian's Chromium browser, to test the web console and take screenshots of it.
 package chromium
 
 import (
@@ -13,13 +13,14 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// startTime is how long the browser may take to start beside compilers and other tests.
+// startTime is how long the browser may take to start while compilers and other tests are running.
 const startTime = 2 * time.Minute
 
-// Start starts a browser without a window. The context is for functions of chromedp; end ends the browser.
+// Start starts a headless browser. The returned context is for chromedp functions, and the returned end
+// function stops the browser.
 func Start(ctx context.Context) (tab context.Context, end func(), err error) {
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.NoSandbox, // tests run as root
+		chromedp.NoSandbox, // Chromium's sandbox must be disabled because the tests run as root.
 		chromedp.WSURLReadTimeout(startTime))
 	ctx, stop := chromedp.NewExecAllocator(ctx, opts...)
 	tab, closeTab := chromedp.NewContext(ctx)
@@ -27,26 +28,27 @@ func Start(ctx context.Context) (tab context.Context, end func(), err error) {
 		closeTab()
 		stop()
 	}
-	if err := chromedp.Do(tab); err != nil { // the browser lives as long as the context of its first action
+	// Start the browser now, because it lives only as long as the context of its first action.
+	if err := chromedp.Do(tab); err != nil {
 		end()
 		return nil, nil, err
 	}
 	return tab, end, nil
 }
 
-// Look is how a viewer has the browser: the size of the window in pixels, and the colors they prefer.
+// Look describes a user's browser settings: the window size in pixels and the preferred color scheme.
 type Look struct {
 	Width, Height int64
 	Dark          bool
 }
 
-// Desktop and Phone are usual sizes.
+// Desktop and Phone are typical browser window sizes.
 var (
 	Desktop = Look{Width: 1280, Height: 860}
 	Phone   = Look{Width: 390, Height: 844}
 )
 
-// Set changes how the pages are shown.
+// Set applies the window size and color scheme to the browser.
 func (l Look) Set(ctx context.Context) error {
 	scheme := "light"
 	if l.Dark {
@@ -64,9 +66,9 @@ func (l Look) Set(ctx context.Context) error {
 //go:embed audit.js
 var audit string
 
-// Audit returns what keeps people with a screen reader, or weak eyes, from using the present page: rules
-// of WCAG 2.2 AA that a program can check. These are names of controls and images, contrast, headings,
-// labels, and IDs.
+// Audit returns the accessibility problems of the current page for users with a screen reader or low vision.
+// It checks the WCAG 2.2 AA rules that can be checked automatically: names of controls and images, contrast,
+// headings, labels and IDs.
 func Audit(ctx context.Context) ([]string, error) {
 	problems, err := chromedp.Run(ctx, chromedp.Evaluate[[]string](audit))
 	if err != nil {
@@ -85,7 +87,7 @@ func Audit(ctx context.Context) ([]string, error) {
 	return problems, nil
 }
 
-// named reports whether elements with a role need a name.
+// named reports whether elements with the given ARIA role need an accessible name.
 func named(role string) bool {
 	switch role {
 	case "button", "link", "textbox", "searchbox", "spinbutton", "combobox", "checkbox", "radio", "image", "img", "progressbar", "dialog":
@@ -96,7 +98,7 @@ func named(role string) bool {
 
 func text(v *accessibility.Value) (s string) {
 	if v != nil {
-		_ = json.Unmarshal(v.Value, &s) // other values are no texts
+		_ = json.Unmarshal(v.Value, &s) // Values that are not strings are treated as empty.
 	}
 	return s
 }

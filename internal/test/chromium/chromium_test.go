@@ -7,7 +7,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// TestAudit checks that the audit finds what it is for.
+// TestAudit checks that the accessibility audit detects the problems that it is meant to find.
 func TestAudit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs chromium")

@@ -34,8 +34,8 @@ func Fill(selector, text string) chromedp.Action[chromedp.Void] {
 	return onElement(selector, "fill", text)
 }
 
-// Type is like Fill, but presses a key for each character. The page must keep the focus in the
-// field meanwhile, as it must for a user.
+// Type is like Fill, but presses a key for each character. The page must keep the focus in the field during
+// typing, as it must for a real user.
 func Type(selector, text string) chromedp.Action[chromedp.Void] {
 	return chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
 		if _, err := Fill(selector, "")(ctx, t); err != nil {
@@ -70,8 +70,7 @@ func onElement(selector, action, text string) chromedp.Action[chromedp.Void] {
 	})
 }
 
-// isNavigating reports whether the browser did not run a script because another document was
-// replacing the present one.
+// isNavigating reports whether the browser refused to run a script because it was navigating to another page.
 func isNavigating(err error) bool {
 	refusal, ok := errors.AsType[*cdproto.Error](err)
 	if !ok {

@@ -15,8 +15,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// restlessPage replaces its form all the time, and reports each click with the value of the field.
-// Like the console, it keeps what was typed. With ?reload, it also loads itself again and again.
+// restlessPage is a test page that constantly replaces its form, and reports each click together with the
+// value of the input field. Like the web console, it preserves the typed text. With ?reload, it also reloads
+// itself repeatedly.
 const restlessPage = `<!doctype html><div></div><textarea></textarea><script>
 const place = document.querySelector("div");
 setInterval(() => {
@@ -44,7 +45,7 @@ func TestActionsOnChangingPage(t *testing.T) {
 			defer mu.Unlock()
 			clicks = append(clicks, r.FormValue("value"))
 		}
-		_, _ = io.WriteString(w, restlessPage) // the browser may have left
+		_, _ = io.WriteString(w, restlessPage) // The browser may have navigated away.
 	}))
 	defer server.Close()
 	tab, end, err := Start(t.Context())

@@ -1,5 +1,5 @@
-// Package datadir reads a manager's data directory without a daemon, to compare
-// managers or releases.
+// Package datadir reads a manager's data directory without a running daemon, so that tests can compare the
+// data of different managers or releases.
 package datadir
 
 import (
@@ -10,19 +10,18 @@ import (
 	"strings"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/internal/api"
 )
 
-// Passphrase opens the cluster backups that TestRecord has saved.
+// Passphrase decrypts the cluster backups that TestRecord has saved.
 const Passphrase = "long enough for a test"
 
-// Objects returns the cluster's objects as stored in the manager's newest
-// snapshot and the raft log after it, one line of JSON each, in a fixed order.
-// The key is "" if the cluster does not use autolock. The daemon must have
-// ended.
+// Objects returns the cluster's objects as stored in the manager's newest snapshot and the Raft log after it,
+// as one line of JSON each, in a fixed order. unlockKey is "" if the cluster does not use autolock. The
+// daemon must not be running.
 func Objects(dir, unlockKey string) ([]string, error) {
 	id, err := ca.ReadIdentity(cluster.TLSDir(dir))
 	if err != nil {
@@ -51,11 +50,11 @@ func Objects(dir, unlockKey string) ([]string, error) {
 	return Lines(state.View())
 }
 
-// Lines returns the objects of a state, one line of JSON each, in a fixed order.
+// Lines returns the objects of a cluster state as one line of JSON each, in a fixed order.
 func Lines(v *store.View) ([]string, error) {
 	var lines []string
 	for o := range v.Objects() {
-		line, err := json.Marshal(struct { // with the zero fields, which snapshots lack
+		line, err := json.Marshal(struct { // The output includes fields with zero values, which snapshots omit.
 			Kind   api.Kind
 			Object api.Object
 		}{o.Kind(), o})

@@ -10,16 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/gitserver"
 	"shoal/internal/test/testbed"
 )
 
 // TestRecord records a manager's data directory and a cluster backup, for TestEarlierReleases and
-// TestEarlierBackups (cluster/membership) and TestUpgradeFromStoredData (internal/test/e2e). It writes
+// TestEarlierBackups (internal/membership) and TestUpgradeFromStoredData (internal/test/e2e). It writes
 // the directories VERSION and VERSION-wireguard:
 //
-//	make build && SHOAL_BIN=$PWD/bin/shoal SHOAL_RECORD=$PWD/cluster/membership/testdata/releases/VERSION go test -run TestRecord ./internal/test/datadir
+//	make build && SHOAL_BIN=$PWD/bin/shoal SHOAL_RECORD=$PWD/internal/membership/testdata/releases/VERSION go test -run TestRecord ./internal/test/datadir
 //
 // Run it in a checkout of the release. If the release has an older version of this package, copy the
 // package there first. The file "objects" must come from the release's own code: if later code wrote it,
@@ -37,7 +37,7 @@ func TestRecord(t *testing.T) {
 		r.addAccessControl()
 		r.save(into)
 	})
-	// WireGuard changes only the nodes and the cluster, so this recording leaves out the rest to stay small.
+	// WireGuard affects only the node and cluster objects, so this recording omits the other features to stay small.
 	t.Run("wireguard", func(t *testing.T) {
 		r := newRecorder(t, "--wireguard")
 		r.addServices()
@@ -45,8 +45,8 @@ func TestRecord(t *testing.T) {
 	})
 }
 
-// recorder fills a cluster of the manager h1 and the worker h2. Everything that the cluster connects to
-// has a loopback address, because tests start daemons with the recorded data.
+// recorder creates test data in a cluster with the manager h1 and the worker h2. Every external endpoint that
+// the cluster connects to has a loopback address, because tests later start daemons with the recorded data.
 type recorder struct {
 	t       *testing.T
 	manager *testbed.Host
@@ -120,7 +120,7 @@ volumes:
 
 // addVolume adds a stack with two releases. Its volume has a home node, a replica and a backup schedule.
 func (r *recorder) addVolume() {
-	r.shoal("node", "update", "--availability", "pause", "h2") // so that h1 becomes the home node
+	r.shoal("node", "update", "--availability", "pause", "h2") // Pause h2 so that h1 becomes the volume's home node.
 	for release := range 2 {
 		r.shoal("stack", "deploy", "--resolve-image", "never", "-c", r.file("shop.yml", fmt.Sprintf(shopStack, release)), "shop")
 	}
@@ -141,7 +141,7 @@ func (r *recorder) addVolume() {
 
 const blogStack = `{services: {web: {image: "` + testbed.WebV1 + `", deploy: {replicas: 0}}}}`
 
-// addGitStack adds a stack that is deployed from git, with a webhook and a preview.
+// addGitStack adds a stack that is deployed from git, with a webhook and a preview environment.
 func (r *recorder) addGitStack() {
 	listener, err := r.manager.Listen("tcp", "127.0.0.1:8000")
 	r.must(err)
@@ -155,7 +155,7 @@ func (r *recorder) addGitStack() {
 	r.shoal("stack", "deploy", "--preview", "draft", "--resolve-image", "never", "-c", r.file("blog.yml", blogStack), "blog")
 }
 
-// addAccessControl adds tokens, a role, a quota and a policy, and receivers of alerts and of the audit log.
+// addAccessControl adds tokens, a role, a quota, a policy, and receivers for alerts and for the audit log.
 func (r *recorder) addAccessControl() {
 	r.shoal("role", "set", "operators", r.file("role.yml", `{rules: [{verbs: [read, update], kinds: [service], stacks: [shop]}]}`))
 	r.shoal("token", "create", "--role", "operators", "operator")
@@ -177,7 +177,7 @@ func (r *recorder) save(into string) {
 		}
 		return err
 	})
-	r.shoal("service", "scale", "web=3") // newer than the snapshot
+	r.shoal("service", "scale", "web=3") // This change is only in the Raft log, because it is newer than the snapshot.
 	r.shoal("backup", "save", "--passphrase-file", r.file("passphrase", Passphrase+"\n"), "/run/cluster.backup")
 	backup, err := os.ReadFile(filepath.Join(r.manager.Dir(), "run/cluster.backup"))
 	r.must(err)

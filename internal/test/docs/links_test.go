@@ -19,8 +19,8 @@ var (
 	dropped = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
-// TestLinks checks that every link to a file of the repository, or to a heading there, has a
-// destination.
+// TestLinks checks that every link to a file in the repository, or to a heading in such a file, points to an
+// existing target.
 func TestLinks(t *testing.T) {
 	anchors := map[string]map[string]bool{}
 	headings := func(path string) map[string]bool {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// quotes are figures that stand on two pages. In each, the group of the pattern is the figure.
+// quotes lists numbers that appear on two documentation pages. The capture group of each pattern matches the number.
 var quotes = []struct{ page, quote, source, figure string }{
 	{"README.md", `make test .*\((\d+) minutes`, "CONTRIBUTING.md", "`make test` .* \\| (\\d+) minutes"},
 	{"README.md", `engines ([\d.]+ to \d+) are tested`, "docs/compatibility.md", `engines \| ([\d.]+ to \d+)\.`},
@@ -16,7 +16,7 @@ var quotes = []struct{ page, quote, source, figure string }{
 	{"lb/route/DESIGN.md", `one of 5,000 routes takes ([\d.]+) µs`, "docs/benchmarks.md", `one of 5,000 routes takes ([\d.]+) µs`},
 }
 
-// TestQuotes checks that pages which repeat a figure have the same one.
+// TestQuotes checks that documentation pages that repeat a number agree on its value.
 func TestQuotes(t *testing.T) {
 	find := func(page, pattern string) string {
 		t.Helper()

@@ -13,9 +13,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestAccess uses tokens through every way in: on a manager's socket, from another machine with
-// shoal and the stock docker client, forwarded by a manager that does not lead, and after the
-// leader has changed.
+// TestAccess uses access tokens over every kind of connection: on a manager's socket, from another machine
+// with shoal and with the stock Docker CLI, forwarded by a manager that is not the leader, and after a leader
+// change.
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3, testbed.WithoutImages(), testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
@@ -31,7 +31,7 @@ func TestAccess(t *testing.T) {
 	}
 	ci := token("--role", "deploy", "--stack", "shop", "--ttl", "1d", "ci")
 
-	// As scripts use it: an address and the token, nothing else.
+	// Use the token as scripts do, with only the API address and the token set.
 	run := func(h *testbed.Host, script string, env ...string) testbed.Result {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
@@ -51,7 +51,8 @@ func TestAccess(t *testing.T) {
 	contains(t, testbed.Must(t, remote(third, ci, "can-i update service --stack shop")), "yes")
 	refused(t, remote(third, ci, "can-i update service --stack blog"), "may not update service of stack blog")
 
-	// A command that succeeds leaves no refusal in the audit log. Refusals arrive there in order.
+	// A successful command must not log a denied request in the audit log. Denied requests are logged in
+	// order, so waiting for a later denial is enough to check that.
 	testbed.Must(t, remote(first, ci, "volume ls"))
 	refused(t, remote(first, ci, "policy ls"), "may not read policy")
 	refusals := func() testbed.Result { return first.Shoal("audit", "--refused") }
@@ -60,14 +61,14 @@ func TestAccess(t *testing.T) {
 		t.Errorf("volume ls has asked for the trash:\n%s", log)
 	}
 
-	// On the socket, where everything is allowed, it takes rights away.
+	// The local socket allows everything by default, so passing a token there reduces the permissions.
 	refused(t, run(second, "shoal service rm shop_web", "SHOAL_TOKEN="+token("--role", "view", "looks")), "may not remove service")
 	testbed.Must(t, first.Shoal(append(strings.Fields(create), "--name", "other", "none")...))
 	if got := testbed.Must(t, run(second, "shoal service ls --format {{.Name}}", "SHOAL_TOKEN="+ci)); got != "shop_web\n" {
 		t.Errorf("services of other stacks are visible: %q", got)
 	}
 
-	// The stock client sends it as a header.
+	// The stock Docker CLI sends the token in an HTTP header.
 	dir := t.TempDir()
 	header, err := json.Marshal(map[string]any{"HttpHeaders": map[string]string{"Authorization": "Bearer " + ci}})
 	if err != nil {
@@ -87,14 +88,14 @@ func TestAccess(t *testing.T) {
 	refused(t, docker("run --rm -v /:/host none"), "may not create engine")
 	refused(t, docker("ps"), "may not read engine")
 
-	// The next leader knows it, too.
+	// The token still works after a leader change.
 	testbed.Must(t, first.Shoal("token", "create", "--role", "view", "watcher"))
 	if err := first.KillShoal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	testbed.Eventually(t, patience, func() error { return failure(remote(third, ci, "service ls")) })
 
-	// When it is taken away, an open stream ends, on a manager that did not take part.
+	// Removing the token closes its open streams, even on a manager that did not handle the removal.
 	events := follow(t, bed.Client(), "docker", "--config", dir, "-H", "tcp://"+third.IP.String()+":2376", "--tlsverify", "--tlscacert", dir+"/ca.pem", "events")
 	testbed.Eventually(t, patience, func() error {
 		testbed.Must(t, second.Shoal("service", "update", "-d", "--label-add", "at="+time.Now().Format(time.RFC3339Nano), "shop_web"))
@@ -113,7 +114,7 @@ func TestAccess(t *testing.T) {
 	contains(t, testbed.Must(t, second.Shoal("token", "ls")), "looks", "watcher")
 }
 
-// failure returns the error of a command; nil if it succeeded.
+// failure returns the error of a command, or nil if the command succeeded.
 func failure(r testbed.Result) error {
 	if r.Code == 0 {
 		return nil

@@ -25,8 +25,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestCertificateAuthority gets a certificate from a real ACME server, which asks a worker for
-// the answer to its challenge.
+// TestCertificateAuthority gets a certificate from a real ACME server, which sends its challenge request to a worker.
 func TestCertificateAuthority(t *testing.T) {
 	t.Parallel()
 	server, names := pebble.Binary(t, "pebble"), pebble.Binary(t, "pebble-challtestsrv")
@@ -83,8 +82,8 @@ func TestCertificateAuthority(t *testing.T) {
 	failuresOutliveDaemon(t, h1, outside, filepath.Join(dir, "pebble.log"))
 }
 
-// failuresOutliveDaemon: after two failures, the next attempt is due in five minutes, also if the
-// daemon is restarted meanwhile.
+// failuresOutliveDaemon checks that after two failed certificate orders the next attempt is delayed by five
+// minutes, even if the daemon restarts in the meantime.
 func failuresOutliveDaemon(t *testing.T, manager, authority *testbed.Host, log string) {
 	t.Helper()
 	names := &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: authority.Dial}}
@@ -98,7 +97,7 @@ func failuresOutliveDaemon(t *testing.T, manager, authority *testbed.Host, log s
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Count(string(text), `Value:"wrong.test"`) // one for each challenge
+		return strings.Count(string(text), `Value:"wrong.test"`) // The ACME server logs this text once per challenge.
 	}
 	problem := func() testbed.Result { return manager.Shoal("http", "ls") }
 	create(t, manager, "--name", "wrong", "--label", "shoal.http=wrong.test", testbed.WebV1)
@@ -119,7 +118,7 @@ func failuresOutliveDaemon(t *testing.T, manager, authority *testbed.Host, log s
 	}
 }
 
-// selfSigned returns a certificate for a name or an address, and its key, in PEM.
+// selfSigned returns a self-signed certificate for a domain or an IP address, and its key, both in PEM format.
 func selfSigned(t testing.TB, host string) (cert, key []byte) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -10,8 +10,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// readdress changes a host's address while its daemon is down, as after an
-// expired DHCP lease or a move to another rack.
+// readdress changes a host's IP address while its daemon is down, as happens after a DHCP lease expires or
+// the host moves to another rack.
 func readdress(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	old := h.IP
@@ -30,8 +30,7 @@ func readdress(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// known waits until the managers report each node as ready at its host's
-// address.
+// known waits until the managers report each node as ready and with its host's current IP address.
 func known(t *testing.T, m *testbed.Host, hosts ...*testbed.Host) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
@@ -48,8 +47,8 @@ func known(t *testing.T, m *testbed.Host, hosts ...*testbed.Host) {
 	})
 }
 
-// reached waits until requests to a port of every host are answered by each of
-// the service's n tasks.
+// reached waits until requests to the published port on every host have been answered by each of the
+// service's n tasks.
 func reached(t *testing.T, bed *testbed.Bed, port string, n int) {
 	t.Helper()
 	for _, h := range bed.Hosts() {
@@ -70,11 +69,11 @@ func reached(t *testing.T, bed *testbed.Bed, port string, n int) {
 	}
 }
 
-// TestAddressesChange: managers, first one and then all at once, restart with
-// new addresses, and the nodes find each other without help.
+// TestAddressesChange restarts managers with new IP addresses, first one manager and then all at once, and
+// checks that the nodes reconnect automatically.
 //
-// It does not run in parallel with other tests: the managers treat a node that
-// is slow to return as lost, and replace its tasks.
+// It does not run in parallel with other tests, because the managers would consider a node that is slow to
+// restart as down and replace its tasks.
 func TestAddressesChange(t *testing.T) {
 	bed := swarmOf(t, 3, 1)
 	h1, worker := bed.Host(0), bed.Host(3)

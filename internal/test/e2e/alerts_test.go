@@ -11,7 +11,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestAlerts: a message that its receiver could not take waits, and outlives the daemon.
+// TestAlerts checks that an alert that could not be delivered stays queued, even across a daemon restart.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	h, client := node(t)
@@ -38,7 +38,7 @@ func TestAlerts(t *testing.T) {
 	testbed.Must(t, h.Shoal("notify", "add", "--title", "prod", "webhook", url(client, "8000")))
 	testbed.Must(t, h.Shoal("service", "create", "--detach", "--no-resolve-image", "--restart-delay", "0s", "--name", "web", testbed.WebV1, "sh", "-c", "exit 3"))
 	shown(t, func() testbed.Result { return h.Shoal("notify", "ls") }, "1 waiting", "503 Service Unavailable")
-	contains(t, h.Shoal("doctor").Stdout, "accepts no messages, and 1 wait")
+	contains(t, h.Shoal("doctor").Stdout, "accepts no messages, and 1 messages are queued")
 	do(t, h.KillShoal)
 	mu.Lock()
 	accepts = true
@@ -48,7 +48,7 @@ func TestAlerts(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		all := strings.Join(texts, "\n")
-		if missing(all, "prod: test", "prod: service web fails again and again", "task: non-zero exit (3)", "shoal service logs web") != "" {
+		if missing(all, "prod: test", "prod: service web is failing repeatedly", "task: non-zero exit (3)", "shoal service logs web") != "" {
 			return fmt.Errorf("the receiver has: %s", all)
 		}
 		return nil

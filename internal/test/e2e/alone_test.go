@@ -12,9 +12,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestNoManagers: the only manager's host is lost. The worker's tasks keep
-// running, crashed ones are restarted, and a restart of the worker's daemon
-// changes nothing. When the manager returns, it finds the tasks that it knew.
+// TestNoManagers simulates the failure of the only manager's host. The worker's tasks must keep running,
+// crashed tasks must be restarted, and restarting the worker's daemon must change nothing. When the manager
+// comes back, it must find the same tasks as before.
 func TestNoManagers(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -25,20 +25,21 @@ func TestNoManagers(t *testing.T) {
 	testbed.Eventually(t, patience, running(t, manager, "once", 1))
 	web, once := tasks(t, manager, "web"), tasks(t, manager, "once")
 	page := url(worker, "8080")
-	// A container is running before its server listens.
+	// A container counts as running before its server is listening, so retry the requests.
 	serve := func() error {
 		_, err := answers(bed.Client(), page, 2)
 		return err
 	}
 	testbed.Eventually(t, patience, serve)
 
-	// A host without power does not answer at all, but here its kernel would.
+	// Disconnect the network too: a host without power does not respond at all, but the kernel of a crashed
+	// test host still would.
 	if err := manager.LinkDown(); err != nil {
 		t.Fatal(err)
 	}
 	do(t, manager.Crash)
-	// Tasks that end before the node has noticed the loss are left to the
-	// managers.
+	// Wait until the worker has noticed that the manager is gone, because it leaves tasks that exit before
+	// then for the managers to handle.
 	testbed.Eventually(t, patience, func() error {
 		if log := strings.Join(logLines(t, worker), "\n"); !strings.Contains(log, "session lost") {
 			return errNotYet
@@ -95,8 +96,7 @@ func runs(t *testing.T, h *testbed.Host, task swarm.Task) {
 	})
 }
 
-// told returns an error unless the manager knows that these tasks run and were
-// restarted once.
+// told returns an error unless the manager knows that the given tasks are running and were restarted once.
 func told(manager, worker *testbed.Host, want []swarm.Task) error {
 	api, err := manager.API()
 	if err != nil {
@@ -120,16 +120,16 @@ func told(manager, worker *testbed.Host, want []swarm.Task) error {
 			return err
 		}
 		st := now.Status
-		if st.State != swarm.TaskStateRunning || st.ContainerStatus.PID != in.State.Pid || !strings.Contains(st.Message, "started again once") {
+		if st.State != swarm.TaskStateRunning || st.ContainerStatus.PID != in.State.Pid || !strings.Contains(st.Message, "restarted once") {
 			return fmt.Errorf("the manager knows of task %s: %+v %+v; its process is %d", task.ID, st, st.ContainerStatus, in.State.Pid)
 		}
 	}
 	return nil
 }
 
-// TestStandaloneAfterReboot: the engine tries to start a standalone container
-// with restart policy "always" before the daemon runs, or while the manager is
-// locked. The container must start once it can get an address.
+// TestStandaloneAfterReboot covers the case in which the engine tries to start a standalone container with
+// restart policy "always" before the shoal daemon is running, or while the manager is locked. The container
+// must start as soon as it can get an IP address.
 func TestStandaloneAfterReboot(t *testing.T) {
 	t.Parallel()
 	h := testbed.Start(t, 1).Host(0)

@@ -10,14 +10,15 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// BenchmarkAnywhere measures two homes and two relays, with 50 ms and 2 % loss between any two. Each
-// round has a new cluster. It reports the median and the longest time:
+// BenchmarkAnywhere measures a cluster with two nodes in home networks behind NAT and two relays, with 50 ms
+// of delay and 2% packet loss between any two hosts. Each round uses a new cluster. It reports the median and
+// the maximum of these times:
 //
-//	join        from the start of `swarm join` until the manager lists the node as ready
-//	direct      from then until the first answer between the homes that passed no relay
-//	renumbered  the same, from a change of both homes' addresses
-//	to-relay    from the loss of that path to the next answer
-//	next-relay  from the loss of that relay to the next answer
+//   - join: from the start of `swarm join` until the manager lists the node as ready
+//   - direct: from then until the first response between the two NAT nodes that does not go through a relay
+//   - renumbered: from a change of both home networks' IP addresses until the first direct response
+//   - to-relay: from the loss of the direct path until the next response
+//   - next-relay: from the loss of the relay in use until the next response
 func BenchmarkAnywhere(b *testing.B) {
 	took := map[string][]time.Duration{}
 	for b.Loop() {

@@ -11,7 +11,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// soakAnywhere is newAnywhere for the tests that only run in a soak.
+// soakAnywhere is like newAnywhere, but skips the test unless soak tests are enabled.
 func soakAnywhere(t *testing.T, nats ...testbed.NAT) *anywhere {
 	t.Helper()
 	if os.Getenv(soakEnv) == "" {
@@ -20,8 +20,8 @@ func soakAnywhere(t *testing.T, nats ...testbed.NAT) *anywhere {
 	return newAnywhere(t, nats...)
 }
 
-// TestAnywhereNATs: over slow links, each pair of NATs has a direct path if
-// hole punching can find one, and a relayed one otherwise.
+// TestAnywhereNATs checks every pair of NAT types over slow links. The nodes must use a direct path if hole
+// punching can find one, and a relay otherwise.
 func TestAnywhereNATs(t *testing.T) {
 	nats := testbed.NATs()
 	a := soakAnywhere(t, slices.Concat(nats, nats)...)
@@ -41,7 +41,8 @@ func TestAnywhereNATs(t *testing.T) {
 	}
 }
 
-// TestAnywhereRelayDies: a request outlasts the loss of each of two relays, a manager and a worker.
+// TestAnywhereRelayDies checks that an open request survives the failure of each of two relays, of which one
+// is a manager and one is a worker.
 func TestAnywhereRelayDies(t *testing.T) {
 	a := soakAnywhere(t, testbed.Symmetric, testbed.Symmetric, public)
 	one, two, worker := a.bed.Host(1), a.bed.Host(2), a.bed.Host(3)
@@ -61,7 +62,8 @@ func TestAnywhereRelayDies(t *testing.T) {
 	}
 }
 
-// TestAnywhereRouters: a request between two homes outlasts what their routers do.
+// TestAnywhereRouters checks that an open request between two nodes in home networks survives disruptions
+// caused by their NAT routers.
 func TestAnywhereRouters(t *testing.T) {
 	a := soakAnywhere(t, testbed.PortRestricted, testbed.CarrierGrade)
 	one, two := a.bed.Host(1), a.bed.Host(2)
@@ -93,8 +95,8 @@ func TestAnywhereRouters(t *testing.T) {
 	a.direct(one, two)
 }
 
-// TestAnywhereMTU: large responses pass links of 1280 bytes, which were narrow
-// from the start or become so, directly and through a relay.
+// TestAnywhereMTU checks that large responses get through links with an MTU of 1280 bytes, both directly and
+// through a relay. The MTU is either low from the start or lowered later.
 func TestAnywhereMTU(t *testing.T) {
 	a := soakAnywhere(t, testbed.PortRestricted, testbed.PortRestricted, testbed.Symmetric)
 	narrow := a.bed.Host(1)
@@ -123,8 +125,8 @@ func TestAnywhereMTU(t *testing.T) {
 	a.direct(narrow, a.bed.Host(2))
 }
 
-// TestAnywherePortal: behind a captive portal, joining fails with the reason. A
-// member keeps its tasks, and returns when the portal opens.
+// TestAnywherePortal checks that joining from behind a captive portal fails with an error that names the
+// cause. A node that has already joined keeps its tasks, and reconnects when the portal lets traffic through.
 func TestAnywherePortal(t *testing.T) {
 	a := soakAnywhere(t, testbed.PortRestricted)
 	h := a.bed.Host(1)
@@ -144,8 +146,8 @@ func TestAnywherePortal(t *testing.T) {
 	a.whole()
 }
 
-// TestAnywhereManagers: two of three managers are behind NAT, and one of them
-// leads. A worker joins, keys are rotated, a volume moves, and all machines reboot.
+// TestAnywhereManagers tests a cluster in which two of three managers are behind NAT and one of those two is
+// the leader. A worker joins, keys are rotated, a volume is moved, and all machines reboot.
 func TestAnywhereManagers(t *testing.T) {
 	a := soakAnywhere(t, testbed.PortRestricted, testbed.Symmetric, testbed.CarrierGrade)
 	private, worker := a.bed.Hosts()[1:3], a.bed.Host(3)
@@ -190,7 +192,7 @@ func TestAnywhereManagers(t *testing.T) {
 	a.direct(private[0], worker)
 }
 
-// rotateKeys returns when every node has stored another key.
+// rotateKeys rotates the WireGuard keys and waits until every node has stored a new key.
 func (a *anywhere) rotateKeys() {
 	a.t.Helper()
 	key := func(h *testbed.Host) string {
@@ -213,7 +215,8 @@ func (a *anywhere) rotateKeys() {
 	})
 }
 
-// TestAnywhereThroughWorker: a machine that reaches only a worker in its LAN becomes a full node.
+// TestAnywhereThroughWorker checks that a machine that can reach only a worker in its LAN can join as a fully
+// functional node.
 func TestAnywhereThroughWorker(t *testing.T) {
 	a := soakAnywhere(t, testbed.PortRestricted, public)
 	worker, inner := a.bed.Host(1), a.bed.Host(2)

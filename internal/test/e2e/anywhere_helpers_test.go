@@ -16,9 +16,9 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// anywhere is a cluster with a WireGuard network. Its first host is a manager
-// with a public address. Tests find its paths by what passes the hosts' links,
-// not by what shoal reports.
+// anywhere is a test cluster with a WireGuard network. Its first host is a manager with a public IP address.
+// Tests determine the network paths by observing the traffic on the hosts' links, not from what shoal
+// reports.
 type anywhere struct {
 	t     testing.TB
 	bed   *testbed.Bed
@@ -26,13 +26,13 @@ type anywhere struct {
 	sites map[*testbed.Host]*testbed.Site
 }
 
-// public is a host without a router.
+// public is the NAT type of a host that is not behind a NAT router.
 const public testbed.NAT = ""
 
 const echoPort = 7007
 
-// newAnywhere creates a cluster on a public host, and one more host for each NAT,
-// in a site of its own. These have not joined yet.
+// newAnywhere creates a cluster on a host with a public IP address. For each given NAT type it also creates
+// one host in a separate site. These additional hosts have not joined the cluster yet.
 func newAnywhere(t testing.TB, nats ...testbed.NAT) *anywhere {
 	t.Helper()
 	bed := testbed.Start(t, 1+len(nats))
@@ -64,7 +64,7 @@ func (a *anywhere) joinAll() {
 	}
 }
 
-// slow puts 50 ms and 2 % loss between any two hosts, in each direction.
+// slow adds 50 ms of delay and 2% packet loss between any two hosts, in each direction.
 func (a *anywhere) slow() {
 	a.t.Helper()
 	_, seed := seeded(a.t)
@@ -81,13 +81,13 @@ func (a *anywhere) faults(h *testbed.Host, f testbed.Faults) {
 	a.must(a.sites[h].SetFaults(a.t.Context(), f))
 }
 
-// nft applies rules on a host or router.
+// nft applies nftables rules on a host or router.
 func (a *anywhere) nft(h *testbed.Host, rules string) {
 	a.t.Helper()
 	testbed.Must(a.t, h.RunInput(a.t.Context(), strings.NewReader(rules), "nft", "-f", "-"))
 }
 
-// inner returns a host's address in the WireGuard network.
+// inner returns a host's IP address in the WireGuard network.
 func (a *anywhere) inner(h *testbed.Host) (addr netip.Addr, err error) {
 	err = h.OnNetwork(func() error {
 		device, err := net.InterfaceByName("shoalnet")
@@ -118,7 +118,7 @@ func (a *anywhere) serveEcho(h *testbed.Host) {
 			if err != nil {
 				return
 			}
-			_, _ = conn.WriteToUDPAddrPort(buf[:n], from) // a loss, to the sender
+			_, _ = conn.WriteToUDPAddrPort(buf[:n], from) // A failed write looks like packet loss to the sender.
 		}
 	})
 	a.t.Cleanup(func() {
@@ -127,11 +127,11 @@ func (a *anywhere) serveEcho(h *testbed.Host) {
 	})
 }
 
-// echoSize is that of the datagrams of echo.
+// echoSize is the size in bytes of the datagrams that echo sends.
 const echoSize = 1000
 
-// echo sends a datagram through the WireGuard network every 5 ms, until enough
-// returns true for the round trip of an answer.
+// echo sends a datagram through the WireGuard network every 5 ms. It calls enough with the round-trip time of
+// each reply, and stops when enough returns true.
 func (a *anywhere) echo(from, to *testbed.Host, within time.Duration, enough func(rtt time.Duration) bool) error {
 	addr, err := a.inner(to)
 	if err != nil {
@@ -150,7 +150,7 @@ func (a *anywhere) echo(from, to *testbed.Host, within time.Duration, enough fun
 		defer conn.Close()
 		for buf := make([]byte, echoSize); ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
 			binary.BigEndian.PutUint64(buf, uint64(time.Since(begin)))
-			_, _ = conn.Write(buf) // a loss
+			_, _ = conn.Write(buf) // A failed write counts as packet loss.
 		}
 	})
 	for buf := make([]byte, echoSize); ctx.Err() == nil; {
@@ -161,8 +161,8 @@ func (a *anywhere) echo(from, to *testbed.Host, within time.Duration, enough fun
 	return fmt.Errorf("too few answers from %s to %s within %s", to.Name, from.Name, within)
 }
 
-// carrier returns one of the given hosts that carries the traffic between two
-// others, or nil if it passes none of them at all. Each direction may have its own.
+// carrier returns a candidate host that relays the traffic between from and to, or nil if the traffic goes
+// through none of the candidates. Each direction may use a different relay.
 func (a *anywhere) carrier(from, to *testbed.Host, candidates ...*testbed.Host) (*testbed.Host, error) {
 	const answers = 100
 	received := func() (bytes []uint64) {
@@ -190,7 +190,8 @@ func (a *anywhere) carrier(from, to *testbed.Host, candidates ...*testbed.Host) 
 	return found, nil
 }
 
-// direct waits until the traffic between two hosts passes none of the others, by default the manager.
+// direct waits until the traffic between two hosts goes through none of the hosts in others. If others is
+// empty, it defaults to the manager.
 func (a *anywhere) direct(from, to *testbed.Host, others ...*testbed.Host) {
 	a.t.Helper()
 	if others == nil {
@@ -205,7 +206,7 @@ func (a *anywhere) direct(from, to *testbed.Host, others ...*testbed.Host) {
 	})
 }
 
-// relayed waits until the traffic between two hosts passes one of the relays, and returns it.
+// relayed waits until the traffic between two hosts goes through one of the given relays, and returns that relay.
 func (a *anywhere) relayed(from, to *testbed.Host, relays ...*testbed.Host) (via *testbed.Host) {
 	a.t.Helper()
 	testbed.Eventually(a.t, patience, func() (err error) {
@@ -217,14 +218,15 @@ func (a *anywhere) relayed(from, to *testbed.Host, relays ...*testbed.Host) (via
 	return via
 }
 
-// deployWeb runs a task of the service web on every node, which is published on port 8080.
+// deployWeb creates the global service "web", which runs a task on every node and publishes port 8080.
 func (a *anywhere) deployWeb(flags ...string) {
 	a.t.Helper()
 	testbed.Must(a.t, a.m.Shoal("network", "create", "-d", "overlay", "open"))
 	create(a.t, a.m, append(flags, "--name", "web", "--mode", "global", "--network", "open", "--publish", "8080:80", testbed.WebV1)...)
 }
 
-// whole waits until all nodes are ready, each serves all tasks of web, and the manager gets their logs.
+// whole waits until all nodes are ready, all tasks of the service "web" are reachable through every node, and
+// the manager can read the tasks' logs.
 func (a *anywhere) whole() {
 	a.t.Helper()
 	hosts := a.bed.Hosts()
@@ -243,7 +245,7 @@ func (a *anywhere) whole() {
 	shown(a.t, func() testbed.Result { return a.m.Shoal("service", "logs", "web") }, names...)
 }
 
-// byName waits until the tasks of web reach each other by their names.
+// byName waits until the tasks of the service "web" can reach each other by their DNS names.
 func (a *anywhere) byName(t *testing.T, path string) {
 	t.Helper()
 	var questions []webapp.Question
@@ -264,9 +266,8 @@ func (a *anywhere) byName(t *testing.T, path string) {
 	}
 }
 
-// request starts an endless response from a task on one host to a client on
-// another. The function that it returns fails the test unless the response goes
-// on, without a gap.
+// request starts an endless streaming response from a task on one host to a client on another host. The
+// returned function fails the test unless the stream is still running and no lines are missing.
 func (a *anywhere) request(from, to *testbed.Host) (goesOn func()) {
 	a.t.Helper()
 	create(a.t, a.m, "--name", "far", "--constraint", "node.hostname=="+to.Name, "--publish", "8081:80", testbed.WebV1)
@@ -278,7 +279,7 @@ func (a *anywhere) request(from, to *testbed.Host) (goesOn func()) {
 	return func() {
 		a.t.Helper()
 		defer time.AfterFunc(patience, func() { _ = resp.Body.Close() }).Stop()
-		// The server cannot have written this line yet.
+		// Read up to a line that the server cannot have written yet, to prove that the stream is still running.
 		for next := int(time.Since(begin)/(20*time.Millisecond)) + 10; read < next; {
 			if read++; !body.Scan() || !strings.HasPrefix(body.Text(), fmt.Sprint(read, " ")) {
 				a.t.Fatalf("line %d of the response from %s to %s: %q, %v", read, to.Name, from.Name, body.Text(), body.Err())
@@ -287,7 +288,7 @@ func (a *anywhere) request(from, to *testbed.Host) (goesOn func()) {
 	}
 }
 
-// reboot restarts hosts at the same time, with the network settings of a new kernel.
+// reboot restarts hosts at the same time and resets their kernel network state, as a real reboot would.
 func (a *anywhere) reboot(hosts ...*testbed.Host) {
 	a.t.Helper()
 	const reset = `nft flush ruleset; for l in $(ls /sys/class/net); do [ $l = lo -o $l = eth0 ] || ip link del $l; done; conntrack -F`

@@ -12,8 +12,8 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestAnywhere: a manager at a provider, two homes and an office that blocks
-// UDP are one cluster. The three private hosts have the same address.
+// TestAnywhere forms one cluster from a manager at a hosting provider, two nodes in home networks, and a node
+// in an office network that blocks UDP. The three hosts behind NAT have the same private IP address.
 func TestAnywhere(t *testing.T) {
 	t.Parallel()
 	a := newAnywhere(t, testbed.PortRestricted, testbed.CarrierGrade, testbed.Symmetric)
@@ -32,7 +32,7 @@ func TestAnywhere(t *testing.T) {
 	a.direct(home, mobile)
 	a.relayed(home, office, m)
 
-	// Each site has its own clients.
+	// Move the client into each site in turn, to test requests from that site's own network.
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(testbed.Must(t, m.Shoal("http", "ca"))))
 	client := a.bed.Client()
@@ -48,7 +48,7 @@ func TestAnywhere(t *testing.T) {
 		}
 	}
 
-	// An image that only one home has runs in the office, on an encrypted network.
+	// An image that exists only on a node in a home network runs on the office node, on an encrypted network.
 	dir := t.TempDir()
 	stack{dir: dir, m: m}.write(t, "Dockerfile", "FROM "+testbed.WebV1+"\nENV VERSION=confidential\nCOPY Dockerfile /\n")
 	testbed.Must(t, home.EngineDocker("build", "-q", "-t", app, dir))
@@ -90,8 +90,8 @@ func TestAnywhere(t *testing.T) {
 	}
 }
 
-// recordPorts records the UDP ports that a host sends from and the TCP ports
-// that it connects to, except for the bed's name server.
+// recordPorts records the UDP ports that a host sends from and the TCP ports that it connects to. Queries to
+// the test bed's DNS server are ignored.
 func (a *anywhere) recordPorts(h *testbed.Host) {
 	a.nft(h, `table inet wire {
 		set used { type inet_proto . inet_service; flags dynamic; }

@@ -11,8 +11,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestStackFromRegistry: a stack is published to a registry with a login, and deployed from there with a value, and
-// with an override file whose secret is encrypted.
+// TestStackFromRegistry publishes a stack to a registry that requires a login. It then deploys the stack from
+// the registry with a variable value, and with an override file that contains an encrypted secret.
 func TestStackFromRegistry(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -23,7 +23,7 @@ func TestStackFromRegistry(t *testing.T) {
 	}
 	s := stack{dir: t.TempDir(), m: m}
 	for _, name := range []string{"keys.txt", "regex.yaml"} {
-		data, err := os.ReadFile("../../../cli/compose/encrypted/testdata/" + name)
+		data, err := os.ReadFile("../../../service/compose/encrypted/testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -57,7 +57,7 @@ secrets: {db: {environment: DB}}`)
 	refused(shoal("publish", "-c", s.dir+"/stack.yml", insecure, ref), "docker login "+address)
 	s.write(t, "config.json", fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, address, base64.StdEncoding.EncodeToString([]byte("alice:one"))))
 	pinned := strings.TrimSpace(testbed.Must(t, shoal("publish", "-c", s.dir+"/stack.yml", insecure, ref)))
-	refused(shoal("deploy", insecure, ref, "--set", "replica=2"), "is it replicas?")
+	refused(shoal("deploy", insecure, ref, "--set", "replica=2"), "did you mean replicas?")
 
 	how := []string{insecure, "--set", "replicas=2", "-c", s.dir + "/prod.yml", "--decrypt", "--resolve-image", "never"}
 	deployed := shoal(append([]string{"deploy", ref}, how...)...)

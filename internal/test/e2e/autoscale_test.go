@@ -25,9 +25,8 @@ services:
       labels: {shoal.autoscale: 1-3, shoal.autoscale.cpu: 50%, shoal.autoscale.cooldown: 5s}
 `
 
-// TestAutoscale has a task use all the CPU that it may. The service gets another task, on the
-// other host, keeps it when the stock client deploys the same file again, and loses it after
-// the load.
+// TestAutoscale makes a task use its full CPU limit. The service must scale up by one task on the other host,
+// keep that task when the stock Docker CLI deploys the same file again, and scale down after the load ends.
 func TestAutoscale(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -67,7 +66,7 @@ func TestAutoscale(t *testing.T) {
 	served(t, bed.Client(), url(w, "8080"), 2)
 
 	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "-c", file, "app")),
-		"replicas are 2: shoal.autoscale=1-3 scales the service, and 1 in the file is only the first number")
+		"the service has 2 replicas: it is autoscaled by shoal.autoscale=1-3, and the value 1 in the Compose file is only the initial number")
 	before := s.tasks(t)
 	r := m.Docker("stack", "deploy", "--resolve-image", "never", "-c", file, "app")
 	testbed.Must(t, r)
@@ -78,7 +77,7 @@ func TestAutoscale(t *testing.T) {
 
 	testbed.Must(t, m.Shoal("exec", "app_web.1", "touch", "/idle"))
 	testbed.Eventually(t, patience, running(t, m, "app_web", 1))
-	contains(t, testbed.Must(t, m.Shoal("service", "inspect", "--pretty", "app_web")), "from 2 to 1", "1 were enough for")
+	contains(t, testbed.Must(t, m.Shoal("service", "inspect", "--pretty", "app_web")), "from 2 to 1", "1 replicas were enough for")
 	contains(t, testbed.Must(t, m.Docker("events", "--since", fmt.Sprint(start.Unix()), "--until", "0s", "--filter", "type=service")),
 		"autoscale.reason=CPU ", "replicas.new=2")
 	contains(t, testbed.Must(t, m.Shoal("service", "history", "app_web")), "created with image")

@@ -11,9 +11,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestBackup: the only manager is lost for good, and a new machine takes its place
-// with a backup. Tasks on the worker go on, the others are replaced. When the lost manager
-// comes back with its old state, nobody follows it, until an administrator wants that.
+// TestBackup simulates the permanent loss of the only manager, and restores a backup on a new machine. Tasks
+// on the worker keep running, and the other tasks are replaced. When the lost manager comes back with its old
+// state, no node connects to it until an administrator explicitly chooses that state.
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3)
@@ -31,11 +31,11 @@ func TestBackup(t *testing.T) {
 	create(t, lost, "--name", "web", "--replicas", "4", "--publish", "8080:80", "--secret", "door", "--env", "TASK={{.Task.ID}}", testbed.WebV1)
 	contains(t, testbed.Must(t, lost.Shoal("backup", "save", "--passphrase-file", secret, file)), "2 nodes", "1 service", "1 secret")
 	testbed.Must(t, lost.Shoal("swarm", "update", "--backup-every", "24h"))
-	contains(t, lost.Shoal("doctor", "--all").Stdout, "was saved")
+	contains(t, lost.Shoal("doctor", "--all").Stdout, "was backed up")
 	refused(t, worker.Shoal("backup", "save", "--passphrase-file", secret, file), "Worker nodes can't be used")
 	refused(t, worker.Shoal("backup", "restore", "--passphrase-file", secret, file), "shoal swarm leave --force")
 
-	before := map[string]string{} // containers by task
+	before := map[string]string{} // container IDs, keyed by task ID
 	for _, task := range tasks(t, lost, "web") {
 		if id := containerOf(task); task.NodeID == nodeID(t, worker) {
 			before[task.ID] = id
@@ -54,7 +54,7 @@ func TestBackup(t *testing.T) {
 	}
 	do(t, lost.Crash)
 	refused(t, fresh.Shoal("backup", "restore", "--passphrase-file", wrong, file), "wrong passphrase")
-	contains(t, testbed.Must(t, fresh.Shoal("backup", "restore", "--passphrase-file", secret, file)), "in the place of "+lost.Name, "shoal swarm join --token")
+	contains(t, testbed.Must(t, fresh.Shoal("backup", "restore", "--passphrase-file", secret, file)), "and replaces "+lost.Name, "shoal swarm join --token")
 
 	hasRoles(t, fresh, map[string]string{fresh.Name: "Ready Leader", worker.Name: "Ready"})
 	testbed.Eventually(t, patience, running(t, fresh, "web", 4))
@@ -97,12 +97,14 @@ func comesBack(t *testing.T, lost, worker, restored *testbed.Host) {
 	do(t, lost.Boot)
 	refusedEventually(t, lost, "has an old state of the cluster", "service", "scale", "web=1")
 	refused(t, lost.Shoal("node", "ls"), "shoal swarm leave --force", "shoal swarm init --force-new-cluster")
-	contains(t, lost.Shoal("doctor").Stdout, "the nodes follow that one")
+	contains(t, lost.Shoal("doctor").Stdout, "the nodes now use that manager")
 	contains(t, strings.Join(logLines(t, lost), "\n"), "has an old state of the cluster")
 
-	restart(t, worker) // it looks for a manager again, and both are there
+	// After a restart the worker looks for a manager again, while both the old and the restored manager are
+	// reachable.
+	restart(t, worker)
 	hasRoles(t, restored, map[string]string{restored.Name: "Ready Leader", worker.Name: "Ready"})
-	restart(t, lost) // it remembers
+	restart(t, lost) // The old manager must still know after a restart that its state is outdated.
 	refusedEventually(t, lost, "has an old state of the cluster", "service", "rm", "web")
 	untouched(t, worker, "web", before)
 	if now := ids(t, restored, "web"); !maps.Equal(now, planned) {
@@ -110,7 +112,8 @@ func comesBack(t *testing.T, lost, worker, restored *testbed.Host) {
 	}
 }
 
-// isWanted goes back to the old state, and gives the other manager a place in it.
+// isWanted forces the cluster back to the old manager's state, and rejoins the restored manager to that
+// cluster as a worker.
 func isWanted(t *testing.T, old, worker, restored *testbed.Host) {
 	testbed.Must(t, old.Shoal("swarm", "init", "--force-new-cluster"))
 	hasRoles(t, old, map[string]string{old.Name: "Ready Leader", worker.Name: "Ready"})

@@ -42,7 +42,8 @@ FROM run
 RUN exit 1
 `
 
-// TestBuild deploys a folder from a machine without an engine, with a token for one stack.
+// TestBuild builds and deploys a directory from a machine without a Docker engine, using a token that is
+// limited to one stack.
 func TestBuild(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1, testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
@@ -83,7 +84,8 @@ func TestBuild(t *testing.T) {
 		}
 	}
 
-	// The worker builds, and has to pull the base image with a login: first the user's, then the cluster's.
+	// The worker builds the image and needs registry credentials to pull the base image: first the user's
+	// credentials, then the cluster's.
 	refused(t, deploy("one", "shop"), "failed to build service shop_web")
 	contains(t, testbed.Must(t, deploy("one", "shop", "--with-registry-auth")), "Building service shop_web on node "+bed.Host(1).Name)
 	pipe(t, m, "one", "registry", "login", "-u", "alice", "--password-stdin", address)
@@ -95,11 +97,11 @@ func TestBuild(t *testing.T) {
 		t.Errorf("the cluster stores the secret of a build: %s", secrets)
 	}
 
-	s.write(t, "src/check", "exit 0") // as after a checkout
+	s.write(t, "src/check", "exit 0") // Rewrite the file with the same content, as a git checkout would.
 	contains(t, testbed.Must(t, deploy("one", "shop")), "nothing has changed")
 	s.write(t, "README", "not in the image")
 	contains(t, deploy("one", "shop").Stderr, "Sending 1 changed file: 16B", "CACHED")
-	s.write(t, "src/check", "exit 7") // of the same size
+	s.write(t, "src/check", "exit 7") // The new content has the same size as the old content.
 	refused(t, deploy("one", "shop"), "failed to build service shop_web", "exit code: 7")
 	if now := ids(t, m, "shop_web"); !maps.Equal(now, first) {
 		t.Errorf("tasks were replaced: %v, was %v", now, first)
@@ -113,15 +115,15 @@ func TestBuild(t *testing.T) {
 	testbed.Must(t, m.Shoal("service", "rollback", "shop_web"))
 	serves("one")
 
-	// The token may download from the cluster's published port, but not from a loopback address.
+	// A build with this token may download from the cluster's published port, but not from a loopback address.
 	s.write(t, "Dockerfile", fmt.Sprintf("FROM %s AS run\nARG FILE=page\nADD %s$FILE /got/\nRUN test -s /got/page && exit 9", base, url(m, "8080")))
 	refused(t, deploy("one", "shop"), "exit code: 9")
 	s.write(t, "Dockerfile", "FROM scratch AS run\nADD http://127.0.0.1:8080/page /got")
 	refused(t, deploy("one", "shop"), "ADD http://127.0.0.1:8080/page", "--allow host-network")
 }
 
-// TestBuildFaults takes the leader, the node that builds and its engine away during builds, and sends a
-// context of 2 GB.
+// TestBuildFaults makes the leader, the building node and that node's engine fail during builds. It also
+// sends a build context of 2 GB.
 func TestBuildFaults(t *testing.T) {
 	if os.Getenv(soakEnv) == "" {
 		t.Skip("set " + soakEnv + " to run it")
@@ -129,7 +131,8 @@ func TestBuildFaults(t *testing.T) {
 	bed := swarmOf(t, 3, 2)
 	from := bed.Host(1)
 	s := stack{dir: t.TempDir(), m: from}
-	// during deploys the folder, and calls fault with the node that builds when a line has been printed.
+	// during deploys the directory. As soon as the given line has been printed, it calls fault with the node
+	// that runs the build.
 	during := func(line string, fault func(builder *testbed.Host)) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -193,5 +196,5 @@ func TestBuildFaults(t *testing.T) {
 	s.write(t, "Dockerfile", "FROM "+testbed.WebV2+"\n")
 	r := from.Shoal("deploy", "--detach", "--name", "app", s.dir)
 	testbed.Must(t, r)
-	contains(t, r.Stderr, "the context of app_web has 2GiB", "Sending 1 changed file: 24B of 2GiB")
+	contains(t, r.Stderr, "the build context of app_web is 2GiB", "Sending 1 changed file: 24B of 2GiB")
 }

@@ -10,8 +10,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestCanary runs a new version beside the present one, by share and by header, and then makes
-// it the present one, which keeps what was changed on it. No request fails meanwhile.
+// TestCanary runs a canary next to the current version of a service, routes requests to it by percentage and
+// by header, and then promotes it. Changes that were made to the canary must be kept, and no request may
+// fail.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -22,7 +23,7 @@ func TestCanary(t *testing.T) {
 	plain := &http.Client{Transport: &http.Transport{DialContext: bed.Client().Dial, DisableKeepAlives: true}, Timeout: patience}
 	named := browser(t, bed.Client(), h2, nil, true)
 	testbed.Eventually(t, patience, func() error { _, err := ask(named, site); return err })
-	// fresh returns how many of n requests the new version answers.
+	// fresh sends n requests and returns how many of them the canary answered.
 	fresh := func(c *http.Client, page string, n int) (count int) {
 		for range n {
 			version, err := ask(c, page)
@@ -38,7 +39,7 @@ func TestCanary(t *testing.T) {
 	steady := startLoad(t, bed.Client(), port)
 
 	testbed.Must(t, h1.Shoal("service", "update", "--quiet", "--no-resolve-image", "--canary", "20%", "--image", testbed.WebV2, "web"))
-	const n = 400 // then a fair share of 20 % is within 40 and 120 in all but one of a billion runs
+	const n = 400 // With this many requests, a 20% share is between 40 and 120 requests in all but one of a billion runs.
 	for _, way := range []struct {
 		c    *http.Client
 		page string
@@ -82,7 +83,8 @@ func TestCanary(t *testing.T) {
 	steady.unharmed(t)
 }
 
-// TestCanaryByItself: a new version that is too slow ends, and a good one becomes the present one.
+// TestCanaryByItself checks that a canary that is too slow is removed automatically, and that a healthy
+// canary is promoted automatically.
 func TestCanaryByItself(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -96,7 +98,7 @@ func TestCanaryByItself(t *testing.T) {
 	}
 	ended := func() error {
 		if r := h.Shoal("service", "inspect", "web-canary"); r.Err() == nil {
-			// It takes a few requests to judge a version.
+			// A canary can only be evaluated after it has received a few requests.
 			_, err := ask(c, "http://web.test/slow?ms=300")
 			return errors.Join(errors.New("web-canary is still there"), err)
 		}

@@ -21,14 +21,14 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
-	"shoal/internal/secret"
 	"shoal/internal/test/testbed"
 )
 
-// TestCertificatesLive: on two managers and a worker, the root certificate is
-// rotated while clients write, also to one that the user provides, and nodes
-// return after their certificates have expired.
+// TestCertificatesLive runs on two managers and a worker. It rotates the root certificate while clients are
+// writing, including to a root certificate that the user provides. It also checks that nodes can reconnect
+// after their certificates have expired.
 func TestCertificatesLive(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3, testbed.WithoutImages())
@@ -50,14 +50,14 @@ func TestCertificatesLive(t *testing.T) {
 	}
 	converged(t, first, 3)
 
-	// Tokens from before the rotation are refused with an explanation.
+	// Join tokens from before the root certificate rotation are rejected with an explanation.
 	testbed.Must(t, worker.Shoal("swarm", "leave"))
 	refused(t, worker.Shoal("swarm", "join", "--token", old, addr), "rotated", "join-token")
 	testbed.Must(t, worker.Shoal("swarm", "join", "--token", joinToken(t, first, "worker"), addr))
 	converged(t, first, 4) // the node that left is still listed, with its old certificate
 
-	// A worker with an expired certificate can return if it proves that it has
-	// its key. With a key that the cluster does not know it cannot.
+	// A worker with an expired certificate can reconnect if it proves that it has its private key. It cannot
+	// reconnect with a key that the cluster does not know.
 	key := expire(t, worker, root, nil)
 	another, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -65,7 +65,7 @@ func TestCertificatesLive(t *testing.T) {
 	}
 	expire(t, worker, root, another)
 	start(t, worker)
-	testbed.Eventually(t, patience, func() error { return logged(worker, "its key is not the node's any more") })
+	testbed.Eventually(t, patience, func() error { return logged(worker, "its key is no longer valid for the node") })
 	expire(t, worker, root, key)
 	start(t, worker)
 	testbed.Eventually(t, patience, valid(t, worker, first))
@@ -81,7 +81,7 @@ func TestCertificatesLive(t *testing.T) {
 		testbed.Eventually(t, patience, valid(t, h, first))
 	}
 
-	// A removed node cannot return, whether its certificate has expired or not.
+	// A node that was removed from the cluster cannot reconnect, whether or not its certificate has expired.
 	id := strings.TrimSpace(testbed.Must(t, worker.Shoal("info", "--format", "{{.Swarm.NodeID}}")))
 	testbed.Must(t, first.Shoal("node", "rm", "--force", id))
 	testbed.Eventually(t, patience, func() error { return logged(worker, "was removed from the cluster") })
@@ -117,8 +117,7 @@ func writes(t *testing.T, hosts ...*testbed.Host) (stop func()) {
 					TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "127.0.0.1:9/none"}},
 					Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(0))}},
 				}
-				// A write that has started is not canceled, as its result
-				// counts.
+				// Do not cancel a write that has already started, because its result is checked.
 				if _, err := c.ServiceCreate(context.WithoutCancel(ctx), spec, swarm.ServiceCreateOptions{}); err != nil {
 					t.Errorf("write %d on %s: %v", n, h.Name, err)
 					return
@@ -173,9 +172,8 @@ func ownRoot(t *testing.T) (root *ca.Root, certFile, keyFile string) {
 	return root, certFile, keyFile
 }
 
-// expire stops a host's daemon and gives its node a certificate that expired
-// nine hours ago, for the given key or, if it is nil, for the node's own. It
-// returns the node's previous key.
+// expire stops a host's daemon and gives its node a certificate that expired nine hours ago. The certificate
+// is issued for the given key, or for the node's own key if key is nil. It returns the node's previous key.
 func expire(t *testing.T, h *testbed.Host, root *ca.Root, key *ecdsa.PrivateKey) *ecdsa.PrivateKey {
 	t.Helper()
 	if err := h.StopShoal(t.Context()); err != nil {
@@ -256,8 +254,7 @@ func dataKey(t *testing.T, h *testbed.Host) *seal.Key {
 	return key
 }
 
-// valid returns a condition: the host's node is ready and its certificate has
-// not expired.
+// valid returns a check that succeeds if the host's node is ready and its certificate has not expired.
 func valid(t *testing.T, h, manager *testbed.Host) func() error {
 	return func() error {
 		creds, err := ca.Load(filepath.Join(h.DataDir(), "tls"), dataKey(t, h))
@@ -278,7 +275,7 @@ func valid(t *testing.T, h, manager *testbed.Host) func() error {
 	}
 }
 
-// converged waits until every node has the new root and certificate.
+// converged waits until every node has the new root certificate and a new node certificate.
 func converged(t *testing.T, h *testbed.Host, nodes int) {
 	t.Helper()
 	c, err := h.API()

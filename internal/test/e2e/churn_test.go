@@ -25,25 +25,24 @@ import (
 const (
 	// churnRounds is the default number of redeployments.
 	churnRounds = 5
-	// healed is how long after a fault a kernel's rules may differ from what
-	// the managers want. It applies only to the soak test, which has the
-	// machine to itself.
+	// healed is how long after a fault a node's kernel network rules may still differ from the desired state.
+	// The limit is enforced only in the soak test, which runs alone on the machine.
 	healed = 5 * time.Second
 )
 
-// churn tests three services on a small network, so that addresses are soon
-// reused, with a client task on every node.
+// churn is the state of TestChurn. The test runs three services on a small subnet, so that IP addresses are
+// reused quickly, and a client task on every node.
 type churn struct {
 	bed   *testbed.Bed
 	rnd   *rand.Rand
-	ports map[string]string // by service
-	seen  map[string]string // the last user of each address: service and node
-	again int               // number of addresses that were reused by another task
+	ports map[string]string // published port, keyed by service name
+	seen  map[string]string // the service and node that last used each IP address
+	again int               // number of IP addresses that were reused by another task
 }
 
-// TestChurn redeploys services while random hosts are disconnected and daemons
-// killed. Soon after each fault all kernels must have the rules that the
-// managers want, and no request may ever reach the wrong service.
+// TestChurn redeploys services while random hosts are disconnected and daemons are killed. Soon after each
+// fault, the kernel network rules on all nodes must match the desired state. No request may ever reach the
+// wrong service.
 func TestChurn(t *testing.T) {
 	t.Parallel()
 	n := rounds(t, churnRounds)
@@ -80,15 +79,14 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// round redeploys a service during a fault, and returns how long after the
-// fault all kernels had the right rules.
+// round redeploys a service during a fault, and returns how long after the fault the kernel network rules on
+// all nodes were correct.
 func (c *churn) round(t *testing.T, i int) time.Duration {
 	t.Helper()
 	hosts := c.bed.Hosts()
 	victim, by := hosts[c.rnd.IntN(len(hosts))], hosts[c.rnd.IntN(len(hosts))]
 	name := []string{"a", "b", "c"}[c.rnd.IntN(3)]
-	// The update is refused while the service is still affected by the last
-	// fault.
+	// Retry the update, because it is rejected while the service is still affected by the previous fault.
 	testbed.Eventually(t, patience, func() error {
 		return by.Shoal("service", "update", "-d", "--force", "--no-resolve-image", name).Err()
 	})
@@ -122,7 +120,7 @@ func (c *churn) round(t *testing.T, i int) time.Duration {
 	return took
 }
 
-// Kernel state: the mesh's backends of a port, and the routes to tasks.
+// These patterns parse the kernel state: the routing mesh's backends of a port, and the routes to tasks.
 var (
 	backendLine = regexp.MustCompile(`tcp \. (\d+) \. 0x[0-9a-f]+ : ([0-9.]+) \. 80`)
 	routeLine   = regexp.MustCompile(`(?m)^([0-9.]+) via ([0-9.]+) dev shoal0`)
@@ -181,12 +179,12 @@ func (c *churn) equal(h *testbed.Host) error {
 }
 
 type churned struct {
-	service, node string // node is an address
+	service, node string // node is the node's IP address
 	serves        bool
-	addrs         map[string]string // by network
+	addrs         map[string]string // the task's IP addresses, keyed by network
 }
 
-// want returns all tasks that have not ended, as the managers report them.
+// want returns all tasks that are not in a terminal state, as reported by the managers.
 func (c *churn) want(h *testbed.Host) (out []churned, err error) {
 	api, err := h.API()
 	if err != nil {
@@ -231,8 +229,7 @@ func (c *churn) want(h *testbed.Host) (out []churned, err error) {
 	return out, nil
 }
 
-// fromWithin tests from inside a task that a service's name resolves only to
-// addresses of that service's tasks.
+// fromWithin checks from inside a task that a service's name resolves only to IP addresses of that service's tasks.
 func (c *churn) fromWithin(t *testing.T) {
 	t.Helper()
 	h := c.bed.Hosts()[c.rnd.IntN(3)]

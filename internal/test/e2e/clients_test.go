@@ -16,9 +16,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestClients runs two clients of Docker's Swarm API unmodified, as Debian packages them:
-// Prometheus finds what to scrape, also with the configuration in packaging/monitoring, and
-// Ansible's modules converge.
+// TestClients runs two unmodified clients of Docker's Swarm API, as packaged by Debian. Prometheus must
+// discover its scrape targets, including with the configuration in packaging/monitoring, and Ansible's
+// modules must converge.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	debian, err := testbed.MakeClients(t.Context())
@@ -116,8 +116,8 @@ func prometheus(t *testing.T, h *testbed.Host, debian testbed.Debian) {
 	testbed.Must(t, h.Shoal("service", "rm", "web", "other"))
 }
 
-// figures checks the answers to queries of Prometheus. It holds connections to the tasks
-// that it scrapes. "shoal top" has the same source.
+// figures checks the results of Prometheus queries for shoal's metrics. Prometheus keeps connections open to
+// the tasks that it scrapes. "shoal top" uses the same data source as the metrics.
 func figures(t *testing.T, h *testbed.Host) {
 	contains(t, testbed.Must(t, h.Shoal("top", "--no-stream", "--sort", "name", "web", "--format", "{{.Name}} {{.Node}} {{.State}} {{.Restarts}}")),
 		"web.1 h1 running 0\nweb.2 h1 running 0\n")
@@ -169,7 +169,7 @@ func dashboard(t *testing.T, h *testbed.Host) {
 	for _, p := range board.Panels {
 		for _, target := range p.Targets {
 			query := strings.NewReplacer("$service", ".*", "$__rate_interval", "10s").Replace(target.Expr)
-			// A list of what is wrong is empty.
+			// Queries that list problems return nothing in a healthy cluster, so remove their "> 0" filter.
 			query = strings.TrimSuffix(query, " > 0")
 			testbed.Eventually(t, patience, func() error {
 				if r, err := promQL(h, query); err != nil || len(r) == 0 {
@@ -181,7 +181,7 @@ func dashboard(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// promQL returns the values that Prometheus has for a query now.
+// promQL returns the current values of a Prometheus query.
 func promQL(h *testbed.Host, query string) (values []string, err error) {
 	resp, err := h.HTTP().Get("http://127.0.0.1:9090/api/v1/query?" + neturl.Values{"query": {query}}.Encode())
 	if err != nil {

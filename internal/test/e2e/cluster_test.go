@@ -12,8 +12,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// swarmOf creates a cluster on the first host and joins the others: managers
-// first, then workers.
+// swarmOf creates a cluster on the first host and joins the other hosts to it, managers first and then workers.
 func swarmOf(t *testing.T, managers, workers int, opts ...testbed.Option) *testbed.Bed {
 	t.Helper()
 	bed := testbed.Start(t, managers+workers, opts...)
@@ -154,7 +153,7 @@ func TestTokens(t *testing.T) {
 	otherRoot := strings.Join([]string{parts[0], parts[1], strings.Repeat("1", len(parts[2])), parts[3]}, "-")
 
 	for name, tt := range map[string]struct{ token, addr, says string }{
-		"rotated":       {worker, addr, "not valid any more"},
+		"rotated":       {worker, addr, "no longer valid"},
 		"other cluster": {otherRoot, addr, "join token is for another cluster"},
 		"half":          {current[:20], addr, "invalid join token"},
 		"empty":         {"x", addr, "invalid join token"},
@@ -232,8 +231,8 @@ func TestLeaderLoss(t *testing.T) {
 	}
 }
 
-// TestHostLoss kills a whole host. Its tasks are replaced on other nodes. When
-// the host returns, it stops its old tasks and can run new ones.
+// TestHostLoss kills a whole host. Its tasks are replaced on other nodes. When the host comes back, it stops
+// its old tasks and can run new tasks.
 func TestHostLoss(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 3, 1)
@@ -243,7 +242,8 @@ func TestHostLoss(t *testing.T) {
 		t.Fatalf("%d of 4 tasks run on the last of 4 hosts, want 1", n)
 	}
 	ctx := context.Background()
-	// A host without power does not answer at all, but here its kernel would.
+	// Disconnect the network too: a host without power does not respond at all, but the kernel of a crashed
+	// test host still would.
 	crashed := time.Now()
 	if err := lost.LinkDown(); err != nil {
 		t.Fatal(err)

@@ -15,14 +15,14 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// viewer is somebody who looks at a cluster with a browser, through "shoal ui".
+// viewer simulates a user who views a cluster's web console in a browser, through "shoal ui".
 type viewer struct {
 	t    *testing.T
 	tab  context.Context
 	base string
 }
 
-// view opens the console of a host, with more flags for the command line, such as a token.
+// view opens the web console of a host in a browser. flags are additional command line flags, such as a token.
 func view(t *testing.T, h *testbed.Host, flags ...string) *viewer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -37,7 +37,7 @@ func view(t *testing.T, h *testbed.Host, flags ...string) *viewer {
 	}
 	t.Cleanup(func() {
 		cancel()
-		_ = cmd.Wait() // it was killed
+		_ = cmd.Wait() // The error only says that the process was killed.
 	})
 	address := ""
 	for in := bufio.NewScanner(out); address == "" && in.Scan(); {
@@ -56,7 +56,7 @@ func view(t *testing.T, h *testbed.Host, flags ...string) *viewer {
 	return v
 }
 
-// do does what a viewer does, and fails the test if that is impossible.
+// do runs browser actions, and fails the test if an action fails.
 func (v *viewer) do(first func(context.Context) error, more ...chromedp.Action[chromedp.Void]) {
 	v.t.Helper()
 	ctx, cancel := context.WithTimeout(v.tab, patience)
@@ -73,13 +73,14 @@ func (v *viewer) do(first func(context.Context) error, more ...chromedp.Action[c
 
 func (v *viewer) open(page string) { v.t.Helper(); v.do(nil, chromedp.Navigate(v.base+page)) }
 
-// click clicks on an element wherever it is: the page may change just before a pointer arrives.
+// click clicks on an element by its selector instead of its screen position, because the page may change just
+// before a pointer click arrives.
 func (v *viewer) click(selector string) {
 	v.t.Helper()
 	v.do(nil, chromium.Click(selector))
 }
 
-// text returns what the page shows.
+// text returns the visible text of the page.
 func (v *viewer) text() string {
 	text, err := chromedp.Run(v.tab, chromedp.Evaluate[string]("document.body.innerText"))
 	if err != nil {
@@ -88,7 +89,7 @@ func (v *viewer) text() string {
 	return text
 }
 
-// sees waits until the page shows some words, without loading it again.
+// sees waits until the page shows the given words, without reloading the page.
 func (v *viewer) sees(words ...string) {
 	v.t.Helper()
 	testbed.Eventually(v.t, patience, func() error {
@@ -99,7 +100,7 @@ func (v *viewer) sees(words ...string) {
 	})
 }
 
-// usable checks that everybody can use the present page, in light and dark.
+// usable checks the accessibility of the current page in both the light and the dark color scheme.
 func (v *viewer) usable(page string) {
 	v.t.Helper()
 	for _, dark := range []bool{false, true} {
@@ -113,7 +114,7 @@ func (v *viewer) usable(page string) {
 	}
 }
 
-// TestConsole uses the cluster as people do who do not know a command.
+// TestConsole manages the cluster through the web console, as a user who does not know the command line would.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 2, 0)
@@ -122,7 +123,7 @@ func TestConsole(t *testing.T) {
 	v.sees("No services yet", "shoal service create")
 
 	create(t, h1, "--name", "web", "--replicas", "2", "--publish", "8080:80", testbed.WebV1)
-	v.sees("Everything runs", "web", ":8080")
+	v.sees("All services are running", "web", ":8080")
 	v.usable("")
 
 	v.click("#stacks a[href='services/web']")
@@ -131,7 +132,7 @@ func TestConsole(t *testing.T) {
 	v.click("form[action='do/scale'] button")
 	v.sees("3 of 3 tasks run", "web.3")
 
-	// A version that does not exist: the page says why, and has the way back.
+	// Update to an image that does not exist. The page must show the reason for the failure and offer a rollback.
 	testbed.Must(t, h1.Shoal("service", "update", "--detach", "--no-resolve-image", "--image", "127.0.0.1:9/web:missing", "web"))
 	v.sees("No such image", "127.0.0.1:9/web:missing")
 	v.usable("services/web")
@@ -145,8 +146,8 @@ func TestConsole(t *testing.T) {
 	})
 }
 
-// TestConsolePages deploys a stack by its file, follows its log and drains a node, and checks that
-// everybody can use each page.
+// TestConsolePages uses the web console to deploy a stack from its file, follow its log and drain a node. It
+// also checks the accessibility of each page.
 func TestConsolePages(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -173,14 +174,14 @@ func TestConsolePages(t *testing.T) {
 
 	v.open("nodes/h2")
 	v.click("form[action='do/drain'] button")
-	v.sees("drain", "Nothing runs here")
+	v.sees("drain", "No tasks run on this node")
 	for _, page := range []string{"services/shop_web", "logs", "nodes", "nodes/h2", "networks", "routes", "files", "access", "access/log", "join", "deploy?stack=shop", "nothing"} {
 		v.open(page)
 		v.usable(page)
 	}
 }
 
-// TestConsoleRights looks at the cluster with a token for one stack, which then ends.
+// TestConsoleRights opens the web console with a token that is limited to one stack, and then removes the token.
 func TestConsoleRights(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -203,14 +204,14 @@ func TestConsoleRights(t *testing.T) {
 	v.open("")
 	v.sees("shop_web")
 	create(t, h, "--name", "shop_api", "--label", "com.docker.stack.namespace=shop", testbed.WebV1)
-	v.sees("shop_api") // so the page's stream is open
+	v.sees("shop_api") // This proves that the page's event stream is open.
 	testbed.Must(t, h.Shoal("token", "rm", "guest"))
 	v.sees("token guest was removed")
 
-	// A tab that becomes visible again opens a new stream, and says why that is refused.
+	// A browser tab that becomes visible again opens a new event stream, and shows why the stream was rejected.
 	const showAgain = `document.querySelector("#offline").textContent = ""; document.dispatchEvent(new Event("visibilitychange"))`
 	if _, err := chromedp.Run(v.tab, chromedp.Evaluate[bool](showAgain)); err != nil {
 		t.Fatal(err)
 	}
-	v.sees("no such token: it was removed")
+	v.sees("no such token: the token was removed")
 }

@@ -21,8 +21,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestConsoleAddress: a person logs in to the console at an address of the cluster, through a worker, and
-// sees pages until they lose their role.
+// TestConsoleAddress checks that a user can log in to the web console at the cluster's console domain,
+// through a worker, and can view pages until the user's role is removed.
 func TestConsoleAddress(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -46,7 +46,7 @@ func TestConsoleAddress(t *testing.T) {
 	p.Person(time.Hour, map[string]any{"sub": "42", "email": "ann@example.com", "groups": []string{"devs"}})
 	testbed.Must(t, manager.Shoal("swarm", "update", "--oidc-issuer", p.URL, "--oidc-client-id", idp.ClientID, "--oidc-ca", ca, "--oidc-role", "group=ops:admin"))
 	contains(t, testbed.Must(t, manager.Shoal("swarm", "update", "--ui", "ops.test")), "https://ops.test/login/back")
-	refused(t, manager.Shoal("service", "create", "--detach", "--no-resolve-image", "--label", "shoal.http=ops.test/x", testbed.WebV1), "the console of this swarm answers at ops.test")
+	refused(t, manager.Shoal("service", "create", "--detach", "--no-resolve-image", "--label", "shoal.http=ops.test/x", testbed.WebV1), "the console of this swarm already uses the domain ops.test")
 
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
@@ -61,7 +61,7 @@ func TestConsoleAddress(t *testing.T) {
 	t.Cleanup(transport.CloseIdleConnections)
 	ann := &http.Client{Jar: jar, Transport: transport, Timeout: patience}
 	html := func(r *http.Request) { r.Header.Set("Accept", "text/html") }
-	testbed.Eventually(t, patience, func() error { // the nodes learn of the address
+	testbed.Eventually(t, patience, func() error { // Retry until the nodes have received the console's domain.
 		resp, err := ann.Get("https://ops.test/")
 		if err != nil {
 			return err
@@ -74,7 +74,7 @@ func TestConsoleAddress(t *testing.T) {
 	})
 
 	logIn := "https://ops.test/login/with?" + neturl.Values{"provider": {p.URL}, "back": {"/services/web"}}.Encode()
-	if status, text, _ := page(t, ann, logIn, html); status != http.StatusForbidden || !strings.Contains(text, "none is for the groups devs") {
+	if status, text, _ := page(t, ann, logIn, html); status != http.StatusForbidden || !strings.Contains(text, "no role mapping matches the groups devs") {
 		t.Errorf("without a role: %d %s", status, text)
 	}
 	testbed.Must(t, manager.Shoal("swarm", "update", "--oidc-role", "group=devs:admin"))
@@ -82,7 +82,7 @@ func TestConsoleAddress(t *testing.T) {
 		t.Errorf("with a role: %d %s", status, text)
 	}
 
-	// A shell is a WebSocket, which the worker passes on as well.
+	// A shell session uses a WebSocket, which the worker also forwards.
 	task := strings.TrimSpace(testbed.Must(t, manager.Shoal("service", "ps", "--quiet", "--no-trunc", "web")))
 	shell, _, err := websocket.Dial(t.Context(), "wss://ops.test/tasks/"+task+"/shell/connect?width=80&height=24", &websocket.DialOptions{HTTPClient: ann})
 	if err != nil {
@@ -93,7 +93,8 @@ func TestConsoleAddress(t *testing.T) {
 	}
 	_ = shell.CloseNow()
 
-	// The open page ends with the role, and the next one asks for another login.
+	// Removing the user's role ends the event stream of the open page, and the next page asks the user to log
+	// in again.
 	removed := make(chan testbed.Result, 1)
 	time.AfterFunc(time.Second, func() { removed <- manager.Shoal("swarm", "update", "--oidc-role-rm", "group=devs:admin") })
 	_, events, _ := page(t, ann, "https://ops.test/", func(r *http.Request) { r.Header.Set("Accept", "text/event-stream") })

@@ -11,8 +11,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestContainerPorts: a plain container on a network of the cluster publishes its ports on its node, as
-// on the engine's own networks.
+// TestContainerPorts checks that a standalone container on a cluster network publishes its ports on its node,
+// as it would on the engine's own networks.
 func TestContainerPorts(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -57,7 +57,7 @@ func TestContainerPorts(t *testing.T) {
 		t.Errorf("docker ps: %q", out)
 	}
 
-	// A port has one owner, which is named.
+	// A port can be used by only one owner, and the conflict error names that owner.
 	create(t, h, "--name", "web", "--publish", "8090:80", testbed.WebV1)
 	testbed.Must(t, h.EngineDocker("run", "-d", "--name", "plain", "-p", "8091:80", testbed.WebV1))
 	listener, err := h.Listen("tcp4", ":8092")
@@ -70,7 +70,7 @@ func TestContainerPorts(t *testing.T) {
 		testbed.Must(t, h.Docker("rm", "-f", "late"))
 	}
 	refused(t, h.Shoal("service", "create", "-d", "--name", "late", "--no-resolve-image", "--publish", "8095:80", testbed.WebV1), "8095/tcp", "h1", "container front")
-	// A task with a port in host mode does not start beside the container, and says why.
+	// A task does not start if the container already uses its host-mode port, and the task's error says why.
 	testbed.Must(t, h.Shoal("service", "create", "-d", "--name", "beside", "--mode", "global", "--no-resolve-image", "--publish", "mode=host,published=8095,target=80", testbed.WebV1))
 	shown(t, func() testbed.Result { return h.Shoal("service", "ps", "--no-trunc", "beside") }, "port 8095/tcp is already in use on node h1 by container front")
 	open("8095")
@@ -80,7 +80,8 @@ func TestContainerPorts(t *testing.T) {
 		t.Errorf("the free port of a range: %q", out)
 	}
 
-	// The ports outlive the daemon, and come back with the container and the engine.
+	// The container's ports keep working while the shoal daemon is down, and are restored after the container
+	// or the engine restarts.
 	if err := h.KillShoal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +90,7 @@ func TestContainerPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	testbed.Must(t, h.Shoal("node", "ls"))
-	create(t, h, "--name", "change", "--publish", "8098:80", testbed.WebV1) // changes the mesh
+	create(t, h, "--name", "change", "--publish", "8098:80", testbed.WebV1) // Creating this service updates the routing mesh.
 	open("8095")
 	if out := testbed.Must(t, h.Docker("port", "front", "80/udp")); out != "0.0.0.0:8095\n" {
 		t.Errorf("after a restart of the daemon: %q", out)
@@ -97,7 +98,8 @@ func TestContainerPorts(t *testing.T) {
 	testbed.Must(t, h.Docker("restart", "-t", "1", "front"))
 	open("8095")
 
-	// A network may come later, and go.
+	// The published port keeps working when a cluster network is connected to the running container and
+	// disconnected again.
 	testbed.Must(t, h.Docker("network", "connect", "open", "plain"))
 	open("8091")
 	testbed.Must(t, h.Docker("network", "disconnect", "open", "plain"))
@@ -114,7 +116,7 @@ func TestContainerPorts(t *testing.T) {
 	open("8095")
 }
 
-// TestPortOnAddress: a service's port is open on one address only.
+// TestPortOnAddress checks that a service's port can be published on a single IP address only.
 func TestPortOnAddress(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)

@@ -62,11 +62,11 @@ func TestConversation(t *testing.T) {
 	compare(t, steps, got[0], got[1])
 }
 
-// step is one line of the table.
+// step is one line of testdata/docker/commands.txt.
 type step struct {
 	at, word, rest string
-	known          bool // the output differs, and the documentation explains why
-	adds           bool // shoal's messages are Docker's, with additions
+	known          bool // the output of shoal and Docker Swarm differs, and the documentation explains why
+	adds           bool // shoal's messages are the same as Docker's, with text appended
 }
 
 func stepsOf(t *testing.T, table, doc string) []step {
@@ -97,14 +97,15 @@ type conversation struct {
 	ours, theirs *testbed.Host
 }
 
-// printed is the result of a command, without the parts that always differ.
+// printed is the exit code and output of a command, without the parts that always differ between shoal and
+// Docker Swarm.
 type printed struct {
 	Code           int
 	Stdout, Stderr []string
 }
 
-// hold runs all steps against one side and returns a result for each. It stops
-// early if the side does not reach a state that a step waits for.
+// hold runs all steps against one host, which runs either shoal or Docker Swarm, and returns a result for
+// each step. It stops early if the host does not reach a state that a step waits for.
 func (c conversation) hold(ctx context.Context, side *testbed.Host, steps []step) ([]printed, error) {
 	out := make([]printed, 0, len(steps))
 	for _, s := range steps {
@@ -130,8 +131,7 @@ func (c conversation) say(ctx context.Context, side *testbed.Host, command strin
 	return side.Run(ctx, "env", "DOCKER_HOST="+socket, "HOME="+c.dir, "/bin/sh", "-c", "cd "+c.dir+"; "+command)
 }
 
-// compare compares the results of both sides, up to the last step that both
-// completed.
+// compare compares the results from shoal and Docker Swarm, up to the last step that both completed.
 func compare(t *testing.T, steps []step, ours, theirs []printed) {
 	t.Helper()
 	for i := range min(len(ours), len(theirs)) {
@@ -146,8 +146,8 @@ func compare(t *testing.T, steps []step, ours, theirs []printed) {
 	}
 }
 
-// continues reports whether ours equals theirs, except for additions at the end
-// of lines on standard error.
+// continues reports whether shoal's result equals Docker Swarm's result, except for text appended to lines on
+// standard error.
 func continues(theirs, ours printed) bool {
 	more := !slices.Equal(theirs.Stderr, ours.Stderr)
 	same := slices.EqualFunc(theirs.Stderr, ours.Stderr, func(theirs, ours string) bool {
@@ -170,8 +170,8 @@ func (c conversation) await(ctx context.Context, side *testbed.Host, s step) err
 	case "ended":
 		command, want = "docker service ps "+name+" --format '{{.CurrentState}}' | grep -c -e ^Failed -e ^Complete -e ^Rejected", 1
 	}
-	// The loop is in the shell, because starting a docker process for each poll
-	// from here would cost more.
+	// The polling loop runs in the shell, because starting a docker process from the test for each poll would
+	// be slower.
 	r := c.say(ctx, side, fmt.Sprintf("until [ \"$(%s)\" = %d ]; do sleep 0.3; done", command, want))
 	if err := r.Err(); err != nil {
 		return fmt.Errorf("%s: on %s: %w\n%s", s.at, side.Name, err, c.say(ctx, side, "docker service ps --no-trunc "+name).Stdout)
@@ -179,7 +179,8 @@ func (c conversation) await(ctx context.Context, side *testbed.Host, s step) err
 	return nil
 }
 
-// evening replaces the parts of the output that always differ.
+// evening lists the replacements that normalize the parts of the output that always differ between shoal and
+// Docker Swarm.
 var evening = []struct {
 	what *regexp.Regexp
 	by   string
@@ -198,7 +199,7 @@ var evening = []struct {
 	{regexp.MustCompile(`\b\d+\.\d+\.\d+\.\d+\b`), "IP"},
 	{regexp.MustCompile(`\bh[12]\b`), "HOST"},
 	{regexp.MustCompile(`[ \t]+`), " "},
-	// These differ in all commands; docs/compatibility.md explains why.
+	// The following texts differ between shoal and Docker Swarm in all commands; docs/compatibility.md explains why.
 	{regexp.MustCompile(`rpc error: code = [A-Za-z]+ desc = `), ""},
 	{regexp.MustCompile(`Invalid filter`), "invalid filter"},
 	{regexp.MustCompile(`,?\s*"Volumes": ?null`), ""},
@@ -209,10 +210,10 @@ var evening = []struct {
 var (
 	wholeID = regexp.MustCompile(`\b[0-9a-z]{25}\b`)
 	someID  = regexp.MustCompile(`\b[0-9a-z]{12}\b`)
-	firstID = regexp.MustCompile(`(?m)^[0-9a-z]{12}\b`) // an ID at the start of a line may have no digit
+	firstID = regexp.MustCompile(`(?m)^[0-9a-z]{12}\b`) // An ID at the start of a line is matched even if it contains no digit.
 )
 
-// even returns the lines of the output without the parts that always differ.
+// even normalizes the parts of the output that always differ between shoal and Docker Swarm, and returns the lines.
 func even(text string) []string {
 	for _, e := range evening {
 		text = e.what.ReplaceAllString(text, e.by)

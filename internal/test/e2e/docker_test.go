@@ -11,8 +11,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestDocker uses every version of the stock Docker CLI on this machine with
-// shoal's socket: the cluster and the engine must look like one daemon.
+// TestDocker runs every version of the stock Docker CLI that is installed on this machine against shoal's
+// socket. The cluster and the engine must look like a single Docker daemon.
 func TestDocker(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -26,8 +26,8 @@ func TestDocker(t *testing.T) {
 	}
 }
 
-// dockers returns the paths of the docker commands on this machine: the
-// distribution's, and any in /usr/local/bin.
+// dockers returns the paths of the docker binaries on this machine: the distribution's binary, and the binary
+// in /usr/local/bin if it exists.
 func dockers(t *testing.T) []string {
 	t.Helper()
 	var found []string
@@ -101,8 +101,8 @@ func (d docker) services(t *testing.T, outside *testbed.Host) {
 	}
 }
 
-// containers tests the engine's own containers: requests for them are passed to
-// the engine, bidirectional streams included.
+// containers tests that requests for the engine's own containers are forwarded to the engine, including
+// bidirectional streams.
 func (d docker) containers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -30,7 +30,7 @@ func diagnosis(h *testbed.Host) (findings []doctor.Finding, code int, err error)
 	return findings, r.Code, nil
 }
 
-// well returns a condition: `shoal doctor` reports no failure on the host.
+// well returns a check that succeeds if `shoal doctor` reports no failure on the host.
 func well(h *testbed.Host) func() error {
 	return func() error {
 		findings, code, err := diagnosis(h)
@@ -44,8 +44,8 @@ func well(h *testbed.Host) func() error {
 	}
 }
 
-// finds waits until `shoal doctor` on a host reports a failure of the check
-// that contains all the words and suggests a remedy.
+// finds waits until `shoal doctor` on a host reports that the given check failed, with a message that
+// contains all the words and suggests a fix.
 func finds(t *testing.T, h *testbed.Host, check string, words ...string) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
@@ -85,7 +85,7 @@ func TestDoctor(t *testing.T) {
 		testbed.Eventually(t, patience, well(h))
 	}
 	text := testbed.Must(t, h2.Shoal("doctor", "--all"))
-	for _, want := range []string{"OK    " + h1.Name + ": TCP and UDP 2377 and UDP 4789 both ways", "OK    " + h3.Name + ": TCP", "2 of 2 nodes: agree", "kernel and engine have what the managers want"} {
+	for _, want := range []string{"OK    " + h1.Name + ": TCP and UDP 2377 and UDP 4789 both ways", "OK    " + h3.Name + ": TCP", "2 of 2 nodes: agree", "the kernel and the Docker engine match the desired state from the managers"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}
@@ -142,7 +142,7 @@ func TestDoctor(t *testing.T) {
 		if err := h1.KillShoal(ctx); err != nil {
 			t.Fatal(err)
 		}
-		finds(t, h2, doctor.CheckRaft, "no manager that could be asked knows a leader")
+		finds(t, h2, doctor.CheckRaft, "none of the reachable managers knows of a leader")
 		finds(t, h2, doctor.CheckReach, h2.Name+" -> "+h1.Name, "TCP")
 		if err := h1.StartShoal(ctx); err != nil {
 			t.Fatal(err)

@@ -15,8 +15,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// soakEnv sets the number of rounds for tests that run in rounds, for long
-// runs.
+// soakEnv is the environment variable that sets the number of rounds for long soak test runs.
 const soakEnv = "SHOAL_SOAK"
 
 func rounds(t testing.TB, otherwise int) int {
@@ -30,7 +29,7 @@ func rounds(t testing.TB, otherwise int) int {
 	return n
 }
 
-// streams are long-lived connections, opened one after another.
+// streams keeps long-lived HTTP connections open, and opens a new connection whenever one finishes.
 type streams struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
@@ -40,11 +39,10 @@ type streams struct {
 	broken []error
 }
 
-// streamTime is how long a connection stays open: well within a task's stop
-// grace period.
+// streamTime is how long a long-lived test connection stays open. It is much shorter than a task's stop grace period.
 const streamTime = 2 * time.Second
 
-// startStreams keeps n such connections open to each of the pages.
+// startStreams keeps n long-lived connections open to each of the given URLs.
 func startStreams(t testing.TB, from *testbed.Host, n int, pages ...string) *streams {
 	ctx, stop := context.WithCancel(t.Context())
 	s := &streams{stop: stop}
@@ -112,10 +110,10 @@ func (s *streams) unharmed(t testing.TB) {
 	t.Logf("%d long-lived connections", s.opened)
 }
 
-// TestNothingIsLost sends requests to every node over new, kept-alive and
-// long-lived connections, while tasks are replaced, removed and moved in every
-// possible way. None may fail. The server does only what any server should: on
-// its stop signal it accepts no more connections and finishes the open ones.
+// TestNothingIsLost sends requests to every node over new, keep-alive and long-lived connections, while tasks
+// are replaced, removed and moved in every possible way. No request may fail. The test server does only an
+// ordinary graceful shutdown: on its stop signal it stops accepting connections and finishes the open
+// connections.
 func TestNothingIsLost(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)

@@ -14,11 +14,10 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// patience is the timeout of every wait: far longer than anything takes on a
-// busy machine.
+// patience is the timeout for every wait in these tests. It is far longer than any operation takes on a busy machine.
 const patience = 3 * time.Minute
 
-// node starts one host with a cluster of its own, and a client host.
+// node starts a host that runs a single-node cluster, and a separate client host.
 func node(t *testing.T, opts ...testbed.Option) (host, client *testbed.Host) {
 	t.Helper()
 	bed := testbed.Start(t, 1, opts...)
@@ -44,7 +43,7 @@ func tasks(t testing.TB, h *testbed.Host, service string) []swarm.Task {
 	return all
 }
 
-// running returns a condition: exactly n tasks of the service run.
+// running returns a condition that is met when exactly n tasks of the service are running.
 func running(t testing.TB, h *testbed.Host, service string, n int) func() error {
 	return func() error {
 		var up []string
@@ -60,7 +59,7 @@ func running(t testing.TB, h *testbed.Host, service string, n int) func() error 
 	}
 }
 
-// answers requests a page until n different tasks have answered.
+// answers sends requests to a URL until n different tasks have responded.
 func answers(h *testbed.Host, url string, n int) (map[string]testbed.Answer, error) {
 	seen := map[string]testbed.Answer{}
 	for range 40 * n {
@@ -79,9 +78,9 @@ func answers(h *testbed.Host, url string, n int) (map[string]testbed.Answer, err
 	return seen, fmt.Errorf("%s from %s: only %d of %d tasks answer", url, h.Name, len(seen), n)
 }
 
-// served waits until n tasks answer a page. Commands wait only for the
-// managers: nodes learn of a new task slightly later, and the engine reports a
-// container as running before its server listens.
+// served waits until n tasks respond at a URL. The wait is needed because CLI commands wait only for the
+// managers. Other nodes learn about a new task slightly later, and the Docker Engine reports a container as
+// running before its server is listening.
 func served(t testing.TB, from *testbed.Host, page string, n int) (seen map[string]testbed.Answer) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() (err error) {
@@ -91,8 +90,7 @@ func served(t testing.TB, from *testbed.Host, page string, n int) (seen map[stri
 	return seen
 }
 
-// refused fails the test unless a command failed and its error contains all the
-// words.
+// refused fails the test unless the command failed and its error output contains all of the given strings.
 func refused(t *testing.T, r testbed.Result, words ...string) {
 	t.Helper()
 	if r.Code == 0 {

@@ -14,15 +14,15 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestEncryptedNetwork: tasks on three hosts communicate on an encrypted
-// network while daemons restart, keys are rotated and the encrypting process is
-// killed. Captures on every host check that nothing is sent in the clear.
+// TestEncryptedNetwork checks that tasks on three hosts can communicate on an encrypted network while daemons
+// restart, keys are rotated and the encrypting process is killed. Packet captures on every host check that
+// nothing is sent unencrypted.
 func TestEncryptedNetwork(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
 	h1, h3 := bed.Host(0), bed.Host(2)
 
-	// One host cannot encrypt.
+	// Disable the TUN device on one host so that this host cannot encrypt traffic.
 	testbed.Must(t, h3.Run(t.Context(), "/bin/sh", "-c", "mount --bind /dev/null /dev/net/tun"))
 	restart(t, h3)
 	testbed.Must(t, h1.Docker("network", "create", "-d", "overlay", "--opt", "encrypted", "closed"))
@@ -72,7 +72,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		}
 	}
 
-	contains(t, testbed.Must(t, h1.Shoal("doctor", "--all")), "UDP 4789 and UDP 4790 both ways", "this node's key", "last agreed on a key")
+	contains(t, testbed.Must(t, h1.Shoal("doctor", "--all")), "UDP 4789 and UDP 4790 both ways", "this node's key", "the last WireGuard handshake was")
 
 	from, to := closed[0], closed[1]
 	t.Run("the daemon is killed", func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		}
 		ask := keepAsking(t, from, to)
 		testbed.Must(t, h1.Shoal("network", "rotate-keys"))
-		testbed.Eventually(t, 3*patience, func() error { // nodes rotate their keys one after another
+		testbed.Eventually(t, 3*patience, func() error { // The timeout is longer because nodes rotate their keys one at a time.
 			for _, h := range bed.Hosts() {
 				if keyOf(t, h) == before[h.Name] {
 					return fmt.Errorf("%s has its old key", h.Name)
@@ -151,9 +151,8 @@ func TestEncryptedNetwork(t *testing.T) {
 	}
 }
 
-// servesWireGuard returns the PIDs of the processes that serve a host's
-// WireGuard device. pgrep may also find those of other hosts, so their network
-// namespaces are compared.
+// servesWireGuard returns the PIDs of the processes that serve a host's WireGuard device. pgrep can also find
+// processes of other test hosts, so the results are filtered by network namespace.
 func servesWireGuard(t *testing.T, h *testbed.Host) []string {
 	t.Helper()
 	const mine = "for p in $(pgrep -f ' system [w]ireguard shoalwg'); do [ \"$(readlink /proc/$p/ns/net)\" != \"$(readlink /proc/self/ns/net)\" ] || echo $p; done"
@@ -172,13 +171,14 @@ func listenOn(t *testing.T, h *testbed.Host) (c *nettest.Capture) {
 	return c
 }
 
-// keyOf identifies the key that a host uses by the address that it sends from.
+// keyOf identifies the encryption key that a host currently uses. It returns the source IP address of the
+// host's encrypted tunnel, which changes with the key.
 func keyOf(t *testing.T, h *testbed.Host) string {
 	t.Helper()
 	return testbed.Must(t, h.Run(t.Context(), "/bin/sh", "-c", "ip -d link show dev shoal0e | grep -o 'local [^ ]*'"))
 }
 
-// asking is a task that sends requests to another one repeatedly.
+// asking represents a task that repeatedly sends requests to another task.
 type asking struct {
 	stop context.CancelFunc
 	done chan struct{}
@@ -217,7 +217,7 @@ func (a *asking) count() int {
 	return a.asked
 }
 
-// more waits for n more answers.
+// more waits until n more requests have received a response.
 func (a *asking) more(t *testing.T, n int) {
 	t.Helper()
 	begin := a.count()

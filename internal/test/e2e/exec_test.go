@@ -14,8 +14,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestExec runs commands in tasks on both nodes, through the leader and through
-// another manager.
+// TestExec runs commands in tasks on both nodes, through the leader and through a manager that is not the leader.
 func TestExec(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -45,10 +44,10 @@ func TestExec(t *testing.T) {
 			if got := testbed.Must(t, exec("-i", task.ID[:12], "cat")); got != string(noise) {
 				t.Errorf("of %d bytes came back %d", len(noise), len(got))
 			}
-			if got := testbed.Must(t, exec(name, "cat")); got != "" { // without -i there is no input
+			if got := testbed.Must(t, exec(name, "cat")); got != "" { // Without -i, the command gets no standard input.
 				t.Errorf("cat of nothing: %q", got)
 			}
-			if r := exec("-i", name, "true"); r.Code != 0 { // a command that does not read its input
+			if r := exec("-i", name, "true"); r.Code != 0 { // A command that does not read its standard input must still succeed.
 				t.Errorf("true: %+v", r)
 			}
 			got := testbed.Must(t, exec("-u", "nobody", "-w", "/tmp", "-e", "A=1", "--env", "B=2", name+"."+task.ID, "sh", "-c", "id -un; pwd; echo $A$B"))
@@ -73,8 +72,8 @@ func TestExec(t *testing.T) {
 		}
 	}
 
-	// A service with one task needs no slot number. A task that has ended is
-	// not mistaken for a running one.
+	// A service with a single task can be named without a slot number. A task that has exited must not be
+	// mistaken for a running task.
 	testbed.Must(t, h.Shoal("service", "scale", "web=1"))
 	contains(t, testbed.Must(t, other.Shoal("exec", "web", "echo", "one")), "one")
 	testbed.Must(t, h.Shoal("service", "update", "-d", "--no-resolve-image", "--restart-condition", "none", "--args", "false", "web"))
@@ -88,7 +87,7 @@ func TestExec(t *testing.T) {
 	})
 	refused(t, h.Shoal("exec", "web.1", "true"), "is not running: it is "+string(swarm.TaskStateFailed))
 
-	// A worker refuses, and the error says to use a manager.
+	// A worker node rejects the exec command, and the error says to use a manager.
 	testbed.Must(t, h.Shoal("node", "demote", other.Name))
 	testbed.Eventually(t, patience, func() error {
 		if r := other.Shoal("exec", "web.1", "true"); r.Code == 0 || missing(r.Stderr, "Worker nodes can't be used") != "" {

@@ -18,22 +18,21 @@ import (
 )
 
 const (
-	// rageFor is the duration of the faults, multiplied by SHOAL_SOAK.
+	// rageFor is how long the test injects faults. The duration is multiplied by SHOAL_SOAK.
 	rageFor = 30 * time.Second
-	// epoch is how long clients use the same names. The cost of checking a
-	// history grows quickly with the number of changes to one name.
+	// epoch is how long the test clients use the same service names. Names are changed regularly because the
+	// cost of the linearizability check grows quickly with the number of changes to one name.
 	epoch = 15 * time.Second
-	// namesInUse is how many services the clients compete for.
+	// namesInUse is the number of services that the test clients modify concurrently.
 	namesInUse = 4
 	// askFor is the timeout of a request.
 	askFor = 2 * time.Second
-	// judgeFor limits the time to check the history of one name.
+	// judgeFor is the timeout for checking that the operation history of one service name is linearizable.
 	judgeFor = time.Minute
 )
 
-// TestLinearizable: clients of five managers create, change, read and remove
-// the same services while managers are disconnected from each other, paused and
-// killed. The results must be linearizable.
+// TestLinearizable runs clients of five managers that create, update, read and remove the same services,
+// while managers are disconnected from each other, paused and killed. The results must be linearizable.
 func TestLinearizable(t *testing.T) {
 	t.Parallel()
 	rnd, seed := seeded(t)
@@ -63,7 +62,8 @@ func TestLinearizable(t *testing.T) {
 	took := time.Since(b.began)
 
 	everybodyVotes(t, hosts)
-	for i, h := range hosts { // reads that settle unknown results, and must be the same on every manager
+	// These final reads resolve operations whose result is unknown. Every manager must return the same values.
+	for i, h := range hosts {
 		c := &contender{book: b, n: len(hosts) + i, host: h.Name, api: dialed(t, h.API), seen: map[string]sim.Answer{}}
 		for _, name := range b.all() {
 			testbed.Eventually(t, patience, func() error {
@@ -94,19 +94,19 @@ func TestLinearizable(t *testing.T) {
 	}
 }
 
-// book is the record that all clients share.
+// book is the operation history that all test clients share.
 type book struct {
 	history *sim.History
 	began   time.Time
 
 	mu      sync.Mutex
-	changes int // acknowledged changes
+	changes int // The number of acknowledged changes.
 	last    time.Time
-	longest time.Duration // longest time between two of them
+	longest time.Duration // The longest time between two acknowledged changes.
 	used    map[string]bool
 }
 
-// name returns the i-th of the names that are currently in use.
+// name returns the i-th of the service names that are currently in use.
 func (b *book) name(i int) string {
 	now := fmt.Sprintf("s%d-%d", int(time.Since(b.began)/epoch), i)
 	b.mu.Lock()
@@ -135,7 +135,7 @@ func (b *book) acknowledged() {
 	b.last = now
 }
 
-// contender is a client that sends requests to one manager, one at a time.
+// contender is a test client that sends requests to one manager, one request at a time.
 type contender struct {
 	*book
 	n    int
@@ -143,7 +143,7 @@ type contender struct {
 	api  *client.Client
 	rnd  *rand.Rand
 	next int
-	seen map[string]sim.Answer // the last value read, by name
+	seen map[string]sim.Answer // The last value that was read, keyed by service name.
 }
 
 func (c *contender) run(ctx context.Context) {
@@ -162,7 +162,7 @@ func (c *contender) run(ctx context.Context) {
 		default:
 			c.change(ctx, sim.Call{Kind: sim.Create, Name: name, Value: c.value()})
 		}
-		select { // leaves CPU time for the managers
+		select { // Pause briefly to leave CPU time for the managers.
 		case <-ctx.Done():
 		case <-time.After(time.Duration(c.rnd.Int64N(int64(150 * time.Millisecond)))):
 		}
@@ -199,7 +199,8 @@ func (c *contender) list(ctx context.Context) {
 	list, err := c.api.ServiceList(ctx, swarm.ServiceListOptions{})
 	answers := make([]sim.Answer, len(calls))
 	for i, call := range calls {
-		if answers[i].Outcome = outcomeOf(err); err != nil {
+		answers[i].Outcome = outcomeOf(err)
+		if err != nil {
 			continue
 		}
 		answers[i].Outcome = sim.Missing
@@ -236,7 +237,7 @@ func (c *contender) change(ctx context.Context, call sim.Call) {
 // valueLabel is the service label that contains the value which clients write.
 const valueLabel = "value"
 
-// idleSpec returns a service without tasks, as only the writes are tested.
+// idleSpec returns the spec of a service with zero replicas, because only the writes to the cluster state are tested.
 func idleSpec(call sim.Call) swarm.ServiceSpec {
 	spec := webSpec(call.Name, 0, 0)
 	spec.Labels = map[string]string{valueLabel: call.Value}
@@ -247,8 +248,8 @@ func valueOf(s swarm.Service) sim.Answer {
 	return sim.Answer{Outcome: sim.Done, Value: s.Spec.Labels[valueLabel], Version: s.Version.Index}
 }
 
-// outcomeOf maps an error of the API to an outcome. If the error does not rule
-// it out, the change may have taken effect.
+// outcomeOf maps an API error to the outcome of an operation. Unless the error proves that the change failed,
+// the change may have taken effect.
 func outcomeOf(err error) sim.Outcome {
 	if err == nil {
 		return sim.Done

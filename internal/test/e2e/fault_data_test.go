@@ -16,9 +16,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestDamagedData starts the daemon with data that is damaged or belongs to
-// another node. It must refuse, name the file and a remedy, and leave running
-// containers alone.
+// TestDamagedData starts the daemon with data that is damaged or belongs to another node. The daemon must
+// refuse to start, name the file and a fix, and leave running containers untouched.
 func TestDamagedData(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -26,7 +25,8 @@ func TestDamagedData(t *testing.T) {
 	rnd, _ := seeded(t)
 	deploy(t, h, "web", 2, 8080)
 
-	// The files of another node, from a cluster that the host has left.
+	// Copy the data directory before the host leaves the cluster. The copy later serves as the files of a
+	// different node.
 	do(t, h.StopShoal)
 	other := copyDir(t, h.DataDir())
 	ours := t.TempDir()
@@ -56,21 +56,21 @@ func TestDamagedData(t *testing.T) {
 		{"log empty", func() { truncate(t, path(log), 0) }, []string{"/var/lib/shoal/raft/raft.wal is damaged", remedy}},
 		{"log missing", func() { remove(t, path(log)) }, []string{"/var/lib/shoal/raft/raft.wal is missing", remedy}},
 		{"log with a damaged head", func() { scribble(t, path(log), 0, 512) }, []string{"/var/lib/shoal/raft/raft.wal is damaged", remedy}},
-		{"log of another node", func() { restore("raft", other) }, []string{"/var/lib/shoal/raft/key is of node", remedy}},
-		{"log of another life", func() { restore("raft/raft.wal", other) }, []string{"/var/lib/shoal/raft/raft.wal is of node", remedy}},
+		{"log of another node", func() { restore("raft", other) }, []string{"/var/lib/shoal/raft/key belongs to node", remedy}},
+		{"log of another life", func() { restore("raft/raft.wal", other) }, []string{"/var/lib/shoal/raft/raft.wal belongs to node", remedy}},
 		{"data key damaged", func() { scribble(t, path("raft/key"), 30, 20) }, []string{"/var/lib/shoal/raft/key is damaged", remedy}},
 		{"data key missing", func() { remove(t, path("raft/key")) }, []string{"/var/lib/shoal/raft/key does not exist", remedy}},
 		{"snapshot damaged", func() { overwrite("raft/snapshots/00000000000000000009-00000000000000000009.snap", "not a snapshot") }, []string{".snap is damaged", remedy}},
-		{"snapshot of another cluster", func() { overwrite("raft/snapshots/00000000000000000009-00000000000000000009.snap", foreignSnapshot) }, []string{".snap is of cluster elsewhere", "remove it"}},
-		{"identity empty", func() { overwrite("node.json", "") }, []string{"/var/lib/shoal/node.json is damaged", "move /var/lib/shoal away"}},
-		{"identity cut short", func() { truncate(t, path("node.json"), 40) }, []string{"/var/lib/shoal/node.json is damaged", "move /var/lib/shoal away"}},
-		{"identity of another node", func() { restore("node.json", other) }, []string{"/var/lib/shoal is mixed", "node.json", "restore it from one backup"}},
-		{"identity without addresses", func() { overwrite("node.json", stripAddresses(t, path("node.json"))) }, []string{"/var/lib/shoal/node.json is damaged", "move /var/lib/shoal away"}},
+		{"snapshot of another cluster", func() { overwrite("raft/snapshots/00000000000000000009-00000000000000000009.snap", foreignSnapshot) }, []string{".snap belongs to cluster elsewhere", "remove the snapshot file"}},
+		{"identity empty", func() { overwrite("node.json", "") }, []string{"/var/lib/shoal/node.json is damaged", "move the directory /var/lib/shoal away"}},
+		{"identity cut short", func() { truncate(t, path("node.json"), 40) }, []string{"/var/lib/shoal/node.json is damaged", "move the directory /var/lib/shoal away"}},
+		{"identity of another node", func() { restore("node.json", other) }, []string{"/var/lib/shoal is mixed", "node.json", "restore the directory from a single backup"}},
+		{"identity without addresses", func() { overwrite("node.json", stripAddresses(t, path("node.json"))) }, []string{"/var/lib/shoal/node.json is damaged", "move the directory /var/lib/shoal away"}},
 		{"key damaged", func() { scribble(t, path("tls/node.key"), 60, 20) }, []string{"/var/lib/shoal/tls is damaged", remedy}},
 		{"certificate empty", func() { overwrite("tls/node.crt", "") }, []string{"/var/lib/shoal/tls is damaged", remedy}},
 		{"root missing", func() { remove(t, path("tls/ca.crt")) }, []string{"/var/lib/shoal/tls", "ca.crt", remedy}},
 		{"key material missing", func() { copyInto(t, t.TempDir(), path("tls")) }, []string{"/var/lib/shoal/tls", remedy}},
-		{"key material of another node", func() { restore("tls", other) }, []string{"/var/lib/shoal is mixed", "restore it from one backup"}},
+		{"key material of another node", func() { restore("tls", other) }, []string{"/var/lib/shoal is mixed", "restore the directory from a single backup"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			defer restore(".", ours)
@@ -91,7 +91,7 @@ func TestDamagedData(t *testing.T) {
 			scribble(t, path(log), at, 512)
 			if r := runDaemon(t, h); r.Code != 0 {
 				refused(t, r, "/var/lib/shoal/raft/raft.wal is damaged", remedy)
-			} // else the damage hit an unused part of the file; runDaemon checked the service
+			} // Otherwise the damage affected only an unused part of the file, and runDaemon has checked that the daemon works.
 			untouched(t, h, "web", before)
 			restore(".", ours)
 		}
@@ -116,14 +116,14 @@ func TestDamagedData(t *testing.T) {
 	testbed.Eventually(t, patience, func() error { return meshed(outside, h, "web", 8080, 2) })
 }
 
-// runDaemon runs a daemon until it ends or is usable, and then stops it. The
-// exit code is 0 if it was usable.
+// runDaemon runs a daemon until the daemon exits or becomes usable, and then stops it. The returned exit code
+// is 0 if the daemon became usable.
 func runDaemon(t *testing.T, h *testbed.Host, flags ...string) testbed.Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	// The process that keeps the daemon's sockets keeps its output open, too: with a
-	// pipe, Wait would wait for that.
+	// Write the output to a file. The helper process that holds the daemon's sockets also keeps the daemon's
+	// output open, so with a pipe, Wait would block until that process exits.
 	log := filepath.Join(t.TempDir(), "log")
 	out, err := os.Create(log)
 	if err != nil {
@@ -148,7 +148,7 @@ func runDaemon(t *testing.T, h *testbed.Host, flags ...string) testbed.Result {
 			return nil
 		default:
 		}
-		if len(flags) > 0 { // the API belongs to another daemon
+		if len(flags) > 0 { // Skip the API check, because the API socket belongs to a different daemon.
 			return errNotYet
 		}
 		_, err := api.NodeList(ctx, swarm.NodeListOptions{})
@@ -179,7 +179,7 @@ func runDaemon(t *testing.T, h *testbed.Host, flags ...string) testbed.Result {
 	return r
 }
 
-// foreignSnapshot has a valid header and an invalid rest.
+// foreignSnapshot is a raft snapshot of another cluster, with a valid header followed by invalid data.
 var foreignSnapshot = func() string {
 	text := `{"ClusterID":"elsewhere","Meta":{"Index":9,"Term":9}}`
 	return "SHOALSN2\x00\x00\x00" + string(rune(len(text))) + text + strings.Repeat("x", 100)
@@ -227,7 +227,7 @@ func remove(t testing.TB, path string) {
 	}
 }
 
-// scribble overwrites n bytes of a file with others.
+// scribble corrupts a file by overwriting n bytes at the given offset.
 func scribble(t testing.TB, path string, at int64, n int) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -254,9 +254,8 @@ func copyDir(t testing.TB, from string) string {
 	return to
 }
 
-// copyInto replaces to, a file or a directory, with a copy of from. An existing
-// directory is kept and only its contents are replaced, because it may be
-// mounted somewhere.
+// copyInto replaces the file or directory at the path "to" with a copy of "from". An existing directory is
+// kept and only its contents are replaced, because the directory may be mounted somewhere.
 func copyInto(t testing.TB, from, to string) {
 	t.Helper()
 	if info, err := os.Stat(from); err != nil {

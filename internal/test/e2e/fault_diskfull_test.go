@@ -13,12 +13,11 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// maxWrites limits the attempts to fill a disk that is almost full.
+// maxWrites is the maximum number of writes with which the test tries to fill an almost full disk.
 const maxWrites = 400
 
-// TestDiskFull writes until the disk is full. Once there is space again,
-// acknowledged writes must be there and refused ones must not. Running
-// containers must not be affected at any time.
+// TestDiskFull creates services until the disk is full. Once there is free space again, acknowledged writes
+// must be present and rejected writes must be absent. Running containers must not be affected at any time.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)
@@ -53,7 +52,7 @@ func TestDiskFull(t *testing.T) {
 		case errdefs.IsUnavailable(err), errdefs.IsInvalidArgument(err):
 			refused[spec.Name] = true
 			failure = err
-		default: // the result is unknown
+		default: // It is unknown whether the write took effect.
 			failure = err
 		}
 	}
@@ -76,7 +75,7 @@ func TestDiskFull(t *testing.T) {
 	}
 	untouched(t, h, "web", before)
 
-	// A start on the full disk may fail with that reason, but must not do harm.
+	// Starting the daemon on a full disk may fail with "no space left on device", but must not cause any damage.
 	if r := runDaemon(t, h); r.Code != 0 && !strings.Contains(r.Stderr, "no space left on device") {
 		t.Errorf("a start on the full disk ends with: %s", r.Stderr)
 	}

@@ -15,13 +15,12 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// heldUp is what an engine logs before the last of its pauses when a network
-// driver is missing. It waits 15 s in total, for each network and each
-// endpoint.
+// heldUp is the message that the Docker Engine logs before its last retry when a network driver is missing.
+// The engine waits 15 s in total for each network and each endpoint.
 const heldUp = "retrying in 8s"
 
-// TestEngineRestarts stops, kills and starts the engine. Reported states must
-// always be true, and in the end each replica must run exactly once.
+// TestEngineRestarts stops, kills and starts the Docker Engine. The reported task states must always be
+// accurate, and in the end each replica must run exactly once.
 func TestEngineRestarts(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -33,8 +32,8 @@ func TestEngineRestarts(t *testing.T) {
 	t.Run("away for long", func(t *testing.T) {
 		const replicas = 2
 		deploy(t, h, "web", replicas, 8080)
-		// When the engine stops it, its container exits with code 0, which must
-		// not count as its own success.
+		// This service's container exits with code 0 when the Docker Engine stops it. That exit must not
+		// count as a successful completion of the task.
 		create(t, h, "--name", "polite", "--detach", "--restart-condition", "on-failure", testbed.WebV1, "sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.1; done")
 		testbed.Eventually(t, patience, running(t, h, "polite", 1))
 		do(t, h.StopEngine)
@@ -56,7 +55,8 @@ func TestEngineRestarts(t *testing.T) {
 	})
 }
 
-// TestEngineAndDaemonRestart stops both, in either order.
+// TestEngineAndDaemonRestart stops both the Docker Engine and the shoal daemon, in either order, and starts
+// them again.
 func TestEngineAndDaemonRestart(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -65,7 +65,7 @@ func TestEngineAndDaemonRestart(t *testing.T) {
 		if err := h.KillShoal(ctx); err != nil {
 			return err
 		}
-		return h.Run(ctx, "rm", "-f", "/run/docker/plugins/shoal.sock").Err() // as the systemd unit does
+		return h.Run(ctx, "rm", "-f", "/run/docker/plugins/shoal.sock").Err() // Remove the plugin socket, as the systemd unit does.
 	}
 	start := []action{startShoal(h)}
 	survives(t, h, outside, "stopped, then the daemon", []action{h.StopEngine, h.StopShoal}, start)
@@ -73,7 +73,7 @@ func TestEngineAndDaemonRestart(t *testing.T) {
 	survives(t, h, outside, "the daemon stopped, then killed", []action{h.StopShoal, h.KillEngine}, start)
 }
 
-// TestHostReset restarts a host, with the daemon or the engine first.
+// TestHostReset simulates a reboot of a host, after which either the shoal daemon or the Docker Engine starts first.
 func TestHostReset(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -86,10 +86,9 @@ func TestHostReset(t *testing.T) {
 
 type action = func(context.Context) error
 
-// survives deploys a service, runs the before actions, starts the engine and
-// runs the after actions. Then it waits until every replica runs once and is
-// reachable. Each call uses a new service, because repeated failures look like
-// a crash loop and cause a backoff.
+// survives deploys a service, runs the "before" actions, starts the Docker Engine and runs the "after"
+// actions. It then waits until every replica runs exactly once and is reachable. Each call uses a new
+// service, because repeated failures look like a crash loop and cause a restart backoff.
 func survives(t *testing.T, h, outside *testbed.Host, name string, before, after []action) {
 	t.Run(name, func(t *testing.T) {
 		const replicas = 2
@@ -124,9 +123,9 @@ func engineLog(t *testing.T, h *testbed.Host, from int) (string, int) {
 	return string(log[from:]), len(log)
 }
 
-// TestEngineAway kills the engine of one of two nodes. Within seconds the
-// managers must assign no more tasks to that node, although it is still ready
-// and keeps its tasks. When the engine is back, it must get tasks again.
+// TestEngineAway kills the Docker Engine on one of two nodes. Within seconds the managers must stop assigning
+// tasks to that node, although the node is still ready and keeps its tasks. When the engine is back, the node
+// must get tasks again.
 func TestEngineAway(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -144,7 +143,7 @@ func TestEngineAway(t *testing.T) {
 
 	do(t, h2.KillEngine)
 	began := time.Now()
-	// The node is down after about 15 seconds, which another test covers.
+	// The node is marked down after about 15 seconds. Another test covers that case.
 	inTime := func(what func() error) {
 		t.Helper()
 		down := false
@@ -196,7 +195,7 @@ func discard(t *testing.T, h *testbed.Host, name string) {
 	testbed.Eventually(t, patience, func() error { return onlyThese(h, nil) })
 }
 
-// startTime starts the engine and returns how long it took to answer.
+// startTime starts the Docker Engine and returns how long the engine took to respond.
 func startTime(t *testing.T, h *testbed.Host) time.Duration {
 	t.Helper()
 	begin := time.Now()

@@ -18,9 +18,10 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// TestExclusive: the tasks of an exclusive service lock a file that all hosts share, and keep it until
-// they are killed. Whatever happens to the host that has it, the next task finds it free. A service
-// with a longer lease outlasts the same faults.
+// TestExclusive checks that two tasks of an exclusive service never run at the same time. Each task locks a
+// file that all hosts share, and holds the lock until the task is killed. Whatever happens to the host of
+// that task, the next task must find the file unlocked. A service with a longer lease must keep running
+// through the same faults.
 func TestExclusive(t *testing.T) {
 	t.Parallel()
 	rnd, _ := seeded(t)
@@ -55,7 +56,7 @@ func TestExclusive(t *testing.T) {
 	}
 	t.Logf("%d tasks had the lock, one after the other", len(db.holders()))
 
-	// Nothing is left that costs anything.
+	// After the exclusive services are removed, no watchdog process may keep using resources.
 	testbed.Must(t, first.on.Shoal("service", "rm", "db", "steady"))
 	for _, h := range bed.Hosts() {
 		testbed.Eventually(t, patience, func() error {
@@ -67,7 +68,8 @@ func TestExclusive(t *testing.T) {
 	}
 }
 
-// TestExclusiveFailover measures how long the task of a lost host is missing, with the default lease.
+// TestExclusiveFailover measures how long an exclusive service has no running task after its host fails, with
+// the default lease.
 func TestExclusiveFailover(t *testing.T) {
 	n := rounds(t, 0)
 	if n == 0 {
@@ -77,7 +79,7 @@ func TestExclusiveFailover(t *testing.T) {
 	db := newLocker(t, swarmOf(t, 3, 0))
 	var took []time.Duration
 	for range n {
-		lasts(t.Context(), rnd, 0, 2*time.Second) // any moment between two renewals
+		lasts(t.Context(), rnd, 0, 2*time.Second) // Inject the fault at a random moment between two lease renewals.
 		took = append(took, db.suffer(hostFault{"host lost", func(l *locker, h *testbed.Host) func() {
 			mend := hostLost.begin(l, h)
 			says(t, l.other(h), "db", "exclusive: waits until", h.Name+" is down")
@@ -88,7 +90,8 @@ func TestExclusiveFailover(t *testing.T) {
 	t.Logf("missing for %v", took)
 }
 
-// hostFault is something that makes a host lose its lease. begin returns the function that ends it.
+// hostFault is a fault that makes a host lose its lease. begin injects the fault and returns a function that
+// repairs it.
 type hostFault struct {
 	name  string
 	begin func(l *locker, h *testbed.Host) (mend func())
@@ -142,14 +145,14 @@ var (
 	}}
 )
 
-// locker is the exclusive service "db", whose tasks run webapp.Hold.
+// locker controls the exclusive service "db", whose tasks run webapp.Hold to lock a shared file.
 type locker struct {
 	t   *testing.T
 	bed *testbed.Bed
 	dir string
 }
 
-// lockHolder is a task that got the lock.
+// lockHolder is a task that acquired the lock on the shared file.
 type lockHolder struct {
 	on   *testbed.Host
 	task string
@@ -164,8 +167,8 @@ func newLocker(t *testing.T, bed *testbed.Bed, flags ...string) *locker {
 	return l
 }
 
-// suffer causes a fault of the host that has the lock, until another task has it. It returns how long
-// that took.
+// suffer injects a fault on the host that holds the file lock, and repairs the fault once another task has
+// acquired the lock. It returns how long the failover took.
 func (l *locker) suffer(f hostFault) time.Duration {
 	was, begin := l.holder(), time.Now()
 	mend := f.begin(l, was.on)
@@ -178,7 +181,7 @@ func (l *locker) suffer(f hostFault) time.Duration {
 	took := time.Since(begin)
 	l.t.Logf("%s: %s, next task after %s", was.on.Name, f.name, took.Round(100*time.Millisecond))
 	mend()
-	// The next fault must leave a quorum.
+	// Wait until all managers have recovered, so that the next fault does not break the quorum.
 	testbed.Eventually(l.t, patience, func() error {
 		all, err := roles(was.on)
 		for name, role := range all {
@@ -199,7 +202,8 @@ func (l *locker) log() []string {
 	return lines(string(text))
 }
 
-// holders returns the tasks that had the lock, and ends the test if one found it taken.
+// holders returns the tasks that have held the file lock. It fails the test if any task found the file
+// already locked.
 func (l *locker) holders() (all []lockHolder) {
 	for _, line := range l.log() {
 		switch f := strings.Fields(line); f[0] {
@@ -214,7 +218,8 @@ func (l *locker) holders() (all []lockHolder) {
 	return all
 }
 
-// holder returns the last task that got the lock, and waits for the first.
+// holder returns the task that most recently acquired the file lock. If no task has acquired the lock yet,
+// holder waits.
 func (l *locker) holder() (last lockHolder) {
 	testbed.Eventually(l.t, patience, func() error {
 		all := l.holders()
@@ -227,8 +232,8 @@ func (l *locker) holder() (last lockHolder) {
 	return last
 }
 
-// free returns an error while a task has the lock. It takes the lock for a moment, so no task
-// may be about to start.
+// free returns an error while a task holds the file lock. It briefly acquires the lock itself, so do not call
+// it when a task is about to start.
 func (l *locker) free() error {
 	f, err := os.Open(filepath.Join(l.dir, "lock"))
 	if err != nil {
@@ -242,7 +247,7 @@ func (l *locker) other(than *testbed.Host) *testbed.Host {
 	return l.bed.Host((slices.Index(l.bed.Hosts(), than) + 1) % len(l.bed.Hosts()))
 }
 
-// signal sends a signal to a process of a host, and returns its ID.
+// signal sends a signal to a process on a test host, and returns the PID of that process.
 func (l *locker) signal(find func() (int, error), sig unix.Signal) (pid int) {
 	testbed.Eventually(l.t, patience, func() (err error) { pid, err = find(); return err })
 	l.must(unix.Kill(pid, sig))

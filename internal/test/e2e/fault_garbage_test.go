@@ -26,7 +26,7 @@ import (
 const (
 	// idlers is the number of idle connections to each socket.
 	idlers = 1000
-	// growth is how much memory the daemon may use for all of this test.
+	// growth is how much the daemon's memory use may grow during this whole test.
 	growth = 96 << 20
 )
 
@@ -109,8 +109,8 @@ func TestGarbage(t *testing.T) {
 			if err == nil {
 				t.Errorf("%s: %d bytes were taken", name, sent)
 			}
-			// The daemon's response may be lost with the rest of the body, but
-			// it must have closed the connection.
+			// The daemon's response can get lost when the rest of the request body is discarded. In any case
+			// the daemon must have closed the connection.
 			if resp, err := answer(conn); err == nil && resp.code != http.StatusRequestEntityTooLarge {
 				t.Errorf("%s: answered with %d: %s", name, resp.code, resp.body)
 			}
@@ -127,11 +127,11 @@ func TestGarbage(t *testing.T) {
 			conn := dialAPI(t, h)
 			if i%2 == 0 {
 				conn = dialFrom(t, outside, peers)
-				if i%4 == 0 { // the start of a TLS record, to reach the TLS code
+				if i%4 == 0 { // Start the data with a TLS record header so that it reaches the TLS code.
 					copy(b, []byte{0x16, 0x03, 0x01, byte(len(b) >> 8), byte(len(b)), 0x01})
 				}
 			}
-			_, _ = conn.Write(b) // the daemon may close the connection earlier
+			_, _ = conn.Write(b) // Ignore the error because the daemon may close the connection before the write finishes.
 			_ = conn.Close()
 		}
 		works(t, h)
@@ -156,8 +156,7 @@ func TestGarbage(t *testing.T) {
 		if got := residentBytes(t, h); got > memory+growth {
 			t.Errorf("with %d idle connections the daemon takes %d MB, %d MB before", 2*idlers, got>>20, memory>>20)
 		}
-		// The daemon must close connections with half a request before the
-		// test's timeout.
+		// The daemon must close connections with an incomplete request before the test times out.
 		hungUp := make(chan error, 1)
 		go func() {
 			_ = conns[0].SetReadDeadline(time.Now().Add(patience))
@@ -196,7 +195,7 @@ func TestGarbage(t *testing.T) {
 	testbed.Eventually(t, patience, func() error { return meshed(outside, h, "web", 8080, 2) })
 }
 
-// works fails the test unless the daemon answers requests and starts a task.
+// works fails the test unless the daemon responds to requests and can start a task.
 func works(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	api := dialed(t, h.API)
@@ -215,8 +214,8 @@ type reply struct {
 	kind, body string
 }
 
-// complaint reports whether a response blames the request, with the status
-// codes that Docker uses. A second swarm init has status 503, as in Docker.
+// complaint reports whether a response rejects the request as invalid, using the same status codes as Docker.
+// A second "swarm init" gets status 503, as in Docker.
 func complaint(r reply) bool {
 	var e struct{ Message string }
 	if err := json.Unmarshal([]byte(r.body), &e); err != nil || e.Message == "" || r.kind != "application/json" {
@@ -225,7 +224,7 @@ func complaint(r reply) bool {
 	switch {
 	case r.code == http.StatusServiceUnavailable:
 		return strings.Contains(e.Message, "already part of a swarm")
-	case r.code == http.StatusInternalServerError: // Docker's own status for these
+	case r.code == http.StatusInternalServerError: // Docker also returns status 500 for these errors.
 		return strings.Contains(e.Message, "tail values") || strings.Contains(e.Message, "out of sequence")
 	}
 	return r.code >= 400 && r.code < 500
@@ -283,7 +282,7 @@ func answer(conn net.Conn) (reply, error) {
 	return reply{resp.StatusCode, resp.Header.Get("Content-Type"), string(body)}, err
 }
 
-// pour writes a JSON body until the connection is closed, at most 1 GB.
+// pour writes an endless JSON body until the connection is closed or 1 GB has been sent.
 func pour(w io.Writer, chunked bool) (sent int, err error) {
 	block := []byte(`{"Name":"` + strings.Repeat("x", 64<<10))
 	for sent < 1<<30 {

@@ -27,8 +27,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// seedEnv sets the random seed, to repeat a run: tests that use random numbers
-// log their seed.
+// seedEnv is the environment variable that sets the random seed, so that a test run can be repeated. Tests
+// that use random numbers log their seed.
 const seedEnv = "SHOAL_FAULT_SEED"
 
 func seeded(t testing.TB) (*rand.Rand, uint64) {
@@ -44,8 +44,7 @@ func seeded(t testing.TB) (*rand.Rand, uint64) {
 	return rand.New(rand.NewPCG(seed, 0)), seed
 }
 
-// dialed returns a client of the API or of the engine, and closes it when the
-// test ends.
+// dialed returns a client for the shoal API or the Docker Engine, and closes the client when the test ends.
 func dialed(t testing.TB, open func() (*client.Client, error)) *client.Client {
 	t.Helper()
 	c, err := open()
@@ -81,15 +80,14 @@ func deploy(t testing.TB, h *testbed.Host, name string, replicas uint64, publish
 	testbed.Eventually(t, patience, func() error { return settled(h, name, int(replicas)) })
 }
 
-// life identifies a run of a container: it changes if the container is
-// restarted or replaced.
+// life identifies one run of a container. The value changes if the container is restarted or replaced.
 type life struct {
 	Container string
 	Started   string
 	Restarts  int
 }
 
-// lives returns the running containers of a service, by task.
+// lives returns the running containers of a service, keyed by task.
 func lives(h *testbed.Host, service string) (map[string]life, error) {
 	engine, err := h.Engine()
 	if err != nil {
@@ -136,9 +134,9 @@ func untouched(t testing.TB, h *testbed.Host, service string, before map[string]
 	}
 }
 
-// settled returns an error unless a service runs as it should and its reported
-// state is true: n tasks run, each in the container that it names and with its
-// own addresses, and the engine runs no other containers of the service.
+// settled returns an error unless a service has converged and its reported state is accurate. Exactly n tasks
+// must be running, each in the container that the task reports and with its own IP addresses. The Docker
+// Engine must run no other containers of the service.
 func settled(h *testbed.Host, service string, n int) error {
 	c, err := h.API()
 	if err != nil {
@@ -193,8 +191,8 @@ func settled(h *testbed.Host, service string, n int) error {
 	return nil
 }
 
-// meshed returns an error unless n tasks answer at a published port, and all of
-// them are running tasks of the service.
+// meshed returns an error unless n tasks respond at a published port, and all of them are running tasks of
+// the service.
 func meshed(from *testbed.Host, h *testbed.Host, service string, port, n int) error {
 	seen, err := answers(from, fmt.Sprintf("http://%s:%d/", h.IP, port), n)
 	if err != nil {
@@ -213,14 +211,13 @@ func meshed(from *testbed.Host, h *testbed.Host, service string, port, n int) er
 }
 
 const (
-	// flowEvery is the interval between requests: short enough to hit every
-	// relevant gap, and long enough to leave CPU time for the daemon.
+	// flowEvery is the interval between test requests. It is short enough to detect every relevant outage,
+	// and long enough to leave CPU time for the daemon.
 	flowEvery = 20 * time.Millisecond
-	// flowAtOnce bounds the requests that start together after a pause.
+	// flowAtOnce is the maximum number of delayed requests that are started at the same time after a pause.
 	flowAtOnce = 3
-	// flowTime is the timeout of a request. The requested page is fast, so the
-	// timeout only allows for a busy machine. A SYN that the kernel sends again
-	// after one second would show as a slow request.
+	// flowTime is the timeout of a test request. The requested page is fast, so the long timeout only allows
+	// for a busy machine. A SYN that the kernel retransmits after one second would show up as a slow request.
 	flowTime = 10 * time.Second
 )
 
@@ -234,7 +231,7 @@ type flow struct {
 	served  int
 	failed  []string
 	slowest time.Duration
-	when    time.Time // the slowest began
+	when    time.Time // The start time of the slowest request.
 }
 
 func startFlow(t testing.TB, from *testbed.Host, url string) *flow {
@@ -259,7 +256,7 @@ func (f *flow) run(ctx context.Context, c *http.Client, url string) {
 			return
 		case <-tick.C:
 		}
-		// A busy machine skips ticks: what is due then follows, a few at a time.
+		// A busy machine skips ticks. The overdue requests are then sent a few at a time.
 		due := int(time.Since(f.began)/flowEvery) - sent
 		for range min(due, flowAtOnce) {
 			sent++
@@ -303,8 +300,7 @@ func (f *flow) end() {
 	<-f.done
 }
 
-// check ends the flow. It fails the test if a request failed, or if there were
-// too few.
+// check stops sending requests. It fails the test if a request failed, or if too few requests were sent.
 func (f *flow) check(t testing.TB) {
 	t.Helper()
 	f.end()
@@ -318,8 +314,8 @@ func (f *flow) check(t testing.TB) {
 	}
 }
 
-// quiet checks the daemon's log at the end of a test: it must contain no crash,
-// no data race, and no errors except the expected ones.
+// quiet checks the daemon's log at the end of a test. The log must contain no crash, no data race, and no
+// errors other than the expected errors.
 func quiet(t testing.TB, h *testbed.Host, expected ...string) {
 	t.Helper()
 	res := make([]*regexp.Regexp, 0, len(expected))
@@ -371,8 +367,7 @@ func startShoal(h *testbed.Host) func(context.Context) error {
 	return func(ctx context.Context) error { return h.StartShoal(ctx) }
 }
 
-// lasts waits for a random duration between least and most, or until the test
-// ends.
+// lasts waits for a random duration between the bounds "least" and "most", or until the test ends.
 func lasts(ctx context.Context, rnd *rand.Rand, least, most time.Duration) {
 	select {
 	case <-time.After(least + time.Duration(rnd.Int64N(int64(most-least)))):

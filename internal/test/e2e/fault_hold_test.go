@@ -9,9 +9,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestRemovedDuringAHold disconnects all workers at once. The leader's own
-// network is a more likely cause than the loss of all nodes, so the leader must
-// not mark them down. Removing one that is lost must end this.
+// TestRemovedDuringAHold disconnects all workers at once. A problem with the leader's own network is more
+// likely than a failure of all workers, so the leader must not mark the workers down. Removing one of the
+// unreachable workers from the cluster must end this hold.
 func TestRemovedDuringAHold(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 3)

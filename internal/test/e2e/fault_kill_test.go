@@ -24,7 +24,7 @@ import (
 const (
 	kills   = 50
 	writers = 3
-	// perWriter limits the services that a writer has at a time.
+	// perWriter is the maximum number of services that one test client has at a time.
 	perWriter = 3
 )
 
@@ -86,8 +86,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	traffic.check(t)
 }
 
-// killOnce starts the daemon if necessary and kills it at a random moment,
-// perhaps during the start.
+// killOnce starts the daemon if necessary and kills it at a random moment, possibly during startup.
 func killOnce(t *testing.T, h *testbed.Host, rnd *rand.Rand) {
 	t.Helper()
 	started := make(chan error, 1)
@@ -110,12 +109,10 @@ func killOnce(t *testing.T, h *testbed.Host, rnd *rand.Rand) {
 	}
 }
 
-// absent is the state of a service that does not exist. Any other state is the
-// number of its replicas.
+// absent is the state of a service that does not exist. Any other state value is the service's replica count.
 const absent = -1
 
-// outcomes are the states in which a service may be, as far as its client
-// knows.
+// outcomes lists the states that a service can be in, based on what its test client knows.
 type outcomes []int
 
 func (o outcomes) only() int {
@@ -134,7 +131,7 @@ type writer struct {
 	model   map[string]outcomes
 	made    int
 	changes *atomic.Int32
-	idle    bool // its services have no tasks, because only the writes are tested
+	idle    bool // If set, the client's services have zero replicas, because only the writes to the cluster state are tested.
 	failed  error
 }
 
@@ -147,7 +144,7 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// step makes one change, after checking that earlier ones survived.
+// step checks that earlier changes to the services have survived, and then makes one new change.
 func (w *writer) step(ctx context.Context) error {
 	if err := w.settle(ctx); err != nil {
 		return err
@@ -193,7 +190,7 @@ func (w *writer) scale(ctx context.Context, name string, replicas int) error {
 	}
 	if s == nil {
 		if slices.Contains(w.model[name], absent) {
-			return nil // an unacknowledged removal took effect
+			return nil // An earlier removal took effect even though it was not acknowledged.
 		}
 		return fmt.Errorf("service %s vanished", name)
 	}
@@ -203,17 +200,17 @@ func (w *writer) scale(ctx context.Context, name string, replicas int) error {
 	return w.concluded(name, replicas, err)
 }
 
-// concluded records the result of a change. An unacknowledged change may have
-// taken effect or not, unless the error blames the request. That would be a
-// bug, because these clients send only valid requests.
+// concluded records the result of a change to a service. An unacknowledged change may or may not have taken
+// effect. An error that rejects the request as invalid indicates a bug, because the test clients send only
+// valid requests.
 func (w *writer) concluded(name string, to int, err error) error {
 	switch {
 	case err == nil:
 		w.changes.Add(1)
 		w.model[name] = outcomes{to}
 	case errdefs.IsNotFound(err) && slices.Contains(w.model[name], absent):
-		// It may be missing, as an earlier change was not acknowledged. If that
-		// was its creation, it may still appear.
+		// The service may be missing because an earlier change was not acknowledged. If that change created
+		// the service, the service may still appear later.
 	case errdefs.IsInvalidArgument(err), errdefs.IsConflict(err), errdefs.IsNotFound(err):
 		return fmt.Errorf("bring %s from %v to %d: %w", name, w.model[name], to, err)
 	default:
@@ -222,8 +219,7 @@ func (w *writer) concluded(name string, to int, err error) error {
 	return nil
 }
 
-// settle compares every service with its possible states, and records the
-// actual one.
+// settle checks that every service is in one of its possible states, and records the actual state.
 func (w *writer) settle(ctx context.Context) error {
 	for name, o := range w.model {
 		s, err := w.look(ctx, name)
@@ -237,10 +233,9 @@ func (w *writer) settle(ctx context.Context) error {
 		if !slices.Contains(o, now) {
 			return fmt.Errorf("service %s has state %d, want one of %v: an acknowledged change was lost", name, now, o)
 		}
-		// A single manager that has restarted has applied all that it will ever
-		// apply of an unacknowledged change. With several managers, the change
-		// may still take effect until a later change of the same service is
-		// acknowledged.
+		// After a single manager has restarted, an unacknowledged change has either been applied or will
+		// never be applied. With several managers, the change can still take effect until a later change to
+		// the same service is acknowledged.
 		if len(o) == 1 || !w.idle {
 			w.model[name] = outcomes{now}
 		}
@@ -248,8 +243,7 @@ func (w *writer) settle(ctx context.Context) error {
 	return nil
 }
 
-// look waits until a daemon answers, and returns a service, or nil if it does
-// not exist.
+// look waits until a daemon responds, and returns the named service, or nil if the service does not exist.
 func (w *writer) look(ctx context.Context, name string) (found *swarm.Service, err error) {
 	err = testbed.Poll(ctx, patience, func() error {
 		s, _, err := w.api.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
@@ -264,9 +258,8 @@ func (w *writer) look(ctx context.Context, name string) (found *swarm.Service, e
 	return found, err
 }
 
-// onlyThese returns an error unless the engine runs the wanted number of
-// containers for each service, and has no containers, running or not, of
-// removed services.
+// onlyThese returns an error unless the Docker Engine runs the expected number of containers for each
+// service, and has no running or stopped containers of removed services.
 func onlyThese(h *testbed.Host, want map[string]int) error {
 	engine, err := h.Engine()
 	if err != nil {

@@ -16,9 +16,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// killFor is how long managers are killed. SHOAL_SOAK multiplies it, and adds a
-// run with five managers. TestLinearizable covers other faults, and five
-// managers in every run.
+// killFor is how long the test keeps killing managers. SHOAL_SOAK multiplies this duration and adds a run
+// with five managers. TestLinearizable covers other faults, and always uses five managers.
 const killFor = 20 * time.Second
 
 // TestMinorityKilled repeatedly kills the daemons of a random minority of the
@@ -88,7 +87,7 @@ func killSome(t *testing.T, hosts []*testbed.Host, rnd *rand.Rand) int {
 	for _, i := range rnd.Perm(len(hosts))[:n] {
 		h, moment, away := hosts[i], time.Duration(rnd.Int64N(int64(300*time.Millisecond))), time.Duration(rnd.Int64N(int64(time.Second)))
 		wg.Go(func() {
-			<-time.After(moment) // the test needs random moments, so there is no condition to wait for
+			<-time.After(moment) // The test needs a random delay here, so there is no condition to wait for.
 			if err := h.KillShoal(t.Context()); err != nil {
 				t.Error(err)
 			}
@@ -103,8 +102,8 @@ func killSome(t *testing.T, hosts []*testbed.Host, rnd *rand.Rand) int {
 	return n
 }
 
-// everybodyVotes waits until all managers are reachable, so that the next kills
-// affect only a minority.
+// everybodyVotes waits until all managers are reachable, so that the next round of kills affects only a
+// minority of the managers.
 func everybodyVotes(t *testing.T, hosts []*testbed.Host) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
@@ -121,7 +120,7 @@ func everybodyVotes(t *testing.T, hosts []*testbed.Host) {
 	})
 }
 
-// everywhere returns a service's running containers on all hosts, by task.
+// everywhere returns a service's running containers on all hosts, keyed by task.
 func everywhere(t *testing.T, hosts []*testbed.Host, service string) map[string]life {
 	t.Helper()
 	all := map[string]life{}
@@ -141,6 +140,7 @@ func agrees(t *testing.T, api *client.Client, ws []*writer) {
 			t.Error(err)
 			continue
 		}
-		maps.Copy(w.model, mine.model) // the next manager must have the same result of unacknowledged changes
+		// Record how the unacknowledged changes turned out, because the next manager must report the same results.
+		maps.Copy(w.model, mine.model)
 	}
 }

@@ -24,11 +24,13 @@ volumes:
   data:
 `
 
-// releasedWithoutPreviews is the commit of the last release that knows neither releases of stacks nor previews.
+// releasedWithoutPreviews is the commit of the last shoal version that supports neither stack releases nor
+// preview environments.
 const releasedWithoutPreviews = "51ccca41d678ff2768f9f21e56f0a7bcd2717e3c"
 
-// TestReleasesUnderFaults has a manager of release 51ccca4 join a cluster with releases, and lead it. After its
-// upgrade, a token of the stack deploys a preview, which must end although the leader is lost.
+// TestReleasesUnderFaults makes a manager running shoal version 51ccca4 join and lead a cluster that has a
+// history of stack releases. After that manager is upgraded, a token scoped to the stack deploys a preview
+// environment. The preview environment must expire even though the leader fails.
 func TestReleasesUnderFaults(t *testing.T) {
 	if rounds(t, 0) == 0 {
 		t.Skip("two minutes, with release 51ccca4: set " + soakEnv)
@@ -55,7 +57,8 @@ func TestReleasesUnderFaults(t *testing.T) {
 	do(t, old.StopShoal)
 	old.Install(before)
 	do(t, startShoal(old))
-	// Among managers that are equally up to date, a leader that stops chooses the one that joined first.
+	// The join order matters. A leader that stops transfers leadership to the manager that joined first,
+	// among the managers that are equally up to date.
 	join(t, h, old, "manager")
 	join(t, h, bed.Host(1), "manager")
 	everybodyVotes(t, bed.Hosts())

@@ -51,18 +51,19 @@ func TestNetworkSettingsLost(t *testing.T) {
 				return err
 			}
 		}
-		// Traffic would also flow without this table, even where it must not.
+		// Check explicitly that the nftables table exists. Without the table, traffic would still flow,
+		// including traffic that must be blocked.
 		return h.Run(t.Context(), "nft", "list", "table", "ip", "shoal_overlay").Err()
 	}
 	testbed.Eventually(t, patience, works)
-	// Each command fails if there was nothing to remove.
+	// Each command fails if the network configuration that it removes does not exist.
 	for _, c := range []struct {
 		name, command string
 		within        time.Duration
 	}{
 		{"all nftables rules", "nft flush ruleset", soon},
 		{"own tables", "nft delete table ip shoal_overlay && nft delete table ip shoal_lb", soon},
-		{"rules of the forward chain", "iptables -F DOCKER-USER || iptables -F && iptables -P FORWARD DROP", soon},
+		{"rules of the forward chain", "iptables -F FORWARD && iptables -P FORWARD DROP", soon},
 		{"routes to tasks", "ip -4 route show | grep 'dev shl' >/run/routes && while read -r r _; do ip route del $r || exit; done </run/routes", soon},
 		{"route of the gateway", "ip route del local 169.254.1.1 dev lo table local", soon},
 		{"forwarding", "sysctl -qw net.ipv4.ip_forward=0", verified},
@@ -83,10 +84,9 @@ func TestNetworkSettingsLost(t *testing.T) {
 }
 
 const (
-	// soon is the limit for changes that the kernel reports. It allows for lost
-	// SYNs on a busy machine, but is well below the interval of periodic
-	// checks.
+	// soon is the time limit for repairing network changes that the kernel reports to the daemon. The limit
+	// allows for lost SYNs on a busy machine, but is well below the interval of the periodic checks.
 	soon = 8 * time.Second
-	// verified is the limit for changes that only periodic checks find.
+	// verified is the time limit for repairing network changes that only the periodic checks detect.
 	verified = 20 * time.Second
 )

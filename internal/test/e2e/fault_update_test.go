@@ -13,10 +13,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestUpdatesUnderFaults updates services of all modes while managers and
-// engines are killed and a host is lost. In the end each service must run
-// completely at the last requested revision, or be rolled back completely to
-// the one before. TestUpdatesUnderFaults of internal/daemon does the same in
+// TestUpdatesUnderFaults updates services of all modes while managers and Docker Engines are killed and a
+// host fails. In the end, each service must either run entirely at the last requested revision or be rolled
+// back entirely to the previous revision. The test of the same name in internal/daemon does the same in
 // simulated time, with many more faults.
 func TestUpdatesUnderFaults(t *testing.T) {
 	t.Parallel()
@@ -59,7 +58,7 @@ func TestUpdatesUnderFaults(t *testing.T) {
 	}
 }
 
-// harm causes a random fault on a host, and ends it.
+// harm injects a random fault on a host and then repairs the fault.
 func harm(t *testing.T, h *testbed.Host, rnd *rand.Rand) {
 	ctx := context.Background()
 	steps := []func() error{

@@ -8,17 +8,16 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// TestFirewalld: firewalld's own chains reject packets that other tables
-// accept. On a host with firewalld, tasks must still have DNS and reach other
-// tasks, and be reachable, also after a reload, which discards firewalld's
-// runtime configuration.
+// TestFirewalld covers hosts with firewalld, whose chains reject packets that other nftables tables accept.
+// Tasks must still resolve DNS names, reach other tasks and be reachable. This must also hold after a reload,
+// which discards firewalld's runtime configuration.
 func TestFirewalld(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
 	h := bed.Host(0)
 	do(t, h.StopShoal)
 	do(t, h.StopEngine)
-	// The ports that docs/operating.md requires to be open between nodes.
+	// These are the ports that docs/operating.md requires to be open between nodes.
 	firewall, err := h.StartFirewalld(t.Context(), "2377/tcp", "2377/udp", "4789/udp")
 	if err != nil {
 		t.Fatal(err)
@@ -47,8 +46,7 @@ func TestFirewalld(t *testing.T) {
 		}
 	}
 	works("at first")
-	// On a busy machine the reload takes longer than firewall-cmd waits for an
-	// answer.
+	// Retry, because on a busy machine the reload takes longer than firewall-cmd waits for a response.
 	testbed.Eventually(t, patience, func() error { return firewall.Cmd("--reload").Err() })
 	works("after a reload")
 }

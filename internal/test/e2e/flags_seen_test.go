@@ -17,7 +17,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// seen is a service and its only running container.
+// seen holds the inspected state of a service and of its only running container.
 type seen struct {
 	service swarm.Service
 	id      string // container ID
@@ -25,14 +25,13 @@ type seen struct {
 	box     any    // the container, as decoded JSON
 }
 
-// see waits until the only task of a service runs with the current spec, and in
-// another container than unlike, unless that is empty: a change of ports does
-// not change the task's spec, and Docker Swarm replaces the task only after a
-// while.
+// see waits until the only task of a service runs with the current spec. If the "unlike" argument is set, the
+// task's container ID must also differ from it. This is needed because a change of ports does not change the
+// task's spec, and Docker Swarm replaces the task only after a delay.
 func (c way) see(t *testing.T, name, unlike string) seen {
 	t.Helper()
 	var s seen
-	// Here two engines start many containers at the same time.
+	// The timeout is longer because two Docker Engines start many containers at the same time in this test.
 	testbed.Eventually(t, 4*patience, func() error {
 		service, raw, err := c.api.ServiceInspectWithRaw(t.Context(), name, swarm.ServiceInspectOptions{})
 		if err != nil {
@@ -74,7 +73,7 @@ func (c way) see(t *testing.T, name, unlike string) seen {
 func containerPart(t swarm.TaskSpec) string {
 	raw, err := json.Marshal([]any{t.ContainerSpec, t.Resources, t.LogDriver, t.ForceUpdate})
 	if err != nil {
-		panic(err) // it was decoded from JSON
+		panic(err) // Encoding cannot fail, because the value was decoded from JSON.
 	}
 	return string(raw)
 }
@@ -87,8 +86,8 @@ func statesOf(tasks []swarm.Task) string {
 	return strings.Join(all, ", ")
 }
 
-// at fails the test unless the value at a path is as the rule says, such as
-// "A/B/0 = 1".
+// at fails the test unless a JSON value matches the rule. A rule consists of a path and the expected value,
+// such as "A/B/0 = 1".
 func at(t *testing.T, what string, in any, rule string) {
 	t.Helper()
 	if rule == "" {
@@ -143,9 +142,8 @@ func (s seen) comparable(name string) any {
 	return spec
 }
 
-// without removes a key that differs between clusters, such as an ID, from a
-// list of objects, and sorts the list: some are stored in the order of their
-// IDs.
+// without removes a key whose value differs between clusters, such as an ID, from each object in a list. It
+// also sorts the list, because some lists are stored in ID order.
 func without(list any, key string) []any {
 	all, _ := list.([]any)
 	var out []any
@@ -158,8 +156,8 @@ func without(list any, key string) []any {
 	return out
 }
 
-// attached reports whether a service uses networks, secrets or configs, which
-// Docker Swarm's engine attaches to a container in its own way.
+// attached reports whether a service uses networks, secrets or configs. Docker Swarm attaches these to a
+// container differently than shoal does.
 func (s seen) attached() bool {
 	template := s.service.Spec.TaskTemplate
 	return len(template.Networks)+len(template.ContainerSpec.Secrets)+len(template.ContainerSpec.Configs) > 0
@@ -176,9 +174,8 @@ func inOrder(list any) []string {
 	return out
 }
 
-// comparableBox returns the container without the parts that differ between two
-// containers of one service, and without empty values, which engines represent
-// differently.
+// comparableBox returns the container's inspect data without the parts that differ between two containers of
+// the same service. It also drops empty values, which Docker Engines represent differently.
 func (s seen) comparableBox() any {
 	box := s.box.(map[string]any)
 	config, host := maps.Clone(box["Config"].(map[string]any)), maps.Clone(box["HostConfig"].(map[string]any))
@@ -187,15 +184,15 @@ func (s seen) comparableBox() any {
 		switch {
 		case strings.HasPrefix(k, "com.shoal."):
 		case strings.HasPrefix(k, "com.docker.swarm."):
-			labels[k] = "" // IDs and names differ
+			labels[k] = "" // Clear the value because IDs and names differ between containers.
 		default:
 			labels[k] = v
 		}
 	}
 	config["Labels"] = labels
-	config["Env"] = inOrder(config["Env"]) // an update changes the order
-	// Swarm passes the grace period when it stops a container. shoal sets it
-	// when it creates the container, so that every stop respects it.
+	config["Env"] = inOrder(config["Env"]) // Sort the variables because a service update changes their order.
+	// Docker Swarm passes the stop grace period when it stops a container. shoal sets the grace period when
+	// it creates the container, so that the period applies to every stop.
 	delete(config, "StopTimeout")
 	if name := config["Hostname"].(string); regexp.MustCompile(`^[0-9a-f]{12}$`).MatchString(name) {
 		delete(config, "Hostname")
@@ -223,8 +220,8 @@ func (s seen) comparableBox() any {
 	return map[string]any{"Config": config, "HostConfig": host}
 }
 
-// withoutPruneGuard returns mounts without the driver option with which shoal creates a volume that has a home.
-// docs/compatibility.md explains it.
+// withoutPruneGuard returns the mounts without the extra driver option that shoal sets when it creates a
+// volume with a home node. docs/compatibility.md explains that option.
 func withoutPruneGuard(mounts []any) []any {
 	guard := map[string]any{"Name": "local", "Options": map[string]any{"size": "0"}}
 	mounts = slices.Clone(mounts)

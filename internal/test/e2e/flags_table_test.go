@@ -9,7 +9,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// Prefixes of paths in many rows.
+// These constants are JSON path prefixes that many rows of the flag tables use.
 const (
 	inTask = "Spec/TaskTemplate/"
 	inSpec = "Spec/TaskTemplate/ContainerSpec/"
@@ -17,8 +17,8 @@ const (
 	frontNet, backNet = "10.77.1.", "10.77.2."
 )
 
-// flagGroups are the tables. Flags that a service cannot have twice, or not
-// together, are in separate groups.
+// flagGroups contains the tables of flag test cases. Flags that one service cannot have twice, or cannot
+// combine, are in separate groups.
 var flagGroups = []flagGroup{
 	{
 		name:    "full",
@@ -247,8 +247,8 @@ var flagGroups = []flagGroup{
 	},
 }
 
-// unplaced are flags that no node here can satisfy, and part of the task's
-// error.
+// unplaced lists flags that no node in the test cluster can satisfy, each with a substring of the expected
+// task error.
 var unplaced = []struct{ flags, says string }{
 	{"--constraint node.labels.zone==none", "node.labels.zone==none"},
 	{"--reserve-cpu 999", "no suitable node ("},
@@ -257,7 +257,7 @@ var unplaced = []struct{ flags, says string }{
 	{"--replicas-max-per-node 1 --replicas 2", "max replicas per node"},
 }
 
-// unsupported are flags that are refused, and part of the error.
+// unsupported lists flags that are rejected, each with a substring of the expected error.
 var unsupported = []struct{ flags, says string }{
 	{"--credential-spec file://cred.json", "credential specs are not supported"},
 	{"--isolation hyperv", `isolation "hyperv" is not supported`},
@@ -272,26 +272,25 @@ var unsupported = []struct{ flags, says string }{
 	{"--restart-condition sometimes", "sometimes"},
 }
 
-// otherTests are the flags without a row here, with the place where each is
-// tested instead.
+// otherTests lists the flags that have no row in the flag tables, and says where each flag is tested instead.
 var otherTests = map[string]map[string]string{
 	"create": {
 		"name": "in every group", "no-resolve-image": "in every group", "detach": "in every group",
-		"quiet": "TestQuiet", "credential-spec": "unsupported", "with-registry-auth": "internal/control",
+		"quiet": "TestQuiet", "credential-spec": "unsupported", "with-registry-auth": "service/control",
 		"health-start-interval": "TestReady", "schedule": "TestServices",
 	},
 	"update": {
 		"max-concurrent":   "cli/spec", // Docker's CLI accepts the flag, but ignores it
 		"no-resolve-image": "in every group", "detach": "in every group", "quiet": "TestQuiet",
 		"force": "flagGroup.test", "rollback": "flagGroup.test", "credential-spec": "unsupported",
-		"with-registry-auth": "internal/control", "health-start-interval": "TestReady", "schedule": "cli/spec",
+		"with-registry-auth": "service/control", "health-start-interval": "TestReady", "schedule": "cli/spec",
 		"abort": "TestCanary", "canary": "TestCanary", "promote": "TestCanary",
 		"canary-errors": "TestCanaryByItself", "canary-for": "TestCanaryByItself", "canary-latency": "TestCanaryByItself",
 	},
 }
 
-// flagObjects creates the secrets, configs and networks that the rows name, in
-// both clusters.
+// flagObjects creates the secrets, configs and networks that the flag test cases refer to, in both the shoal
+// cluster and the Docker Swarm cluster.
 func flagObjects(t *testing.T, h, peer *testbed.Host) {
 	t.Helper()
 	for _, in := range []struct {

@@ -19,15 +19,15 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// flagRow tests one flag of service create or update: how it is set, and its
-// effects. flags_table_test.go has a row for each flag.
+// flagRow is the test case for one flag of "service create" or "service update". It describes how the flag is
+// set and which effects are expected. flags_table_test.go has a row for each flag.
 type flagRow struct {
 	flag   string
-	values []string // the flag is repeated for each; empty for a switch, or for "flag=false"
-	spec   string   // path in the service, " = ", and the expected JSON
-	box    string   // the same for the container, as its engine inspects it
+	values []string // The flag is passed once per value. The list is empty for a boolean flag or for "flag=false".
+	spec   string   // A JSON path in the service, followed by " = " and the expected JSON value.
+	box    string   // A JSON path in the container's inspect output, followed by " = " and the expected JSON value.
 	run    string   // a command to run in the container
-	says   string   // part of its expected output
+	says   string   // A substring of the expected output of the command.
 }
 
 func (r flagRow) args() []string {
@@ -48,17 +48,16 @@ func argsOf(rows []flagRow) (args []string) {
 	return args
 }
 
-// way is a command line together with its cluster and engine.
+// way is one setup under test: a CLI together with the cluster and the Docker Engine that it talks to.
 type way struct {
 	name   string
 	ask    func(args ...string) testbed.Result
-	api    *client.Client // client of the cluster
+	api    *client.Client // The API client of the cluster.
 	engine *client.Client
 }
 
-// ways returns shoal with its own command line, shoal with the stock one, and
-// Docker Swarm. The same arguments must create the same service and the same
-// container with each.
+// ways returns the three setups to compare: shoal with its own CLI, shoal with the Docker CLI, and Docker
+// Swarm. The same arguments must create the same service and the same container in each setup.
 func ways(t *testing.T, h, peer *testbed.Host) []way {
 	t.Helper()
 	open := func(f func() (*client.Client, error)) *client.Client {
@@ -94,8 +93,7 @@ func flagBed(t *testing.T) (h, peer *testbed.Host) {
 	return h, peer
 }
 
-// offerSeats configures a generic resource on an engine that has no meaning to
-// it.
+// offerSeats configures a Docker Engine to advertise a generic resource that has no special meaning to the engine.
 func offerSeats(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	name := filepath.Join(h.Dir(), "etc/docker/daemon.json")
@@ -118,7 +116,7 @@ func offerSeats(t *testing.T, h *testbed.Host) {
 	do(t, h.StartEngine)
 }
 
-// check compares a service and its container with the rows.
+// check compares a service and its container with the expectations in the flag test cases.
 func (c way) check(t *testing.T, s seen, rows []flagRow) {
 	said := c.inside(t, s.id, rows)
 	for i, r := range rows {
@@ -132,7 +130,7 @@ func (c way) check(t *testing.T, s seen, rows []flagRow) {
 	}
 }
 
-// inside runs the commands of all rows in a container, with a single exec.
+// inside runs the commands of all flag test cases in a container, with a single exec.
 func (c way) inside(t *testing.T, id string, rows []flagRow) []string {
 	t.Helper()
 	var script strings.Builder
@@ -174,7 +172,8 @@ func each[T any](t *testing.T, all []way, do func(c way) T) []T {
 	return out
 }
 
-// suffix distinguishes the services of two command lines in one cluster.
+// suffix returns a suffix for service names, which keeps the services created by the two CLIs in the same
+// cluster apart.
 func suffix(c way) string {
 	if c.name == "shoal" {
 		return "-s"
@@ -182,9 +181,9 @@ func suffix(c way) string {
 	return ""
 }
 
-// TestEveryFlag sets every flag of service create and service update with
-// shoal's command line and with the stock one. Each must take effect in the
-// container, and the API must return it as Docker Swarm does.
+// TestEveryFlag sets every flag of "service create" and "service update" with the shoal CLI and with the
+// Docker CLI. Each flag must take effect in the container, and the API must return its value the same way as
+// Docker Swarm.
 func TestEveryFlag(t *testing.T) {
 	compared(t)
 	t.Parallel()
@@ -225,8 +224,8 @@ func TestEveryFlag(t *testing.T) {
 	})
 }
 
-// TestQuiet: with --quiet the commands wait, and print only the service's ID or
-// name, for scripts.
+// TestQuiet checks that with --quiet, the service commands still wait but print only the service's ID or
+// name, for use in scripts.
 func TestQuiet(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
@@ -247,8 +246,8 @@ func TestQuiet(t *testing.T) {
 	}
 }
 
-// everyFlag checks that the tables contain every flag in the help texts of the
-// stock command line and of shoal's own.
+// everyFlag checks that the tables of test cases cover every flag in the help texts of the Docker CLI and the
+// shoal CLI.
 func everyFlag(t *testing.T, h *testbed.Host) {
 	word := regexp.MustCompile(`(?m)^\s+(?:-\w, )?--([a-z0-9-]+)`)
 	for _, command := range []string{"create", "update"} {
@@ -283,18 +282,19 @@ func everyFlag(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// repeated are flags that do not have the same result when they are set again:
-// Docker's command line adds the value again, changes the order, or refuses.
+// repeated lists the flags that are not idempotent. When such a flag is set again, the Docker CLI adds the
+// value a second time, changes the order, or reports an error.
 var repeated = []string{"group-add", "constraint-add", "env-add", "secret-add", "config-add", "network-add", "placement-pref-add"}
 
 // flagGroup is a set of flags that one service can have at the same time.
 type flagGroup struct {
 	name    string
 	command []string  // image, command and arguments
-	create  []flagRow // for service create
-	change  []flagRow // for service update, all at once
-	undo    []flagRow // for service update, after change
-	alone   bool      // the test engine's Docker Swarm does not support them
+	create  []flagRow // The flags for "service create".
+	change  []flagRow // The flags for the first "service update", which are all passed together.
+	undo    []flagRow // The flags for a second "service update", which runs after the update with the "change" flags.
+	// If set, the flags are tested only with shoal, because Docker Swarm in the test engine does not support them.
+	alone bool
 }
 
 func (g flagGroup) test(t *testing.T, all []way) {

@@ -17,23 +17,24 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// floating is an address of a swarm that one host holds at a time.
+// floating is a test helper for a cluster's floating IP, which one host holds at a time.
 type floating struct {
 	t    *testing.T
 	bed  *testbed.Bed
 	addr netip.Addr
 
 	mu   sync.Mutex
-	lost *testbed.Host // does not count, as nobody reaches it
+	lost *testbed.Host // A host that is ignored as a holder of the floating IP, because the host is unreachable.
 }
 
-// startFloating gives a swarm an address in the hosts' subnet, and fails the test if two hosts ever have it.
+// startFloating gives the cluster a floating IP in the hosts' subnet, and fails the test if two hosts ever
+// hold that IP at the same time.
 func startFloating(t *testing.T, bed *testbed.Bed) *floating {
 	t.Helper()
 	a := bed.Host(0).IP.As4()
 	a[3] = 150
 	f := &floating{t: t, bed: bed, addr: netip.AddrFrom4(a)}
-	contains(t, testbed.Must(t, bed.Host(0).Shoal("swarm", "update", "--address", f.addr.String()+"/24")), "holds "+f.addr.String())
+	contains(t, testbed.Must(t, bed.Host(0).Shoal("swarm", "update", "--address", f.addr.String()+"/24")), "holds floating IP "+f.addr.String())
 	ctx, stop := context.WithCancel(context.Background())
 	var watch sync.WaitGroup
 	watch.Go(func() { f.watch(ctx) })
@@ -45,7 +46,7 @@ func (f *floating) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		for _, one := range f.bed.Hosts() {
 			for _, other := range f.bed.Hosts() {
-				// The first is asked again: the address may have moved in between.
+				// Check the first host a second time, because the floating IP may have moved between the two checks.
 				if one != other && f.counts(one, other) && f.on(one) && f.on(other) && f.on(one) && f.counts(one, other) {
 					f.t.Errorf("%s: %s and %s have the address at the same time", time.Now().Format("15:04:05.000"), one.Name, other.Name)
 					return
@@ -73,9 +74,9 @@ func (f *floating) setLost(h *testbed.Host) {
 	f.lost = h
 }
 
-// on reports whether a host has the address.
+// on reports whether the floating IP is configured on a host.
 func (f *floating) on(h *testbed.Host) (has bool) {
-	_ = h.OnNetwork(func() error { // it fails while the host is down
+	_ = h.OnNetwork(func() error { // Ignore the error, because the call fails while the host is down.
 		all, err := netlink.AddrList(nil, unix.AF_INET)
 		for _, a := range all {
 			has = has || a.IP.Equal(f.addr.AsSlice())
@@ -85,7 +86,8 @@ func (f *floating) on(h *testbed.Host) (has bool) {
 	return has
 }
 
-// holder waits until a host has the address that the managers name, and returns it.
+// holder waits until the floating IP is configured on the host that the managers report as its holder, and
+// returns that host.
 func (f *floating) holder(ask *testbed.Host) (holder *testbed.Host) {
 	f.t.Helper()
 	testbed.Eventually(f.t, patience, func() error {
@@ -104,19 +106,19 @@ func (f *floating) holder(ask *testbed.Host) (holder *testbed.Host) {
 	return holder
 }
 
-// neighbor returns the hardware address at which the client sends to the address.
+// neighbor returns the MAC address that the client's neighbor table has for the floating IP.
 func (f *floating) neighbor() string {
 	return field(testbed.Must(f.t, f.bed.Client().Run(f.t.Context(), "ip", "neigh", "show", f.addr.String())), "lladdr")
 }
 
-// field returns the word after another one.
+// field returns the word that follows the given name in the text.
 func field(text, name string) string {
 	_, rest, _ := strings.Cut(text, name+" ")
 	word, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
 	return word
 }
 
-// other returns a host that is none of these.
+// other returns a host that is not one of the given hosts.
 func other(bed *testbed.Bed, not ...*testbed.Host) *testbed.Host {
 	for _, h := range bed.Hosts() {
 		if !strings.Contains(names(not...), h.Name) {
@@ -126,8 +128,9 @@ func other(bed *testbed.Bed, not ...*testbed.Host) *testbed.Host {
 	return nil
 }
 
-// TestFloatingAddress: one host at a time has the swarm's address, whatever happens to it and to the managers, and
-// clients follow. It does not run in parallel with other tests, as it measures.
+// TestFloatingAddress checks that only one host at a time holds the cluster's floating IP, whatever happens
+// to that host or to the managers, and that clients reach the new holder. The test measures timing, so it
+// does not run in parallel with other tests.
 func TestFloatingAddress(t *testing.T) {
 	bed := swarmOf(t, 3, 0)
 	h1 := bed.Host(0)
@@ -143,7 +146,7 @@ func TestFloatingAddress(t *testing.T) {
 		do(t, startShoal(holder))
 		known(t, holder, bed.Hosts()...)
 		leader := leaderAmong(t, bed.Hosts())
-		do(t, leader.KillShoal) // the next one must not decide anew
+		do(t, leader.KillShoal) // The next leader must not reassign the floating IP.
 		leaderAmong(t, []*testbed.Host{other(bed, leader), other(bed, leader, other(bed, leader))})
 		do(t, startShoal(leader))
 		known(t, holder, bed.Hosts()...)
@@ -192,14 +195,16 @@ func TestFloatingAddress(t *testing.T) {
 		req := swarm.InitRequest{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: h.IP.String()}
 		req.Spec.Labels = map[string]string{"shoal.addresses": f.addr.String() + "/24"}
 		_, err = c.SwarmInit(t.Context(), req)
-		contains(t, fmt.Sprint(err), "another machine has it", "node "+h.Name+" asked")
-		req.Spec.Labels["shoal.addresses"], req.ForceNewCluster = h.IP.String()+"/24", true // there is none to force
+		contains(t, fmt.Sprint(err), "another machine already uses this IP address", "a probe from node "+h.Name)
+		// Set ForceNewCluster even though this host has no existing cluster to recover.
+		req.Spec.Labels["shoal.addresses"], req.ForceNewCluster = h.IP.String()+"/24", true
 		_, err = c.SwarmInit(t.Context(), req)
-		contains(t, fmt.Sprint(err), "an address of node "+h.Name+" itself, on eth0")
+		contains(t, fmt.Sprint(err), "already configured on node "+h.Name+", on interface eth0")
 	})
 }
 
-// taken gives the swarm a second address, which the client has: first before the request, then only after it.
+// taken gives the cluster a second floating IP that the client host also uses. In the first case the client
+// has the IP before the request is made. In the second case the client gets the IP only after the request.
 func (f *floating) taken(t *testing.T) {
 	h1, client := f.bed.Host(0), f.bed.Client()
 	second := &floating{t: t, bed: f.bed, addr: f.addr.Next()}
@@ -209,15 +214,15 @@ func (f *floating) taken(t *testing.T) {
 	ip := func(verb string) { testbed.Must(t, client.Run(t.Context(), "ip", "addr", verb, prefix, "dev", link)) }
 
 	ip("add")
-	refused(t, f.bed.Host(1).Shoal("swarm", "update", "--address", prefix), prefix, mac+" answered when node h", "keepalived")
-	refused(t, h1.Shoal("swarm", "update", "--address-rm", prefix), "no such address")
+	refused(t, f.bed.Host(1).Shoal("swarm", "update", "--address", prefix), prefix, mac+" answered a probe from node h", "keepalived")
+	refused(t, h1.Shoal("swarm", "update", "--address-rm", prefix), "no such floating IP")
 	ip("del")
-	contains(t, testbed.Must(t, h1.Shoal("swarm", "update", "--address", prefix+",constraint=node.hostname==h2")), "Node h2 holds "+prefix)
+	contains(t, testbed.Must(t, h1.Shoal("swarm", "update", "--address", prefix+",constraint=node.hostname==h2")), "Node h2 holds floating IP "+prefix)
 
 	ip("add")
-	testbed.Eventually(t, patience, func() error { // the first answer may still be of h2
+	testbed.Eventually(t, patience, func() error { // Retry because the first response may still describe node h2.
 		r := h1.Shoal("swarm", "update", "--address", prefix+",constraint=node.hostname==h3")
-		if w := missing(r.Stderr, "node h3 does not hold "+prefix, mac); w != "" {
+		if w := missing(r.Stderr, "node h3 does not hold floating IP "+prefix, mac); w != "" {
 			return fmt.Errorf("%q is not in: %s", w, r.Stderr)
 		}
 		return r.Err()
@@ -235,7 +240,8 @@ func (f *floating) taken(t *testing.T) {
 	testbed.Must(t, h1.Shoal("swarm", "update", "--address-rm", prefix))
 }
 
-// moveTo moves the address to a host, where it stays although it may leave.
+// moveTo moves the floating IP to a host with a constraint and then removes the constraint. The IP must stay
+// on that host.
 func (f *floating) moveTo(h *testbed.Host) {
 	f.t.Helper()
 	for _, constraint := range []string{",constraint=node.hostname==" + h.Name, ""} {
@@ -249,10 +255,12 @@ func (f *floating) moveTo(h *testbed.Host) {
 	}
 }
 
-// cutOff separates the holder from the leader alone: all others reach it, and so do clients.
+// cutOff blocks traffic only between the leader and the node that holds the floating IP. All other nodes and
+// the clients can still reach the holder.
 func (f *floating) cutOff(t *testing.T, page string) {
 	leader := leaderAmong(t, f.bed.Hosts())
-	testbed.Must(t, leader.Shoal("swarm", "update", "--dispatcher-heartbeat", "1s")) // a silent node is DOWN after 3 s
+	// With this heartbeat period, a node that sends no heartbeats is marked DOWN after 3 s.
+	testbed.Must(t, leader.Shoal("swarm", "update", "--dispatcher-heartbeat", "1s"))
 	defer func() { testbed.Must(t, f.holder(leader).Shoal("swarm", "update", "--dispatcher-heartbeat", "5s")) }()
 	holder := other(f.bed, leader)
 	f.moveTo(holder)
@@ -270,7 +278,8 @@ func (f *floating) cutOff(t *testing.T, page string) {
 	})
 }
 
-// loseHost pulls the cable of the holder and kills all that runs there. It measures how long clients are not served.
+// loseHost disconnects the host that holds the floating IP from the network and kills all of its processes.
+// It measures how long clients get no responses.
 func (f *floating) loseHost(t *testing.T, page string) {
 	holder := f.holder(f.bed.Host(0))
 	testbed.Must(t, f.bed.Client().Run(t.Context(), "curl", "-sf", "-o", "/dev/null", page))
@@ -294,7 +303,9 @@ func (f *floating) loseHost(t *testing.T, page string) {
 		t.Errorf("%s is lost, and holds the address", holder.Name)
 	}
 
-	testbed.Eventually(t, patience, func() error { // its kernel runs on here, unlike that of a host without power
+	// Wait until the failed host drops the floating IP. In this test the host's kernel keeps running, unlike
+	// after a real power failure.
+	testbed.Eventually(t, patience, func() error {
 		if f.on(holder) {
 			return errNotYet
 		}
@@ -309,8 +320,8 @@ func (f *floating) loseHost(t *testing.T, page string) {
 	testbed.Eventually(t, patience, running(t, other(f.bed, holder), "web", len(f.bed.Hosts())))
 }
 
-// firstServed returns when the first of many requests has succeeded: one that begins too early would have to wait
-// until its connection is repeated.
+// firstServed sends many overlapping requests and returns the time of the first success. A single request
+// that starts too early would be delayed until its connection attempt is retried.
 func (f *floating) firstServed(t *testing.T, page string) time.Time {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -7,7 +7,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestFollow: a push of a later version reaches the service, and deploying its file again does not take that back.
+// TestFollow checks automatic image updates. Pushing a newer image version updates the service, and
+// redeploying the service's stack file does not revert that update.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -29,7 +30,7 @@ func TestFollow(t *testing.T) {
 	}, "/app:1.1.0 Running")
 
 	before := mustLive(t, m, "shop_web")
-	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "-c", s.dir+"/stack.yml", "shop")), "= service shop_web", "/app:1.1.0 stays")
+	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "-c", s.dir+"/stack.yml", "shop")), "= service shop_web", "keeping image ", "/app:1.1.0: automatic image updates")
 	testbed.Must(t, m.Docker("stack", "deploy", "-c", s.dir+"/stack.yml", "shop"))
 	if image := service(t, m, "shop_web").Spec.TaskTemplate.ContainerSpec.Image; !strings.Contains(image, "/app:1.1.0@sha256:") {
 		t.Errorf("after docker stack deploy: %s", image)

@@ -18,13 +18,14 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// hook is one that a sender calls, as GitHub does.
+// hook is a test client that calls a webhook the way GitHub does.
 type hook struct {
 	sender          *http.Client
 	address, secret string
 }
 
-// newHook creates a hook, for a sender that reaches the console's address at a node.
+// newHook creates a webhook and returns a client for it. The client runs on the sender host and connects to
+// the web console's domain through the given node.
 func newHook(t *testing.T, m, sender, at *testbed.Host, args ...string) hook {
 	t.Helper()
 	roots := x509.NewCertPool()
@@ -35,7 +36,7 @@ func newHook(t *testing.T, m, sender, at *testbed.Host, args ...string) hook {
 	t.Cleanup(transport.CloseIdleConnections)
 	made := strings.Fields(testbed.Must(t, m.Shoal(append([]string{"hook", "create", "--format", "{{.Address}} {{.Secret}}"}, args...)...)))
 	h := hook{&http.Client{Transport: transport, Timeout: 2 * patience}, made[0], "not " + made[1]}
-	testbed.Eventually(t, patience, func() error { // the node learns of the address
+	testbed.Eventually(t, patience, func() error { // Wait until the node has learned the webhook's URL.
 		if answer := h.call(""); !strings.HasPrefix(answer, "401 ") {
 			return fmt.Errorf("with another secret: %s", answer)
 		}
@@ -45,7 +46,7 @@ func newHook(t *testing.T, m, sender, at *testbed.Host, args ...string) hook {
 	return h
 }
 
-// call returns the status and the body of the answer, or the error.
+// call calls the webhook and returns the status and body of the response, or the error message.
 func (h hook) call(query string) string {
 	const body = `{"ref":"refs/heads/main"}`
 	r, err := http.NewRequest(http.MethodPost, h.address+query, strings.NewReader(body))
@@ -65,11 +66,11 @@ func (h hook) call(query string) string {
 }
 
 func shopFile(image, more string) string {
-	return fmt.Sprintf(`{services: {web: {image: %q, ports: ["8080:80"], stop_grace_period: 1s, deploy: {update_config: {monitor: 300ms}}%s}}`, image, more)
+	return fmt.Sprintf(`{services: {web: {image: %q, ports: ["8080:80"], stop_grace_period: 1s, deploy: {update_config: {monitor: 2s}}%s}}`, image, more)
 }
 
-// TestGit: a token's stack follows a repository. Commits that ask for more than the token has, or for the manager's
-// files, change nothing.
+// TestGit deploys a stack from git with the permissions of a token. Commits that need more permissions than
+// the token has, or that refer to files on the manager, must change nothing.
 func TestGit(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -86,7 +87,7 @@ func TestGit(t *testing.T) {
 	token := strings.TrimSpace(testbed.Must(t, m.Shoal("token", "create", "--role", "deploy", "--stack", "shop", "--allow", "secret:forge", "ci")))
 
 	deploy := []string{"--token", token, "stack", "deploy", "--git", address, "--path", "deploy/", "--resolve-image", "never", "shop"}
-	refused(t, m.Shoal(deploy...), "the server asks for credentials")
+	refused(t, m.Shoal(deploy...), "the git server asks for credentials")
 	contains(t, testbed.Must(t, m.Shoal(append(deploy, "--git-secret", "forge")...)), "Deploying commit "+first[:7]+": Open the shop", "Creating service shop_web")
 	contains(t, testbed.Must(t, m.Shoal("stack", "ls")), first[:7], "in sync")
 	push := newHook(t, m, outside, worker, "--stack", "shop")
@@ -103,10 +104,11 @@ func TestGit(t *testing.T) {
 	untouched(t, m, "shop_web", before)
 
 	repo.Away.Store(true)
-	contains(t, push.call("?wait"), "409 ", "the server answers 503")
+	contains(t, push.call("?wait"), "409 ", "the git server answered 503")
 	repo.Away.Store(false)
 
-	// The history is rewritten, with a commit that never converges. The next push does not wait for it.
+	// Rewrite the git history with a commit whose deployment never converges. The next push must not wait for
+	// that deployment.
 	repo.Git("reset", "--hard", first)
 	stuck := repo.Commit("Never healthy", "deploy/compose.yml", shopFile(testbed.WebV1, ", healthcheck: {test: [CMD, /none], start_period: 1h}")+"}")
 	contains(t, push.call(""), "202 ")
@@ -121,10 +123,11 @@ func TestGit(t *testing.T) {
 	contains(t, testbed.Must(t, m.Shoal("stack", "ls")), good[:7], "drift: shop_web")
 	contains(t, push.call("?wait"), "409 ", "no new commit, and shop_web changed")
 	testbed.Must(t, m.Shoal("stack", "rm", "shop"))
-	refused(t, m.Shoal("stack", "status", "shop"), "follows no repository")
+	refused(t, m.Shoal("stack", "status", "shop"), "does not deploy from a git repository")
 }
 
-// TestImageHook: a thousand calls bring the new image once, and the caller learns of a rollback.
+// TestImageHook checks that a thousand webhook calls cause only one update to the new image, and that a
+// rollback is reported to the caller.
 func TestImageHook(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -161,11 +164,78 @@ func TestImageHook(t *testing.T) {
 	if audit := testbed.Must(t, m.Shoal("audit")); strings.Count(audit, "update service web") != 1 {
 		t.Errorf("not one update:\n%s", audit)
 	}
-	push(testbed.WebV1) // the tag moves back
+	push(testbed.WebV1) // Move the image tag back to the first version.
 	serves("v1")
 	container := strings.TrimSpace(testbed.Must(t, m.EngineDocker("create", testbed.WebV1)))
 	testbed.Must(t, m.EngineDocker("commit", "--change", `ENTRYPOINT ["/nothing"]`, container, "broken"))
 	push("broken")
 	contains(t, h.call("?wait"), "409 ", "service web: ", "roll")
-	contains(t, h.call("?wait=10s"), "409 ", "is not tried again")
+	contains(t, h.call("?wait"), "409 ", "is not tried again")
+	// A new webhook has not tried the image itself, but the service remembers the rollback.
+	testbed.Must(t, m.Shoal("hook", "rm", "web"))
+	contains(t, newHook(t, m, bed.Client(), m, "--service", "web").call("?wait"), "409 ", "is not tried again")
+}
+
+// TestGitWithImagesFromCI deploys a repository with a submodule and a Git LFS file. CI pushes its images after the leader
+// has seen the commit, and then calls the webhook.
+func TestGitWithImagesFromCI(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 0)
+	m, outside := bed.Host(0), bed.Client()
+	registry, err := bed.StartRegistry(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := outside.Listen("tcp", ":8000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	publish := func(from, tag string) {
+		t.Helper()
+		if err := m.Push(t.Context(), from, registry+"/app:"+tag); err != nil {
+			t.Fatal(err)
+		}
+	}
+	file := func(tag string) string {
+		return shopFile(registry+"/app:"+tag, ", configs: [style, logo]") + ", configs: {style: {file: theme/style.css}, logo: {file: logo}}}"
+	}
+	repo := gitserver.New(t)
+	address := "http://" + outside.IP.String() + ":8000" + repo.ServeHTTP(l)
+	theme := repo.Sibling("theme.git").Commit("Theme", "style.css", "from the submodule")
+	for dir, commit := range map[string]string{"theme": theme, "unused": strings.Repeat("1", 40)} {
+		if err := os.Mkdir(repo.Dir+"/"+dir, 0o755); err != nil { // Without its directory, git would remove the submodule.
+			t.Fatal(err)
+		}
+		repo.Git("update-index", "--add", "--cacheinfo", "160000,"+commit+","+dir)
+	}
+	repo.Commit("Open the shop", "compose.yml", file("main"), "logo", repo.AddLFS("from Git LFS"),
+		".gitmodules", "[submodule \"theme\"]\npath = theme\nurl = ../theme.git\n")
+	publish(testbed.WebV1, "main")
+	testbed.Must(t, m.Shoal("swarm", "update", "--ui", "ops.test"))
+	testbed.Must(t, m.RunInput(t.Context(), strings.NewReader(gitserver.Token), m.ShoalBinary(), "secret", "create", "forge", "-"))
+	contains(t, testbed.Must(t, m.Shoal("stack", "deploy", "--git", address, "--git-secret", "forge", "shop")), `submodule "unused" could not be fetched`)
+	contains(t, testbed.Must(t, m.Shoal("config", "inspect", "--pretty", "shop_style", "shop_logo")), "from the submodule", "from Git LFS")
+
+	ci := newHook(t, m, outside, m, "--stack", "shop")
+	serves := func(want string) {
+		t.Helper()
+		contains(t, ci.call("?wait"), "200 ")
+		if version, err := ask(outside.HTTP(), url(m, "8080")); version != want {
+			t.Errorf("after the webhook's answer: %q, %v", version, err)
+		}
+		contains(t, testbed.Must(t, m.Shoal("stack", "ls")), "in sync")
+	}
+	publish(testbed.WebV2, "main")
+	serves("v2")
+
+	repo.Commit("Copy all", "compose.yml", "services: {web: {build: .}}", "Dockerfile", "FROM scratch\nCOPY . /site\n")
+	contains(t, ci.call("?wait"), "409 ", "the submodule unused")
+
+	repo.Commit("Next version", "compose.yml", file("next"))
+	contains(t, ci.call("?wait"), "409 ")
+	publish(testbed.WebV1, "next")
+	serves("v1")
+
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", m.Name))
+	shown(t, func() testbed.Result { return m.Shoal("stack", "ls") }, "down: shop_web")
 }

@@ -10,8 +10,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// BenchmarkGitPush measures the time from the call of a hook to the first answer of the new commit, on three nodes. It
-// includes the build of a small image.
+// BenchmarkGitPush measures the time from a webhook call until the first response from the newly deployed
+// commit, on three nodes. The time includes building a small image.
 func BenchmarkGitPush(b *testing.B) {
 	bed := testbed.Start(b, 3, testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
 	m, outside := bed.Host(0), bed.Client()
@@ -49,7 +49,7 @@ func BenchmarkGitPush(b *testing.B) {
 		})
 		b.StopTimer()
 		call("&wait")
-		time.Sleep(3 * time.Second) // the pause between two rounds of a hook
+		time.Sleep(3 * time.Second) // Wait out the pause between two runs of a webhook.
 		b.StartTimer()
 	}
 }

@@ -21,23 +21,20 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// quick are flags that shorten the time for which a create or update is
-// monitored for failures.
+// quick contains flags that shorten the time for which a service create or update is monitored for failures.
 var quick = []string{"--update-monitor", "300ms", "--rollback-monitor", "300ms", "--no-resolve-image"}
 
-// healthy are flags that a service needs for updates without failed requests. A
-// task counts as running only once it answers. After its stop signal it still
-// accepts connections for a moment, because a server that closes its socket at
-// once resets connections that were opened just before it left the mesh and are
-// not yet accepted.
+// healthy contains the flags that a service needs in order to update without failed requests. With these
+// flags, a task counts as running only once it responds. The task also keeps accepting connections briefly
+// after its stop signal. Closing the socket immediately would reset connections that were opened just before
+// the task left the routing mesh and were not yet accepted.
 var healthy = []string{
 	"--health-cmd", "webapp healthcheck", "--health-interval", "1s", "--health-retries", "2", "--health-start-period", "3s",
 	"--env", "STOP_DELAY=200ms",
 }
 
-// compared marks a test that also runs its commands against Docker Swarm, for
-// comparison. As this takes minutes, it is skipped unless requested: see make
-// compare.
+// compared marks a test that also runs its commands against Docker Swarm for comparison. Such tests take
+// minutes, so they are skipped unless they are run with "make compare".
 func compared(t *testing.T) {
 	t.Helper()
 	if os.Getenv("SHOAL_COMPARE") == "" {
@@ -77,8 +74,7 @@ func service(t testing.TB, h *testbed.Host, name string) swarm.Service {
 	return s
 }
 
-// ids returns the container of each task of a service whose desired state is
-// running.
+// ids returns the container ID of each task of a service whose desired state is running, keyed by task ID.
 func ids(t testing.TB, h *testbed.Host, service string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -95,15 +91,14 @@ func containerOf(task swarm.Task) string {
 	return ""
 }
 
-// history returns all known tasks of a service, in the order of `service ps
-// --no-trunc`: the newest of each slot first.
+// history returns all known tasks of a service in the order of `service ps --no-trunc`, with the newest task
+// of each slot first.
 func history(t testing.TB, h *testbed.Host, service, format string) []string {
 	t.Helper()
 	return lines(testbed.Must(t, h.Shoal("service", "ps", "--no-trunc", "--format", format, service)))
 }
 
-// says waits until a line of the service's history contains all the words, and
-// returns it.
+// says waits until a line of the service's task history contains all of the given strings, and returns that line.
 func says(t testing.TB, h *testbed.Host, service string, words ...string) string {
 	t.Helper()
 	var found string
@@ -138,7 +133,7 @@ func contains(t testing.TB, text string, words ...string) {
 	}
 }
 
-// shown waits until a command's output contains all the words. Logs need this,
+// shown waits until a command's output contains all of the given strings. Checks of logs need to wait,
 // because a running task may not have written anything yet.
 func shown(t testing.TB, ask func() testbed.Result, words ...string) {
 	t.Helper()
@@ -181,11 +176,11 @@ func background(t *testing.T, h *testbed.Host, log string, env []string, argv ..
 	}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // the error is that it was killed
+		_ = cmd.Wait() // Ignore the error, which only reports that the process was killed.
 	})
 }
 
-// inside requests a page, or sends a datagram, from inside a container.
+// inside sends an HTTP request or a UDP datagram from inside a container.
 func inside(h *testbed.Host, container string, question ...string) (webapp.Report, error) {
 	r := h.Exec(context.Background(), nil, container, append([]string{"webapp"}, question...)...)
 	if err := r.Err(); err != nil {
@@ -198,7 +193,7 @@ func inside(h *testbed.Host, container string, question ...string) (webapp.Repor
 	return rep, nil
 }
 
-// inspect inspects a container through the engine itself.
+// inspect inspects a container directly through the Docker Engine.
 func inspect(t testing.TB, h *testbed.Host, id string) container.InspectResponse {
 	t.Helper()
 	c, err := h.Engine()
@@ -213,7 +208,7 @@ func inspect(t testing.TB, h *testbed.Host, id string) container.InspectResponse
 	return info
 }
 
-// load sends requests continuously.
+// load is a load generator that sends HTTP requests continuously.
 type load struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
@@ -221,11 +216,11 @@ type load struct {
 	mu     sync.Mutex
 	asked  int
 	failed []error
-	seen   map[string]int // by version
+	seen   map[string]int // The number of responses, keyed by the version of the app that responded.
 }
 
-// startLoad requests a page continuously, over new and over kept-alive connections, by IPv4 and by
-// IPv6, until the load or the test ends.
+// startLoad requests a URL continuously, over new and keep-alive connections and over both IPv4 and IPv6,
+// until the load generator is stopped or the test ends.
 func startLoad(t testing.TB, from *testbed.Host, page string) *load {
 	ctx, stop := context.WithCancel(t.Context())
 	l := &load{stop: stop, seen: map[string]int{}}
@@ -284,7 +279,7 @@ func ask(c *http.Client, page string) (version string, err error) {
 	return resp.Header.Get("X-Version"), nil
 }
 
-// met returns a condition: a task of the given version has answered.
+// met returns a condition that is true once a task of the given version has responded.
 func (l *load) met(version string) func() error {
 	return func() error {
 		l.mu.Lock()
@@ -301,8 +296,8 @@ func (l *load) end() {
 	l.wait.Wait()
 }
 
-// unharmed ends the load, and fails the test if a request failed. It returns
-// the number of answers by version.
+// unharmed stops the load generator and fails the test if a request failed. It returns the number of
+// responses per app version.
 func (l *load) unharmed(t testing.TB) map[string]int {
 	t.Helper()
 	l.end()

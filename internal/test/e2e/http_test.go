@@ -20,8 +20,8 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// browser returns a client that reaches all names at one host, over new connections or kept ones.
-// It trusts the cluster's certificates, and follows no redirects.
+// browser returns an HTTP client that sends requests for all domains to one host, over new or keep-alive
+// connections. The client trusts the cluster's certificates and does not follow redirects.
 func browser(t testing.TB, from, to *testbed.Host, roots *x509.CertPool, keep bool) *http.Client {
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -44,7 +44,7 @@ func browser(t testing.TB, from, to *testbed.Host, roots *x509.CertPool, keep bo
 	}
 }
 
-// page returns the status, the text and the Location header of a page.
+// page requests a URL and returns the status code, the body and the Location header of the response.
 func page(t testing.TB, c *http.Client, address string, edit ...func(*http.Request)) (status int, text, location string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
@@ -66,8 +66,9 @@ func page(t testing.TB, c *http.Client, address string, edit ...func(*http.Reque
 	return resp.StatusCode, string(raw), resp.Header.Get("Location")
 }
 
-// TestHTTPRoutes gives services addresses by shoal's label and by Traefik's. Every node answers
-// there, with a certificate of the cluster, while tasks are replaced and daemons upgraded.
+// TestHTTPRoutes assigns domains to services with shoal's label and with Traefik's labels. Every node must
+// serve these domains with a certificate from the cluster's CA, while tasks are replaced and daemons are
+// upgraded.
 func TestHTTPRoutes(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -84,7 +85,7 @@ func TestHTTPRoutes(t *testing.T) {
 		"--label", "traefik.http.middlewares.gate.basicauth.users=ann:{SHA}qUqP5cyxm6YcTAhz05Hph5gvu9M=", testbed.WebV1))
 	testbed.Eventually(t, patience, running(t, h1, "old", 1))
 
-	// Tools that compare the service with their file must not see what the managers add.
+	// Tools that compare the service with its source file must not see the labels that the managers add.
 	if labels := testbed.Must(t, h1.Docker("service", "inspect", "--format", "{{json .Spec.Labels}}", "old")); strings.Contains(labels, "shoal.http") {
 		t.Errorf("clients see labels that nobody wrote: %s", labels)
 	}
@@ -128,7 +129,8 @@ func TestHTTPRoutes(t *testing.T) {
 	update(t, h1, "--force", "--update-delay", "0s", "shop")
 	update(t, h1, "--force", "--update-order", "start-first", "--update-delay", "0s", "shop")
 
-	// A new release takes over from the router's process of the last one.
+	// After an upgrade, the reverse proxy process of the new release takes over from the process of the
+	// previous release.
 	newer := filepath.Join(t.TempDir(), "shoal")
 	binary, err := os.ReadFile(testbed.Binary(t))
 	if err != nil {
@@ -149,7 +151,7 @@ func TestHTTPRoutes(t *testing.T) {
 	}
 }
 
-// preflight makes a request one with which a browser asks if a script of another site may send another.
+// preflight turns a request into a CORS preflight request.
 func preflight(r *http.Request) {
 	r.Method = http.MethodOptions
 	r.Header.Set("Origin", "https://shop.test")
@@ -157,7 +159,8 @@ func preflight(r *http.Request) {
 	r.Header.Set("Access-Control-Request-Headers", "authorization")
 }
 
-// guarded has an authentication server decide about requests, which come through a load balancer.
+// guarded tests forward authentication, in which an authentication server allows or denies requests. The
+// requests arrive through a load balancer.
 func guarded(t *testing.T, bed *testbed.Bed, roots *x509.CertPool) {
 	h1, h2 := bed.Host(0), bed.Host(1)
 	create(t, h1, "--name", "sso_gate", "--label", "shoal.http=gate.test", testbed.WebV1)
@@ -184,15 +187,16 @@ func guarded(t *testing.T, bed *testbed.Bed, roots *x509.CertPool) {
 	status(http.StatusPermanentRedirect, "http://office.test/balanced", balanced)
 	testbed.Must(t, h1.Shoal("swarm", "update", "--http-trusted-proxies", bed.Client().IP.String()))
 	status(http.StatusOK, "http://office.test/balanced", balanced)
-	status(http.StatusOK, "http://office.test/balanced-twice", func(r *http.Request) { // the second proxy extends both headers
+	// The second proxy appends to both the X-Forwarded-For and the X-Forwarded-Proto header.
+	status(http.StatusOK, "http://office.test/balanced-twice", func(r *http.Request) {
 		r.Header.Set("X-Forwarded-For", "198.51.100.9, "+bed.Client().IP.String())
 		r.Header.Set("X-Forwarded-Proto", "https, http")
 	})
 	shown(t, func() testbed.Result { return h1.Shoal("service", "logs", "--access", "office") }, `198.51.100.9 - - [`, `"GET /balanced HTTP/1.1" 200`)
 }
 
-// strangers deploys two stacks that have only the ingress network in common. The hostnames of one must
-// not mean anything to the other, whose own service has such a name.
+// strangers deploys two stacks that share only the ingress network. The hostnames of one stack must not
+// resolve in the other stack, which has its own service with the same name.
 func strangers(t *testing.T, bed *testbed.Bed) {
 	h := bed.Host(0)
 	const site = `
@@ -226,7 +230,7 @@ func strangers(t *testing.T, bed *testbed.Bed) {
 	testbed.Must(t, h.Shoal("stack", "rm", "shop", "blog"))
 }
 
-// requested looks at what two nodes keep of the requests to the service shop.
+// requested checks the access logs that two nodes keep for the service "shop".
 func requested(t *testing.T, h1, h2 *testbed.Host) {
 	ask := func() testbed.Result { return h1.Shoal("service", "logs", "--access", "--format", "json", "shop") }
 	shown(t, ask, `"host":"shop.test","path":"/"`, `"status":200`, `"node":"`+h1.Name+`"`, `"node":"`+h2.Name+`"`)
@@ -249,7 +253,7 @@ func requested(t *testing.T, h1, h2 *testbed.Host) {
 	}
 }
 
-// TestHTTPRefusals: what is wrong with a route is said when it is deployed.
+// TestHTTPRefusals checks that errors in an HTTP route are reported when the route is deployed.
 func TestHTTPRefusals(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
@@ -269,7 +273,8 @@ func TestHTTPRefusals(t *testing.T) {
 		t.Errorf("a rule without its last backtick: %v %s %s", r.Err(), r.Stdout, r.Stderr)
 	}
 
-	// Another router has the ports: shoal leaves them alone, and says so.
+	// If another reverse proxy already publishes the HTTP ports, shoal must not take over the ports and must
+	// report the conflict.
 	create(t, h, "--name", "traefik", "--publish", "80:80", testbed.WebV1)
 	create(t, h, "--name", "app", "--label", "shoal.http=app.test", testbed.WebV1)
 	shown(t, func() testbed.Result { return h.Shoal("http", "ls") }, "not served: service traefik publishes port 80")

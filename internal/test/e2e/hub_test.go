@@ -9,12 +9,12 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// hub is where engines look for images without a registry in their name.
+// hub is the host name of Docker Hub, where the Docker Engine looks for images whose name includes no registry.
 const hub = "registry-1.docker.io"
 
-// dockerHub starts a registry that the hosts of a bed take for Docker Hub, with the test image
-// under the given names. So commands can name public images, and a name that does not exist is
-// refused as by Docker Hub.
+// dockerHub starts a registry that stands in for Docker Hub on the test hosts, and pushes the test image
+// under the given names. Commands can then refer to public images, and a name that does not exist is rejected
+// as on Docker Hub.
 func dockerHub(t *testing.T, bed *testbed.Bed, names ...string) {
 	t.Helper()
 	outside, dir := bed.Client(), t.TempDir()
@@ -32,7 +32,8 @@ func dockerHub(t *testing.T, bed *testbed.Bed, names ...string) {
 		dir, outside.IP, root, write("key.pem", string(key))))
 	background(t, outside, filepath.Join(dir, "registry.log"), nil, "docker-registry", "serve", config)
 	for _, h := range bed.Hosts() {
-		// Both are the host's own: see the testbed's DESIGN.md.
+		// Each test host has its own copy of /etc/hosts and its own mounts, so the real machine is not
+		// affected. See the testbed's DESIGN.md.
 		testbed.Must(t, h.Run(t.Context(), "sh", "-euc", `echo "$1 $2" >>/etc/hosts; mount --bind "$3" /etc/ssl/certs/ca-certificates.crt`, "hub", outside.IP.String(), hub, root))
 	}
 	h := bed.Host(0)

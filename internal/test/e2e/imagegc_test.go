@@ -12,8 +12,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestImagesAreRemoved fills a node's disk with images. Only those that nothing needs may go: a
-// service must run on, and roll back without a registry, and images that the user pulled stay.
+// TestImagesAreRemoved fills a node's disk with images and checks that only unused images are removed. A
+// service must keep running and must be able to roll back without a registry, and images that the user pulled
+// must be kept.
 func TestImagesAreRemoved(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -24,7 +25,8 @@ func TestImagesAreRemoved(t *testing.T) {
 	do(t, w.StartEngine)
 	do(t, startShoal(w))
 	testbed.Must(t, m.Shoal("swarm", "init"))
-	testbed.Must(t, m.Shoal("swarm", "update", "--task-history-limit", "0")) // stopped containers would keep images
+	// Keep no task history, because stopped containers would prevent the removal of their images.
+	testbed.Must(t, m.Shoal("swarm", "update", "--task-history-limit", "0"))
 	join(t, m, w, "worker")
 	registry, err := bed.StartRegistry(t.Context())
 	if err != nil {
@@ -34,7 +36,7 @@ func TestImagesAreRemoved(t *testing.T) {
 	push := func(name string) string {
 		t.Helper()
 		ballast := make([]byte, 10<<20)
-		_, _ = rand.Read(ballast) // never fails
+		_, _ = rand.Read(ballast) // rand.Read never fails.
 		if err := os.WriteFile(filepath.Join(dir, "ballast"), ballast, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +71,7 @@ func TestImagesAreRemoved(t *testing.T) {
 	if got := fmt.Sprint(present()); got != "[app app mine old]" {
 		t.Fatalf("the node has the images %s", got)
 	}
-	do(t, w.KillShoal) // which images are whose must not be forgotten
+	do(t, w.KillShoal) // After a restart, the daemon must still know which images shoal pulled and which images the user pulled.
 	do(t, startShoal(w))
 	contains(t, testbed.Must(t, m.Shoal("df", "--filter", "node="+w.Name)), w.Name, "104.9MB")
 

@@ -9,7 +9,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// app is an image that is in no registry.
+// app is the name of an image that does not exist in any registry.
 const app = "127.0.0.1:9/app:dev"
 
 const appFile = `
@@ -25,8 +25,8 @@ services:
       rollback_config: {monitor: 300ms, parallelism: 2}
 `
 
-// TestRebuiltImage builds images on one node, without a registry. All nodes must run
-// them, and only a new deployment may use a new one, scaling must not.
+// TestRebuiltImage builds images on one node, without a registry. All nodes must be able to run these images.
+// A rebuilt image may be used only after a new deployment, not when the service is scaled.
 func TestRebuiltImage(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -86,7 +86,8 @@ func TestRebuiltImage(t *testing.T) {
 	testbed.Must(t, m.Shoal("service", "rollback", "app_web"))
 	serves("one", 3)
 
-	// A build on the worker counts as well, and its daemon may die while others get the image.
+	// An image that is built on the worker is used as well, even if the worker's daemon is killed while other
+	// nodes fetch the image.
 	build(w, "three")
 	testbed.Must(t, m.Docker("service", "update", "--detach", "--image", app, "app_web"))
 	if err := w.KillShoal(t.Context()); err != nil {
@@ -98,7 +99,7 @@ func TestRebuiltImage(t *testing.T) {
 	serves("three", 3)
 }
 
-// imageID returns the ID of the image that an engine has under the name.
+// imageID returns the ID that the test image named by the constant app has on a host's Docker Engine.
 func imageID(t *testing.T, h *testbed.Host) string {
 	t.Helper()
 	return strings.TrimSpace(testbed.Must(t, h.Docker("image", "inspect", "--format", "{{.Id}}", app)))

@@ -13,8 +13,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestImport moves a Docker Swarm of two nodes to shoal while clients use it. They try the next node if one does not
-// answer, as load balancers do, and must not notice anything.
+// TestImport migrates a two-node Docker Swarm to shoal while clients send requests. Like a load balancer, the
+// clients try the next node if a node does not respond. No request may fail.
 func TestImport(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -43,16 +43,16 @@ func TestImport(t *testing.T) {
 	testbed.Must(t, h2.Exec(t.Context(), nil, container(h2, "db"), "sh", "-c", "echo kept > /data/file"))
 
 	const from = "shoal import --from unix:///run/docker.sock"
-	contains(t, run(h1, from), "2 nodes, 2 services", "! service db", "it moves with h2, which has its data (data)", "2. h2")
+	contains(t, run(h1, from), "2 nodes, 2 services", "! service db", "the service moves with node h2, which has its data (data)", "2. h2")
 	refused(t, h1.Run(t.Context(), "shoal", "import", "--apply"), "--from is missing")
 
 	clients := balance(t, bed.Client(), url(h1, "8080"), url(h2, "8080"))
 	next := regexp.MustCompile(`shoal import .*--join.*`)
 	said := run(h1, from+" --apply")
 	command := next.FindString(said)
-	contains(t, said, "h1 serves in the new cluster", "Next, on h2")
+	contains(t, said, "h1 is running in the new cluster", "Next, run this on h2")
 	contains(t, testbed.Must(t, h1.Shoal("service", "ls")), "web", "1/1", "0/1 (stopped)")
-	contains(t, run(h2, command), "Stopped until h2 serves in the new cluster: db", "All nodes have moved.")
+	contains(t, run(h2, command), "These services are stopped until h2 is running in the new cluster: db", "All nodes have moved.")
 	clients(t)
 
 	testbed.Eventually(t, patience, running(t, h1, "web", 2))
@@ -63,7 +63,7 @@ func TestImport(t *testing.T) {
 	if got := testbed.Must(t, h2.Exec(t.Context(), nil, container(h2, "web"), "cat", "/run/secrets/password")); got != "a\x00\xffb\n" {
 		t.Errorf("the secret has %q", got)
 	}
-	testbed.Eventually(t, patience, func() error { // a demotion takes a moment
+	testbed.Eventually(t, patience, func() error { // Retry because demoting a node takes a moment.
 		out := h1.Shoal("node", "inspect", "h2", "--format", "{{.Spec.Role}} {{.Spec.Labels}}")
 		if out.Stdout != "worker map[disk:big]\n" {
 			return errors.New("h2 is " + out.Stdout + out.Stderr)
@@ -72,7 +72,8 @@ func TestImport(t *testing.T) {
 	})
 }
 
-// balance sends requests until the returned function is called, which fails the test if no page answered one of them.
+// balance sends requests until the returned function is called. That function fails the test if any request
+// got no response from any of the URLs.
 func balance(t *testing.T, from *testbed.Host, pages ...string) func(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	client := &http.Client{Transport: &http.Transport{DialContext: from.Dial, DisableKeepAlives: true}, Timeout: 10 * time.Second}

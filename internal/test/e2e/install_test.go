@@ -12,8 +12,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// installation copies the files that `make install` needs, with the binary
-// under test instead of a newly built one.
+// installation copies the files that `make install` needs to a temporary directory. It uses the binary under
+// test instead of building a new binary.
 func installation(t *testing.T, shoal string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -37,7 +37,7 @@ func output(t *testing.T, argv ...string) string {
 	return string(out)
 }
 
-// TestInstall installs into a directory, as for a package, and uninstalls.
+// TestInstall installs shoal into a staging directory, as a package build does, and then uninstalls it.
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	h := testbed.Start(t, 1, testbed.WithoutImages()).Host(0)
@@ -106,7 +106,7 @@ func files(t *testing.T, dir string) []string {
 	return all
 }
 
-// TestInstallSystemd installs on a copy of this machine that systemd has booted.
+// TestInstallSystemd installs shoal on a copy of this machine that was booted with systemd.
 func TestInstallSystemd(t *testing.T) {
 	if os.Getenv(packagesEnv) == "" {
 		t.Skip("boots a machine: make test-packages")
@@ -119,9 +119,8 @@ func TestInstallSystemd(t *testing.T) {
 	newMachine(t, testbed.ThisSystem(), tree).fromSource(t, "make GO=true -C "+tree)
 }
 
-// TestInstallHost installs on a host without systemd whose engine runs other
-// containers. They must keep running, and uninstalling must leave nothing
-// behind.
+// TestInstallHost installs shoal on a host without systemd whose Docker Engine runs unrelated containers.
+// These containers must keep running, and uninstalling must leave nothing behind.
 func TestInstallHost(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)
@@ -133,7 +132,7 @@ func TestInstallHost(t *testing.T) {
 	testbed.Must(t, h.EngineDocker("run", "-d", "--name", "other", "-p", "9001:80", testbed.WebV1))
 	before := survey(t, h)
 
-	// The host has its own /var/lib, so this machine is not affected.
+	// The test host has its own /var/lib, so the machine that runs the tests is not affected.
 	const prefix = "/var/lib/installed"
 	run := func(target string) testbed.Result {
 		return h.Run(context.Background(), "make", "-C", tree, target, "GO=true", "PREFIX="+prefix)

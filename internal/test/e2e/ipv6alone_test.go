@@ -15,8 +15,9 @@ func dropIPv4(t *testing.T, h *testbed.Host) {
 	testbed.Must(t, h.Run(t.Context(), "ip", "-4", "addr", "flush", "dev", "eth0"))
 }
 
-// joinWithIPv6Alone has the third host of a running cluster, whose nodes use IPv4, join again without IPv4, as a
-// manager. The global services web and plain are on the networks closed and open.
+// joinWithIPv6Alone makes the third host of a running IPv4 cluster leave and rejoin as a manager with only
+// IPv6. The global service "web" must be on the network "closed", and the global service "plain" on the
+// network "open".
 func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	h1, h2, h3 := bed.Host(0), bed.Host(1), bed.Host(2)
 	testbed.Must(t, h3.Shoal("swarm", "leave"))
@@ -24,8 +25,8 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	testbed.Must(t, h1.Shoal("node", "promote", "h2"))
 	dropIPv4(t, h3)
 	token := strings.TrimSpace(testbed.Must(t, h1.Shoal("swarm", "join-token", "-q", "manager")))
-	refused(t, h3.Shoal("swarm", "join", "--token", token, h1.IP.String()), "has no IPv4 address", "name an IPv6 address")
-	// h2 does not lead, and must name the leader's IPv6 address.
+	refused(t, h3.Shoal("swarm", "join", "--token", token, h1.IP.String()), "has no IPv4 address", "specify an IPv6 address")
+	// Node h2 is not the leader, so it must give the joining node the leader's IPv6 address.
 	testbed.Eventually(t, patience, func() error { return h2.Shoal("node", "ls").Err() })
 	contains(t, h2.Shoal("swarm", "join-token", "manager").Stderr, "["+h2.IPv6().String()+"]:2377")
 	testbed.Must(t, h3.Shoal("swarm", "join", "--token", token, h2.IPv6().String()))
@@ -50,14 +51,15 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	}
 	whole()
 
-	// An image that only h1 has, and clients of both versions.
+	// Test an image that exists only on node h1, with both IPv4 and IPv6 clients.
 	dir := t.TempDir()
 	stack{dir: dir, m: h1}.write(t, "Dockerfile", "FROM "+testbed.WebV1+"\nCOPY Dockerfile /\n")
 	testbed.Must(t, h1.EngineDocker("build", "-q", "-t", "127.0.0.1:9/own:v1", dir))
 	create(t, h1, "--name", "own", "--mode", "global", "--publish", "8080:80", "127.0.0.1:9/own:v1")
 	served(t, bed.Client(), url(h1, "8080"), 3)
 	served(t, bed.Client(), byIPv6(url(h3, "8080")), 3)
-	// The host itself reaches the tasks of others by IPv4, which its HTTP routes depend on, too.
+	// The IPv6-only host must itself reach tasks on other nodes over IPv4. Its built-in reverse proxy also
+	// depends on this.
 	served(t, h3, "http://127.0.0.1:8080/", 3)
 	testbed.Must(t, h1.Shoal("service", "update", "-d", "--label-add", "shoal.http=own.test", "--label-add", "shoal.http.tls=off", "--label-add", "shoal.http.port=80", "own"))
 	seen := map[string]bool{}
@@ -73,17 +75,17 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	})
 	testbed.Must(t, h1.Shoal("service", "update", "-d", "--label-rm", "shoal.http", "--label-rm", "shoal.http.tls", "--label-rm", "shoal.http.port", "own"))
 
-	restart(t, h3) // it finds the managers by what it has saved
-	restart(t, h1) // another manager leads
+	restart(t, h3) // After the restart, the node must find the managers from its saved state.
+	restart(t, h1) // Restart the leader so that another manager becomes the leader.
 	whole()
 
 	address := h2.IPv6().String() + "/120"
 	testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "del", address, "dev", "eth0"))
-	finds(t, h2, doctor.CheckReach, "h2 has IPv4 alone, and h3 IPv6 alone")
+	finds(t, h2, doctor.CheckReach, "h2 has only IPv4, and h3 has only IPv6")
 	testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "add", address, "dev", "eth0", "nodad"))
 	testbed.Eventually(t, patience, well(h2))
 
-	// Only the flags of the address change.
+	// Change only the flags of the IPv6 address, not the address itself.
 	for _, preferred := range []string{"0", "forever"} {
 		testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "change", address, "dev", "eth0", "nodad", "preferred_lft", preferred))
 		testbed.Eventually(t, patience, func() error {
@@ -96,8 +98,8 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	}
 }
 
-// TestRestoreWithIPv6Alone: a manager of a WireGuard network is restored on a host without IPv4, and finds a
-// worker whose best outer address is IPv4.
+// TestRestoreWithIPv6Alone restores the manager of a cluster with a WireGuard network on a host without IPv4.
+// The restored manager must reconnect to a worker whose preferred WireGuard endpoint is an IPv4 address.
 func TestRestoreWithIPv6Alone(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3)
@@ -111,7 +113,8 @@ func TestRestoreWithIPv6Alone(t *testing.T) {
 	testbed.Must(t, lost.Shoal("backup", "save", "--passphrase-file", secret, file))
 	do(t, lost.Crash)
 	testbed.Must(t, fresh.Shoal("backup", "restore", "--passphrase-file", secret, file))
-	// The backup has the worker as ready: its vote shows that it is connected.
+	// The worker is already listed as ready in the backup, so its status proves nothing. Promote the worker,
+	// because becoming a reachable manager shows that it is connected.
 	testbed.Must(t, fresh.Shoal("node", "promote", worker.Name))
 	hasRoles(t, fresh, map[string]string{fresh.Name: "Ready Leader", worker.Name: "Ready Reachable"})
 }

@@ -9,15 +9,15 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestJobsRunOnce: a job is not repeated because managers or daemons were away, and if it
-// ran twice because a host was cut off, users are told.
+// TestJobsRunOnce checks that a job does not run again just because managers or daemons were down. If a job
+// ran twice because a host was disconnected, users must be told.
 func TestJobsRunOnce(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
 	manager, worker := bed.Host(0), bed.Host(1)
 	testbed.Must(t, manager.Shoal("service", "create", "--no-resolve-image", "--name", "job", "--mode", "replicated-job", "--schedule", "@yearly",
 		testbed.WebV1, "sh", "-c", "until [ -e /done ]; do sleep 0.1; done"))
-	// start starts a run on the worker, and returns its container.
+	// start starts a run of the job on the worker, and returns the container of that run.
 	start := func() string {
 		t.Helper()
 		testbed.Must(t, manager.Shoal("node", "update", "--availability", "pause", manager.Name))
@@ -47,10 +47,10 @@ func TestJobsRunOnce(t *testing.T) {
 			return nil
 		})
 	}
-	const oneTask = "25" // characters of an ID
+	const oneTask = "25" // The number of characters in one task ID.
 
-	// The job ends while there are no managers. A service beside shows when the node
-	// restarts what has ended.
+	// The job finishes while no manager is running. A second service on the same node shows when the node
+	// restarts tasks that have exited.
 	create(t, manager, "--name", "web", "--constraint", "node.hostname=="+worker.Name, testbed.WebV1)
 	web, container := tasks(t, manager, "web"), start()
 	do(t, manager.KillShoal)
@@ -69,15 +69,15 @@ func TestJobsRunOnce(t *testing.T) {
 	do(t, startShoal(manager))
 	last("complete " + oneTask)
 
-	// The worker's daemon is away for so long that its node is down.
+	// The worker's daemon stays stopped for so long that the node is marked down.
 	container = start()
 	do(t, worker.KillShoal)
-	last("running " + oneTask + " the daemon on " + worker.Name + " does not answer; the task goes on there")
+	last("running " + oneTask + " the daemon on " + worker.Name + " does not respond; the task keeps running there")
 	finish(worker, container)
 	do(t, startShoal(worker))
 	last("complete " + oneTask)
 
-	// The worker is cut off, and its job goes on there and elsewhere.
+	// The worker is disconnected from the network, so the job runs both on the worker and on another node.
 	start()
 	if err := worker.LinkDown(); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestJobsRunOnce(t *testing.T) {
 	if err := worker.LinkUp(); err != nil {
 		t.Fatal(err)
 	}
-	last("running 51 the task on " + worker.Name + " ran on beside its replacement until ")
+	last("running 51 the task on " + worker.Name + " kept running alongside its replacement until ")
 	finish(manager, container)
 	last("complete 51 the task on " + worker.Name)
 }

@@ -14,8 +14,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestLeave: after it leaves a swarm, a node must be as it was before it
-// joined. Other containers on it must never be affected.
+// TestLeave checks that after a node leaves a swarm, the host is in the same state as before it joined.
+// Unrelated containers on the host must never be affected.
 func TestLeave(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)

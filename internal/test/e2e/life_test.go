@@ -12,8 +12,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestCreate: without --detach the command waits and prints its progress, line
-// by line if the output is not a terminal.
+// TestCreate checks that without --detach, "service create" waits and prints its progress. If the output is
+// not a terminal, the progress is printed line by line.
 func TestCreate(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
@@ -71,7 +71,7 @@ func TestCreate(t *testing.T) {
 	}
 }
 
-// TestScale scales up and down. Remaining tasks must not be affected.
+// TestScale scales a service up and down. The remaining tasks must not be affected.
 func TestScale(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -114,8 +114,7 @@ func containers(t testing.TB, h *testbed.Host, label string) []string {
 	return lines(testbed.Must(t, h.EngineDocker("ps", "-aq", "--no-trunc", "--filter", "label="+label)))
 }
 
-// TestUpdate makes one change after another under continuous requests, none of
-// which may fail.
+// TestUpdate applies a series of service updates while requests are sent continuously. No request may fail.
 func TestUpdate(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -165,7 +164,7 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// steady returns an error until enough requests were sent.
+// steady returns an error until the load generator has sent at least 20 requests.
 func (l *load) steady() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -175,7 +174,7 @@ func (l *load) steady() error {
 	return nil
 }
 
-// TestRollback rolls back to the previous spec, and then back again.
+// TestRollback rolls a service back to its previous spec, and then rolls back again to undo the first rollback.
 func TestRollback(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -202,7 +201,7 @@ func TestRollback(t *testing.T) {
 	version(t, h, outside, "v2")
 }
 
-// version fails the test unless all answers on port 8080 come from one version.
+// version fails the test unless all responses on port 8080 come from the expected app version.
 func version(t *testing.T, h, from *testbed.Host, want string) {
 	t.Helper()
 	for _, a := range served(t, from, url(h, "8080"), 2) {
@@ -212,9 +211,8 @@ func version(t *testing.T, h, from *testbed.Host, want string) {
 	}
 }
 
-// TestUpdateFails: a failing update pauses at its first task and reports the
-// reason, while the other tasks keep serving. A later, correct update replaces
-// it.
+// TestUpdateFails checks that a failing update pauses at its first task and reports the reason, while the
+// other tasks keep serving requests. A later, valid update must replace the paused update.
 func TestUpdateFails(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -243,11 +241,14 @@ func TestUpdateFails(t *testing.T) {
 	l.unharmed(t)
 	version(t, h, outside, "v2")
 
-	// Another kind of failure, with another failure action.
+	// Now test a failing health check, with rollback as the update failure action.
 	update(t, h, "--update-failure-action", "rollback", "web")
 	l = startLoad(t, outside, url(h, "8080"))
-	said := testbed.Must(t, h.Shoal("service", "update", "--no-resolve-image", "--env-add", "HEALTH=fail", "web"))
-	contains(t, said, "dockerexec: unhealthy container", "rollback: update rolled back due to failure or early termination of task ")
+	failed := h.Shoal("service", "update", "--no-resolve-image", "--env-add", "HEALTH=fail", "web")
+	if failed.Code != 1 || strings.Contains(failed.Stdout, "converged") {
+		t.Errorf("an update that was rolled back: exit code %d\n%s", failed.Code, failed.Stdout)
+	}
+	contains(t, failed.Stdout, "dockerexec: unhealthy container", "rollback: update rolled back due to failure or early termination of task ")
 	testbed.Eventually(t, patience, func() error {
 		if status := service(t, h, "web").UpdateStatus; status == nil || status.State != swarm.UpdateStateRollbackCompleted {
 			return fmt.Errorf("update status: %+v", status)

@@ -60,8 +60,8 @@ func restart(t *testing.T, hosts ...*testbed.Host) {
 	}
 }
 
-// diskAt waits until the managers' data keys are protected by the lock of the
-// given epoch.
+// diskAt waits until the data encryption keys on the managers' disks are protected by the autolock key with
+// the given epoch number.
 func diskAt(t *testing.T, epoch int, hosts ...*testbed.Host) {
 	t.Helper()
 	for _, h := range hosts {
@@ -78,8 +78,8 @@ func diskAt(t *testing.T, epoch int, hosts ...*testbed.Host) {
 	}
 }
 
-// illegible fails the test if a manager's raft or TLS files contain private
-// keys or any of the words in the clear.
+// illegible fails the test if a manager's raft or TLS files contain unencrypted private keys, or any of the
+// given strings in plain text.
 func illegible(t *testing.T, h *testbed.Host, words ...string) {
 	t.Helper()
 	files := 0
@@ -204,16 +204,16 @@ func TestAutolock(t *testing.T) {
 
 var keyText = regexp.MustCompile(`SWMKEY-1-[A-Za-z0-9+/]{43}`)
 
-// TestKilledWhileLocking kills the daemon at random moments while the lock is
-// changed repeatedly. Each time the manager must start unlocked, or accept one
-// of the keys that were shown.
+// TestKilledWhileLocking kills the daemon at random moments while autolock is repeatedly enabled, rotated and
+// disabled. Each time, the manager must either start unlocked or accept one of the unlock keys that were
+// shown to the user.
 func TestKilledWhileLocking(t *testing.T) {
 	t.Parallel()
 	rng, _ := seeded(t)
 	bed := testbed.Start(t, 1)
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("swarm", "init"))
-	var keys []string // newest last
+	var keys []string // The unlock keys, with the newest key last.
 	locked := 0
 	for round := range 12 {
 		commands := [][]string{
@@ -259,8 +259,8 @@ func TestKilledWhileLocking(t *testing.T) {
 	t.Logf("locked after %d of 12 kills", locked)
 }
 
-// TestForceNewCluster permanently loses two of three managers while the third
-// is locked.
+// TestForceNewCluster recovers a cluster after two of its three managers fail permanently while the third
+// manager is locked.
 func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 4)
@@ -274,7 +274,7 @@ func TestForceNewCluster(t *testing.T) {
 	create(t, h1, "--name", "web", "--replicas", "4", "--publish", "8080:80", "--env", "TASK={{.Task.ID}}", testbed.WebV1)
 	old := unlockKey(t, h1)
 
-	// One manager misses a rotation, so the old key must be kept for it.
+	// One manager misses a rotation of the unlock key, so the old key must be kept for that manager.
 	if err := h3.KillShoal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -301,7 +301,7 @@ func TestForceNewCluster(t *testing.T) {
 	testbed.Must(t, unlock(t, h3, key))
 	hasState(t, h3, "active")
 
-	// Two hosts are lost with all their data; the daemon of the third restarts.
+	// Two hosts fail and lose all their data. The daemon on the third host restarts.
 	before := mustLive(t, h3, "web")
 	for _, h := range []*testbed.Host{h1, h2} {
 		if err := h.Crash(t.Context()); err != nil {
@@ -310,7 +310,7 @@ func TestForceNewCluster(t *testing.T) {
 	}
 	restart(t, h3)
 	hasState(t, h3, "locked")
-	testbed.Eventually(t, patience, func() error { // the mesh may still choose tasks on the lost hosts
+	testbed.Eventually(t, patience, func() error { // Retry because the routing mesh may still choose tasks on the failed hosts.
 		_, err := h3.Get(url(h3, "8080"))
 		return err
 	})
@@ -348,7 +348,7 @@ func TestForceNewCluster(t *testing.T) {
 		return nil
 	})
 
-	// One of the lost managers returns, and must find that it is only a worker.
+	// One of the failed managers comes back, and must find out that it is now only a worker.
 	if err := h1.StartEngine(t.Context()); err != nil {
 		t.Fatal(err)
 	}

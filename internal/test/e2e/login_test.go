@@ -13,8 +13,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestLogin logs in from another machine, with a token and as a person, and uses the cluster with
-// shoal and the stock docker.
+// TestLogin logs in from another machine, both with a token and as a user, and then uses the cluster with the
+// shoal CLI and the Docker CLI.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t, testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
@@ -31,7 +31,8 @@ func TestLogin(t *testing.T) {
 	token, _, _ := strings.Cut(testbed.Must(t, h.Shoal("token", "create", "--role", "view", "ci")), "\n")
 	contains(t, testbed.Must(t, run(token, "shoal", "login", "--name", "prod", "--token-stdin", addr)), "docker --config "+prod)
 	contains(t, testbed.Must(t, run("", "docker", "--config", prod, "service", "ls")), "web")
-	contains(t, testbed.Must(t, run("", "shoal", "service", "ls")), "web") // no daemon runs there
+	// No shoal daemon runs on the client machine, so the command must use the saved login.
+	contains(t, testbed.Must(t, run("", "shoal", "service", "ls")), "web")
 	refused(t, run("", "docker", "--config", prod, "service", "rm", "web"), "token ci (role view) may not remove service")
 
 	l, err := outside.Listen("tcp", outside.IP.String()+":443")
@@ -53,11 +54,11 @@ func TestLogin(t *testing.T) {
 	_, pin, _ := strings.Cut(told, "--pin ")
 	pin, _, _ = strings.Cut(pin, " ")
 	logIn := []string{"shoal", "login", "--name", "prod", "--oidc", "--oidc-ca", ca, "--pin", pin, addr}
-	refused(t, run("", logIn...), "ann@example.com has no role in this cluster: none is for the groups devs")
+	refused(t, run("", logIn...), "ann@example.com has no role in this cluster: no role mapping matches the groups devs")
 	testbed.Must(t, h.Shoal("swarm", "update", "--oidc-role", "group=devs:deploy"))
 	testbed.Must(t, run("", logIn...))
 	testbed.Must(t, run("", "docker", "--config", prod, "service", "rm", "web"))
 	refused(t, run("", "docker", "--config", prod, "node", "rm", h.Name), "ann@example.com (role deploy) may not remove node")
 	testbed.Must(t, h.Shoal("swarm", "update", "--oidc-rm"))
-	refused(t, run("", "docker", "--config", prod, "service", "ls"), "does not accept logins of")
+	refused(t, run("", "docker", "--config", prod, "service", "ls"), "does not accept logins from")
 }

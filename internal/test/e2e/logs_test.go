@@ -14,9 +14,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestLogsFollow: followed logs must continue without lost or repeated lines
-// while the daemons of the leader and of the task's node are killed and
-// restarted.
+// TestLogsFollow checks that "service logs --follow" continues without lost or repeated lines while the
+// daemons on the leader and on the task's node are killed and restarted.
 func TestLogsFollow(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3)
@@ -53,7 +52,7 @@ func TestLogsFollow(t *testing.T) {
 	}
 	grow("after the daemon of the task's node was killed")
 
-	// Later tasks must be followed too.
+	// The logs of tasks that start later must also be followed.
 	testbed.Must(t, asked.Shoal("service", "scale", "web=2"))
 	testbed.Eventually(t, patience, func() error {
 		if said := tasks.text(); missing(said, "web.1.", "web.2.", "listening on") != "" {
@@ -64,14 +63,14 @@ func TestLogsFollow(t *testing.T) {
 	for _, f := range []*following{ours, stock} {
 		f.counts(t)
 	}
-	// Without --follow the command must end by itself. With it, it must end
-	// when the service is removed.
+	// Without --follow, the logs command must exit on its own. With --follow, it must exit when the service
+	// is removed.
 	testbed.Must(t, asked.Shoal("service", "logs", "--tail", "2", "count"))
 	testbed.Must(t, asked.Shoal("service", "rm", "web"))
 	tasks.ends(t)
 }
 
-// following is a running command whose output grows.
+// following is a running command whose output is collected as it arrives.
 type following struct {
 	args []string
 	done chan struct{}
@@ -107,7 +106,7 @@ func (f *following) text() string {
 	return f.out.String()
 }
 
-// grows waits for ten more lines.
+// grows waits until the command has printed ten more lines.
 func (f *following) grows(t *testing.T, when string) {
 	t.Helper()
 	before := len(lines(f.text()))
@@ -119,8 +118,7 @@ func (f *following) grows(t *testing.T, when string) {
 	})
 }
 
-// counts fails the test unless each line contains the number after the previous
-// one.
+// counts fails the test unless the lines of the output are consecutive numbers.
 func (f *following) counts(t *testing.T) {
 	t.Helper()
 	last := 0

@@ -28,7 +28,7 @@ func TestLook(t *testing.T) {
 
 	for _, c := range []struct {
 		args string
-		want string // exact output, in any order of lines, if has is empty
+		want string // The exact expected output, with lines in any order. It is used only if the "has" field is empty.
 		has  []string
 	}{
 		{"service ls", "", []string{"ID", "NAME", "MODE", "REPLICAS", "IMAGE", "PORTS", "replicated   2/2", "*:8080->80/tcp"}},
@@ -96,8 +96,8 @@ func TestLook(t *testing.T) {
 			t.Errorf("%s: exit code %d, want %d; said %q, want %q", c.args, r.Code, c.code, r.Stderr, c.says)
 		}
 	}
-	// With several arguments the command must process the valid ones and report
-	// the others.
+	// With several arguments, the command must process the valid arguments and report an error for the
+	// invalid arguments.
 	r := h.Shoal("service", "rm", "none", "worker")
 	if r.Code != 1 || r.Stdout != "worker\n" || !strings.Contains(r.Stderr, "none") {
 		t.Errorf("rm of one that is not there and one that is: %+v", r)
@@ -110,8 +110,8 @@ func sorted(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// TestLogs reads the output of several tasks: all of it, its end, and new
-// lines.
+// TestLogs reads the logs of several tasks in three ways: the complete logs, only the last lines, and new
+// lines as they are written.
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
@@ -137,15 +137,15 @@ func TestLogs(t *testing.T) {
 	if out := lines(testbed.Must(t, h.Shoal("service", "logs", "--tail", "2", "--raw", all[0].ID))); len(out) == 0 || len(out) > 2 {
 		t.Errorf("the last two lines of a task: %q", out)
 	}
-	// Two lines per task, from both streams together.
+	// Expect two lines per task, counting stdout and stderr together.
 	r := h.Shoal("service", "logs", "-n", "2", "talk")
 	testbed.Must(t, r)
 	if n := len(lines(r.Stdout + r.Stderr)); n != 4 {
 		t.Errorf("the last two lines of two tasks are %d:\n%s%s", n, r.Stdout, r.Stderr)
 	}
 
-	// Following must show new lines, also of later tasks, and end when the
-	// service is removed.
+	// With --follow, the command must show new lines, including lines from tasks that start later. It must
+	// exit when the service is removed.
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	follow := h.Command(ctx, "shoal", "service", "logs", "-f", "--tail", "0", "talk")

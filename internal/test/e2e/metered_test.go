@@ -9,9 +9,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestMeteredNode: a metered worker works beside a leader of the last release and one of this,
-// serves clients after an update that it was not told of, finds a new leader, and is noticed
-// when it is lost.
+// TestMeteredNode tests a worker on a metered connection. The worker must work with a leader that runs the
+// last release and with a leader that runs this version, serve clients after a service update that it was not
+// notified of, and find a new leader. The managers must detect when the worker fails.
 func TestMeteredNode(t *testing.T) {
 	if rounds(t, 0) == 0 {
 		t.Skip("takes minutes: set " + soakEnv)
@@ -36,7 +36,7 @@ func TestMeteredNode(t *testing.T) {
 			return err
 		})
 	}
-	// runsTask shows that the worker has a session.
+	// runsTask runs a task on the worker, which proves that the worker has a session with a manager.
 	runsTask := func(by *testbed.Host, name string) {
 		t.Helper()
 		create(t, by, "--name", name, "--constraint", "node.hostname=="+worker.Name, testbed.WebV1)

@@ -8,7 +8,7 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// allowFrom restricts the clients of a running service, which has a task on every node.
+// allowFrom tests restricting which clients may connect to a running service that has a task on every node.
 func (b *netBed) allowFrom(t *testing.T) {
 	allow := func(args ...string) {
 		t.Helper()

@@ -48,7 +48,7 @@ func (b *netBed) attachable(t *testing.T) {
 			return nil
 		})
 	}
-	// inner[1] is the task on this host. No container may take its address.
+	// inner[1] is the task on this host. A standalone container must not be able to take the task's IP address.
 	theirs := inner[1].addrs["open"]
 	refused(t, h.Docker("run", "-d", "--name", "thief", "--network", "open", "--ip", theirs, testbed.WebV1), theirs+": Address already in use")
 	testbed.Must(t, h.Docker("rm", "-f", "thief"))
@@ -68,8 +68,8 @@ func (b *netBed) attachable(t *testing.T) {
 	})
 }
 
-// moved changes a service's networks. The names that it can resolve, and the
-// tasks that can resolve its name, must follow.
+// moved changes the networks of a service. The names that the service can resolve, and the tasks that can
+// resolve the service's name, must change accordingly.
 func (b *netBed) moved(t *testing.T) {
 	create(t, b.h, "--name", "mover", "--network", "front", testbed.WebV1)
 	update(t, b.h, "--network-add", "name=back,alias=new", "mover")
@@ -136,7 +136,8 @@ func (b *netBed) ingress(t *testing.T) {
 		})
 	}
 	testbed.Must(t, b.h.Shoal("service", "rm", "late"))
-	for _, h := range b.bed.Hosts() { // otherwise the next test could kill an engine that is still stopping these tasks
+	// wait for the cleanup, or the next test could kill an engine that is still stopping these tasks
+	for _, h := range b.bed.Hosts() {
 		testbed.Eventually(t, patience, func() error {
 			for _, way := range lines(testbed.Must(t, h.Run(t.Context(), "ip", "-4", "route", "show", "proto", "83"))) {
 				if strings.HasPrefix(way, "10.99.0.") {

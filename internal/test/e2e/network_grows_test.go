@@ -16,10 +16,10 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// TestNetworksGrow: subnets have only five addresses here. A service outgrows
-// them on the ingress network and on a plain, an internal and an encrypted one.
-// Old and new tasks must reach each other on each network, and everything that
-// works with one subnet must work with two.
+// TestNetworksGrow tests adding subnets to full networks. Each subnet has only five IP addresses here. A
+// service needs more addresses than that on the ingress network and on a plain, an internal and an encrypted
+// network. Old and new tasks must reach each other on each network, and everything that works with one subnet
+// must also work with two.
 func TestNetworksGrow(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3)
@@ -97,7 +97,7 @@ func TestNetworksGrow(t *testing.T) {
 				}
 				for j, back := range names[1:] {
 					if web[j].id == p.id {
-						continue // its own address is in its hosts file
+						continue // a task resolves its own IP address from its /etc/hosts file
 					}
 					if len(back.Names) != 1 || !strings.HasPrefix(back.Names[0], "web.") || !strings.HasSuffix(back.Names[0], "."+name+".") {
 						return fmt.Errorf("%s, the way back: %v %s", name, back.Names, back.Error)
@@ -119,7 +119,7 @@ func TestNetworksGrow(t *testing.T) {
 		for _, p := range b.spots["db"] {
 			questions = append(questions, webapp.Question{"get", "http://" + p.addrs["other"] + "/"}, webapp.Question{"ask", p.addrs["other"] + ":80", "hello"})
 		}
-		for _, p := range []spot{web[0], web[5]} { // only two, because each dropped packet costs a timeout
+		for _, p := range []spot{web[0], web[5]} { // test from only two tasks, because each dropped packet costs a timeout
 			for i, r := range p.must(t, questions...) {
 				if r.Error == "" {
 					t.Errorf("%v is reached from %v: %+v", questions[i], p.addrs, r.Report)
@@ -165,7 +165,7 @@ func TestNetworksGrow(t *testing.T) {
 	t.Run("guests", func(t *testing.T) {
 		have := subnetsOf(t, h1, "front")
 		var guests []spot
-		for i := range 4 { // of ten addresses, seven are taken
+		for i := range 4 { // seven of the network's ten IP addresses are already in use
 			testbed.Must(t, h3.Docker("run", "-d", "--restart", "always", "--name", fmt.Sprint("guest", i), "--network", "front", testbed.WebV1))
 			guests = append(guests, guestAt(t, h3, fmt.Sprint("guest", i)))
 		}
@@ -186,8 +186,7 @@ func TestNetworksGrow(t *testing.T) {
 			return nil
 		}
 		testbed.Eventually(t, patience, reached)
-		// After its own restart the engine must restart the containers with the
-		// same addresses.
+		// After the engine restarts, it must restart the containers with the same IP addresses.
 		if err := h3.KillEngine(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -198,6 +197,12 @@ func TestNetworksGrow(t *testing.T) {
 			for i := range guests {
 				if got := h3.EngineDocker("inspect", "-f", "{{.State.Running}}", fmt.Sprint("guest", i)); strings.TrimSpace(got.Stdout) != "true" {
 					return fmt.Errorf("guest%d: running %s %w", i, got.Stdout, got.Err())
+				}
+			}
+			// The engine's restart has stopped the tasks on its node, but the managers learn that a moment later.
+			for _, task := range tasks(t, h1, "web") {
+				if slices.ContainsFunc(web, func(p spot) bool { return p.host == h3 && p.id == containerOf(task) }) {
+					return fmt.Errorf("task %s has not been replaced yet", task.ID)
 				}
 			}
 			return running(t, h1, "web", 6)()
@@ -229,7 +234,7 @@ func subnetsOf(t *testing.T, h *testbed.Host, name string) (all []string) {
 	for _, c := range configs {
 		p := netip.MustParsePrefix(c.Subnet)
 		if p.Addr().Is6() {
-			continue // it follows from the IPv4 subnet
+			continue // the IPv6 subnet is derived from the IPv4 subnet
 		}
 		if p.Bits() != 29 || c.Gateway != p.Addr().Next().String() {
 			t.Errorf("%s: %+v", name, c)

@@ -14,10 +14,10 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestAddressesInUse: the engine's default bridge has the subnet that clusters
-// would choose first, and later the host gets a route that overlaps the ingress
-// network. Every container must be reachable at its own port, and new tasks
-// must get addresses from another subnet.
+// TestAddressesInUse tests conflicts with IP ranges that the host uses. The engine's default bridge has the
+// subnet that the cluster would choose first, and later the host gets a route that overlaps the ingress
+// network. Every container must be reachable at its own port, and new tasks must get IP addresses from
+// another subnet.
 func TestAddressesInUse(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)
@@ -49,7 +49,7 @@ func TestAddressesInUse(t *testing.T) {
 	first := ingressAddress(t, tasks(t, h, "web")[0]).Masked()
 	testbed.Must(t, h.Run(t.Context(), "ip", "route", "add", first.String(), "via", client.IP.String()))
 	testbed.Eventually(t, patience, func() error {
-		if said := h.Shoal("doctor").Stdout; !strings.Contains(said, "this host uses "+first.String()+" (route by ") {
+		if said := h.Shoal("doctor").Stdout; !strings.Contains(said, "this host already uses the overlapping range "+first.String()+" (route by ") {
 			return fmt.Errorf("the doctor does not say so: %s", said)
 		}
 		return nil

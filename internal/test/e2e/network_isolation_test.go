@@ -11,12 +11,12 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// isolation tries to reach everything that a container must not reach.
+// isolation checks from inside a container that all addresses that the container must not reach are unreachable.
 func (b *netBed) isolation(t *testing.T) {
 	web, db, inner := b.spots["web"], b.spots["db"], b.spots["inner"]
 	asker := web[0]
 	var questions []webapp.Question
-	for _, p := range slices.Concat(db, inner, b.spots["shut"]) { // on the same node and on others
+	for _, p := range slices.Concat(db, inner, b.spots["shut"]) { // tasks on the same node and on other nodes
 		for _, addr := range p.addrs {
 			questions = append(questions, webapp.Question{"get", "http://" + addr + "/"}, webapp.Question{"ask", addr + ":80", "hello"})
 		}
@@ -25,10 +25,9 @@ func (b *netBed) isolation(t *testing.T) {
 		vip := b.vip(t, name, network)
 		questions = append(questions, webapp.Question{"get", "http://" + vip + "/"}, webapp.Question{"ask", vip + ":80", "hello"})
 	}
-	// A task that shares one network must be unreachable at its address on
-	// another.
+	// A task that shares one network with the client must be unreachable at its IP address on another network.
 	questions = append(questions, webapp.Question{"get", "http://" + b.spots["both"][1].addrs["back"] + "/"})
-	for _, h := range b.bed.Hosts() { // the ports of daemons and of the tunnel
+	for _, h := range b.bed.Hosts() { // the ports of the shoal daemons and of the tunnel between nodes
 		questions = append(questions, webapp.Question{"dial", h.IP.String() + ":2377"}, webapp.Question{"ask", h.IP.String() + ":2377", "hello"},
 			webapp.Question{"ask", h.IP.String() + ":4789", "hello"})
 	}
@@ -39,8 +38,8 @@ func (b *netBed) isolation(t *testing.T) {
 		}
 	}
 
-	// Tasks must be unreachable from the engine's default network, and from
-	// outside at their own addresses.
+	// Tasks must be unreachable at their own IP addresses from the engine's default bridge network and from
+	// outside the cluster.
 	testbed.Must(t, b.h.EngineDocker("run", "-d", "--name", "plain", testbed.WebV1))
 	plain := spot{host: b.h, id: inspect(t, b.h, "plain").ID}
 	testbed.Must(t, b.bed.Client().Run(t.Context(), "ip", "route", "add", "10.0.0.0/16", "via", b.h.IP.String()))
@@ -63,9 +62,8 @@ func (b *netBed) isolation(t *testing.T) {
 	b.spoofed(t)
 }
 
-// spoofed sends datagrams with false source addresses, which must be dropped.
-// One with the sender's own address must arrive, or the test would prove
-// nothing.
+// spoofed sends UDP datagrams with forged source addresses, which must be dropped. As a control, a datagram
+// with the sender's real address must arrive.
 func (b *netBed) spoofed(t *testing.T) {
 	liar := b.spots["web"][0]
 	target := b.spots["web"][1]
@@ -97,8 +95,8 @@ func (b *netBed) spoofed(t *testing.T) {
 	}
 }
 
-// wayOut checks that tasks reach other hosts with their node's address, but not
-// from an internal network.
+// wayOut checks that tasks reach external hosts with their node's IP address as the source, and that tasks on
+// an internal network cannot reach external hosts.
 func (b *netBed) wayOut(t *testing.T) {
 	client := b.bed.Client()
 	l, err := client.Listen("tcp4", ":7001")

@@ -10,10 +10,9 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// TestNodeLocalNetworks: tasks on a macvlan network have addresses in the
-// hosts' own subnet, where other machines reach them directly, and can still
-// publish ports. Tasks on a network with driver bridge reach each other on
-// their node.
+// TestNodeLocalNetworks checks that tasks on a macvlan network get IP addresses in the hosts' own subnet,
+// where other machines reach them directly, and that these tasks can still publish ports. It also checks that
+// tasks on a network with the bridge driver reach each other on the same node.
 func TestNodeLocalNetworks(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)

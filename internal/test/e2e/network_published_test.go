@@ -19,9 +19,9 @@ import (
 // three tasks is never chosen is one in ten million.
 const tries = 40
 
-// published sends requests from everywhere to every node, over TCP and UDP. All
-// tasks must answer (for a port in host mode, only the node's own), and see the
-// client's address.
+// published sends TCP and UDP requests from every kind of client to the published ports of every node. All
+// tasks must answer and must see the client's IP address. For a port in host mode, only the task on the
+// addressed node must answer.
 func (b *netBed) published(t *testing.T) {
 	for _, target := range b.bed.Hosts() {
 		for _, port := range []string{"8080", "8181", "9090"} {
@@ -54,7 +54,7 @@ func (b *netBed) besideBridge(t *testing.T) {
 	b.spots["bridged"] = b.find(t, "bridged")
 	client := b.bed.Client()
 	for _, target := range b.bed.Hosts() {
-		testbed.Eventually(t, patience, func() error { // until the node knows the service
+		testbed.Eventually(t, patience, func() error { // retry until the node has learned about the service
 			_, err := client.Get("http://" + target.IP.String() + ":8097/")
 			return err
 		})
@@ -63,8 +63,8 @@ func (b *netBed) besideBridge(t *testing.T) {
 	testbed.Must(t, b.h.Shoal("service", "rm", "bridged"))
 }
 
-// chosen tests host-mode ports without a number: the node must choose and
-// report one, which must still work after the daemon restarts.
+// chosen tests host-mode ports that have no published port number. The node must choose and report a port,
+// and that port must still work after the daemon restarts.
 func (b *netBed) chosen(t *testing.T) {
 	client := b.bed.Client()
 	for _, task := range tasks(t, b.h, "inner") {
@@ -85,7 +85,7 @@ func (b *netBed) chosen(t *testing.T) {
 		do(t, p.host.KillShoal)
 		do(t, startShoal(p.host))
 		testbed.Eventually(t, patience, answers)
-		testbed.Eventually(t, patience, func() error { // the manager may have been the one that was killed
+		testbed.Eventually(t, patience, func() error { // retry, because the killed daemon may have been the manager
 			ps := b.h.Shoal("service", "ps", "--format", "{{.Ports}}", "--filter", "id="+task.ID, "inner")
 			if want := fmt.Sprintf("*:%d->80/tcp", ports[0].PublishedPort); strings.TrimSpace(ps.Stdout) != want {
 				return fmt.Errorf("service ps shows %q, want %q: %v", ps.Stdout, want, ps.Err())
@@ -114,7 +114,7 @@ func (b *netBed) fromHost(t *testing.T, from *testbed.Host, addr, port string, t
 		tcp = append(tcp, replied(a.Report, err))
 		rep, uerr := from.AskUDP(addr+":"+port, "hello", 2*time.Second)
 		if udp = append(udp, replied(rep, uerr)); err != nil || uerr != nil {
-			break // more failures would only take time
+			break // stop at the first failure, because further failures would only slow down the test
 		}
 	}
 	what := fmt.Sprintf("from %s to %s:%s", from.Name, addr, port)
@@ -130,9 +130,9 @@ func replied(rep webapp.Report, err error) webapp.Reply {
 	return r
 }
 
-// fromTask sends requests from inside a task to all nodes. Through its own
-// node, servers see the task's address; through others they see its node's, as
-// for any container.
+// fromTask sends requests from inside a task to the published ports of all nodes. Through the task's own
+// node, the servers see the task's IP address. Through other nodes, the servers see the IP address of the
+// task's node, as for any container.
 func (b *netBed) fromTask(t *testing.T, p spot) {
 	t.Helper()
 	type way struct {
@@ -164,10 +164,9 @@ func (b *netBed) fromTask(t *testing.T, p spot) {
 	}
 }
 
-// kin reports whether a task that publishes no port itself shares a network
-// with the tasks behind a port. Over UDP these see its node's address;
-// otherwise they would answer it directly, from an address that it has not
-// contacted.
+// kin reports whether a client task that publishes no port shares a network with the tasks behind a published
+// port. Over UDP, these server tasks see the IP address of the client's node. Otherwise they would reply to
+// the client directly, from an address that the client has not contacted.
 func (b *netBed) kin(p spot, port string) bool {
 	for _, s := range b.servers(port) {
 		for network := range s.addrs {
@@ -179,8 +178,8 @@ func (b *netBed) kin(p spot, port string) bool {
 	return false
 }
 
-// judge checks which tasks answered, and which client address they saw. self is
-// the expected address; "" stands for any of the asking task's own.
+// judge checks which tasks answered and which client IP address they saw. self is the expected client
+// address. "" means any of the requesting task's own addresses.
 func (b *netBed) judge(t *testing.T, what, port string, from, target *testbed.Host, self string, replies []webapp.Reply, asker ...spot) {
 	t.Helper()
 	servers, seen := b.servers(port), map[string]bool{}
@@ -198,10 +197,9 @@ func (b *netBed) judge(t *testing.T, what, port string, from, target *testbed.Ho
 		case self == "":
 			want = slices.Collect(maps.Values(asker[0].addrs))
 		case from != b.bed.Client() && strings.Contains(self, ":"):
-			want = append(want, netkit.NodeAddr6(from.IP).String()) // stands for the host on all nodes
+			want = append(want, netkit.NodeAddr6(from.IP).String()) // this IPv6 address represents the client host on all nodes
 		case target != from && server.host == from && port != "9090":
-			// A node drops packets from outside that have its own address as
-			// their source.
+			// A node drops incoming packets whose source is the node's own IP address.
 			want = []string{target.IP.String()}
 		}
 		if !slices.Contains(want, saw) {

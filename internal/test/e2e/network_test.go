@@ -38,16 +38,15 @@ type spot struct {
 // name returns the container's hostname, which its server reports.
 func (p spot) name() string { return p.id[:12] }
 
-// TestNetworks: tasks that share a network must reach each other by name,
-// address and virtual address, on any node; others must not. Published ports
-// must lead to every task from every node, whatever networks the tasks are on,
-// and tasks must see the client's address.
+// TestNetworks checks that tasks that share a network reach each other by name, IP address and virtual IP on
+// any node, and that other tasks cannot reach each other. Published ports must route to every task from every
+// node, regardless of the tasks' networks, and tasks must see the client's IP address.
 func TestNetworks(t *testing.T) {
 	t.Parallel()
 	b := &netBed{bed: swarmOf(t, 1, 2), spots: map[string][]spot{}}
 	b.h = b.bed.Host(0)
 	for _, args := range [][]string{{"front"}, {"back"}, {"--attachable", "open"}, {"--internal", "shut"}} {
-		testbed.Must(t, b.h.Shoal(append([]string{"network", "create", "-d", "overlay"}, args...)...))
+		testbed.Must(t, b.h.Shoal(append([]string{"network", "create", "-d", "overlay", "--ipv6"}, args...)...))
 	}
 	services := map[string][]string{
 		"web":   {"--network", "name=front,alias=www", "--publish", "8080:80", "--publish", "8080:80/udp"},
@@ -102,7 +101,7 @@ func spotsOf(t *testing.T, bed *testbed.Bed, service string) (all []spot) {
 		p := spot{host: h, id: containerOf(task), addrs: map[string]string{}}
 		for _, at := range task.NetworksAttachments {
 			if len(at.Addresses) == 0 {
-				continue // the engine's own network
+				continue // a network that the engine manages has no address from the cluster
 			}
 			p.addrs[at.Network.Spec.Name] = netip.MustParsePrefix(at.Addresses[0]).Addr().String()
 		}
@@ -112,7 +111,7 @@ func spotsOf(t *testing.T, bed *testbed.Bed, service string) (all []spot) {
 	return all
 }
 
-// vip returns a service's virtual address on a network.
+// vip returns a service's virtual IP on a network.
 func (b *netBed) vip(t *testing.T, name, network string) string {
 	t.Helper()
 	id := strings.TrimSpace(testbed.Must(t, b.h.Shoal("network", "inspect", "--format", "{{.ID}}", network)))
@@ -125,7 +124,7 @@ func (b *netBed) vip(t *testing.T, name, network string) string {
 	return ""
 }
 
-// sameByIPv6 checks that a name has the IPv6 addresses that belong to its IPv4 ones.
+// sameByIPv6 checks that a name resolves to the IPv6 addresses that correspond to its IPv4 addresses.
 func sameByIPv6(t *testing.T, name string, v4 []string, got webapp.Reply) {
 	t.Helper()
 	var ends []string
@@ -165,7 +164,7 @@ func addresses(spots []spot, network string) (all []string) {
 	return all
 }
 
-// talk sends requests from inside a container, all with one command.
+// talk sends several requests from inside a container, using a single exec command.
 func (p spot) talk(t *testing.T, questions ...webapp.Question) ([]webapp.Reply, error) {
 	t.Helper()
 	in, err := json.Marshal(questions)
@@ -241,8 +240,7 @@ func (b *netBed) names(t *testing.T) {
 			}
 		}
 	}
-	// The reverse lookup of a task's address must return the task and its
-	// network.
+	// A reverse DNS lookup of a task's IP address must return the names of the task and its network.
 	got := both[0].must(t, webapp.Question{"addr", db[1].addrs["back"]})[0]
 	if len(got.Names) != 1 || !strings.HasPrefix(got.Names[0], "db.") || !strings.HasSuffix(got.Names[0], ".back.") {
 		t.Errorf("the name of a task's address: %v %s", got.Names, got.Error)
@@ -275,8 +273,8 @@ func (b *netBed) names(t *testing.T) {
 	}
 }
 
-// removal: a network that is in use cannot be removed. An unused one must leave
-// nothing behind, even on a node whose daemon or engine was down.
+// removal checks that a network that is in use cannot be removed. Removing an unused network must leave
+// nothing behind, even on a node whose daemon or engine was down at the time.
 func (b *netBed) removal(t *testing.T) {
 	refused(t, b.h.Shoal("network", "rm", "front"), "network front is in use by service")
 	h2, h3 := b.bed.Host(1), b.bed.Host(2)
@@ -299,7 +297,7 @@ func (b *netBed) removal(t *testing.T) {
 	b.gone(t, h3)
 }
 
-// gone waits until a host has none of the networks.
+// gone waits until all of the test's networks have been removed from a host.
 func (b *netBed) gone(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	began := time.Now()
@@ -314,7 +312,7 @@ func (b *netBed) gone(t *testing.T, h *testbed.Host) {
 			}
 		}
 		for _, r := range lines(testbed.Must(t, h.Run(t.Context(), "ip", "-4", "route", "show", "proto", "83"))) {
-			if !strings.Contains(r, " 10.99.0.0/24 ") { // the ingress network's
+			if !strings.Contains(r, " 10.99.0.0/24 ") { // the route of the ingress network may remain
 				return fmt.Errorf("%s still has the route %s", h.Name, r)
 			}
 		}

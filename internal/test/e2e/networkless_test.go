@@ -9,9 +9,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestWithoutNetAdmin runs a daemon that may not change its host's network. Its
-// node must run only tasks that need no cluster network, but serve the
-// published ports of all.
+// TestWithoutNetAdmin runs a daemon that lacks the capability to change its host's network configuration. The
+// node must run only tasks that need no cluster network, but must still serve the published ports of all
+// services.
 func TestWithoutNetAdmin(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -26,8 +26,8 @@ func TestWithoutNetAdmin(t *testing.T) {
 		}
 	}
 
-	// Without CAP_NET_ADMIN a daemon could not maintain the network
-	// configuration of an earlier one, so it must refuse to start.
+	// Without CAP_NET_ADMIN, a daemon cannot maintain the network configuration that an earlier daemon
+	// created, so it must refuse to start.
 	join()
 	testbed.Eventually(t, patience, func() error {
 		return h2.Run(t.Context(), "ip", "link", "show", "shoal0").Err()
@@ -64,17 +64,17 @@ func TestWithoutNetAdmin(t *testing.T) {
 		return err
 	})
 
-	// No request may fail during an update, even through two nodes.
+	// No request may fail during an update, even if the request passes through two nodes.
 	l := startLoad(t, bed.Client(), url(h2, "8080"))
 	testbed.Eventually(t, patience, l.steady)
 	update(t, h1, "--image", testbed.WebV2, "web")
 	l.unharmed(t)
 
 	testbed.Must(t, h1.Docker("network", "create", "-d", "overlay", "--attachable", "open"))
-	refused(t, h2.Docker("run", "--rm", "--network", "open", testbed.WebV1, "true"), "can attach nothing to network open", "CAP_NET_ADMIN")
+	refused(t, h2.Docker("run", "--rm", "--network", "open", testbed.WebV1, "true"), "cannot attach containers to network open", "CAP_NET_ADMIN")
 	found := h2.Shoal("doctor", "--all").Stdout
-	contains(t, found, "no task on a network of the cluster runs here")
-	if strings.Contains(found, "held by") {
+	contains(t, found, "tasks that use a cluster network cannot run on this node")
+	if strings.Contains(found, "held by") || strings.Contains(found, "is in use by") {
 		t.Errorf("the mesh is taken for a program in its way: %s", found)
 	}
 

@@ -13,7 +13,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestOneOffCommands runs commands beside a service: before its updates, and by hand.
+// TestOneOffCommands runs one-off commands with a service's spec, both as pre-update commands and manually.
 func TestOneOffCommands(t *testing.T) {
 	t.Parallel()
 	h := testbed.Start(t, 1).Host(0)
@@ -25,7 +25,7 @@ func TestOneOffCommands(t *testing.T) {
 
 	first := service(t, h, "web")
 	failed := h.Shoal("service", "update", "--env-add", "STEP=2", "web")
-	refused(t, failed, "shoal.before failed, and the service has its earlier spec again", "non-zero exit (1)", "| step 2")
+	refused(t, failed, "shoal.before failed, so the service was rolled back to its previous spec", "non-zero exit (1)", "| step 2")
 	if env := service(t, h, "web").Spec.TaskTemplate.ContainerSpec.Env; !slices.Equal(env, first.Spec.TaskTemplate.ContainerSpec.Env) {
 		t.Errorf("after the failure: %v", env)
 	}
@@ -56,7 +56,8 @@ func TestOneOffCommands(t *testing.T) {
 		t.Errorf("on a terminal: %+v", tty)
 	}
 
-	// A signal passes input that the command does not read, and so does the end of the client.
+	// A signal must reach the command even if input that the command does not read is queued before it. The
+	// same applies when the client is killed.
 	const signalled = `rm -f /tmp/out; yes | shoal run --like web -i sh -c 'trap "exit 5" TERM; echo up; sleep 600 & wait' >/tmp/out &
 		until test -s /tmp/out; do sleep 0.1; done; kill -%s $!; wait $!`
 	for signal, code := range map[string]int{"TERM": 5, "KILL": 137} {

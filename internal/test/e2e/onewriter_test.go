@@ -25,7 +25,8 @@ volumes:
   data: {labels: {shoal.copies: "%[2]d"}}
 `
 
-// TestOneWriter: no two tasks write a volume at the same time, and commands say when data is at risk.
+// TestOneWriter checks that two tasks never write to a volume at the same time, and that commands warn when
+// data is at risk.
 func TestOneWriter(t *testing.T) {
 	t.Parallel()
 	h := swarmOf(t, 1, 0).Host(0)

@@ -11,16 +11,15 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// packagesEnv names a directory with packages for this architecture. Tests that
-// install Debian and these packages are skipped without it: see make
-// test-packages.
+// packagesEnv is the environment variable that names a directory with shoal packages for this architecture.
+// If it is not set, the tests that install Debian and these packages are skipped. See "make test-packages".
 const packagesEnv = "SHOAL_PACKAGES"
 
-// machine has been booted by systemd, and has an engine.
+// machine is a test host that was booted with systemd and has a Docker engine.
 type machine struct {
 	*testbed.Host
 	client *testbed.Host
-	before string // our files there, before the installation
+	before string // the files with "shoal" in their name that existed before the installation
 }
 
 func newDebian(t *testing.T) testbed.Debian {
@@ -35,7 +34,7 @@ func newDebian(t *testing.T) testbed.Debian {
 func newMachine(t *testing.T, debian testbed.Debian, shared ...string) machine {
 	t.Helper()
 	bed := testbed.Start(t, 1, testbed.WithoutShoal(), testbed.WithoutImages())
-	do(t, bed.Host(0).StopEngine) // the machine has its own
+	do(t, bed.Host(0).StopEngine) // the booted machine runs its own engine
 	system, err := bed.Host(0).StartSystem(t.Context(), "machine", debian, shared...)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +53,7 @@ func (m machine) sh(t *testing.T, script string) string {
 	return strings.TrimSpace(testbed.Must(t, m.try(script)))
 }
 
-// deploy does what the README begins with.
+// deploy runs the getting-started commands from the beginning of the README.
 func (m machine) deploy(t *testing.T) map[string]life {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error { return m.EngineDocker("version").Err() })
@@ -66,7 +65,7 @@ func (m machine) deploy(t *testing.T) map[string]life {
 	return mustLive(t, m.Host, "web")
 }
 
-// daemon returns the process of the unit.
+// daemon checks that the shoal systemd unit is active and enabled, and returns its main PID.
 func (m machine) daemon(t *testing.T) string {
 	t.Helper()
 	if got := m.sh(t, "systemctl is-active shoal; systemctl is-enabled shoal"); got != "active\nenabled" {
@@ -75,17 +74,18 @@ func (m machine) daemon(t *testing.T) string {
 	return m.sh(t, "systemctl show -P MainPID shoal")
 }
 
-// leave repeats the command, as users do if a busy engine has removed no container in time.
+// leave runs "shoal swarm leave --force" until it succeeds, as users do if a busy engine does not remove the
+// containers in time.
 func (m machine) leave(t *testing.T) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error { return m.try("shoal swarm leave --force").Err() })
 }
 
-// ourFiles lists all files on a machine that are called like the product. Other
-// file systems are skipped, except for /run.
+// ourFiles is a command that lists all files on a machine that have "shoal" in their name. It searches only
+// the root file system and /run.
 const ourFiles = `find / /run -xdev -name '*shoal*'`
 
-// clean fails the test if the removal has left files.
+// clean fails the test if uninstalling shoal has left files behind.
 func (m machine) clean(t *testing.T) {
 	t.Helper()
 	before := lines(m.before)
@@ -103,7 +103,7 @@ func TestPackageDeb(t *testing.T) {
 		"/usr/share/bash-completion/completions/shoal", "/usr/share/zsh/", "/usr/share/fish/", "/usr/share/man/man1/shoal-service-create.1")
 	contains(t, m.sh(t, "systemctl cat shoal"), "ExecStart=/usr/bin/shoal daemon")
 
-	// The next version has the same files.
+	// Simulate an upgrade with a package that has the same files and a higher version number.
 	m.sh(t, "dpkg-deb -R "+deb+" /tmp/next; sed -i '/^Version:/s/$/.1/' /tmp/next/DEBIAN/control; dpkg-deb -Znone -b /tmp/next /tmp/next.deb")
 	load := startLoad(t, m.client, url(m.Host, "8080"))
 	contains(t, m.sh(t, "dpkg -i /tmp/next.deb"), "over (")
@@ -123,13 +123,13 @@ func TestPackageDeb(t *testing.T) {
 	}
 	m.sh(t, "systemctl enable --quiet --now shoal; dpkg --remove shoal")
 	m.sh(t, "dpkg -i "+deb)
-	m.daemon(t) // removed and installed again, it starts
+	m.daemon(t) // the daemon must start after the package is removed and installed again
 	m.sh(t, "dpkg --purge shoal")
 	m.clean(t)
 }
 
-// TestPackageRPM does the same with the .rpm. Debian has rpm, but not its
-// packages, so the dependencies are only read.
+// TestPackageRPM installs, upgrades and removes the .rpm package. Debian has the rpm tool but no RPM
+// packages, so the package's dependencies are only inspected, not installed.
 func TestPackageRPM(t *testing.T) {
 	m, rpm := installed(t, "*.rpm", "rpm -i --nodeps --force-debian")
 	if got := m.sh(t, "rpm -qp --requires "+rpm+" | grep -v '^rpmlib(' || :"); got != "/bin/sh" && got != "" {
@@ -165,7 +165,7 @@ func installed(t *testing.T, pattern, command string) (m machine, file string) {
 	return m, found[0]
 }
 
-// TestPackageSource clones the repository and installs from there.
+// TestPackageSource clones the repository and installs shoal from source.
 func TestPackageSource(t *testing.T) {
 	if os.Getenv(packagesEnv) == "" {
 		t.Skip("installs on a new machine: make test-packages")
@@ -177,7 +177,7 @@ func TestPackageSource(t *testing.T) {
 	m.fromSource(t, "export PATH=$PATH:"+tools[0]+"/bin GOMODCACHE="+tools[1]+" GOCACHE="+tools[2]+"; make -C "+clone)
 }
 
-// fromSource installs, upgrades and removes with the Makefile.
+// fromSource installs, upgrades and removes shoal with the Makefile.
 func (m machine) fromSource(t *testing.T, make string) {
 	t.Helper()
 	contains(t, m.sh(t, make+" install"), "shoal swarm init")
@@ -197,8 +197,8 @@ func (m machine) fromSource(t *testing.T, make string) {
 	m.clean(t)
 }
 
-// dockerSocket has shoal answer on Docker's own path, which systemd opens for the engine, and
-// leaves it so: the removal has to give the path back.
+// dockerSocket makes shoal serve Docker's default socket path, which systemd normally opens for the engine.
+// It leaves that setting on, so that uninstalling shoal has to give the path back to the engine.
 func (m machine) dockerSocket(t *testing.T) {
 	t.Helper()
 	const docker = "docker -H unix:///var/run/docker.sock "

@@ -18,22 +18,22 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// The tests in this file set up a swarm, and deploy, change and remove an app, with the requests
-// that two platforms send. Both are written for Docker Swarm, with dockerode, and know no other
-// socket than Docker's.
+// The tests in this file set up a swarm, and deploy, change and remove an app, with the same requests that
+// the CapRover and Dokploy platforms send. Both platforms are written for Docker Swarm, use the dockerode
+// library, and connect only to Docker's default socket.
 
-// options are a request's, as JavaScript has them.
+// options holds the parameters of an API request, like a JavaScript object.
 type options = map[string]any
 
-// dockerode sends requests as the library of that name does.
+// dockerode sends API requests in the same way as the Node.js library dockerode.
 type dockerode struct {
 	t       *testing.T
 	h       *testbed.Host
-	version string // the beginning of each path
+	version string // the API version prefix of each request path
 }
 
-// dial sends a request. With POST, the options are the body; if the path ends with "?", they are
-// also the query.
+// dial sends an API request. For POST, the options are sent as the body. If the path ends with "?", the
+// options are also sent as query parameters.
 func (d dockerode) dial(method, path string, opts options) (int, []byte) {
 	d.t.Helper()
 	if strings.HasSuffix(path, "?") {
@@ -63,10 +63,10 @@ func (d dockerode) dial(method, path string, opts options) (int, []byte) {
 	}
 	if auth := opts["authconfig"]; auth != nil {
 		req.Header.Set("X-Registry-Auth", base64.URLEncoding.EncodeToString(encoded(d.t, auth)))
-	} else if path == "/services/create" { // it takes the only argument for both
+	} else if path == "/services/create" { // dockerode uses its only argument as both the credentials and the body
 		req.Header.Set("X-Registry-Auth", base64.URLEncoding.EncodeToString(encoded(d.t, opts)))
 	}
-	api, err := d.h.Engine() // what answers on Docker's path
+	api, err := d.h.Engine() // connects to whichever daemon serves Docker's default socket
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func encoded(t *testing.T, v any) []byte {
 	return raw
 }
 
-// post fails the test if the request does.
+// post sends a POST request, and fails the test if the request fails.
 func (d dockerode) post(path string, opts options) {
 	d.t.Helper()
 	if status, answer := d.dial(http.MethodPost, path, opts); status >= 300 {
@@ -100,7 +100,7 @@ func (d dockerode) post(path string, opts options) {
 	}
 }
 
-// get reports whether the object exists.
+// get reads an API object, and reports whether the object exists.
 func (d dockerode) get(path string, into any) bool {
 	d.t.Helper()
 	status, answer := d.dial(http.MethodGet, path, nil)
@@ -116,8 +116,8 @@ func (d dockerode) get(path string, into any) bool {
 	return true
 }
 
-// tryUpdate changes a service. As in Swarm, its progress since it was read makes the request fail, which
-// then has to be repeated.
+// tryUpdate updates a service. As in Swarm, the request fails if the service's status has changed since the
+// service was read, and the caller must then retry.
 func (d dockerode) tryUpdate(service string, spec options) error {
 	d.t.Helper()
 	status, answer := d.dial(http.MethodPost, "/services/"+service+"/update?", spec)
@@ -140,7 +140,7 @@ func (d dockerode) remove(service string) {
 	}
 }
 
-// container returns that of a service's only running task, once there is one.
+// container waits until a service has exactly one running task, and returns the ID of that task's container.
 func (d dockerode) container(service string) (id string) {
 	d.t.Helper()
 	testbed.Eventually(d.t, patience, func() error {
@@ -155,8 +155,8 @@ func (d dockerode) container(service string) (id string) {
 	return id
 }
 
-// runs waits until exactly n tasks run a version of the app, and a container that is the
-// platform's front door reaches it by name.
+// runs waits until exactly n tasks run the given version of the app, and the platform's reverse proxy
+// container (door) reaches the app by name.
 func (d dockerode) runs(door, service, image string, n int) {
 	d.t.Helper()
 	testbed.Eventually(d.t, patience, func() error {
@@ -179,7 +179,7 @@ func (d dockerode) runs(door, service, image string, n int) {
 	})
 }
 
-// dockerHost starts a host on which shoal answers on Docker's own path. It is in no swarm.
+// dockerHost starts a host on which shoal serves Docker's default socket path. The host is not in a swarm.
 func dockerHost(t *testing.T) *testbed.Host {
 	t.Helper()
 	h := testbed.Start(t, 1).Host(0)
@@ -187,10 +187,11 @@ func dockerHost(t *testing.T) *testbed.Host {
 	return h
 }
 
-// capRover has the parts of CapRover that talk to Docker.
+// capRover imitates the parts of CapRover that call the Docker API.
 type capRover struct{ dockerode }
 
-// create is how it creates each service: on one node, with a misspelled reservation.
+// create creates a service as CapRover does: pinned to one node, and with a misspelled field name for the
+// resource reservation.
 func (c capRover) create(name, node string, ports, mounts []options) {
 	c.t.Helper()
 	c.post("/services/create", options{
@@ -205,7 +206,7 @@ func (c capRover) create(name, node string, ports, mounts []options) {
 	})
 }
 
-// update is how it changes a service: it reads, changes and sends everything.
+// update changes a service as CapRover does: it reads the whole spec, modifies it and sends it back.
 func (c capRover) update(name string, change func(spec, task, container options)) {
 	c.t.Helper()
 	testbed.Eventually(c.t, patience, func() error {
@@ -231,7 +232,7 @@ func (c capRover) update(name string, change func(spec, task, container options)
 	})
 }
 
-// TestCapRover: its client has API version 1.30.
+// TestCapRover replays the API requests of CapRover, whose client uses API version 1.30.
 func TestCapRover(t *testing.T) {
 	t.Parallel()
 	h := dockerHost(t)
@@ -296,7 +297,7 @@ func TestCapRover(t *testing.T) {
 	deploy(testbed.WebV1, 1)
 	deploy(testbed.WebV1, 3)
 	deploy(testbed.WebV2, 3)
-	deploy(testbed.WebV1, 3) // going back is one more deployment
+	deploy(testbed.WebV1, 3) // the platform rolls back by deploying the old version again
 	if status, _ := c.dial(http.MethodGet, "/services/"+app+"/logs?tail=300&follow=false&timestamps=true&stdout=true&stderr=true", nil); status != http.StatusOK {
 		t.Errorf("logs: %d", status)
 	}
@@ -307,8 +308,9 @@ func TestCapRover(t *testing.T) {
 	}
 }
 
-// TestDokploy: its installer uses the command line, and it deploys apps with complete new specs.
-// Its front door is a service here, as on installations with several nodes.
+// TestDokploy replays the requests of Dokploy. Dokploy's installer uses the Docker CLI, and Dokploy deploys
+// apps by sending complete new specs. Its reverse proxy is a service here, as on installations with several
+// nodes.
 func TestDokploy(t *testing.T) {
 	t.Parallel()
 	h := dockerHost(t)
@@ -323,7 +325,7 @@ func TestDokploy(t *testing.T) {
 		"-e", "ADVERTISE_ADDR="+h.IP.String(), testbed.WebV1)
 
 	d := dockerode{t: t, h: h}
-	// deploy is how it creates and changes services.
+	// deploy creates or updates a service as Dokploy does.
 	deploy := func(name string, spec options) {
 		t.Helper()
 		testbed.Eventually(t, patience, func() error {
@@ -337,7 +339,7 @@ func TestDokploy(t *testing.T) {
 			return d.tryUpdate(name, spec)
 		})
 	}
-	// Its front door is no service, but a container on the services' network.
+	// Dokploy's reverse proxy is not a service but a standalone container on the services' network.
 	door := strings.TrimSpace(testbed.Must(t, h.EngineDocker("run", "-d", "--name", "dokploy-traefik", "--restart", "always", "--network", "dokploy-network",
 		"-v", "/var/run/docker.sock:/var/run/docker.sock:ro", "-p", "80:80/tcp", "-p", "443:443/tcp", "-p", "443:443/udp", testbed.WebV1)))
 	testbed.Eventually(t, patience, func() error { return reach(h, h.IP.String()+":80") })
@@ -368,6 +370,6 @@ func TestDokploy(t *testing.T) {
 	app(testbed.WebV1, 1)
 	app(testbed.WebV2, 1)
 	app(testbed.WebV2, 2)
-	app(testbed.WebV1, 2) // going back is one more deployment
+	app(testbed.WebV1, 2) // the platform rolls back by deploying the old version again
 	d.remove("shop-web-x1y2z3")
 }

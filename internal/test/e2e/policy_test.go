@@ -22,8 +22,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// onlySigned: a policy refuses an image in a registry that needs credentials until it is
-// signed. Services that run already are left alone.
+// onlySigned checks that an admission policy rejects an image from a private registry until the image is
+// signed. Services that are already running must not be affected.
 func onlySigned(t *testing.T, m *testbed.Host, image, user, password, existing string) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -42,7 +42,7 @@ func onlySigned(t *testing.T, m *testbed.Host, image, user, password, existing s
 	if r.Code == 0 {
 		t.Fatal("an image without a signature was accepted")
 	}
-	contains(t, r.Stderr, "policy signed refuses image "+image, "it has no signature")
+	contains(t, r.Stderr, "policy signed refuses image "+image, "the image has no signature")
 
 	digest := sign(t, m, key, image, user, password)
 	testbed.Must(t, m.Shoal(create...))

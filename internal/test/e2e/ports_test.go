@@ -10,8 +10,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestPortTaken: a port that is in use on a node cannot be published, and the
-// error names its owner.
+// TestPortTaken checks that a port that is in use on a node cannot be published, and that the error names the
+// port's owner.
 func TestPortTaken(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -50,19 +50,18 @@ func TestPortTaken(t *testing.T) {
 		t.Errorf("the container that had the port lost it: %v", err)
 	}
 
-	// TCP and UDP ports are separate, and a port is free once its owner has
-	// ended.
+	// TCP and UDP ports are independent, and a port is free again once its owner has exited.
 	testbed.Must(t, publish("9000:80/udp"))
 	testbed.Must(t, h.Shoal("service", "rm", "web"))
 	testbed.Must(t, h.EngineDocker("rm", "-f", "database"))
 	create(t, h, "--name", "web", "--publish", "9001:80", testbed.WebV1)
 	served(t, outside, url(h, "9001"), 1)
-	// The same rule applies to updates.
+	// A service update must also be rejected if it publishes a port that is in use.
 	refused(t, h.Shoal("service", "update", "-d", "--publish-add", "9000:81", "web"), "9000/tcp", "busybox")
 }
 
-// TestPortOfService: services cannot take each other's ports, and automatic
-// ports are chosen among free ones.
+// TestPortOfService checks that a service cannot take another service's published port, and that
+// automatically assigned ports are chosen from the free ports.
 func TestPortOfService(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -90,15 +89,15 @@ func TestPortOfService(t *testing.T) {
 		ports[p[0].PublishedPort] = name
 		served(t, outside, url(h, strconv.Itoa(int(p[0].PublishedPort))), 1)
 	}
-	// An update that does not change ports must keep the automatic one.
+	// An update that does not change ports must keep the automatically assigned port.
 	update(t, h, "--label-add", "a=b", "any")
 	if p := service(t, h, "any").Endpoint.Ports[0].PublishedPort; ports[p] != "any" {
 		t.Errorf("the automatic port moved to %d", p)
 	}
 }
 
-// TestPortMoves: the mesh publishes ports, so changing them must not replace
-// tasks.
+// TestPortMoves checks that changing a service's published ports does not replace its tasks, because the
+// routing mesh publishes the ports.
 func TestPortMoves(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)

@@ -8,8 +8,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestPrivileged: services get no more access to a host than in Swarm, unless
-// an administrator allows it. The audit log has who did, and what was refused.
+// TestPrivileged checks that services get no more access to a host than in Swarm, unless an administrator
+// allows it. The audit log must record who allowed the access and which requests were refused.
 func TestPrivileged(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
@@ -46,7 +46,7 @@ func TestPrivileged(t *testing.T) {
 			t.Error("another device made no new task")
 		}
 	}
-	// An engine without GPU support must report the error. From 29 on, its words are others.
+	// An engine without GPU support must report an error. Docker 29 and later use a different error text.
 	testbed.Must(t, h.Shoal("service", "create", "-d", "--no-resolve-image", "--restart-condition", "none", "--name", "gpu", "--label", "shoal.gpus=all", testbed.WebV1))
 	testbed.Eventually(t, patience, func() error {
 		for _, line := range history(t, h, "gpu", "{{.CurrentState}} {{.Error}}") {
@@ -58,10 +58,11 @@ func TestPrivileged(t *testing.T) {
 	})
 	testbed.Must(t, h.Shoal("swarm", "update", "--allow-privileged=false"))
 	refused(t, h.Shoal("service", "create", "-d", "--no-resolve-image", "--label", "shoal.privileged=true", testbed.WebV1), says...)
-	testbed.Must(t, h.Shoal("service", "update", "-d", "--no-resolve-image", "--replicas", "2", "mighty")) // it keeps the privileges that it has
+	// the service keeps the privileges that it already has
+	testbed.Must(t, h.Shoal("service", "update", "-d", "--no-resolve-image", "--replicas", "2", "mighty"))
 
 	testbed.Must(t, h.Docker("run", "--rm", "--name", "alone", testbed.WebV1, "true"))
-	testbed.Eventually(t, patience, func() error { // what no transaction records comes a second later
+	testbed.Eventually(t, patience, func() error { // audit entries that are not part of a store transaction appear a second later
 		log := testbed.Must(t, h.Shoal("audit"))
 		for _, line := range []string{
 			"create service  +refused: label shoal.privileged is not allowed in this swarm",

@@ -31,7 +31,8 @@ func TestUserspacePlane(t *testing.T) {
 					if err != nil {
 						return fmt.Errorf("UDP from %s to %s: %w", from.Name, h.Name, err)
 					}
-					if seen[rep.Task] = true; len(seen) < 2 {
+					seen[rep.Task] = true
+					if len(seen) < 2 {
 						return fmt.Errorf("UDP from %s to %s: only one task answers", from.Name, h.Name)
 					}
 					return nil

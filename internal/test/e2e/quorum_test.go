@@ -9,8 +9,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestQuorumIsKept: commands that would lose the quorum are refused with the
-// reason and a remedy, and the remedy works.
+// TestQuorumIsKept checks that commands that would cause a loss of quorum are refused with the reason and a
+// remedy, and that the remedy works.
 func TestQuorumIsKept(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 3, 0)
@@ -26,8 +26,8 @@ func TestQuorumIsKept(t *testing.T) {
 	hasRoles(t, h1, all)
 
 	t.Run("two of three", func(t *testing.T) {
-		why := "of the 2 other managers 1 can be reached and 2 are needed"
-		refused(t, h1.Shoal("node", "demote", h2.Name), "loss of quorum", why, "demote those that are lost, first")
+		why := "of the 2 other managers, 1 are reachable, and 2 are needed for a quorum"
+		refused(t, h1.Shoal("node", "demote", h2.Name), "loss of quorum", why, "demote the managers that are lost")
 		refused(t, h2.Shoal("node", "demote", h1.Name), "loss of quorum", why)
 		refused(t, h1.Shoal("swarm", "leave"), "Without a Raft quorum your swarm will be inaccessible", why)
 		refused(t, h2.Shoal("swarm", "leave"), "Without a Raft quorum your swarm will be inaccessible", why)
@@ -52,9 +52,9 @@ func TestQuorumIsKept(t *testing.T) {
 			})
 			refused(t, h.Shoal("node", "demote", h1.Name), "does not have a leader", "--force-new-cluster")
 			refused(t, h.Shoal("node", "demote", h2.Name), "does not have a leader", "--force-new-cluster")
-			testbed.Eventually(t, patience, func() error { // once gossip has detected the loss
+			testbed.Eventually(t, patience, func() error { // retry until gossip has detected that the other manager is unreachable
 				r := h.Shoal("swarm", "leave")
-				if missing(r.Stderr, "Without a Raft quorum", "the one other manager cannot be reached", "--force-new-cluster") != "" {
+				if missing(r.Stderr, "Without a Raft quorum", "the only other manager is not reachable", "--force-new-cluster") != "" {
 					return fmt.Errorf("%s", r.Stderr)
 				}
 				return nil
@@ -66,7 +66,7 @@ func TestQuorumIsKept(t *testing.T) {
 		testbed.Eventually(t, patience, func() error { return h1.Shoal("node", "update", "--label-add", "healed=yes", h2.Name).Err() })
 	})
 	t.Run("leaving by force hands over", func(t *testing.T) {
-		testbed.Eventually(t, patience, func() error { // the leader knows that both are back
+		testbed.Eventually(t, patience, func() error { // wait until the leader sees both managers as reachable again
 			got, err := roles(h1)
 			if s := fmt.Sprint(slices.Sorted(maps.Values(got))); err != nil || s != "[Ready Leader Ready Reachable]" {
 				return fmt.Errorf("%v, %w", got, err)
@@ -82,8 +82,8 @@ func TestQuorumIsKept(t *testing.T) {
 	})
 }
 
-// TestForcedLeaveWarns: a forced leave that loses the quorum prints a warning
-// with a remedy, and the remedy works.
+// TestForcedLeaveWarns checks that a forced leave that causes a loss of quorum prints a warning with a
+// remedy, and that the remedy works.
 func TestForcedLeaveWarns(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 3, 0)
@@ -94,7 +94,7 @@ func TestForcedLeaveWarns(t *testing.T) {
 	hasRoles(t, h1, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready Reachable", h3.Name: "Down Unreachable"})
 	r := h1.Shoal("swarm", "leave", "--force")
 	testbed.Must(t, r)
-	contains(t, r.Stderr, "the swarm has no quorum without this manager", "of the 2 others 1 can be reached and 2 are needed", "--force-new-cluster")
+	contains(t, r.Stderr, "the swarm has no quorum without this manager", "of the 2 other managers, 1 can be reached and 2 are needed", "--force-new-cluster")
 	refusedEventually(t, h2, "--force-new-cluster", "node", "ls")
 	testbed.Must(t, h2.Shoal("swarm", "init", "--force-new-cluster"))
 	testbed.Eventually(t, patience, func() error {

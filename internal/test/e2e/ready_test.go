@@ -9,8 +9,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestReady: a task gets traffic, and an update continues, only once the task
-// serves, not when its container merely runs. This needs no health check.
+// TestReady checks that a task gets traffic, and an update continues, only once the task is ready to serve,
+// not as soon as its container is running. This must work without a health check.
 func TestReady(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -44,8 +44,8 @@ func TestReady(t *testing.T) {
 	})
 
 	t.Run("its port, however long it takes", func(t *testing.T) {
-		// Without a health check and a long monitor time, nothing but the present version shows
-		// that the new one is going to listen.
+		// Without a health check or a long monitor period, only the fact that the current version listens on
+		// the port shows that the new version is going to listen too.
 		create(t, h, "--name", "late", "--replicas", "2", "--publish", "8082:80", "--env", "START_DELAY=7s", "--env", "STOP_DELAY=200ms",
 			"--update-monitor", "300ms", testbed.WebV1)
 		testbed.Eventually(t, patience, func() error { _, err := answers(outside, url(h, "8082"), 2); return err })

@@ -60,7 +60,7 @@ func TestRealSoftware(t *testing.T) {
 
 const password = "correct horse"
 
-// real is a bed with real software.
+// real is a test cluster that runs real server software, such as nginx, redis and postgres.
 type real struct {
 	stack
 	bed    *testbed.Bed
@@ -81,8 +81,7 @@ func (r real) output(t *testing.T, service string) string {
 	return testbed.Must(t, r.m.Shoal("service", "logs", "--raw", service))
 }
 
-// rate fails the test unless the first number that the pattern matches is above
-// 0.
+// rate fails the test unless the first number that the pattern captures in text is greater than 0.
 func rate(t *testing.T, what, text, pattern string) {
 	t.Helper()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
@@ -96,8 +95,8 @@ func rate(t *testing.T, what, text, pattern string) {
 	t.Logf("%s: %s a second", what, found[1])
 }
 
-// web deploys a web stack with the stock client, and then a new version of its
-// page. No request that wrk sends meanwhile may fail.
+// web deploys a web stack with the Docker CLI, and then deploys a new version of the stack's page. No request
+// that the load generator wrk sends in the meantime may fail.
 func (r real) web(t *testing.T) {
 	deploy := func(version string) {
 		t.Helper()
@@ -170,8 +169,7 @@ func (r real) web(t *testing.T) {
 
 func (r real) tasksOf(t *testing.T, service string) map[string]string { return ids(t, r.m, service) }
 
-// cache: redis must keep its data when its password changes, which creates a
-// new version of a secret.
+// cache checks that redis keeps its data when its password changes, which creates a new version of a secret.
 func (r real) cache(t *testing.T) {
 	r.deploy(t, 0, "cache.yml", "cache")
 	for _, op := range []string{"SET", "GET", "INCR"} {
@@ -197,8 +195,8 @@ func (r real) cache(t *testing.T) {
 	testbed.Must(t, r.m.Shoal("stack", "rm", "cache"))
 }
 
-// database: pgbench creates its tables, and then uses them from the other host.
-// The data must survive a replacement of postgres.
+// database runs pgbench, which creates its tables and then uses them from the other host. The data must
+// survive when the postgres task is replaced.
 func (r real) database(t *testing.T) {
 	out := r.deploy(t, 0, "database.yml", "db")
 	contains(t, out, "Service db_schema waits for db_database: service_healthy", "Service db_load waits for db_schema: service_completed_successfully")

@@ -21,9 +21,10 @@ func TestSwarmEngine(t *testing.T) {
 	t.Parallel()
 	h := testbed.Start(t, 1).Host(0)
 	testbed.Must(t, h.EngineDocker("swarm", "init", "--advertise-addr", h.IP.String()))
-	refused(t, h.Shoal("swarm", "init"), "this engine is in swarm mode", `run "docker swarm leave" on it first`)
+	refused(t, h.Shoal("swarm", "init"), "this engine is in swarm mode", `run "docker swarm leave" on the engine first`)
 	left, err := os.ReadDir(h.DataDir())
-	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return e.Name() == "lock" || e.Name() == "sockets.sock" }) // of the daemon
+	// ignore the files that the daemon itself creates
+	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return e.Name() == "lock" || e.Name() == "sockets.sock" })
 	if err != nil || len(left) > 0 {
 		t.Errorf("a refused init leaves %v (%v)", left, err)
 	}
@@ -46,7 +47,7 @@ func TestSwarmEngine(t *testing.T) {
 	})
 }
 
-// TestBackground: if no daemon runs, swarm init starts one and reports it.
+// TestBackground checks that "swarm init" starts a daemon, and says so, if no daemon is running.
 func TestBackground(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)
@@ -67,13 +68,13 @@ func TestBackground(t *testing.T) {
 	}
 	create(t, h, "--name", "web", "--publish", "8080:80", testbed.WebV1)
 	served(t, bed.Client(), url(h, "8080"), 1)
-	// A second daemon must refuse to use the first one's data.
+	// A second daemon must refuse to use the first daemon's data directory.
 	second := h.Run(t.Context(), "shoal", "daemon", "--socket", "/run/second.sock")
 	refused(t, second, "/var/lib/shoal")
 	testbed.Must(t, h.Shoal("swarm", "leave", "--force"))
 }
 
-// TestFlags: errors about invalid or unsupported values name the value.
+// TestFlags checks that errors about invalid or unsupported flag values name the value.
 func TestFlags(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)
@@ -85,12 +86,13 @@ func TestFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The owner is this test process, which is not visible on the host.
-	refused(t, h.Shoal("swarm", "init"), "listen address 0.0.0.0:2377: another process has the tcp port already", "--listen-addr")
+	// The port's owner is this test process, which is not visible from the test host, so the error cannot name it.
+	refused(t, h.Shoal("swarm", "init"), "listen address 0.0.0.0:2377: another process already uses the tcp port", "--listen-addr")
 	if err := taken.Close(); err != nil {
 		t.Fatal(err)
 	}
-	testbed.Must(t, h.Shoal("swarm", "init", "--force-new-cluster")) // outside a swarm this creates one, as with Docker
+	// on a node that is not in a swarm, this creates a new swarm, as in Docker
+	testbed.Must(t, h.Shoal("swarm", "init", "--force-new-cluster"))
 	for _, c := range []struct{ flags, says string }{
 		{"--mode magic", "magic"},
 		{"--network none-such", "none-such"},

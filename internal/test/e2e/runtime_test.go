@@ -10,8 +10,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestRuntimes: a task that needs a runtime waits for a node whose engine has it. With
-// live-restore, which an engine in swarm mode refuses, its container outlives the engine.
+// TestRuntimes checks that a task that needs a specific container runtime waits for a node whose engine has
+// that runtime. It also checks that the task's container keeps running when the engine stops if live-restore
+// is enabled, an option that an engine in swarm mode does not allow.
 func TestRuntimes(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
@@ -37,7 +38,7 @@ func TestRuntimes(t *testing.T) {
 	}
 }
 
-// configure adds settings to an engine that is stopped.
+// configure adds settings to the daemon.json of a stopped engine.
 func configure(t *testing.T, h *testbed.Host, settings map[string]any) {
 	t.Helper()
 	path := filepath.Join(h.Dir(), "etc/docker/daemon.json")

@@ -25,8 +25,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestFromOutside uses a cluster from another machine, with only the files of a
-// client certificate: through Docker's SDKs, the docker command and shoal.
+// TestFromOutside manages a cluster from another machine that has only the files of a client certificate. It
+// uses Docker's SDKs, the Docker CLI and the shoal CLI.
 func TestFromOutside(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1, testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
@@ -35,8 +35,9 @@ func TestFromOutside(t *testing.T) {
 	testbed.Must(t, h.Shoal("swarm", "init"))
 	certs, addr := filepath.Join(t.TempDir(), "certs"), "tcp://"+h.IP.String()+":2376"
 	contains(t, testbed.Must(t, h.Shoal("client-cert", "--out", certs, "--name", "ann", "--expiry", "1h")), addr, "docker context create shoal")
-	refused(t, h.Shoal("client-cert", "--out", certs), "exists already")
-	// The name is in use, so the command that revokes this second certificate must not name the first.
+	refused(t, h.Shoal("client-cert", "--out", certs), "already exists")
+	// The name "ann" is already taken, so the printed command for revoking this second certificate must not
+	// refer to the first certificate.
 	contains(t, testbed.Must(t, h.Shoal("client-cert", "--out", t.TempDir(), "--name", "ann", "--role", "view")), `"shoal token rm ann-`)
 
 	c, err := client.NewClientWithOpts(client.WithHost(addr), client.WithAPIVersionNegotiation(),
@@ -65,7 +66,7 @@ func TestFromOutside(t *testing.T) {
 		return run("shoal --host "+addr+" "+command, "SHOAL_CERT_PATH="+certs)
 	}
 	testbed.Must(t, shoal("service create -q --name near --no-resolve-image --update-monitor 300ms --env A=b "+testbed.WebV1))
-	for command, want := range map[string]string{ // commands beyond the API of Docker's client
+	for command, want := range map[string]string{ // commands that need shoal's extensions to the Docker API
 		"node ls": "h1", "info": "Data Plane: nft", "explain near": "near", "service history near": "created with image",
 		"exec near.1 env": "A=b", "rebalance --dry-run": "",
 	} {
@@ -92,7 +93,7 @@ func TestFromOutside(t *testing.T) {
 	conn, err := tls.Dial("tcp", h.IP.String()+":2376", &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{pair}})
 	if err == nil {
 		defer conn.Close()
-		_, err = conn.Read(make([]byte, 1)) // only here does the client learn that its certificate was refused
+		_, err = conn.Read(make([]byte, 1)) // the client learns only on the first read that its certificate was rejected
 	}
 	if err == nil || !strings.Contains(err.Error(), "bad certificate") {
 		t.Errorf("a certificate of a root that was rotated away: %v", err)
@@ -189,11 +190,11 @@ func program(t *testing.T, c *client.Client) {
 	}
 }
 
-// debianPython is the Python that Debian's packages are installed for. Another
-// one may come first in PATH.
+// debianPython is the Python interpreter that Debian's Python packages are installed for. A different
+// interpreter may come first in PATH.
 const debianPython = "/usr/bin/python3"
 
-// python is a shorter version of program, with Docker's library for Python.
+// python is a shorter version of the function program that uses Docker's Python SDK.
 func python(t *testing.T, addr, certs string) {
 	if err := exec.CommandContext(t.Context(), debianPython, "-c", "import docker").Run(); err != nil {
 		t.Fatal("there is no docker library for python3: scripts/setup.sh installs python3-docker")
@@ -239,7 +240,7 @@ except docker.errors.NotFound:
 	defer cancel()
 	cmd := exec.CommandContext(ctx, debianPython, "-c", script, addr, certs, testbed.WebV1)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(kv string) bool {
-		return strings.Contains(kv, "CA_BUNDLE=") // these certificates would replace ours
+		return strings.Contains(kv, "CA_BUNDLE=") // a CA bundle from the environment would override the cluster's CA certificate
 	})
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError

@@ -16,9 +16,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// The canaries are secrets that must not appear anywhere. Their length is a
-// multiple of three, so that data which begins with them also begins with their
-// base64 form when encoded.
+// canary and canary2 are secret values that must never leak. Their length is a multiple of three, so that the
+// base64 encoding of any data that starts with one of these values also starts with that value's base64
+// encoding.
 const (
 	canary  = "canary-0f3e-of-a-secret-first!"
 	canary2 = "canary-77aa-of-a-secret-other!"
@@ -96,8 +96,8 @@ func reads(t *testing.T, m, w *testbed.Host, service, command, want string) {
 	})
 }
 
-// secretFiles: files must have the requested owner and mode, be in memory, and
-// work in a read-only container of a non-root user.
+// secretFiles checks that secret and config files have the requested owner and mode, are stored in memory,
+// and work in a read-only container that runs as a non-root user.
 func secretFiles(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	pipe(t, m, canary, "secret", "create", "key", "-")
 	pipe(t, m, "conf 1\n", "config", "create", "conf", "-")
@@ -132,7 +132,7 @@ func secretTemplates(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	reads(t, m, w, "tmpl", "cat /tmpl; echo; hostname; echo $MODE",
 		fmt.Sprintf("tmpl.1 %s r7 front rack-r7 %s\ntmpl-1\nrack-r7\n", host, canary))
 	if r := m.RunInput(t.Context(), strings.NewReader("{{"+canary), m.ShoalBinary(), "secret", "create", "--template-driver", "golang", "bad", "-"); r.Code == 0 ||
-		!strings.Contains(r.Stderr, "placeholder in line 1: it is malformed") || strings.Contains(r.Stderr, canary) {
+		!strings.Contains(r.Stderr, "placeholder in line 1: the template is malformed") || strings.Contains(r.Stderr, canary) {
 		t.Errorf("a malformed template: %+v", r)
 	}
 	testbed.Must(t, m.Shoal("service", "rm", "tmpl"))
@@ -161,7 +161,7 @@ func secretVersions(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	})
 }
 
-// secretsByDocker uses secrets and configs through the stock client.
+// secretsByDocker tests secrets and configs with the Docker CLI.
 func secretsByDocker(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	docker := func(input string, args ...string) string {
 		t.Helper()
@@ -179,8 +179,7 @@ func secretsByDocker(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	if r := m.Docker("secret", "rm", "d2"); r.Code == 0 || !strings.Contains(r.Stderr, "secret 'd2' is in use by the following service: dock") {
 		t.Errorf("%+v", r)
 	}
-	// Both print ages, which may differ if a second passes between the
-	// commands.
+	// Both clients print the ages of objects, which may differ if a second passes between the two commands.
 	testbed.Eventually(t, patience, func() error {
 		for _, args := range [][]string{{"secret", "inspect", "--pretty", "d2"}, {"config", "inspect", "--pretty", "dc"}, {"secret", "ls"}} {
 			if theirs, ours := docker("", args...), strings.TrimSpace(testbed.Must(t, m.Shoal(args...))); theirs != ours {
@@ -194,8 +193,8 @@ func secretsByDocker(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	docker("", "config", "rm", "dc")
 }
 
-// secretRestarts: a task must keep its secret while daemons restart, without
-// managers, and after a reboot.
+// secretRestarts checks that a task keeps its secret while daemons restart, while no manager is reachable,
+// and after a reboot.
 func secretRestarts(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	create(t, m, onWorker("--name", "keep", "--secret", "key", testbed.WebV1)...)
 	before := tasks(t, m, "keep")[0]
@@ -237,8 +236,8 @@ const (
 	aliceTwo = "alice:$2y$05$dxHYH/Vi8XCYlspgWCuwteZn1Nnwvij7yLsG/RCVs64tG1f0pobYG"
 )
 
-// registryLogins: the cluster's credentials let every node pull. Changing them
-// must not affect tasks, and a registry that is down must not prevent a
+// registryLogins checks that registry credentials stored in the cluster let every node pull an image.
+// Changing the credentials must not affect running tasks, and a registry that is down must not prevent a
 // redeployment.
 func registryLogins(t *testing.T, bed *testbed.Bed, m, w *testbed.Host) {
 	address, err := bed.StartRegistry(t.Context(), aliceOne)
@@ -246,7 +245,9 @@ func registryLogins(t *testing.T, bed *testbed.Bed, m, w *testbed.Host) {
 		t.Fatal(err)
 	}
 	image := address + "/private:v1"
-	dir := t.TempDir() // only one node has the image: the other may run what its engine has under any name
+	// build the image on only one node, because the other node may run an image that its engine already has
+	// under any name
+	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM "+testbed.WebV1+"\nENV PRIVATE=yes\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -296,9 +297,9 @@ func registryLogins(t *testing.T, bed *testbed.Bed, m, w *testbed.Host) {
 	}
 }
 
-// secretsNowhere searches for the canaries where they must not be: on the disks
-// of both hosts, which include logs and the files of raft and the engine, and
-// in the output of inspect commands. Meanwhile a task uses a secret.
+// secretsNowhere checks that the test's secret values do not leak while a task uses a secret. It searches the
+// output of inspect commands and the disks of both hosts, including logs and the files of raft and the
+// engine.
 func secretsNowhere(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	testbed.Eventually(t, patience, running(t, m, "keep", 1))
 	for _, c := range []string{canary, canary2} {
@@ -316,7 +317,7 @@ func secretsNowhere(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 			}
 		}
 	}
-	// The search itself must work.
+	// As a control, the search must find a text that is known to be in the logs.
 	if len(filesWith(t, filepath.Join(w.Dir(), "log"), "debug")) == 0 {
 		t.Error("the search finds nothing that is there")
 	}

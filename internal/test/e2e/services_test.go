@@ -56,8 +56,8 @@ func goBack(t *testing.T, h *testbed.Host, d docker) {
 	testbed.Must(t, h.Shoal("service", "rm", "web"))
 }
 
-// explain: all commands must report the same reason for a pending task, which
-// must start as soon as it can.
+// explain checks that all commands report the same reason for a pending task, and that the task starts as
+// soon as a node can run it.
 func explain(t *testing.T, h *testbed.Host) {
 	create(t, h, "--name", "holder", "--publish", "mode=host,target=80,published=8085", "--replicas", "3", testbed.WebV1)
 	create(t, h, "--detach", "--name", "waiter", "--publish", "mode=host,target=80,published=8085", testbed.WebV1)
@@ -68,7 +68,7 @@ func explain(t *testing.T, h *testbed.Host) {
 	contains(t, testbed.Must(t, h.Shoal("service", "explain", id)), "waiter.1", why)
 	testbed.Must(t, h.Shoal("service", "rm", "holder"))
 	testbed.Eventually(t, patience, running(t, h, "waiter", 1))
-	contains(t, testbed.Must(t, h.Shoal("explain", "waiter")), "all of its tasks run (1)")
+	contains(t, testbed.Must(t, h.Shoal("explain", "waiter")), "all tasks are running (1)")
 	refused(t, h.Shoal("explain", "nothing"), "no service or task nothing")
 	testbed.Must(t, h.Shoal("service", "rm", "waiter"))
 }
@@ -98,11 +98,11 @@ func rebalance(t *testing.T, bed *testbed.Bed) {
 	testbed.Must(t, h.Shoal("service", "rm", "web"))
 }
 
-// watched is the timeout of stock client commands that wait for a service to
-// converge. On a busy machine this takes far longer than a single request.
+// watched is the timeout for Docker CLI commands that wait for a service to converge. On a busy machine,
+// converging takes far longer than a single request.
 const watched = 5 * time.Minute
 
-// watch runs a command of the stock client that waits for convergence.
+// watch runs a Docker CLI command that waits for a service to converge.
 func (d docker) watch(t *testing.T, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), watched)
@@ -189,8 +189,7 @@ func jobs(t *testing.T, h *testbed.Host, d docker) {
 	testbed.Must(t, h.Shoal("service", "rm", "work", "hopeless", "once-each"))
 }
 
-// cronjobStack is a stack file for swarm-cronjob, with a job beside that has a schedule
-// of its own.
+// cronjobStack is a stack file written for swarm-cronjob, plus a job that uses shoal's own schedule label.
 const cronjobStack = `version: "3.8"
 services:
   often:
@@ -210,16 +209,16 @@ services:
       labels: {shoal.schedule: "@yearly"}
 `
 
-// schedule runs a job that has a schedule by hand, and a service that was written for
-// swarm-cronjob every five seconds.
+// schedule tests starting a scheduled job manually, and tests that a service written for swarm-cronjob runs
+// every five seconds.
 func schedule(t *testing.T, h *testbed.Host, d docker) {
-	refused(t, d.try("service", "create", "--mode", "replicated-job", "--label", "shoal.schedule=0 0 31 2 *", testbed.WebV1), "never comes")
+	refused(t, d.try("service", "create", "--mode", "replicated-job", "--label", "shoal.schedule=0 0 31 2 *", testbed.WebV1), "never matches")
 	d.watch(t, "service", "create", "--name", "nightly", "--mode", "replicated-job", "--label", "shoal.schedule=30 3 1 1 *",
 		"--no-resolve-image", testbed.WebV1, "sh", "-c", "echo backed up")
 	if got := replicas(t, h, "nightly"); !strings.HasPrefix(got, "0/1 (due Jan 1 03:30") {
 		t.Errorf("service ls says %s", got)
 	}
-	contains(t, testbed.Must(t, h.Shoal("service", "update", "--schedule", "30 3 2 1 *", "nightly")), "job waits for its schedule", "-01-02 03:30:00 UTC")
+	contains(t, testbed.Must(t, h.Shoal("service", "update", "--schedule", "30 3 2 1 *", "nightly")), "job is waiting for its next scheduled run", "-01-02 03:30:00 UTC")
 	if n := len(tasks(t, h, "nightly")); n != 0 {
 		t.Errorf("%d tasks before the first run", n)
 	}
@@ -243,7 +242,7 @@ func schedule(t *testing.T, h *testbed.Host, d docker) {
 	testbed.Must(t, h.Shoal("stack", "deploy", "--resolve-image", "never", "-c", file, "jobs"))
 	testbed.Eventually(t, patience, func() error {
 		runs := testbed.Must(t, h.Shoal("service", "runs", "--format", "{{.Run}} {{.Result}}", "jobs_often"))
-		if strings.Count(runs, "complete") < 2 { // the first ones are forgotten after a while
+		if strings.Count(runs, "complete") < 2 { // the earliest runs are dropped from the run history after a while
 			return fmt.Errorf("service runs says\n%s", runs)
 		}
 		return nil
@@ -264,8 +263,7 @@ func stopAndStart(t *testing.T, h *testbed.Host, d docker) {
 	}
 	contains(t, d.must(t, "service", "ls"), "0/0")
 	contains(t, d.must(t, "service", "inspect", "--pretty", "web"), "service stopped", "Replicas:\t2")
-	// An update through the stock client must keep the service stopped, and
-	// must not hang.
+	// An update through the Docker CLI must keep the service stopped, and must not hang.
 	d.watch(t, "service", "update", "--image", testbed.WebV2, "--no-resolve-image", "web")
 	if got := replicas(t, h, "web"); got != "0/2 (stopped)" {
 		t.Errorf("after an update, service ls says %s", got)
@@ -273,7 +271,7 @@ func stopAndStart(t *testing.T, h *testbed.Host, d docker) {
 	testbed.Must(t, h.Shoal("service", "start", "web"))
 	testbed.Eventually(t, patience, running(t, h, "web", 2))
 	now := ids(t, h, "web")
-	d.must(t, "service", "rollback", "-d", "web") // back to v1, and to running
+	d.must(t, "service", "rollback", "-d", "web") // restores image v1 and the running state
 	testbed.Eventually(t, patience, func() error {
 		if got := replicas(t, h, "web"); got != "2/2" {
 			return fmt.Errorf("after a rollback, service ls says %s", got)

@@ -9,7 +9,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestSharedImage: of several nodes that need an image, one asks its registry.
+// TestSharedImage checks that only one node pulls an image from its registry when several nodes need the image.
 func TestSharedImage(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
@@ -20,7 +20,7 @@ func TestSharedImage(t *testing.T) {
 	}
 	image, dir := registry+"/app:v1", t.TempDir()
 	stack{dir: dir, m: m}.write(t, "Dockerfile", "FROM "+testbed.WebV1+"\nCOPY Dockerfile /\n")
-	testbed.Must(t, m.Docker("build", "-q", "-t", "app:v1", dir)) // the workers lack its last layer
+	testbed.Must(t, m.Docker("build", "-q", "-t", "app:v1", dir)) // the workers do not have the last layer of this image
 	if err := m.Push(t.Context(), "app:v1", image); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestScaleToZero leaves a service alone until it has no replicas. Whoever connects then, by
-// any node, from outside or from another task, waits for the first one and is served.
+// TestScaleToZero leaves a service idle until it has been scaled to zero replicas. A client that then
+// connects through any node, from outside the cluster or from another task, must wait for the first replica
+// to start and then be served.
 func TestScaleToZero(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
@@ -34,7 +35,7 @@ func TestScaleToZero(t *testing.T) {
 		return nil
 	}
 	testbed.Eventually(t, patience, asleep)
-	shown(t, func() testbed.Result { return h1.Shoal("explain", "web") }, "asleep: the next connection starts a task")
+	shown(t, func() testbed.Result { return h1.Shoal("explain", "web") }, "scaled to zero: the next connection starts a task")
 
 	get := func(h *testbed.Host) error {
 		transport := &http.Transport{DialContext: bed.Client().Dial, DisableKeepAlives: true}
@@ -44,7 +45,7 @@ func TestScaleToZero(t *testing.T) {
 	client := containerOf(tasks(t, h1, "other")[0])
 	on := bed.Hosts()[slices.IndexFunc(bed.Hosts(), func(h *testbed.Host) bool { return h.EngineDocker("inspect", client).Err() == nil })]
 
-	// All connect at the same time, again and again.
+	// In each round, all clients connect at the same time.
 	var took []time.Duration
 	for range rounds(t, 3) {
 		start := time.Now()
@@ -71,7 +72,8 @@ func TestScaleToZero(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("clients that started the first task were all served after %s (median of %d)", took[len(took)/2].Round(time.Millisecond), len(took))
 
-	// A node without its daemon can hold nothing, but its clients are served once it is back.
+	// A node whose daemon is down cannot hold connections for a service with zero replicas, but its clients
+	// must be served once the daemon is back.
 	if err := h2.KillShoal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -91,8 +93,9 @@ func TestScaleToZero(t *testing.T) {
 	})
 }
 
-// TestSlowWake checks that clients wait for a first task that takes long to listen, by a published
-// port, an HTTP route and the service's name.
+// TestSlowWake checks that clients of a service with zero replicas wait for a first task that is slow to
+// start listening. The clients connect through a published port, a reverse proxy route and the service's
+// name.
 func TestSlowWake(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -107,7 +110,8 @@ func TestSlowWake(t *testing.T) {
 	} {
 		create(t, h, slices.Concat([]string{"--name", name, "--env", "START_DELAY=7s", "--stop-grace-period", "1s", "--label", "shoal.autoscale=0-1"}, args, []string{testbed.WebV1})...)
 	}
-	testbed.Eventually(t, patience, func() error { _, err := ask(web, url(h, "8081")); return err }) // it has shown that it listens
+	// wait until the service has listened on its port once
+	testbed.Eventually(t, patience, func() error { _, err := ask(web, url(h, "8081")); return err })
 	testbed.Must(t, h.Shoal("service", "scale", "-d", "port=0", "route=0", "name=0"))
 	testbed.Eventually(t, patience, func() error {
 		if out := strings.TrimSpace(testbed.Must(t, h.EngineDocker("ps", "-q"))); strings.Count(out, "\n") > 0 {

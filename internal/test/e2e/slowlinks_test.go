@@ -10,7 +10,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// joinAll joins the other hosts to the first: managers first, then workers.
+// joinAll joins all other hosts to the first host's swarm, managers first and then workers.
 func joinAll(t testing.TB, bed *testbed.Bed, managers int) {
 	t.Helper()
 	first := bed.Host(0)
@@ -47,14 +47,15 @@ func alarms(t testing.TB, h *testbed.Host) (found []string) {
 	return found
 }
 
-// TestSlowLinks: at a round trip of 500 ms with 5 % loss in each direction, no node is muted or
-// declared down, no session ends, and the leader stays. A host that is lost is noticed.
-// SHOAL_SOAK multiplies the number of changes meanwhile.
+// TestSlowLinks runs a cluster with a round-trip time of 500 ms and 5% packet loss in each direction. No node
+// may be taken out of load balancing or marked down, no session may end, and the leader must not change. A
+// host that really fails must still be detected. SHOAL_SOAK multiplies the number of changes made during the
+// test.
 func TestSlowLinks(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3, testbed.WithoutImages())
 	h1, h2, h3 := bed.Host(0), bed.Host(1), bed.Host(2)
-	for i, h := range bed.Hosts() { // a packet passes two of these links
+	for i, h := range bed.Hosts() { // each packet passes through two of these links
 		if err := h.Slow(testbed.Link{Delay: 125 * time.Millisecond, Loss: 0.025, Seed: uint64(i + 1)}); err != nil {
 			t.Fatal(err)
 		}
@@ -88,13 +89,13 @@ func TestSlowLinks(t *testing.T) {
 	t.Logf("a lost host is down after %s", time.Since(began).Round(100*time.Millisecond))
 }
 
-// BenchmarkIdleBytes prints what the link of an idle worker carries, in both directions together
-// and with Ethernet's headers. Each worker runs a task with a published port. It takes seven
-// minutes for each kind of cluster: use -benchtime 1x.
+// BenchmarkIdleBytes prints the network traffic of an idle worker, summed over both directions and including
+// Ethernet headers. Each worker runs a task with a published port. The benchmark takes seven minutes for each
+// kind of cluster, so use -benchtime 1x.
 func BenchmarkIdleBytes(b *testing.B) {
 	const (
 		settle  = time.Minute
-		measure = 6 * time.Minute // several heartbeats, and several handshakes of WireGuard
+		measure = 6 * time.Minute // long enough for several heartbeats and several WireGuard handshakes
 		month   = 30 * 24 * time.Hour
 	)
 	for _, kind := range []struct {

@@ -10,14 +10,14 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// mountedClient runs a command of shoal in a container that has the binary, on the socket that is
-// mounted at Docker's own path.
+// mountedClient runs a shoal command inside a container that has the shoal binary. The command connects to
+// the API socket that is mounted at Docker's default socket path.
 func mountedClient(h *testbed.Host, container string, command ...string) testbed.Result {
 	return h.Exec(context.Background(), nil, container, append([]string{"/shoal", "--host", "unix:///var/run/docker.sock"}, command...)...)
 }
 
-// TestMountedSocket: containers that mount the API's socket, as Traefik, Portainer's agent and
-// others do, reach every later daemon.
+// TestMountedSocket checks that containers that mount the API socket, as Traefik, Portainer's agent and
+// others do, can still reach the daemon after every daemon restart.
 func TestMountedSocket(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
@@ -52,7 +52,8 @@ services:
       - BINARY:/shoal:ro
 `
 
-// moveEngine has shoal answer on Docker's own path. The engine's socket works by any name.
+// moveEngine makes shoal serve Docker's default socket path. It renames the engine's socket, which keeps
+// working under any name.
 func moveEngine(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	do(t, h.StopShoal)
@@ -67,7 +68,7 @@ func startAsDocker(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// TestDockerSocket: shoal answers on Docker's own path, and the engine elsewhere.
+// TestDockerSocket tests running shoal on Docker's default socket path, with the engine on a different socket.
 func TestDockerSocket(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)

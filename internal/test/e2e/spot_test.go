@@ -9,8 +9,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestNodesComeAndGo: a machine behind NAT joins with a token that labels it, shows its path, disappears from the list
-// after it is gone, and says what to do when it returns.
+// TestNodesComeAndGo tests a machine behind NAT that joins with a token that sets node labels. The node must
+// show its network path, be removed from the node list after it has gone offline, and tell the user what to
+// do when it comes back.
 func TestNodesComeAndGo(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -45,9 +46,9 @@ func TestNodesComeAndGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	says("was removed from the cluster", h2.Shoal, "doctor")
-	says(`run "shoal swarm leave" here`, h2.Shoal, "info")
+	says(`run "shoal swarm leave" on it`, h2.Shoal, "info")
 	testbed.Must(t, h2.Shoal("swarm", "leave"))
 	id := strings.TrimSpace(testbed.Must(t, h1.Shoal("swarm", "join-token", "worker", "--list", "-q")))
 	testbed.Must(t, h1.Shoal("swarm", "join-token", "worker", "--revoke", id))
-	refused(t, h2.Shoal(join...), "this one is not valid any more")
+	refused(t, h2.Shoal(join...), "this token is no longer valid")
 }

@@ -10,7 +10,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// releasedStack has an image that no registry has, and names that a preview must not share.
+// releasedStack is a stack with an image that is in no registry, and with names that a preview environment
+// must not share with the stack.
 const releasedStack = `
 x-quick: &quick
   image: shop:latest
@@ -42,8 +43,8 @@ secrets:
   password: {file: ./password, name: shop-password}
 `
 
-// TestReleases takes a deployment back with its image and secret, and runs a preview beside the stack until its time
-// is over.
+// TestReleases rolls back a deployment, including its image and secret, and runs a preview environment next
+// to the stack until the preview expires.
 func TestReleases(t *testing.T) {
 	t.Parallel()
 	h, client := node(t)
@@ -91,7 +92,8 @@ func TestReleases(t *testing.T) {
 			}
 			return nil
 		})
-		// Both are on one network, and each finds its own db.
+		// The stack and its preview environment share a network, and each must resolve "db" to its own
+		// database service.
 		contains(t, shoal("exec "+c.stack+"_web.1 webapp get http://db/"), `"version":"`+c.version+`"`)
 	}
 	contains(t, testbed.Must(t, h.Docker("volume", "ls")), "shop--pr-42_-shop-data", "shop--pr-42_cache")

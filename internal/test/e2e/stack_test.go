@@ -12,8 +12,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// stackFile uses every feature once. The stock docker command supports only
-// version 3, so it gets the short form of depends_on.
+// stackFile is a stack file that uses every feature once. The Docker CLI supports only version 3 of the
+// Compose format, so its copy of the file uses the short form of depends_on.
 const stackFile = `
 version: "3.8"
 x-web: &web
@@ -56,8 +56,8 @@ configs:
   settings: {file: ./settings}
 `
 
-// TestStack repeatedly deploys a stack on two hosts, with shoal and with the
-// stock docker command. Each time only what has changed may be replaced.
+// TestStack repeatedly deploys a stack on two hosts, with shoal and with the Docker CLI. Each deployment may
+// replace only the tasks of services that have changed.
 func TestStack(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -105,7 +105,7 @@ func TestStack(t *testing.T) {
 			"config app_motd: tasks are replaced", "replace 1, remove 0; 7 unchanged")
 		index := strings.TrimSpace(testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "--format", "{{.Index}}", "-c", filepath.Join(s.dir, "stack.yml"), "app")))
 		contains(t, s.deploy(t, 0, "stack.yml", "app", "--if-index", index), "Updating config app_motd to version 2")
-		contains(t, s.deploy(t, 1, "stack.yml", "app", "--if-index", index), "the cluster has moved on")
+		contains(t, s.deploy(t, 1, "stack.yml", "app", "--if-index", index), "the cluster has changed since the plan was made")
 		after := s.tasks(t)
 		for name, id := range before {
 			if front := strings.HasPrefix(name, "app_front."); front == (after[name] == id) {
@@ -116,11 +116,11 @@ func TestStack(t *testing.T) {
 			t.Errorf("the config that was changed says %q", got)
 		}
 	})
-	t.Run("ByDocker", func(t *testing.T) { // Docker's own manager refuses to change a secret
+	t.Run("ByDocker", func(t *testing.T) { // a Docker Swarm manager would refuse to change a secret
 		before := s.tasks(t)
 		s.write(t, "password", "changed")
 		contains(t, testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "-c", filepath.Join(s.dir, "stack.yml"), "app")),
-			"secret app_password: tasks are replaced", "content changed, for app_db")
+			"secret app_password: tasks are replaced", "content changed, used by app_db")
 		testbed.Must(t, m.Docker("stack", "deploy", "--resolve-image", "never", "-c", filepath.Join(s.dir, "docker.yml"), "app"))
 		testbed.Eventually(t, patience, func() error {
 			if r := m.Shoal("exec", "app_db.1", "cat", "/run/secrets/password"); r.Stdout != "changed" {
@@ -135,7 +135,7 @@ func TestStack(t *testing.T) {
 			}
 		}
 	})
-	t.Run("Quota", func(t *testing.T) { // 5 tasks run, one of them on each host
+	t.Run("Quota", func(t *testing.T) { // 5 tasks are running, including one on each host
 		before := s.tasks(t)
 		testbed.Must(t, m.Shoal("quota", "set", "app", "--tasks", "6", "--ports", "8080-8089"))
 		text, err := os.ReadFile(filepath.Join(s.dir, "stack.yml"))
@@ -182,8 +182,7 @@ func (s stack) write(t *testing.T, name, text string) {
 	}
 }
 
-// deploy deploys a file and returns all output. It fails the test if the exit
-// code is another one.
+// deploy deploys a stack file and returns all output. It fails the test if the exit code differs from code.
 func (s stack) deploy(t *testing.T, code int, file, name string, more ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
@@ -230,9 +229,9 @@ func (s stack) codes(t *testing.T) {
     image: `+testbed.WebV1+`
     depends_on: {it: {condition: service_healthy}}
 `))
-	contains(t, s.deploy(t, 4, "late.yml", "late", "--timeout", "2s"), "late_it: not converged after 2s", "not created or updated", "late_after")
+	contains(t, s.deploy(t, 4, "late.yml", "late", "--timeout", "2s"), "late_it: not converged after 2s", "skipped these services", "late_after")
 
-	// What will be refused is refused before anything exists.
+	// A deployment that would be rejected must be rejected before any of its objects is created.
 	s.write(t, "halfway.yml", service(`
     networks: [back]
     deploy: {labels: {shoal.http: same.test}}

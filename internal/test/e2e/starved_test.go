@@ -12,17 +12,17 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// starveFor is how long the daemons lack CPU time. SHOAL_STARVE=1h prolongs it,
-// and SHOAL_STARVE_SHARE=0.02 reduces their share.
+// starveFor is how long the daemons are starved of CPU time. SHOAL_STARVE=1h makes the period longer, and
+// SHOAL_STARVE_SHARE=0.02 reduces the daemons' CPU share.
 const starveFor = 15 * time.Second
 
-// starvedShare is each daemon's share of one CPU. At 0.01 managers cannot
-// complete an election, as the handshakes alone take longer than its timeout.
-// No node is declared down then either, because there is no leader.
+// starvedShare is each daemon's share of one CPU. At 0.01, managers cannot complete a leader election,
+// because the handshakes alone take longer than the election timeout. No node is marked down in that case
+// either, because there is no leader.
 const starvedShare = 0.05
 
-// TestStarved leaves the daemons almost no CPU time. However long that lasts,
-// no node may be declared down for it, and no task may be replaced.
+// TestStarved gives the daemons almost no CPU time. However long that lasts, no node may be marked down and
+// no task may be replaced.
 func TestStarved(t *testing.T) {
 	t.Parallel()
 	long, share := starveFor, starvedShare
@@ -48,7 +48,7 @@ func TestStarved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	<-time.After(long) // there is no condition to wait for: nothing may happen
+	<-time.After(long) // a fixed wait is needed, because the test checks that nothing happens
 	for _, h := range bed.Hosts() {
 		if err := h.Throttle(2); err != nil {
 			t.Fatal(err)

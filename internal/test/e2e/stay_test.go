@@ -18,7 +18,8 @@ import (
 	"shoal/task/stay"
 )
 
-// powerCycle ends everything on a host, removes what shoal has put into its kernel, and boots it.
+// powerCycle simulates a reboot. It kills all processes on a host, removes shoal's configuration from the
+// host's kernel, and starts the host again.
 func powerCycle(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	if err := h.Crash(t.Context()); err != nil {
@@ -33,16 +34,18 @@ func powerCycle(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// TestSiteWorksAlone cuts two workers off from their manager. One of them reboots, and serves its clients
-// with the same containers as before. When the link is back, it gets the update that it has missed.
+// TestSiteWorksAlone disconnects two workers from their manager. One worker reboots and must serve its
+// clients with the same containers as before. When the connection is restored, that worker must get the
+// update that it missed.
 func TestSiteWorksAlone(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
 	siteWorksAlone(t, bed, bed.Host(0).LinkDown, bed.Host(0).LinkUp, "db.shop", "till.closed")
 }
 
-// TestSiteBehindNATWorksAlone does the same with a WireGuard network, where encrypted networks outlast the
-// reboot, and for so long that all pauses between attempts are at their longest. Then a node reboots with its link.
+// TestSiteBehindNATWorksAlone is like TestSiteWorksAlone, but uses a WireGuard network, with which encrypted
+// networks keep working after the reboot. The outage lasts long enough for all retry backoffs to reach their
+// maximum. Afterwards, a node reboots while it is connected.
 func TestSiteBehindNATWorksAlone(t *testing.T) {
 	if os.Getenv("SHOAL_SOAK") == "" {
 		t.Skip("takes three minutes: set SHOAL_SOAK")
@@ -72,7 +75,8 @@ func TestSiteBehindNATWorksAlone(t *testing.T) {
 	}
 }
 
-// siteWorksAlone needs a manager and two workers, which cut separates. The rebooted task must reach the names.
+// siteWorksAlone needs a manager and two workers. The function cut disconnects the workers from the manager.
+// After its node has rebooted, the task must be able to reach the given names.
 func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error, names ...string) {
 	m, edge, peer := bed.Host(0), bed.Host(1), bed.Host(2)
 	roots := x509.NewCertPool()
@@ -88,7 +92,7 @@ func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error, n
 	start("db", peer, "--network", "shop", "--network", "closed", "--secret", "key")
 	start("other", edge)
 	testbed.Eventually(t, patience, running(t, m, "till", 1))
-	// The label reaches a task that runs already.
+	// Adding the shoal.stay label must also affect a task that is already running.
 	till := tasks(t, m, "till")[0]
 	update(t, m, "--detach", "--label-add", "shoal.stay=true", "till")
 	testbed.Eventually(t, patience, running(t, m, "db", 1))
@@ -153,7 +157,7 @@ func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error, n
 	}
 }
 
-// keeps returns an error unless a worker's disk has the certificate of a name, and the route to a task.
+// keeps returns an error unless a worker has saved to disk the TLS certificate for a domain and the route to a task.
 func keeps(h *testbed.Host, owner seal.Owner, name, taskID string) error {
 	k := stay.New(stay.Config{Log: zap.NewNop(), Disk: stay.Disk{
 		Path: filepath.Join(h.DataDir(), "worker/stay"), KeyPath: filepath.Join(h.DataDir(), "tls/stay.key"), Owner: owner,

@@ -29,7 +29,8 @@ func TestTraffic(t *testing.T) {
 	testbed.Must(t, h.EngineDocker("run", "-d", "--name", "plain", testbed.WebV1))
 	bridged := inspect(t, h, "plain").NetworkSettings.Networks["bridge"]
 	host := h.IP.String()
-	// Engines from 28 on drop the answers to their own containers' addresses.
+	// Docker 28 and later drop replies that are addressed directly to the IP addresses of the engine's own
+	// containers.
 	major, _, _ := strings.Cut(testbed.Must(t, h.EngineDocker("version", "--format", "{{.Server.Version}}")), ".")
 	hides := true
 	if n, err := strconv.Atoi(major); err == nil {
@@ -63,7 +64,8 @@ func TestTraffic(t *testing.T) {
 				if rep.Body != "hello" || rep.ClientIP() != c.saw {
 					t.Errorf("%s, UDP: a task got %q from %s, want it from %s", c.what, rep.Body, rep.ClientIP(), c.saw)
 				}
-				if seen[rep.Task] = true; len(seen) < 3 {
+				seen[rep.Task] = true
+				if len(seen) < 3 {
 					return fmt.Errorf("only %d tasks answer datagrams", len(seen))
 				}
 				return nil
@@ -89,8 +91,8 @@ func TestTraffic(t *testing.T) {
 		} {
 			fromInside(t, h, c.what, c.container, c.to, func(webapp.Report) string { return c.saw })
 		}
-		// A task that reaches itself must see another address than its own, or
-		// the answer would not leave the container.
+		// A task that connects to itself must see a source address other than its own, or the reply would
+		// never leave the container.
 		met := false
 		fromInside(t, h, "a task of the service itself", web.id, host, func(rep webapp.Report) string {
 			if rep.Hostname == web.id[:12] {
@@ -151,8 +153,8 @@ func fromInside(t *testing.T, h *testbed.Host, what, container, to string, saw f
 	}
 }
 
-// virtualAddress: a service's virtual address must lead only to its tasks, and
-// never to the node that holds the address.
+// virtualAddress checks that a service's virtual IP routes only to the service's tasks, and never to the node
+// that holds that IP address.
 func virtualAddress(t *testing.T, h, outside *testbed.Host) {
 	l, err := h.Listen("tcp4", ":7777")
 	if err != nil {
@@ -190,8 +192,7 @@ func virtualAddress(t *testing.T, h, outside *testbed.Host) {
 			t.Errorf("from the node, %s:%s is not refused: %v", vip, port, err)
 		}
 	}
-	// The node must not forward packets from other hosts into its networks
-	// either.
+	// The node must also not forward packets from other hosts into its cluster networks.
 	task := anyTask(t, h, "web")
 	testbed.Must(t, outside.Run(t.Context(), "ip", "route", "add", "10.0.0.0/24", "via", h.IP.String()))
 	for _, addr := range []string{vip + ":80", vip + ":7777", task.addr + ":80"} {
@@ -212,8 +213,8 @@ func reach(from *testbed.Host, address string) error {
 	return c.Close()
 }
 
-// nobodyThere: a published port without tasks must refuse connections, so that
-// clients fail at once, and must serve again when there are tasks.
+// nobodyThere checks that a published port without tasks refuses connections, so that clients fail
+// immediately, and that the port works again when the service has tasks.
 func nobodyThere(t *testing.T, h, outside *testbed.Host) {
 	testbed.Must(t, h.Shoal("service", "scale", "web=0"))
 	for _, from := range []*testbed.Host{outside, h} {

@@ -13,8 +13,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestTaskFails: whatever happens to a task, its error must describe it in one
-// line, and tasks of other services must not be affected.
+// TestTaskFails checks that the error of a failed task describes the cause in one line, for every kind of
+// failure, and that tasks of other services are not affected.
 func TestTaskFails(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -57,11 +57,11 @@ func TestTaskFails(t *testing.T) {
 	if after := ids(t, h, "good"); !maps.Equal(good, after) {
 		t.Errorf("tasks of another service were replaced: %v, before %v", after, good)
 	}
-	// The one that crashes runs for a moment now and then.
+	// The crashing service has a running task for a moment now and then, so retry until it shows 0/1.
 	shown(t, func() testbed.Result { return h.Shoal("service", "ls", "--format", "{{.Name}} {{.Replicas}}") }, "good 2/2", "noimage 0/1", "crash 0/1")
 
-	// Once the cause is gone, the task must start without help. An update must
-	// not wait for the delay.
+	// Once the cause of the failure is fixed, the task must start automatically. An update must not wait for
+	// the restart backoff.
 	testbed.Must(t, h.EngineDocker("tag", testbed.WebV1, testbed.Web+":none"))
 	testbed.Eventually(t, patience, running(t, h, "noimage", 1))
 	testbed.Must(t, h.Shoal("service", "update", "--update-monitor", "300ms", "--env-rm", "CRASH_AFTER", "crash"))
@@ -82,7 +82,7 @@ func TestContainerLost(t *testing.T) {
 	}{
 		{[]string{"rm", "-f"}, []string{"Failed", "container was removed outside of shoal"}},
 		{[]string{"kill"}, []string{"Failed", "task: non-zero exit (137)"}},
-		{[]string{"stop"}, []string{"Failed", "container was stopped outside of shoal"}}, // with exit code 0
+		{[]string{"stop"}, []string{"Failed", "container was stopped outside of shoal"}}, // the container exits with code 0
 	} {
 		before := ids(t, h, "web")
 		victim := tasks(t, h, "web")[0]
@@ -129,7 +129,7 @@ func TestHealth(t *testing.T) {
 	testbed.Eventually(t, patience, running(t, h, "web", 2))
 	both := served(t, outside, url(h, "8080"), 2)
 
-	// A request through the mesh makes one task unhealthy.
+	// A request through the routing mesh makes one task unhealthy.
 	a, err := outside.Get(url(h, "8080") + "health/fail")
 	if err != nil || both[a.Task].Task == "" {
 		t.Fatalf("%v, %v", a, err)
@@ -146,8 +146,8 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestGrace: a task gets its stop signal and its grace period. If it ignores
-// the signal, it is killed after that.
+// TestGrace checks that a task gets its stop signal and its stop grace period. A task that ignores the signal
+// must be killed when the grace period ends.
 func TestGrace(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -192,8 +192,7 @@ func TestGrace(t *testing.T) {
 	}
 }
 
-// connected returns an error unless the node tracks a connection to a published
-// port.
+// connected returns an error unless the node's conntrack table has an established connection to a published port.
 func connected(h *testbed.Host, port string) error {
 	r := h.Run(context.Background(), "conntrack", "-L", "-p", "tcp", "--dport", port, "--state", "ESTABLISHED")
 	if !strings.Contains(r.Stdout, "dport="+port) {

@@ -16,12 +16,13 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestTutorial runs the commands of docs/tutorial.md in order, on a terminal of the host whose
-// name stands before each, and compares what they print with the page.
+// TestTutorial runs the commands of docs/tutorial.md in order, each in a terminal on the host that its prompt
+// names, and compares their output with the output shown in the tutorial.
 //
-// Three things differ from the page: Docker Hub is a registry in which nginx is the test image
-// (see dockerHub), words that are different each time stand for any of their kind (see varying),
-// and a host is not switched off, which could reach the machine, but crashed.
+// The test differs from the tutorial in three ways. Docker Hub is replaced by a registry in which nginx is
+// the test image (see dockerHub). Values that differ on each run, such as IDs, match any value of the same
+// kind (see varying). A host is crashed instead of powered off, because powering off could affect the real
+// machine.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/tutorial.md")
@@ -60,9 +61,15 @@ func TestTutorial(t *testing.T) {
 			if !s.matches(got, values) {
 				return errors.Join(r.Err(), fmt.Errorf("%s# %s\n%s\nThe page has:\n%s", s.host, command, got, s.output))
 			}
+			if strings.Contains(s.output, " rolled back") {
+				if r.Code != 1 {
+					return fmt.Errorf("%s# %s: exit code %d after a rollback, want 1", s.host, command, r.Code)
+				}
+				return nil
+			}
 			return r.Err()
 		}
-		if lists.MatchString(s.command) { // the state may need a moment
+		if lists.MatchString(s.command) { // retry, because the cluster may need a moment to reach the expected state
 			testbed.Eventually(t, patience, attempt)
 		} else if err := attempt(); err != nil {
 			t.Fatal(err)
@@ -70,7 +77,7 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// typed is a command of the page, with the output that the page has below it.
+// typed is a command from the tutorial, with the output that the tutorial shows below it.
 type typed struct{ host, command, output string }
 
 var (
@@ -92,12 +99,13 @@ func linesOf(page string) (commands []typed) {
 	return commands
 }
 
-// varying are the kinds of words that are different each time. One in the page stands for any of
-// its kind, and for the same one wherever the page repeats it; only ages may change.
+// varying lists patterns for values that differ on each run. Such a value in the tutorial matches any value
+// of the same kind, but must match the same actual value wherever the tutorial repeats it. Only ages may
+// differ between occurrences.
 var varying = []string{
 	`SWMTKN-1-[0-9a-z]+-[0-9a-z]+`,
-	`[0-9a-z]{25}`, `[0-9a-z]{12}`, // IDs, also shortened ones
-	`\d+\.\d+\.\d+\.\d+`, // addresses
+	`[0-9a-z]{25}`, `[0-9a-z]{12}`, // full and shortened IDs
+	`\d+\.\d+\.\d+\.\d+`, // IP addresses
 	`fd[0-9a-f]{2}:[0-9a-f:]+[0-9a-f]`,
 	`\d\d\d\d-\d\d-\d\d`,
 	`\d+\.\d+\.\d+(?:\+\w+)?`, // versions of the engine
@@ -106,11 +114,11 @@ var varying = []string{
 
 var (
 	varies = regexp.MustCompile(`\b(?:` + strings.Join(varying, "|") + `)\b`)
-	blanks = regexp.MustCompile(`\s+`) // columns are as wide as their longest word
+	blanks = regexp.MustCompile(`\s+`) // ignore the amount of whitespace, because column widths depend on the longest value
 )
 
-// matches reports whether an output is that of the page, and adds what the page's words stand for
-// to values.
+// matches reports whether a command's actual output matches the output in the tutorial. It records in values
+// the actual value for each varying value in the tutorial.
 func (s typed) matches(got string, values map[string]string) bool {
 	var pattern strings.Builder
 	var words []string
@@ -121,7 +129,7 @@ func (s typed) matches(got string, values map[string]string) bool {
 	for _, at := range varies.FindAllStringIndex(want, -1) {
 		word := want[at[0]:at[1]]
 		if !strings.ContainsAny(word, "0123456789") && !strings.Contains(word, " ") {
-			continue // a long word
+			continue // an ordinary word that is as long as an ID
 		}
 		kind := slices.IndexFunc(varying, func(kind string) bool { return regexp.MustCompile("^(?:" + kind + ")$").MatchString(word) })
 		fixed(want[end:at[0]])

@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-// released is the commit of the last release. Its nodes and clients must work with those of
-// this version in one cluster.
+// released is the commit of the last shoal release. Nodes and clients of that release must work in the same
+// cluster as nodes and clients of the current version.
 const released = "fffd74c21546f0fbb69d14d3e85c4f7c3cac7728"
 
-// buildReleased returns the path of the last release's binary: the one that
-// SHOAL_RELEASED_BIN names, or one built from this repository's history.
+// buildReleased returns the path of the last release's binary. It uses SHOAL_RELEASED_BIN if that is set, and
+// otherwise builds the binary from this repository's history.
 func buildReleased(t *testing.T) string {
 	t.Helper()
 	if path := os.Getenv("SHOAL_RELEASED_BIN"); path != "" {

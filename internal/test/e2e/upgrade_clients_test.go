@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"shoal/internal/test/datadir"
@@ -33,8 +34,8 @@ secrets:
   password: {file: password}
 `
 
-// useClient runs the everyday commands of a client against a manager of another version. It gives a name to
-// what it creates, and removes it again. TestVolumeUpgrade has the commands for volumes.
+// useClient runs everyday commands with a shoal client against a manager of another version. It creates
+// objects with the given name and removes them again. TestVolumeUpgrade covers the volume commands.
 func useClient(t *testing.T, binary string, h *testbed.Host, name string) {
 	if binary == h.ShoalBinary() {
 		t.Fatalf("%s runs the client's version", h.Name)
@@ -51,18 +52,8 @@ func useClient(t *testing.T, binary string, h *testbed.Host, name string) {
 	contains(t, shoal("node", "ls"), h.Name, "Leader")
 	contains(t, shoal("node", "inspect", "--pretty", h.Name), h.Name, "Ready")
 
-	web := name + "_web"
-	file("password", "sesame")
-	for _, setting := range []string{"one", "two"} {
-		path := file("stack.yml", fmt.Sprintf(clientStack, setting))
-		contains(t, shoal("stack", "plan", "--resolve-image", "never", "-c", path, name), web)
-		shoal("stack", "deploy", "--resolve-image", "never", "-c", path, name)
-	}
-	contains(t, shoal("service", "inspect", web), "SETTING=two")
-	contains(t, shoal("stack", "rollback", name), "Release 3 of stack "+name+": succeeded")
-	contains(t, shoal("service", "inspect", web), "SETTING=one")
-	contains(t, shoal("stack", "history", name), "rollback to 1")
-	shoal("service", "update", "--no-resolve-image", "--env-add", "SETTING=three", web)
+	createWithClient(t, binary, h, name+"-alone")
+	web := deployWithClient(t, binary, h, name)
 	contains(t, shoal("exec", web, "sh", "-c", "echo $SETTING $(cat /run/secrets/password)"), "three sesame")
 	contains(t, shoal("service", "logs", web), "listening on")
 	contains(t, shoal("service", "ps", web), web+".1", "Running")
@@ -81,5 +72,74 @@ func useClient(t *testing.T, binary string, h *testbed.Host, name string) {
 	saved := shoal("backup", "save", "--passphrase-file", file("passphrase", datadir.Passphrase), filepath.Join(files.dir, "cluster.backup"))
 	contains(t, saved, "4 nodes")
 	contains(t, shoal("audit"), web)
-	shoal("stack", "rm", name)
+	removeWithClient(t, binary, h, name)
+}
+
+// deployWithClient plans, deploys, updates and rolls back a stack, and updates its service. It returns the name of
+// the service.
+func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string) string {
+	shoal := func(args ...string) string {
+		t.Helper()
+		return runClient(t, binary, h, args...)
+	}
+	files := stack{dir: t.TempDir()}
+	path, web := filepath.Join(files.dir, "stack.yml"), name+"_web"
+	files.write(t, "password", "sesame")
+	for _, setting := range []string{"one", "two"} {
+		files.write(t, "stack.yml", fmt.Sprintf(clientStack, setting))
+		contains(t, shoal("stack", "plan", "--resolve-image", "never", "-c", path, name), web)
+		shoal("stack", "deploy", "--resolve-image", "never", "-c", path, name)
+	}
+	contains(t, shoal("stack", "ls"), name)
+	contains(t, shoal("service", "inspect", web), "SETTING=two")
+	contains(t, shoal("stack", "rollback", name), "Release 3 of stack "+name+": succeeded")
+	contains(t, shoal("service", "inspect", web), "SETTING=one")
+	contains(t, shoal("stack", "history", name), "rollback to 1")
+	shoal("service", "update", "--no-resolve-image", "--env-add", "SETTING=three", web)
+	contains(t, shoal("service", "inspect", web), "SETTING=three")
+	return web
+}
+
+// createWithClient creates a service outside of any stack, waits until it runs, and removes it.
+func createWithClient(t *testing.T, binary string, h *testbed.Host, name string) {
+	runClient(t, binary, h, "service", "create", "--no-resolve-image", "--name", name,
+		"--update-monitor", "300ms", "--stop-grace-period", "100ms", testbed.WebV1)
+	contains(t, runClient(t, binary, h, "service", "ls", "--filter", "name="+name), name, "1/1")
+	runClient(t, binary, h, "service", "rm", name)
+}
+
+// removeWithClient removes a stack, and checks that it is gone.
+func removeWithClient(t *testing.T, binary string, h *testbed.Host, name string) {
+	runClient(t, binary, h, "stack", "rm", name)
+	if left := runClient(t, binary, h, "service", "ls", "--quiet", "--filter", "name="+name+"_"); strings.TrimSpace(left) != "" {
+		t.Errorf("stack %s still has the services %s", name, left)
+	}
+}
+
+// useAllClients runs the client of each release against the leader, and against a follower of the other release,
+// which forwards the requests. The client that differs from the leader runs all everyday commands there. The other
+// three combinations only work with stacks and services, and run concurrently to save time.
+func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
+	same, other := leader.ShoalBinary(), follower.ShoalBinary()
+	t.Run("other client at the leader", func(t *testing.T) { useClient(t, other, leader, name) })
+
+	var running sync.WaitGroup
+	for i, c := range []struct {
+		title, binary string
+		host          *testbed.Host
+	}{
+		{"same client at the leader", same, leader},
+		{"same client at the follower", same, follower},
+		{"other client at the follower", other, follower},
+	} {
+		running.Go(func() {
+			t.Run(c.title, func(t *testing.T) {
+				name := fmt.Sprint(name, i)
+				deployWithClient(t, c.binary, c.host, name)
+				removeWithClient(t, c.binary, c.host, name)
+				createWithClient(t, c.binary, c.host, name+"-alone")
+			})
+		})
+	}
+	running.Wait()
 }

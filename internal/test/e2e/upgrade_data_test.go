@@ -11,14 +11,15 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestUpgradeFromStoredData starts this version on the data directories that earlier releases wrote, and
-// restores their cluster backups. It needs no binary of those releases: see datadir.TestRecord.
+// TestUpgradeFromStoredData starts the current version on data directories that earlier releases wrote, and
+// restores their cluster backups. It needs no binaries of those releases, because the data was recorded; see
+// datadir.TestRecord.
 func TestUpgradeFromStoredData(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			recording := filepath.Join(checkout(t), "cluster/membership/testdata/releases", release)
+			recording := filepath.Join(checkout(t), "internal/membership/testdata/releases", release)
 			bed := testbed.Start(t, 2)
 			h, client := bed.Host(0), bed.Client()
 			works := func() {
@@ -46,7 +47,7 @@ func TestUpgradeFromStoredData(t *testing.T) {
 			pipe(t, h, datadir.Passphrase+"\n", "backup", "restore", "--passphrase-file", "/dev/stdin", filepath.Join(recording, "cluster.backup"))
 			works()
 
-			// A node of this version joins with what the earlier release has stored: the CA and the join token.
+			// A node of the current version joins with the CA and the join token that the earlier release stored.
 			join(t, h, bed.Host(1), "worker")
 			if release == "51ccca4" {
 				getsIPv6(t, bed.Hosts(), client)
@@ -58,8 +59,9 @@ func TestUpgradeFromStoredData(t *testing.T) {
 // recordedServiceRuns deploys the recorded service "web" again, and checks its secret and its config.
 func recordedServiceRuns(t *testing.T, h, client *testbed.Host) {
 	t.Helper()
-	// The service is pinned to the ID of its image, and each test run builds an image with another ID.
-	// The leader learns the new ID only from a node that is connected, which df shows by a size in bytes.
+	// The service is pinned to the ID of its image, and each test run builds an image with a different ID.
+	// The leader learns the new ID only from a connected node. "shoal df" shows a size in bytes once the node
+	// is connected.
 	shown(t, func() testbed.Result { return h.Shoal("df", "--format", "{{.Logs}}") }, "B")
 	update(t, h, "--force", "--update-parallelism", "0", "--image", testbed.WebV2, "web")
 	served(t, client, url(h, "8080"), 3)
@@ -71,7 +73,7 @@ func recordedServiceRuns(t *testing.T, h, client *testbed.Host) {
 	}
 }
 
-// hasRecordedObjects checks the objects that release fffd74c has added.
+// hasRecordedObjects checks that the recorded data contains the kinds of objects that release fffd74c introduced.
 func hasRecordedObjects(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	for command, words := range map[string][]string{
@@ -90,8 +92,8 @@ func hasRecordedObjects(t *testing.T, h *testbed.Host) {
 	testbed.Must(t, h.Shoal("audit", "--verify"))
 }
 
-// getsIPv6 gives published ports IPv6 in a cluster that was created without it. Tasks without IPv6 continue
-// beside the new ones.
+// getsIPv6 enables IPv6 for published ports in a cluster that was created without IPv6. Existing tasks
+// without IPv6 keep running alongside the new tasks.
 func getsIPv6(t *testing.T, hosts []*testbed.Host, client *testbed.Host) {
 	t.Helper()
 	h := hosts[0]

@@ -15,10 +15,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestUpgrade upgrades a cluster from the last release to this version, node by
-// node, managers first. Then the worker and a manager go back, and are upgraded again.
-// No request may fail, no container may be affected, and in each mixture of versions
-// user operations must work, with the clients of both versions.
+// TestUpgrade upgrades a cluster from the last release to the current version, node by node, managers first.
+// Then the worker and one manager are downgraded and upgraded again. No request may fail and no container may
+// be affected. With each mix of versions, user operations must work with the clients of both versions.
 func TestUpgrade(t *testing.T) {
 	before, now := buildReleased(t), testbed.Binary(t)
 	bed := swarmOf(t, 3, 1, testbed.WithBinary(before))
@@ -31,9 +30,10 @@ func TestUpgrade(t *testing.T) {
 	u := &upgrade{hosts: bed.Hosts(), managers: managers, web: everywhere(t, bed.Hosts(), "web")}
 	var flows []*flow
 	for _, h := range bed.Hosts() {
-		// The first occurs while managers restart. The last release logs the second when it transfers its leadership.
+		// The first of these errors is logged while managers restart. The last release logs the second error
+		// when it transfers its leadership.
 		expected := []string{`ERROR\tcluster\.(port\.)?raft\t`, `cannot save changes to .*(not the leader|leadership)`, writtenByNewer}
-		if h == worker { // the last release logs this if it joins, and first reaches a manager that is behind
+		if h == worker { // a worker of the last release logs this error if it first reaches a lagging manager after joining
 			expected = append(expected, `this node was removed from the swarm`)
 		}
 		quiet(t, h, expected...)
@@ -49,16 +49,18 @@ func TestUpgrade(t *testing.T) {
 	if leaderAmong(t, managers) != old {
 		t.Error("the leader changed while a follower was upgraded")
 	}
-	t.Run("new client with old daemon", func(t *testing.T) { useClient(t, now, old, "new") })
-	// The new version must also lead managers of the last release. A leader that stops hands over
-	// to one of the others.
+	t.Run("old leader", func(t *testing.T) { useAllClients(t, "oldleader", old, first) })
+	// The new version must also work as the leader of managers that run the last release. A leader that stops
+	// transfers its leadership to another manager, so restart leaders until the upgraded manager leads.
 	for i := 0; leaderAmong(t, managers) != first; i++ {
 		if i == 20 {
 			t.Fatalf("%s never became the leader", first.Name)
 		}
 		u.restart(t, before, leaderAmong(t, managers))
 	}
-	t.Run("old client with new daemon", func(t *testing.T) { useClient(t, before, first, "old") })
+	t.Run("new leader", func(t *testing.T) { useAllClients(t, "newleader", first, old) })
+	// A manager of the last release would not understand this value.
+	refused(t, first.Shoal("service", "update", "--detach", "--label-add", "shoal.start-timeout=1d", "scaled"), `write "24h" instead`)
 	// A manager of the last release would send alerts to this receiver in the wrong format.
 	refused(t, first.Shoal("notify", "add", "--no-test", "discord", "http://127.0.0.1:9/"), "runs an older version")
 	u.to(t, before, worker)
@@ -67,15 +69,16 @@ func TestUpgrade(t *testing.T) {
 	if leaderAmong(t, managers) != first {
 		t.Error("the leader changed while the others were upgraded")
 	}
+	t.Run("labels", func(t *testing.T) { acceptsLabels(t, first) })
 	u.to(t, before, worker)
 	u.to(t, now, worker)
 	t.Run("refused downgrade", func(t *testing.T) { u.refusesLaterFormat(t, old) })
 
-	// The data format has not changed, so a manager can go back with its data.
+	// The data format has not changed, so a manager can be downgraded and keep its data.
 	u.to(t, before, old)
 	u.to(t, now, old)
 
-	// A manager can also go back as a worker, and be promoted again.
+	// A manager can also be demoted to a worker, downgraded, and promoted again.
 	u.managers = slices.DeleteFunc(slices.Clone(managers), func(h *testbed.Host) bool { return h == old })
 	testbed.Must(t, first.Shoal("node", "demote", old.Name))
 	u.ready(t)
@@ -93,7 +96,23 @@ func TestUpgrade(t *testing.T) {
 	u.sameOnDisk(t) // stops the daemons
 }
 
-// olderWorkerJoins has the last release join with an additional token.
+// acceptsLabels checks an upgraded cluster: labels may have days, and labels that meant nothing to release 51ccca4
+// are accepted with a warning.
+func acceptsLabels(t *testing.T, m *testbed.Host) {
+	warned := func(warning string, args ...string) {
+		t.Helper()
+		result := m.Shoal(args...)
+		testbed.Must(t, result)
+		contains(t, result.Stderr, warning)
+	}
+	warned("label shoal.team=x", "service", "create", "--detach", "--no-resolve-image", "--name", "labeled", "--replicas", "0",
+		"--label", "shoal.start-timeout=1d", "--mount", "src=labeled,dst=/data,volume-label=shoal.team=x,volume-label=shoal.home=off",
+		testbed.WebV1)
+	testbed.Must(t, m.Shoal("service", "rm", "labeled"))
+	warned("label shoal.stay=always", "node", "update", "--label-add", "shoal.stay=always", m.Name)
+}
+
+// olderWorkerJoins joins a worker that runs the last release, using an additional join token with a TTL and a label.
 func (u *upgrade) olderWorkerJoins(t *testing.T, before string, h *testbed.Host) {
 	m := u.managers[0]
 	u.restart(t, before, h)
@@ -119,7 +138,7 @@ func (u *upgrade) movesToWireGuard(t *testing.T, client, older *testbed.Host) {
 	u.restart(t, m.ShoalBinary(), older)
 	load.unharmed(t)
 	untouched(t, older, "far", far)
-	update(t, m, "--force", "far") // the worker has a session again
+	update(t, m, "--force", "far") // this update succeeds only if the worker has a session with a manager again
 	served(t, client, url(m, "8081"), 1)
 }
 
@@ -129,8 +148,8 @@ type upgrade struct {
 	steps           int
 }
 
-// to installs another binary on hosts, restarts their daemons one after the
-// other, and uses the cluster.
+// to installs another shoal binary on the given hosts, restarts their daemons one after the other, and then
+// checks that the cluster works.
 func (u *upgrade) to(t *testing.T, binary string, changed ...*testbed.Host) {
 	t.Helper()
 	begin := time.Now()
@@ -142,13 +161,13 @@ func (u *upgrade) to(t *testing.T, binary string, changed ...*testbed.Host) {
 	name, secret := fmt.Sprintf("s%d", u.steps), fmt.Sprintf("secret of step %d", u.steps)
 	pipe(t, asked, secret, "secret", "create", name, "-")
 
-	// Use what another mixture of versions has created.
+	// Modify objects that were created with a different mix of versions.
 	if u.steps > 1 {
 		testbed.Must(t, asked.Shoal("service", "rm", fmt.Sprintf("s%d", u.steps-1)))
 	}
 	testbed.Must(t, asked.Shoal("service", "scale", fmt.Sprintf("scaled=%d", 1+u.steps%2)))
 	update(t, asked, "--secret-add", name, "scaled")
-	// The changed nodes must run new tasks.
+	// The nodes whose version has changed must be able to run new tasks.
 	args := []string{"--name", name, "--mode", "global", "--secret", name}
 	for _, h := range u.hosts {
 		if !slices.Contains(changed, h) {
@@ -172,14 +191,14 @@ func (u *upgrade) restart(t *testing.T, binary string, h *testbed.Host) {
 	u.ready(t)
 }
 
-// haveSecret fails the test unless n containers of a service run, with a secret.
+// haveSecret fails the test unless exactly n containers of a service are running and each has the expected secret.
 func (u *upgrade) haveSecret(t *testing.T, asked *testbed.Host, name, secret, service string, n int) {
 	t.Helper()
 	wanted, found := ids(t, asked, service), 0
 	for _, h := range u.hosts {
 		for task, c := range mustLive(t, h, service) {
 			if _, ok := wanted[task]; !ok {
-				continue // it is stopping
+				continue // the task is stopping
 			}
 			found++
 			if got := testbed.Must(t, h.Exec(t.Context(), nil, c.Container, "cat", "/run/secrets/"+name)); got != secret {
@@ -192,8 +211,8 @@ func (u *upgrade) haveSecret(t *testing.T, asked *testbed.Host, name, secret, se
 	}
 }
 
-// ready waits until every manager answers and says that all nodes are ready: the
-// last release refuses requests while it starts.
+// ready waits until every manager responds and reports all nodes as ready. Waiting is necessary because the
+// last release refuses requests while it is starting.
 func (u *upgrade) ready(t *testing.T) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
@@ -223,11 +242,11 @@ func (u *upgrade) untouched(t *testing.T) {
 	}
 }
 
-// writtenByNewer is what a daemon says of the data of a later release.
+// writtenByNewer is part of the error that a daemon prints when its data was written by a later release.
 const writtenByNewer = "run the release that wrote it, or a later one"
 
-// refusesLaterFormat starts this version on a manager's data that claims a later format. The daemon must
-// say so and exit, and leave everything as it was.
+// refusesLaterFormat starts the current version on a manager's data directory that is marked with a later
+// format version. The daemon must report the problem, exit, and leave the data unchanged.
 func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	do(t, h.StopShoal)
@@ -236,7 +255,7 @@ func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Releases before fffd74c refuse a manager's directory only because of this number.
+	// This format number is the only thing that makes releases before fffd74c refuse a manager's data directory.
 	const format = `"Format": 2,`
 	if !strings.Contains(string(identity), format) {
 		t.Fatalf("node.json does not have %s: %s", format, identity)
@@ -248,7 +267,7 @@ func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	}
 	write(strings.Replace(string(identity), format, `"Format": 99,`, 1))
 	was := checksums(t, h)
-	// It may answer until it has read the file.
+	// The daemon may respond to requests until it has read node.json.
 	if err := h.StartShoal(t.Context()); err != nil && !strings.Contains(err.Error(), writtenByNewer) {
 		t.Error(err)
 	}
@@ -270,7 +289,7 @@ func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	u.untouched(t)
 }
 
-// checksums returns those of all files of a node's identity and raft log.
+// checksums returns the checksums of all files of a node's identity and raft log.
 func checksums(t *testing.T, h *testbed.Host) string {
 	t.Helper()
 	return run(t, h.DataDir(), "sh", "-c", "find node.json raft tls -type f | sort | xargs sha256sum")

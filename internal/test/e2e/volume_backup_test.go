@@ -8,12 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/backupservers"
 	"shoal/internal/test/testbed"
 )
 
-// TestVolumeBackups: backups go to each kind of target, and come back in the same cluster and in another one.
+// TestVolumeBackups backs up a volume to each kind of backup target, and restores the backups in the same
+// cluster and in a different cluster.
 func TestVolumeBackups(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 2)
@@ -39,12 +40,12 @@ func TestVolumeBackups(t *testing.T) {
 	volumeIs(t, h, "shop_data", func(s api.VolumeStatus) bool { return s.State == "ready" })
 	written, before := db.writes(), mustLive(t, h, "shop_db")
 
-	// A command that fails ends the backup, and no schedule is made of it.
+	// If the pre-backup command fails, the backup is aborted and no backup schedule is created.
 	db.must(os.WriteFile(filepath.Join(db.dir, "locked"), nil, 0o600))
 	refused(t, with(h, passphrase, "backup", "--every", "1d", "shop_data", dir), "shoal.backup.before of service shop_db: exit code 3: the tables are locked")
 	db.must(os.Remove(filepath.Join(db.dir, "locked")))
 	refused(t, with(h, "not the same", "backup", "shop_data", dir), "wrong passphrase")
-	refused(t, with(h, passphrase, "backup", "shop_data"), "has had no backup")
+	refused(t, with(h, passphrase, "backup", "shop_data"), "has never been backed up")
 
 	key := filepath.Join(t.TempDir(), "key")
 	db.must(os.WriteFile(key, ssh.Config.SSHKey.Reveal(), 0o600))
@@ -67,7 +68,7 @@ func TestVolumeBackups(t *testing.T) {
 		}
 	}
 
-	// Another cluster may read the backups, under any name, but not write to them.
+	// A different cluster may restore the backups under any volume name, but may not write to the same backup target.
 	contains(t, testbed.Must(t, with(other, passphrase, "restore", "--ssh-key", key, "--to", "copy", "shop_data", ssh.Config.URL)), "copy: is on h2: backup 1-")
 	if dump, err := os.ReadFile(volumeFile(other, "copy", "dump")); err != nil || strings.Count(string(dump), "\n") < written {
 		t.Errorf("the backup lacks what the command before it wrote: %d bytes, %v", len(dump), err)
@@ -76,7 +77,7 @@ func TestVolumeBackups(t *testing.T) {
 	testbed.Must(t, other.Shoal("volume", "update", "--force", "--home", "h2", "shop_data"))
 	refused(t, with(other, passphrase, "backup", "shop_data", ssh.Dir), "another cluster", "--take-over")
 
-	// Without a daemon, the binary reads the backups.
+	// The shoal binary can read the backups without a running daemon.
 	out := filepath.Join(t.TempDir(), "out")
 	alone := func(args ...string) string {
 		env := []string{"env", "SHOAL_BACKUP_PASSPHRASE= " + passphrase + " ", "SHOAL_HOST=unix://" + filepath.Join(dir, "no.sock"), other.ShoalBinary(), "volume"}
@@ -91,7 +92,7 @@ func TestVolumeBackups(t *testing.T) {
 	last := strings.TrimSpace(testbed.Must(t, h.Shoal("volume", "backups", "-q", "shop_data")))
 	refused(t, h.Shoal("volume", "backup-rm", "--backup", last, "shop_data"), "no whole backup", "--force")
 
-	// A volume that is gone is not replaced by an empty one.
+	// If a volume's data has been deleted, the service must not start with a new, empty volume.
 	refused(t, h.Shoal("volume", "restore", "shop_data"), "has data on node h1", "--force")
 	testbed.Must(t, h.Shoal("service", "stop", "shop_db"))
 	testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
@@ -99,7 +100,7 @@ func TestVolumeBackups(t *testing.T) {
 	testbed.Must(t, h.Shoal("service", "start", "--detach", "shop_db"))
 	says(t, h, "shop_db", "Rejected", "volume shop_data is gone from its home h1")
 	contains(t, testbed.Must(t, h.Shoal("volume", "ls", "--format", "{{.Name}} {{.State}}")), "shop_data missing")
-	db.must(os.Truncate(volumeFile(h, "shop_wal", "log"), 0)) // it has no backup
+	db.must(os.Truncate(volumeFile(h, "shop_wal", "log"), 0)) // Empty the volume shop_wal, which has no backup.
 	testbed.Must(t, h.Shoal("volume", "restore", "shop_data"))
 	testbed.Eventually(t, patience, func() error {
 		if len(db.starts()) < 2 {

@@ -10,12 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
-// ledgerScript is a database with two volumes. It numbers its records, writes each to both, and then
-// acknowledges it in a directory that all hosts share. There it also says with what it has started.
+// ledgerScript is a shell script that imitates a database with two volumes. It writes each numbered record to
+// both volumes, and then acknowledges the record in a directory that all hosts share. At startup, it also
+// reports in that directory which data it found in the volumes.
 const ledgerScript = `trap 'exit 0' TERM
 touch /data/log /wal/log /shared/acked
 if [ ! -e /shared/seeded ]; then
@@ -44,14 +45,16 @@ type ledger struct {
 	dir string
 }
 
-// ledgerStart is what a task found.
+// ledgerStart describes the data that a task of the test database found in its volumes at startup.
 type ledgerStart struct {
-	node            string
-	data, wal, were int    // records in the two volumes, and how many had been acknowledged; data is -1 if they have gaps
-	seed            string // the same as long as the other files are
+	node string
+	// data and wal are the numbers of records in the two volumes, and were is the number of records
+	// acknowledged so far. data is -1 if the records have gaps.
+	data, wal, were int
+	seed            string // seed is a fingerprint of the other files in the volume, and changes only if these files change.
 }
 
-// newLedger writes the stack file, with labels for the volume of data.
+// newLedger writes the stack file for the test database. The given labels are set on its data volume.
 func newLedger(t *testing.T, bed *testbed.Bed, labels map[string]string) *ledger {
 	l := &ledger{t, bed, t.TempDir()}
 	if labels == nil {
@@ -101,7 +104,8 @@ func (l *ledger) starts() (all []ledgerStart) {
 	return all
 }
 
-// started waits until there have been more than n starts, and returns the last. Each must have found whole data.
+// started waits until the test database has started more than n times, and returns the last start. Every
+// start must have found intact data.
 func (l *ledger) started(n int) ledgerStart {
 	l.t.Helper()
 	var all []ledgerStart
@@ -119,7 +123,7 @@ func (l *ledger) started(n int) ledgerStart {
 	return all[len(all)-1]
 }
 
-// lostNothing fails the test unless each task has found all that was acknowledged.
+// lostNothing fails the test unless every task of the test database found all acknowledged records at startup.
 func (l *ledger) lostNothing() {
 	l.t.Helper()
 	for _, s := range l.starts() {
@@ -129,13 +133,13 @@ func (l *ledger) lostNothing() {
 	}
 }
 
-// acked returns the number of the last record.
+// acked returns the number of the last record that the test database has acknowledged.
 func (l *ledger) acked() int {
 	text, _ := os.ReadFile(filepath.Join(l.dir, "acked"))
 	return strings.Count(string(text), "\n")
 }
 
-// writes waits until further records are acknowledged, and returns the number of the last.
+// writes waits until the test database has acknowledged more records, and returns the number of the last record.
 func (l *ledger) writes() (n int) {
 	l.t.Helper()
 	before := l.acked()
@@ -149,7 +153,7 @@ func (l *ledger) writes() (n int) {
 	return n
 }
 
-// home returns the host that has the volumes.
+// home returns the host that is the home node of the test database's volumes.
 func (l *ledger) home() *testbed.Host {
 	l.t.Helper()
 	h, err := l.bed.Lookup(volumeIs(l.t, l.bed.Host(0), "shop_data", func(api.VolumeStatus) bool { return true }).Node)
@@ -174,12 +178,13 @@ func volumeIs(t testing.TB, h *testbed.Host, name string, condition func(api.Vol
 	return s
 }
 
-// volumeFile returns where this machine sees a file in a volume of a host.
+// volumeFile returns the path on the test machine of a file in a volume of a testbed host.
 func volumeFile(h *testbed.Host, volume, name string) string {
 	return filepath.Join(h.Dir(), "var/lib/docker/volumes", volume, "_data", name)
 }
 
-// hasNoData waits until a host has no volume with any file, but for those named and its trash.
+// hasNoData waits until all volumes on a host are empty or removed, except for the named volumes and the
+// volumes in the trash.
 func hasNoData(t testing.TB, h *testbed.Host, but ...string) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {

@@ -8,11 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
-// TestVolumeSafety: a prune, a missing directory and a restore of the cluster cost no data.
+// TestVolumeSafety checks that no volume data is lost through "docker volume prune", a missing volume
+// directory or a restore of the cluster.
 func TestVolumeSafety(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
@@ -35,7 +36,8 @@ func TestVolumeSafety(t *testing.T) {
 	replicated("h3")
 	for _, h := range []*testbed.Host{a, b} {
 		testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
-		if h.EngineDocker("volume", "prune", "--force", "--all").Err() != nil { // engines before API 1.42 always prune all
+		// Engines before API 1.42 have no --all flag and always prune all unused volumes.
+		if h.EngineDocker("volume", "prune", "--force", "--all").Err() != nil {
 			testbed.Must(t, h.EngineDocker("volume", "prune", "--force"))
 		}
 	}
@@ -45,13 +47,15 @@ func TestVolumeSafety(t *testing.T) {
 		t.Errorf("the volumes of h2 use %s", used)
 	}
 
-	// No task starts while the data is missing, and the replica keeps it.
+	// No task may start while the volume's data is missing, and the volume replica must keep its data.
 	dir := volumeFile(a, "shop_data", "")
 	db.must(os.Rename(dir, dir+".away"))
 	db.must(os.Mkdir(dir, 0o755))
 	testbed.Must(t, m.Shoal("service", "start", "--detach", "shop_db"))
 	volumeIs(t, m, "shop_data", func(s api.VolumeStatus) bool { return s.State == api.VolumeStateMissing })
-	testbed.Eventually(t, patience, func() error { // "volume inspect" asks the node, and doctor waits for the leader's record
+	// Retry, because "volume inspect" asks the node directly, but "shoal doctor" reports the loss only after
+	// the leader has recorded it.
+	testbed.Eventually(t, patience, func() error {
 		report := m.Shoal("doctor").Stdout
 		if word := missing(report, "volume shop_data is gone from its home h2", "replaced by an empty one"); word != "" {
 			return fmt.Errorf("doctor does not say %q:\n%s", word, report)
@@ -66,7 +70,8 @@ func TestVolumeSafety(t *testing.T) {
 	db.started(1)
 	replicated("h3")
 
-	// The cluster is restored to a time before a move, and the service continues with the newest data.
+	// Restore the cluster from a backup that was taken before a volume move. The service must still continue
+	// with the newest data.
 	secret, file := filepath.Join(db.dir, "passphrase"), filepath.Join(db.dir, "cluster.backup")
 	db.must(os.WriteFile(secret, []byte("long enough for a test"), 0o600))
 	testbed.Must(t, m.Shoal("backup", "save", "--passphrase-file", secret, file))
@@ -81,7 +86,7 @@ func TestVolumeSafety(t *testing.T) {
 	db.writes()
 	db.lostNothing()
 
-	// A replica that is no longer needed goes to the trash, from which one command restores it.
+	// A volume replica that is no longer needed goes to the trash, and a single command restores it from there.
 	replicated("h2")
 	testbed.Must(t, m.Shoal("volume", "update", "--label-add", "shoal.copies=1", "shop_data"))
 	inTrash := func() testbed.Result {
@@ -97,7 +102,8 @@ func TestVolumeSafety(t *testing.T) {
 	}
 }
 
-// TestVolumeShrinks: a volume that has lost most of its data replaces its replica only after "volume confirm".
+// TestVolumeShrinks checks that a volume that has lost most of its data overwrites its volume replica only
+// after "shoal volume confirm".
 func TestVolumeShrinks(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
-// TestVolumeUpgrade: a volume of release fffd74c is replicated and moves in each mixture of versions, and its
-// backup is restored afterwards. An upgrade restarts no task. The client of each version also works with
-// the daemon of the other.
+// TestVolumeUpgrade checks that a volume created by release fffd74c can be replicated and moved with every
+// mix of old and new nodes, and that its backup can be restored afterwards. Upgrading a node must not restart
+// any task. The client of each version must also work with the daemon of the other version.
 func TestVolumeUpgrade(t *testing.T) {
 	t.Parallel()
 	before, now := buildReleased(t), testbed.Binary(t)
@@ -64,12 +64,12 @@ func TestVolumeUpgrade(t *testing.T) {
 		contains(t, runClient(t, client, m, "volume", "restore", "--to", restored, "shop_data"), "backup ")
 	}
 
-	install(now, worker) // the leader is the older one
+	install(now, worker) // Now the leader runs the older version.
 	move(before, m)
 	move(now, worker)
 	use(now, "by-new-client")
 	install(before, worker)
-	install(now, m) // the worker is the older one
+	install(now, m) // Now the worker runs the older version.
 	move(now, m)
 	move(before, worker)
 	use(before, "by-old-client")

@@ -9,18 +9,19 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
-// TestVolumes: a service finds its data, moves with it, and goes on with a copy when its host is lost.
+// TestVolumes checks that a service is scheduled on the node with its volume data, moves together with that
+// data, and fails over to a volume replica when its host is lost.
 func TestVolumes(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
 	m, a, b := bed.Host(0), bed.Host(1), bed.Host(2)
 	db := newLedger(t, bed, nil)
 
-	// Data that a node has already decides where the service runs.
+	// If a node already has data in the volume, the service is scheduled on that node.
 	testbed.Must(t, a.EngineDocker("volume", "create", "shop_data"))
 	db.must(os.WriteFile(volumeFile(a, "shop_data", "log"), nil, 0o644))
 	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "-c", db.file(), "shop")),
@@ -28,17 +29,17 @@ func TestVolumes(t *testing.T) {
 	db.deploy()
 	contains(t, testbed.Must(t, m.Shoal("volume", "ls", "--format", "{{.Name}} {{.Node}} {{.State}} {{.Size}} {{.Services}}")), "shop_data h2 ready 3MB shop_db", "shop_wal h2 ready")
 
-	// What is wrong is said before anything moves.
+	// Problems that would prevent a volume move are reported before any data is moved.
 	first := mustLive(t, a, "shop_db")
 	refused(t, m.Shoal("volume", "move", "shop_data", "h3"), "also mounts volume shop_wal", "--all")
 	testbed.Must(t, b.EngineDocker("volume", "create", "shop_wal"))
 	db.must(os.WriteFile(volumeFile(b, "shop_wal", "mine"), nil, 0o644))
-	refused(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"), "node h3 has a volume shop_wal already, and it is not empty")
+	refused(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"), "node h3 already has a volume shop_wal, and it is not empty")
 	testbed.Must(t, b.EngineDocker("volume", "rm", "shop_wal"))
 	testbed.Must(t, b.Run(t.Context(), "mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", "/var/lib/docker/volumes"))
 	refused(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"), "node h3 has 1.049MB free, and the data takes 3")
 
-	// A disk that fills up on the way ends the move, and costs the service nothing.
+	// If the destination disk fills up during a volume move, the move fails without affecting the service.
 	testbed.Must(t, b.Run(t.Context(), "mount", "-o", "remount,size=4m", "/var/lib/docker/volumes"))
 	testbed.Must(t, m.Shoal("volume", "move", "--detach", "--limit", "1MB/s", "shop_data", "shop_wal", "h3"))
 	b.Run(t.Context(), "dd", "if=/dev/zero", "of=/var/lib/docker/volumes/ballast", "bs=64k")
@@ -61,11 +62,12 @@ func TestVolumes(t *testing.T) {
 		return testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--format", "{{.Volume}} {{.Node}} {{.Size}}"))
 	}
 	contains(t, trash(), "shop_wal h2")
-	if listed := trash(); !regexp.MustCompile(`shop_data h2 3(\.0\d+)?MB`).MatchString(listed) { // the log keeps growing
+	// The size is approximate, because the service's log file keeps growing.
+	if listed := trash(); !regexp.MustCompile(`shop_data h2 3(\.0\d+)?MB`).MatchString(listed) {
 		t.Errorf("the trash has: %s", listed)
 	}
 
-	// A drained home keeps the service from running, unless the volumes move first.
+	// Draining a volume's home node prevents the service from running, unless the volumes are moved first.
 	contains(t, m.Shoal("node", "update", "--availability", "drain", "h3").Stderr, "service shop_db cannot run elsewhere")
 	says(t, m, "shop_db", "Pending", "no suitable node (volume shop_data is on node h3: drained)")
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h1"))
@@ -74,7 +76,8 @@ func TestVolumes(t *testing.T) {
 	db.lostNothing()
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", "h3"))
 
-	// A copy takes the place of a lost host. Its data is of one moment, and not older than it is said to be.
+	// A volume replica is promoted when the home node is lost. The replica's data must be a consistent
+	// snapshot, and no older than its reported time.
 	testbed.Must(t, m.Shoal("volume", "update", "--label-add", "shoal.copies=2", "--label-add", "shoal.copies.every=1s", "--label-add", "shoal.copies.failover=2s", "shop_data"))
 	written, at := db.writes(), time.Now()
 	volumeIs(t, m, "shop_wal", func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].At.After(at) })
@@ -87,7 +90,8 @@ func TestVolumes(t *testing.T) {
 	testbed.Eventually(t, patience, running(t, m, "shop_db", 1))
 	contains(t, m.Shoal("service", "ps", "shop_db").Stderr, "shop_db.1: started with earlier data: volume shop_data is a copy of 20", "before h2 was lost")
 
-	// The former home keeps what it wrote meanwhile, and gets a copy.
+	// When the old home node returns, it keeps the data that it wrote while it was disconnected, and receives
+	// a volume replica.
 	db.must(a.LinkUp())
 	back := volumeIs(t, m, "shop_data", func(s api.VolumeStatus) bool {
 		return len(s.Former) == 1 && s.Former[0].Volume != s.Name && len(s.Copies) == 1 && s.Copies[0].Node == "h2" && !s.Copies[0].At.IsZero()
@@ -95,13 +99,14 @@ func TestVolumes(t *testing.T) {
 	if kept, err := os.ReadFile(volumeFile(a, back.Former[0].Volume, "log")); err != nil || strings.Count(string(kept), "\n") <= db.starts()[3].data {
 		t.Errorf("the former home has kept %d bytes: %v", len(kept), err)
 	}
-	contains(t, m.Shoal("doctor").Stdout, "node h2 has data that the swarm has not used since", "docker volume rm "+back.Former[0].Volume, "none was ever made of shop_data, shop_wal")
+	contains(t, m.Shoal("doctor").Stdout, "node h2 has old data of this volume that the swarm has not used since", "docker volume rm "+back.Former[0].Volume, "these volumes were never backed up: shop_data, shop_wal")
 
 	refused(t, m.Shoal("volume", "rm", "shop_data"), "in use by service shop_db")
 	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "shop"))
 	testbed.Must(t, m.Shoal(append([]string{"volume", "rm"}, strings.Fields(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "-q")))...)...))
 	testbed.Must(t, m.Shoal("volume", "rm", "shop_data"))
-	shown(t, func() testbed.Result { return m.Shoal("volume", "ls", "--trash", "--quiet") }, "shop_wal") // its replica is of no use alone
+	// The replica of shop_wal goes to the trash, because it is useless without shop_data.
+	shown(t, func() testbed.Result { return m.Shoal("volume", "ls", "--trash", "--quiet") }, "shop_wal")
 	if left := lines(trash()); len(left) != 1 {
 		t.Errorf("after a user has removed the trash and a volume, the trash has: %s", left)
 	}
@@ -116,8 +121,8 @@ func TestVolumes(t *testing.T) {
 	}
 }
 
-// TestVolumeFaults: whatever happens to whichever node while volumes move, the service ends up running with all
-// that it has acknowledged. The copies go on meanwhile.
+// TestVolumeFaults injects faults on random nodes during volume moves, while replication continues. The
+// service must always end up running with all the data that it has acknowledged.
 func TestVolumeFaults(t *testing.T) {
 	t.Parallel()
 	rnd, _ := seeded(t)

@@ -11,14 +11,14 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestWakes lets services sleep and wakes them by clients of all nodes at once, as many
-// times as SHOAL_SOAK says. Every client must be served.
+// TestWakes repeatedly lets idle services scale to zero, and wakes them with simultaneous requests through
+// all nodes. SHOAL_SOAK sets the number of repetitions. Every request must succeed.
 func TestWakes(t *testing.T) {
 	wakes := rounds(t, 0)
 	if wakes == 0 {
 		t.Skip("half a second a wake: set " + soakEnv + " to a number of them")
 	}
-	const services, clients = 8, 3 // clients of each node
+	const services, clients = 8, 3 // clients is the number of clients per node.
 	bed := swarmOf(t, 1, 1)
 	h1 := bed.Host(0)
 	transport := &http.Transport{DialContext: bed.Client().Dial, DisableKeepAlives: true}

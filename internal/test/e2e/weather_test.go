@@ -16,9 +16,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// weather applies one fault after another to the managers of a bed. Packets are
-// dropped separately for each direction, so that a host may receive but not
-// send.
+// weather injects one fault after another into the managers of a testbed. Packets are dropped separately in
+// each direction, so a host may be able to receive but not send.
 type weather struct {
 	t     *testing.T
 	hosts []*testbed.Host
@@ -26,10 +25,9 @@ type weather struct {
 	seen  map[string]int
 }
 
-// misfortunes are the possible faults. Each function starts a fault, and
-// returns the affected hosts and a function that ends it. Wrong clocks are not
-// among them, because all hosts of a bed share the machine's clock; the
-// simulation covers them.
+// misfortunes lists the faults that the test can inject. Each function starts a fault, and returns the names
+// of the affected hosts and a function that ends the fault. Clock skew is not included, because all testbed
+// hosts share the machine's clock. The simulation tests cover clock skew.
 var misfortunes = map[string]func(w *weather) (string, func() error, error){
 	"the leader cut off": func(w *weather) (string, func() error, error) { return w.split(w.leader()) },
 	"a minority cut off": func(w *weather) (string, func() error, error) {
@@ -82,8 +80,7 @@ var misfortunes = map[string]func(w *weather) (string, func() error, error){
 	},
 }
 
-// rage applies faults until the given time has passed and each kind has
-// occurred.
+// rage injects faults until the given time has passed and each kind of fault has occurred at least once.
 func (w *weather) rage(long time.Duration) {
 	kinds := make([]string, 0, len(misfortunes))
 	for end := time.Now().Add(long); time.Now().Before(end) || len(w.seen) < len(misfortunes); {
@@ -97,8 +94,7 @@ func (w *weather) rage(long time.Duration) {
 		if err == nil {
 			w.t.Logf("%s %s: %s", time.Now().Format("15:04:05.000"), kind, whom)
 			w.seen[kind]++
-			// The test needs random moments, so there is no condition to wait
-			// for.
+			// Sleep instead of waiting for a condition, because the fault should end at a random moment.
 			<-time.After(300*time.Millisecond + time.Duration(w.rnd.Int64N(int64(2500*time.Millisecond))))
 			err = undo()
 		}
@@ -118,8 +114,8 @@ func (w *weather) some(n int) []*testbed.Host {
 	return out
 }
 
-// leader returns the leader, as reported by the first random host that knows
-// it, or any host if none does.
+// leader asks the hosts in random order and returns the first leader that a host reports. If no host knows a
+// leader, it returns an arbitrary host.
 func (w *weather) leader() *testbed.Host {
 	for _, h := range w.some(len(w.hosts)) {
 		got, err := roles(h)
@@ -151,7 +147,8 @@ func (w *weather) split(some ...*testbed.Host) (string, func() error, error) {
 	return w.cut(names(some...), func(a, b *testbed.Host) bool { return in[a] != in[b] })
 }
 
-// cut drops the packets for which lost returns true, at their receivers.
+// cut drops the packets between each pair of hosts for which lost returns true. The packets are dropped on
+// the receiving host.
 func (w *weather) cut(whom string, lost func(from, to *testbed.Host) bool) (string, func() error, error) {
 	for _, to := range w.hosts {
 		var from []string

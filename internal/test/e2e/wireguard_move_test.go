@@ -12,7 +12,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestMoveToWireGuard moves a cluster under load. No request fails, no connection breaks, and no task is replaced.
+// TestMoveToWireGuard migrates a cluster to a WireGuard network while it is under load. No request may fail,
+// no connection may break, and no task may be replaced.
 func TestMoveToWireGuard(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 2, 1)
@@ -23,7 +24,7 @@ func TestMoveToWireGuard(t *testing.T) {
 	before, spots := ids(t, h1, "web"), spotsOf(t, bed, "web")
 	refused(t, h1.Shoal("swarm", "update", "--wireguard", "--wireguard-pool", h1.IP.String()+"/24"), "overlaps")
 
-	// HTTP clients hide a broken connection by opening another.
+	// Hold raw TCP connections open, because HTTP clients would hide a broken connection by reconnecting.
 	var held []net.Conn
 	for _, h := range []*testbed.Host{h1, h1, h2, h2, h3, h3} {
 		c, err := bed.Client().Dial(t.Context(), "tcp", h.IP.String()+":8080")
@@ -58,11 +59,12 @@ func TestMoveToWireGuard(t *testing.T) {
 			t.Errorf("a node is %s", addr)
 		}
 	}
-	served(t, h3, url(h1, "8080"), 2) // also its own task, which must not see the host's outer address
+	// The requests from h3 also reach the task on h3, which must not see the host's IP address outside of WireGuard.
+	served(t, h3, url(h1, "8080"), 2)
 
-	// From now on a node may be anywhere.
+	// After the migration to WireGuard, a node may be on any network, even behind NAT.
 	testbed.Behind(t, testbed.PortRestricted, h3)
 	served(t, bed.Client(), url(h1, "8080"), 2)
-	dropIPv4(t, h2) // and h3 has no IPv6: h1 relays
+	dropIPv4(t, h2) // Now h2 has no IPv4 and h3 has no IPv6, so h1 relays between them.
 	served(t, bed.Client(), byIPv6(url(h2, "8080")), 2)
 }

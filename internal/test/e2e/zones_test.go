@@ -11,8 +11,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// zones: clients of a zone reach only its tasks, those of others when these are gone, and its own
-// again when they are back. No request may fail.
+// zones tests zone-aware load balancing. Clients in a zone must reach only the tasks in that zone. They fall
+// back to other zones while the zone has no tasks, and return when its tasks are back. No request may fail.
 func zones(t *testing.T, bed *testbed.Bed) {
 	h1, h2, h3 := bed.Host(0), bed.Host(1), bed.Host(2)
 	for h, zone := range map[*testbed.Host]string{h1: "east", h2: "west", h3: "west"} {
@@ -23,13 +23,13 @@ func zones(t *testing.T, bed *testbed.Bed) {
 		"--label", "shoal.http=near.test", "--label", "shoal.http.tls=off", "--env", "VERSION={{.Node.Hostname}}",
 	}, append(healthy, testbed.WebV1)...)...)
 	plain := &http.Client{Transport: &http.Transport{DialContext: bed.Client().Dial, DisableKeepAlives: true}, Timeout: patience}
-	// reaches waits until clients of a node reach these nodes' tasks and no others.
+	// reaches waits until requests through a node are answered by the tasks on exactly the given nodes.
 	reaches := func(by *testbed.Host, want ...string) {
 		t.Helper()
 		named := browser(t, bed.Client(), by, nil, false)
 		one := func(c *http.Client, page string) error {
 			seen := map[string]bool{}
-			for range 30 { // one of two is missed in one of 500 million times
+			for range 30 { // With 30 requests, the chance of missing one of two tasks is 1 in 500 million.
 				node, err := ask(c, page)
 				if err != nil {
 					return err

@@ -1,4 +1,4 @@
-// Package gitserver serves a repository with the real git, over HTTP and SSH, for tests.
+// Package gitserver serves a Git repository for tests over HTTP and SSH, using the real git binary.
 package gitserver
 
 import (
@@ -27,23 +27,33 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Token is the only one that the HTTP server accepts.
+// Token is the only access token that the test server accepts over HTTP.
 const Token = "t0ken"
 
-// Repository has a branch main, without a commit at first.
+// Repository is a Git repository for tests. It starts with a branch main that has no commits.
 type Repository struct {
 	t   testing.TB
 	Dir string
-	// Away has the HTTP server answer 503.
+	// Away makes the HTTP server respond with status 503 while it is true.
 	Away atomic.Bool
+	// LFSURL is the URL of the Git LFS API that the SSH server refers to.
+	LFSURL string
 
 	mu       sync.Mutex
 	statuses []string
+	lfs      sync.Map // lfs holds the content of Git LFS files by their hashes.
 }
 
 // New returns an empty repository.
-func New(t testing.TB) *Repository {
-	r := &Repository{t: t, Dir: filepath.Join(t.TempDir(), "team", "shop.git")}
+func New(t testing.TB) *Repository { return newIn(t, filepath.Join(t.TempDir(), "team", "shop.git")) }
+
+// Sibling returns an empty repository that the same HTTP server serves next to this one.
+func (r *Repository) Sibling(name string) *Repository {
+	return newIn(r.t, filepath.Join(filepath.Dir(r.Dir), name))
+}
+
+func newIn(t testing.TB, dir string) *Repository {
+	r := &Repository{t: t, Dir: dir}
 	r.check(os.MkdirAll(r.Dir, 0o755))
 	r.Git("init", "--initial-branch=main")
 	return r
@@ -56,13 +66,13 @@ func (r *Repository) check(err error) {
 	}
 }
 
-// Git runs a command in the repository, and returns its output.
+// Git runs a git command in the repository and returns its output.
 func (r *Repository) Git(args ...string) string {
 	r.t.Helper()
 	return r.GitWith("", args...)
 }
 
-// GitWith is like Git, with an input.
+// GitWith is like Git, but passes input to the command's standard input.
 func (r *Repository) GitWith(input string, args ...string) string {
 	r.t.Helper()
 	cmd := exec.Command("git", append([]string{"-C", r.Dir, "-c", "user.name=Ada", "-c", "user.email=ada@example.com"}, args...)...)
@@ -74,7 +84,8 @@ func (r *Repository) GitWith(input string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Commit writes files, given as names and contents in turn, commits all there are, and returns the hash.
+// Commit writes files, given as alternating names and contents, commits all changes in the repository, and
+// returns the commit hash.
 func (r *Repository) Commit(message string, files ...string) string {
 	r.t.Helper()
 	for file := range slices.Chunk(files, 2) {
@@ -86,11 +97,17 @@ func (r *Repository) Commit(message string, files ...string) string {
 	return r.Git("rev-parse", "HEAD")
 }
 
-// ServeHTTP serves the repository until the test ends, and returns its path. It takes statuses as Gitea does.
+// ServeHTTP serves the repository over HTTP until the test ends, and returns its URL path. The server also
+// accepts commit statuses through Gitea's API.
 func (r *Repository) ServeHTTP(l net.Listener) string {
 	git, err := exec.LookPath("git")
 	r.check(err)
-	backend := &cgi.Handler{Path: git, Args: []string{"http-backend"}, Stderr: io.Discard, Env: []string{"GIT_PROJECT_ROOT=" + filepath.Dir(filepath.Dir(r.Dir)), "GIT_HTTP_EXPORT_ALL=1"}}
+	backend := &cgi.Handler{
+		Path:   git,
+		Args:   []string{"http-backend"},
+		Stderr: io.Discard,
+		Env:    []string{"GIT_PROJECT_ROOT=" + filepath.Dir(filepath.Dir(r.Dir)), "GIT_HTTP_EXPORT_ALL=1"},
+	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		var s struct{ State, Context, Description string }
 		switch _, password, _ := q.BasicAuth(); {
@@ -98,6 +115,8 @@ func (r *Repository) ServeHTTP(l net.Listener) string {
 			http.Error(w, "<h1>maintenance</h1>", http.StatusServiceUnavailable)
 		case password != Token && q.Header.Get("Authorization") != "Bearer "+Token:
 			w.WriteHeader(http.StatusUnauthorized)
+		case strings.Contains(q.URL.Path, ".git/info/lfs/objects/"):
+			r.serveLFS(w, q)
 		case path.Dir(q.URL.Path) == "/api/v1/repos/team/shop/statuses" && json.NewDecoder(q.Body).Decode(&s) == nil:
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -112,7 +131,7 @@ func (r *Repository) ServeHTTP(l net.Listener) string {
 	return "/team/shop.git"
 }
 
-// Statuses returns a line for each status that was set: commit, context, state and description.
+// Statuses returns one line for each commit status that was set, with the commit, context, state and description.
 func (r *Repository) Statuses() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -149,7 +168,7 @@ func (r *Repository) ServeSSH(l net.Listener) (key []byte, hostKeys []string) {
 	return pem.EncodeToMemory(block), hostKeys
 }
 
-// uploadPack answers the first command of a connection.
+// uploadPack handles the first command on an SSH connection by running "git upload-pack", or by granting access to Git LFS.
 func (r *Repository) uploadPack(conn net.Conn, config *ssh.ServerConfig) {
 	defer conn.Close()
 	server, channels, others, err := ssh.NewServerConn(conn, config)
@@ -165,10 +184,14 @@ func (r *Repository) uploadPack(conn net.Conn, config *ssh.ServerConfig) {
 	if err != nil {
 		return
 	}
-	if command := <-requests; command != nil && command.Reply(true, nil) == nil {
+	switch command := <-requests; {
+	case command == nil || command.Reply(true, nil) != nil:
+	case bytes.Contains(command.Payload, []byte("git-lfs-authenticate")):
+		r.authenticateLFS(channel)
+	default:
 		cmd := exec.Command("git", "upload-pack", r.Dir)
 		cmd.Stdin, cmd.Stdout = channel, channel
-		_ = cmd.Run() // the client notices
+		_ = cmd.Run() // Ignore errors, because the git client detects a failure itself.
 	}
 	_, _ = channel.Close(), server.Wait()
 }

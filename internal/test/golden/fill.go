@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
-// value is a value to encode. empty returns a new one to decode into; it is nil
-// for values that are only compared.
+// value holds a sample value whose JSON encoding is checked. The function empty returns a new value to decode
+// into, and is nil for values that are only compared and never decoded.
 type value struct {
 	filled any
 	empty  func() any
@@ -31,8 +31,8 @@ func newValue(v any) value {
 	return value{filled, empty}
 }
 
-// fill sets every field of v. Each value depends only on the field's own name,
-// so that renaming types or moving fields does not change it.
+// fill sets every field of v to a sample value. Each value is derived only from the field's name, so renaming
+// types or reordering fields does not change the values.
 func fill(v reflect.Value, name string, within map[reflect.Type]bool) {
 	if v.CanInterface() && special(v, name) {
 		return
@@ -85,7 +85,7 @@ func fill(v reflect.Value, name string, within map[reflect.Type]bool) {
 	}
 }
 
-// special fills types that reflection cannot fill, and byte slices.
+// special sets sample values for byte slices and for types that cannot be filled by reflection, such as time.Time.
 func special(v reflect.Value, name string) bool {
 	n := byte(1 + hash(name)%99)
 	address := netip.AddrFrom4([4]byte{10, 0, n, n})
@@ -129,6 +129,6 @@ func nameOf(f reflect.StructField) string {
 
 func hash(name string) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(name)) // never fails
+	_, _ = h.Write([]byte(name)) // Writing to a hash never fails.
 	return h.Sum32()
 }

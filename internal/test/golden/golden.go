@@ -1,11 +1,10 @@
-// Package golden checks that stored and sent types keep the encoding of earlier
-// releases.
+// Package golden checks that types which are stored or sent over the network keep the JSON encoding of
+// earlier releases.
 //
-// Each package that has such types lists them in its formats_test.go. The file
-// testdata/formats beside it has a line for each type: its name, and its
-// encoding with every field set. Lines never change. If a type gains a field,
-// another line is added: data in each of these forms exists somewhere, and must
-// stay the same when it is read and written again.
+// Each package with such types lists them in its formats_test.go. The package's file testdata/formats has one
+// line per type, with the type's name and its encoding when every field is set. Existing lines never change.
+// If a type gains a field, a new line is added. Data in each recorded form exists in some cluster, and must
+// stay the same when it is decoded and encoded again.
 package golden
 
 import (
@@ -21,10 +20,10 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/atomicfile"
+	"shoal/cluster/lib/atomicfile"
 )
 
-// File is where a package records its encodings.
+// File is the path of the file in which a package records the JSON encodings of its types.
 const File = "testdata/formats"
 
 var update = flag.Bool("update-formats", false, "record types and fields that are new in "+File)
@@ -35,10 +34,10 @@ const (
 	whenNew  = `if the field may be missing, and dropped by an older manager that writes the object again, record it: go test -run '^%s$' . -update-formats`
 )
 
-// Check compares the encodings of types with the recorded ones. A pointer
-// stands for its type, and every field is filled; any other value, such as a
-// table of constants, is encoded as it is. It also fails for a field that
-// looks like a secret and has no type of package secret.
+// Check compares the JSON encodings of types with the recorded encodings. For a pointer, Check fills every
+// field of the pointed-to type with sample data. Any other value, such as a table of constants, is encoded
+// unchanged. Check also fails if a field's name suggests a secret but the field does not use a type from
+// package secret.
 func Check(t *testing.T, types map[string]any) {
 	t.Helper()
 	recorded, err := read()
@@ -91,8 +90,7 @@ func Check(t *testing.T, types map[string]any) {
 	}
 }
 
-// rewritten reports whether a recorded encoding is the same after it is read
-// and written again.
+// rewritten reports whether a recorded JSON encoding is unchanged after it is decoded and encoded again.
 func rewritten(t *testing.T, name string, v value, old []byte) bool {
 	t.Helper()
 	if v.empty == nil {
@@ -118,7 +116,7 @@ func rewritten(t *testing.T, name string, v value, old []byte) bool {
 	return len(d.lost)+len(d.added) == 0
 }
 
-// difference lists the paths that differ, such as Spec.Labels.
+// difference lists the field paths, such as Spec.Labels, that were lost or added between two JSON encodings.
 type difference struct{ lost, added []string }
 
 func compare(old, now []byte) difference {
@@ -127,7 +125,7 @@ func compare(old, now []byte) difference {
 	return d
 }
 
-// decode keeps numbers as they are written, without rounding them to floats.
+// decode parses JSON and keeps numbers as they are written, without rounding them to floats.
 func decode(raw []byte) (v any) {
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.UseNumber()

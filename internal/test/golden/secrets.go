@@ -15,7 +15,7 @@ const (
 	shownOnce  = "the answer that shows a new secret to its owner"
 )
 
-// notSecret has the reason for each field that has such a name, and may be printed.
+// notSecret lists the fields whose names suggest a secret but that are safe to print, each with the reason.
 var notSecret = map[string]string{
 	"api.AuditEntry.Credential":    "the ID of a token",
 	"api.BackupTarget.S3AccessKey": "the ID of an access key",
@@ -34,12 +34,16 @@ var notSecret = map[string]string{
 	"api.WireGuard.Key":            publicKey,
 	"backup.config.Key":            "encrypted with the passphrase",
 	"clusterapi.UnderlayNode.Key":  publicKey,
+	"compose.Dependency.Key":       "the name of a service in a Compose file",
+	"compose.Service.Key":          "the name of a service in a Compose file",
+	"deploy.objectIDs.secrets":     "the IDs of secrets",
 	"paths.Peer.Keys":              publicKey,
 }
 
 const whenPrinted = `looks like a secret, and fmt would print it: make it a secret.Value or secret.Bytes, or add it to notSecret in package golden`
 
-// printableSecrets returns the fields of shoal's own types within a type that look like secrets, and are text or bytes.
+// printableSecrets searches a type recursively for fields of shoal's own structs that are plain strings or
+// bytes although their names suggest a secret.
 func printableSecrets(t reflect.Type, seen map[reflect.Type]bool) (fields []string) {
 	t = element(t)
 	if t.Kind() != reflect.Struct || !strings.HasPrefix(t.PkgPath(), "shoal/") || seen[t] {
@@ -57,7 +61,7 @@ func printableSecrets(t reflect.Type, seen map[reflect.Type]bool) (fields []stri
 	return fields
 }
 
-// element returns the type that pointers, lists and maps finally hold.
+// element unwraps pointer, slice, array and map types, and returns the innermost element type.
 func element(t reflect.Type) reflect.Type {
 	for {
 		switch t.Kind() {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 func TestPrintableSecrets(t *testing.T) {

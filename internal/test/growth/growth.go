@@ -1,4 +1,4 @@
-// Package growth shows whether something costs more per item the more there are.
+// Package growth has test helpers that detect code whose cost per item rises with the number of items.
 package growth
 
 import (
@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// Prepare makes a setting of n items, and returns what handles all of them once.
+// Prepare sets up a test scenario with n items, and returns a function that processes all items once.
 type Prepare func(t testing.TB, n int) (run func())
 
-// Bench measures n items and ten times as many. It reports the processor time per item, which depends less on
-// what else the machine does than the clock, and how many times as much it is as with n: 1 is linear.
+// Bench runs a benchmark with n items and with ten times as many. It reports the CPU time per item, which
+// depends less on other load on the machine than wall-clock time does. It also reports the ratio between the
+// two results as "growth", where 1 means that the total cost is linear.
 func Bench(b *testing.B, n int, prepare Prepare) {
 	var few float64
 	for _, size := range []int{n, 10 * n} {
@@ -22,14 +23,14 @@ func Bench(b *testing.B, n int, prepare Prepare) {
 			var began time.Duration
 			for rounds := 0; b.Loop(); rounds++ {
 				if rounds == 0 {
-					runtime.GC() // what prepare left
+					runtime.GC() // Collect the garbage from the setup before the measurement starts.
 					began = processorTime(b)
 				}
 				run()
 			}
 			each := float64(processorTime(b)-began) / float64(b.N*size) / 1000
 			b.ReportMetric(each, "cpu-µs/item")
-			b.ReportMetric(0, "ns/op") // hides it
+			b.ReportMetric(0, "ns/op") // Reporting 0 hides the default ns/op metric.
 			if size == n {
 				few = each
 			} else if few > 0 {
@@ -48,8 +49,9 @@ func processorTime(t testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Check fails the test if ten times as many items need more than twice the memory per item, counting what is
-// allocated, not what is in use. This notices work that is repeated for each item without a clock.
+// Check fails the test if ten times as many items allocate more than twice as much memory per item. It counts
+// all allocated bytes, not the memory in use. This detects work that is repeated for each item, without
+// depending on timing.
 func Check(t *testing.T, n int, prepare Prepare) {
 	t.Helper()
 	few, many := allocated(t, n, prepare), allocated(t, 10*n, prepare)
@@ -62,7 +64,7 @@ func Check(t *testing.T, n int, prepare Prepare) {
 func allocated(t *testing.T, n int, prepare Prepare) float64 {
 	t.Helper()
 	run := prepare(t, n)
-	run() // fills caches
+	run() // The first run only warms up caches.
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	run()

@@ -8,13 +8,14 @@ import (
 	"net/url"
 )
 
-// The authorization code flow, for browsers: whoever comes is the person, and logged in already unless
-// LoggedOut was called.
+// This file implements the authorization code flow for browsers. Every browser is treated as the test user
+// and as already logged in, unless LoggedOut was called.
 
-// question is what a browser brought along.
+// question holds the parameters of a browser's OpenID Connect authorization request.
 type question struct{ redirect, challenge, nonce string }
 
-// LoggedOut makes the provider refuse browsers that may not ask the person.
+// LoggedOut simulates a logged-out user: the provider then rejects authorization requests that do not allow
+// prompting the user.
 func (s *Server) LoggedOut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,7 +43,8 @@ func (s *Server) auth(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, to.String(), http.StatusFound)
 }
 
-// redeem returns the nonce for the ID token, and whether the code is that of the one who asks. Each works once.
+// redeem checks an authorization code against the redirect URI and PKCE verifier of a token request, and
+// returns the nonce for the ID token. Each code can be used only once.
 func (s *Server) redeem(r *http.Request) (nonce string, ok bool) {
 	q, known := s.codes[r.FormValue("code")]
 	delete(s.codes, r.FormValue("code"))

@@ -1,5 +1,5 @@
-// Package idp is a small OpenID Connect provider for tests. Whoever starts to log in with the device
-// flow is logged in at the first question for their token.
+// Package idp is a small OpenID Connect provider for tests. A login with the device flow succeeds
+// automatically the first time that the client polls for the token.
 package idp
 
 import (
@@ -21,31 +21,31 @@ import (
 	"time"
 )
 
-// ClientID is that of the provider's only client.
+// ClientID is the OAuth client ID of the test provider's only client.
 const ClientID = "shoal"
 
-// Server is a running provider. Its issuer is its URL.
+// Server is a running OpenID Connect provider for tests. Its issuer is the server's URL.
 type Server struct {
 	*httptest.Server
-	CA string // PEM
+	CA string // The CA certificate of the server, in PEM format.
 
 	mu     sync.Mutex
 	key    *rsa.PrivateKey
 	keyID  string
 	away   bool
-	asked  int // how often for its keys
+	asked  int // The number of requests for the provider's signing keys.
 	claims map[string]any
 	life   time.Duration
-	again  string // the refresh token that works
+	again  string // The currently valid refresh token.
 	codes  map[string]question
-	out    bool // see LoggedOut
+	out    bool // The user is logged out. See LoggedOut.
 }
 
-// Start starts a provider for the time of a test.
+// Start starts an OpenID Connect provider that runs until the test ends.
 func Start(t testing.TB) *Server { return StartOn(t, nil) }
 
-// StartOn starts a provider on a listener, with a certificate for its address; nil for one on this
-// machine.
+// StartOn starts an OpenID Connect provider on the given listener, with a TLS certificate for the listener's
+// address. If the listener is nil, the provider listens on localhost.
 func StartOn(t testing.TB, l net.Listener, certs ...tls.Certificate) *Server {
 	s := &Server{claims: map[string]any{"sub": "42", "email": "ann@example.com"}, life: time.Hour, codes: map[string]question{}}
 	s.Rotate(t)
@@ -75,7 +75,7 @@ func StartOn(t testing.TB, l net.Listener, certs ...tls.Certificate) *Server {
 	return s
 }
 
-// Rotate replaces the provider's key.
+// Rotate replaces the key with which the provider signs tokens.
 func (s *Server) Rotate(t testing.TB) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -86,28 +86,28 @@ func (s *Server) Rotate(t testing.TB) {
 	s.key, s.keyID = key, rand.Text()
 }
 
-// SetAway makes the provider fail.
+// SetAway turns a simulated outage of the provider on or off.
 func (s *Server) SetAway(away bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.away = away
 }
 
-// Asked returns how often the provider was asked for its keys.
+// Asked returns how many times the provider's signing keys have been requested.
 func (s *Server) Asked() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.asked
 }
 
-// Person sets the claims of those who log in from now on, and how long that lasts.
+// Person sets the claims and the token lifetime for all future logins.
 func (s *Server) Person(life time.Duration, claims map[string]any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.life, s.claims = life, claims
 }
 
-// Token returns an ID token of the person, with some claims changed.
+// Token returns an ID token for the test user, with the given claims overridden.
 func (s *Server) Token(t testing.TB, changed map[string]any) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +149,7 @@ func Sign(header, claims map[string]any, sign func(text string) ([]byte, error))
 func answer(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the client has gone
+	_ = json.NewEncoder(w).Encode(body) // Ignore the error, which only means that the client has disconnected.
 }
 
 func (s *Server) discovery(w http.ResponseWriter, _ *http.Request) {
@@ -196,6 +196,6 @@ func (s *Server) token(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	s.again = rand.Text() // each works once
+	s.again = rand.Text() // Each refresh token can be used only once.
 	answer(w, http.StatusOK, map[string]any{"access_token": "a", "token_type": "Bearer", "expires_in": 3600, "id_token": id, "refresh_token": s.again})
 }

@@ -1,4 +1,4 @@
-// Package pebble has Let's Encrypt's test server for tests.
+// Package pebble provides Pebble, the ACME test server of Let's Encrypt, for tests.
 package pebble
 
 import (
@@ -12,9 +12,9 @@ import (
 
 const version = "v2.10.3"
 
-// Binary returns the path of a program of that server: pebble, or pebble-challtestsrv, which
-// answers its questions for names. It is built outside of this module, which does not depend on
-// it.
+// Binary returns the path of a Pebble program: either pebble, or pebble-challtestsrv, which answers Pebble's
+// DNS queries. The programs are built outside of this Go module, so that the module does not depend on
+// Pebble.
 func Binary(t testing.TB, program string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()

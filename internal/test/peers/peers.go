@@ -1,6 +1,6 @@
-// Package peers has what the benchmarks of other orchestrators and stores share. They measure
-// as those of shoal do, for "make bench-peers". Their module is one of its own, so that shoal
-// does not depend on them.
+// Package peers has code shared by the benchmarks of other orchestrators and stores, which "make bench-peers"
+// runs. These benchmarks measure in the same way as shoal's own benchmarks. They are in a separate Go module,
+// so that shoal does not depend on the other projects.
 package peers
 
 import (
@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// ProcessorTime returns what this process has used. On a busy machine it says more than the
-// clock.
+// ProcessorTime returns the CPU time that this process has used. On a busy machine, CPU time is more
+// meaningful than wall-clock time.
 func ProcessorTime() time.Duration {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r)

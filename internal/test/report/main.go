@@ -1,7 +1,7 @@
-// Command report formats the output of `go test -json` like that of `go test`:
-// a line per package, and the output of failed tests only. At the end it lists
-// the slowest tests, and what failed tests said themselves, without the logs of their hosts. It exits with 1 if a line of its input is FAIL, which the
-// Makefile adds when `go test` fails.
+// Command report formats the output of `go test -json` like the output of `go test`: one line per package,
+// and output only for failed tests. At the end, it lists the slowest tests and the messages of the failed
+// tests, without the logs of their testbed hosts. It exits with status 1 if its input has a line "FAIL",
+// which the Makefile adds when `go test` fails.
 package main
 
 import (
@@ -107,7 +107,7 @@ func (r *report) take(line string) string {
 	return ""
 }
 
-// causes returns the first lines of a test's last messages.
+// causes returns the first line of each of the last messages that a failed test logged.
 func causes(name string, said []string) (out string) {
 	own := slices.DeleteFunc(slices.Clone(said), func(line string) bool { return !strings.Contains(line, "_test.go:") })
 	for _, line := range own[max(0, len(own)-shown):] {

@@ -19,7 +19,7 @@ type Kind string
 const (
 	Get    Kind = "get"
 	Create Kind = "create"
-	Update Kind = "update" // replaces the version that was read before
+	Update Kind = "update" // Update replaces the version of the object that the client read earlier.
 	Delete Kind = "delete"
 
 	theEnd Kind = "end" // marks the end of a history: operations ordered after it never took effect
@@ -29,17 +29,17 @@ const (
 type Call struct {
 	Kind  Kind
 	Name  string
-	Value string // to write; no value is written twice
-	Was   string // Update: the value read before
-	Seen  uint64 // Update: the version read before
+	Value string // The value to write. No value is written twice.
+	Was   string // For an Update, the value that the client read earlier.
+	Seen  uint64 // For an Update, the version that the client read earlier.
 }
 
 // Outcome is the result of a call, as the client knows it.
 type Outcome int
 
 const (
-	Unknown  Outcome = iota // it may take effect now, later or never
-	Done                    // it took effect
+	Unknown  Outcome = iota // The call may take effect now, later or never.
+	Done                    // The call took effect.
 	Missing                 // there is no such object
 	Exists                  // the object exists already
 	Conflict                // the object changed since it was read: nothing took effect
@@ -57,8 +57,8 @@ type Answer struct {
 	Version uint64
 }
 
-// History records operations as clients see them. Its clock counts calls and
-// returns, so that their order is exact whatever the resolution of time.
+// History records operations as clients see them. It uses a logical clock that counts calls and returns, so
+// the order of events is exact regardless of the system clock's resolution.
 type History struct {
 	mu    sync.Mutex
 	begin time.Time
@@ -115,21 +115,20 @@ func (h *History) Count() map[Outcome]int {
 	return n
 }
 
-// Check returns the name of an object whose history is not linearizable, or ""
-// if there is none. It returns an error if one object's search exceeds the
-// limit.
+// Check returns the name of an object whose history is not linearizable, or "" if all histories are
+// linearizable. It returns an error if checking one object takes longer than limit.
 func (h *History) Check(limit time.Duration) (broken string, err error) {
 	for _, name := range h.names() {
 		var ops []porcupine.Operation
 		for _, o := range h.of(name) {
 			if o.answer.Outcome == Unknown && o.call.Kind == Get || o.answer.Outcome == Refused {
-				continue // no information
+				continue // Refused calls and unanswered reads give no information about the object.
 			}
 			ops = append(ops, porcupine.Operation{ClientId: o.client, Input: o.call, Output: o.answer, Call: o.begin, Return: o.end})
 		}
-		// theEnd follows every answered operation, and operations that never
-		// took effect follow theEnd. Without it each of those could be placed
-		// anywhere, and the search would try every place.
+		// Add an end marker that comes after every answered operation. Operations that never took effect are
+		// ordered after the marker. Without the marker, each of these operations could be placed anywhere,
+		// and the linearizability search would try every position.
 		ops = append(ops, porcupine.Operation{Input: Call{Kind: theEnd}, Output: Answer{Outcome: Done}, Call: math.MaxInt64 - 1, Return: math.MaxInt64})
 		switch porcupine.CheckOperationsTimeout(model, ops, limit) {
 		case porcupine.Illegal:
@@ -187,18 +186,18 @@ func (h *History) Dump(w io.Writer, name string) {
 	}
 }
 
-// state is the model's state of one object.
+// state is the state of one object in the linearizability model.
 type state struct {
 	value string // "" if the object does not exist
 	// version is a lower bound: the last version that a client read, or one
 	// more than the version that was replaced. The cluster itself may also
 	// write the object without changing the value.
 	version uint64
-	over    bool // theEnd was reached
+	over    bool // The end marker of the history has been reached.
 }
 
-// model is an object that can be created, read, replaced if it has not changed
-// since it was read, and deleted.
+// model is the linearizability model of an object that can be created, read, deleted, and updated if it has
+// not changed since it was read.
 var model = porcupine.Model{
 	Init: func() any { return state{} },
 	Step: func(s, input, output any) (bool, any) {

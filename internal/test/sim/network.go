@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// Behavior of the network.
+// These constants define the behavior of the simulated network.
 const (
 	minDelay = 100 * time.Microsecond
 	maxDelay = 2 * time.Millisecond
 	// firstRetry is the delay before a lost message is sent again, as in TCP.
 	// It doubles with each retry.
 	firstRetry = 200 * time.Millisecond
-	// resetRate is the share of lost messages that break their connection
-	// instead, so that the sender learns of it at once.
+	// resetRate is the fraction of lost messages that reset their connection instead of being retried, so
+	// that the sender gets an error immediately.
 	resetRate = 0.25
 	// patience is the timeout of a request.
 	patience = 5 * time.Second
@@ -27,20 +27,20 @@ const (
 // may or may not have arrived.
 var ErrReset = errors.New("connection reset")
 
-// Network connects the hosts. Its randomness comes from the seed, separately
-// for each link, so that the faults of a link do not depend on the traffic of
-// others.
+// Network is a simulated network between hosts. Each link has its own random number generator derived from
+// the seed, so that the faults on one link do not depend on the traffic on other links.
 type Network struct {
 	seed uint64
 
 	mu    sync.Mutex
 	links map[link]*rand.Rand
 	cut   map[link]bool
-	held  map[string]chan struct{} // paused hosts; closed on Resume
+	held  map[string]chan struct{} // held has a channel for each paused host, which Resume closes.
 	loss  float64
-	twice float64                             // probability that a message is duplicated
-	slow  time.Duration                       // maximum extra delay
-	far   func(from, to string) time.Duration // delay of a link; nil: none
+	twice float64       // probability that a message is duplicated
+	slow  time.Duration // The maximum extra delay of a message.
+	// far returns the one-way latency of a link. If it is nil, links have no added latency.
+	far   func(from, to string) time.Duration
 	peers map[string]*Transport
 	terms map[uint64]string // leader of each term
 	wrong []string          // violations of raft's guarantees
@@ -66,7 +66,8 @@ func (n *Network) Disturb(loss, twice float64, slow time.Duration) {
 	n.loss, n.twice, n.slow = loss, twice, slow
 }
 
-// Distance gives each link a delay. A lost message is then sent again a round trip later.
+// Distance sets the one-way latency of each link. The retransmission of a lost message is then delayed by an
+// additional round trip.
 func (n *Network) Distance(oneWay func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,14 +91,14 @@ func (n *Network) Cut(from, to string) {
 	n.cut[link{from, to}] = true
 }
 
-// Mend removes all cuts.
+// Mend unblocks all links that Cut has blocked.
 func (n *Network) Mend() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cut)
 }
 
-// Pause suspends a host: messages from it and to it wait.
+// Pause suspends a simulated host. Messages from and to the host are held until Resume is called.
 func (n *Network) Pause(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -123,7 +124,7 @@ func (n *Network) Paused(host string) bool {
 	return n.held[host] != nil
 }
 
-// Gate waits until the host is not paused.
+// Gate blocks while a simulated host is paused.
 func (n *Network) Gate(ctx context.Context, host string) error {
 	for {
 		n.mu.Lock()
@@ -147,7 +148,8 @@ func (n *Network) Wrong() []string {
 	return n.wrong
 }
 
-// Counts returns totals for the report of a run.
+// Counts returns the numbers of sent, lost and duplicated messages and of Raft terms, for the report of a
+// simulation run.
 func (n *Network) Counts() (sent, lost, repeated, terms int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -158,7 +160,7 @@ func (n *Network) chance(l link) *rand.Rand {
 	r := n.links[l]
 	if r == nil {
 		h := fnv.New64a()
-		_, _ = h.Write([]byte(l.from + ">" + l.to)) // a hash does not fail
+		_, _ = h.Write([]byte(l.from + ">" + l.to)) // Writing to a hash never fails.
 		r = rand.New(rand.NewPCG(n.seed, h.Sum64()))
 		n.links[l] = r
 	}

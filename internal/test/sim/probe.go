@@ -11,8 +11,8 @@ func (t *Transport) connected(from *Transport) {
 	t.streams[from.host] = from
 }
 
-// Streams implements cluster.Prober. A dead host's kernel closes its streams, which another
-// host notices only if there is a way between them.
+// Streams implements cluster.Prober. When a host's daemon dies, its kernel closes the connections. Another
+// host notices this only if the network between the two hosts works.
 func (t *Transport) Streams(host string) (open int, roundTrip time.Duration, ended <-chan struct{}) {
 	t.mu.Lock()
 	from := t.streams[host]
@@ -29,7 +29,7 @@ func (t *Transport) Streams(host string) (open int, roundTrip time.Duration, end
 	}
 }
 
-// Probe implements cluster.Prober. The kernel of a paused host answers.
+// Probe implements cluster.Prober. A paused host still answers probes, because its kernel keeps running.
 func (t *Transport) Probe(ctx context.Context, host string) (refused bool, err error) {
 	if err := t.net.Gate(ctx, t.host); err != nil {
 		return false, err
@@ -37,7 +37,7 @@ func (t *Transport) Probe(ctx context.Context, host string) (refused bool, err e
 	for _, l := range []link{{t.host, host}, {host, t.host}} {
 		delay, lost, _ := t.net.fate(l)
 		if lost {
-			<-ctx.Done() // the kernel sends again after a second
+			<-ctx.Done() // Wait for the probe's timeout, because a real kernel would retransmit only after a second.
 			return false, ctx.Err()
 		}
 		if err := sleep(ctx, delay); err != nil {

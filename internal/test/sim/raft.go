@@ -10,17 +10,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport is the raft transport of a host, from one start of it to its end.
+// Transport is the simulated Raft transport of a host. A host gets a new Transport each time it starts.
 type Transport struct {
 	net  *Network
 	host string
 	rpcs chan raft.RPC
-	dead context.Context // canceled when the host ends
+	dead context.Context // dead is canceled when the host stops.
 	kill context.CancelFunc
 
 	mu        sync.Mutex
 	heartbeat func(raft.RPC)
-	streams   map[string]*Transport // those that have sent anything, by host
+	streams   map[string]*Transport // streams holds the transports that have sent a message to this host, keyed by host name.
 	calls     sync.WaitGroup
 }
 
@@ -30,7 +30,8 @@ var (
 	_ raft.WithClose   = (*Transport)(nil)
 )
 
-// Transport connects a host, and disconnects an earlier one of the same name.
+// Transport connects a host to the simulated network. It disconnects any earlier transport of a host with the
+// same name.
 func (n *Network) Transport(host string) *Transport {
 	t := &Transport{net: n, host: host, rpcs: make(chan raft.RPC, 16), streams: map[string]*Transport{}}
 	t.dead, t.kill = context.WithCancel(context.Background())
@@ -82,15 +83,22 @@ func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, req *raft
 	return exchange(t, string(to), req, nil, resp)
 }
 
-func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	all, err := io.ReadAll(data) // read here: the caller closes the reader when its own timeout ends
+func (t *Transport) InstallSnapshot(
+	_ raft.ServerID,
+	to raft.ServerAddress,
+	req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
+	all, err := io.ReadAll(data) // Read the whole snapshot now, because the caller closes the reader when its own timeout expires.
 	if err != nil {
 		return err
 	}
 	return exchange(t, string(to), req, all, resp)
 }
 
-// led records which host acts as the leader of a term: there must be only one.
+// led records which host acts as the leader of a Raft term, and records a violation if the term already has a
+// different leader.
 func (n *Network) led(term uint64, who string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,9 +108,8 @@ func (n *Network) led(term uint64, who string) {
 	n.terms[term] = who
 }
 
-// exchange sends a request and waits for the answer. A request stays in transit
-// after the sender's timeout, except for a snapshot, which has a connection of
-// its own.
+// exchange sends a Raft request and waits for the response. A request may still be delivered after the sender
+// has timed out. The exception is a snapshot, which uses a separate connection.
 func exchange[T any](t *Transport, to string, req any, data []byte, resp *T) error {
 	type answer struct {
 		resp *T
@@ -200,13 +207,13 @@ func (t *Transport) deliver(ctx context.Context, req any, data []byte) (raft.RPC
 	}
 }
 
-// isHeartbeat applies raft's own rule for heartbeats.
+// isHeartbeat reports whether an AppendEntries request is a heartbeat, using the same rule as the Raft library.
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.Term != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// AppendEntriesPipeline is refused, as by the product's transport: raft's pipeline can wait
-// for itself forever.
+// AppendEntriesPipeline reports that pipelining is not supported, as shoal's real transport does, because
+// Raft's pipeline can deadlock.
 func (*Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }

@@ -16,49 +16,54 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Root is the parent directory of all beds. It is short because it contains
+// Root is the parent directory of all testbeds. The path is short because the directory contains Unix
 // sockets, whose paths are limited to 107 bytes.
 const Root = "/var/lib/shoal-testbed"
 
-// EngineEnv names a directory with an engine to use instead of the machine's:
-// dockerd, containerd, its shim, and other binaries that differ.
+// EngineEnv is the environment variable that selects a Docker Engine other than the installed engine. Its
+// value is a directory with dockerd, containerd, the containerd shim and any other binaries that differ.
 const EngineEnv = "SHOAL_TESTBED_ENGINE"
 
-// upTimeout is enough for twenty engines on two busy cores.
+// upTimeout is the timeout for creating a testbed. It is long enough to start twenty Docker engines on two
+// busy cores.
 const upTimeout = 2 * time.Minute
 
-// Config configures a bed.
+// Config configures a testbed.
 type Config struct {
-	Name  string // unique; also the name of the directory below Root
+	Name  string // The unique name of the testbed, which is also the name of its directory below Root.
 	Hosts int
-	Shoal string // path of the shoal binary; may be empty if no host will run it
-	Owner int    // process that the bed belongs to: Sweep removes the bed once it has ended; 0 for none
+	Shoal string // The path of the shoal binary. It may be empty if no host will run shoal.
+	// The PID of the process that owns the testbed, or 0 for none. Sweep removes the testbed after that
+	// process has exited.
+	Owner int
 	Log   *zap.Logger
 }
 
-// Bed is a set of hosts on one network.
+// Bed is a testbed: a set of simulated hosts on one network.
 type Bed struct {
 	state  State
 	log    *zap.Logger
 	hosts  []*Host
 	client *Host
 	sites  []*Site
-	bare   bool    // no engines are started
-	ground *Host   // the switch's network namespace, see network.go
-	images *[]byte // for each engine, see preload.go; may be nil
-	lateGC bool    // for the hosts' programs
-	reexec *reexec // for the engines; nil if they start themselves
+	bare   bool    // If bare is true, no Docker engines are started.
+	ground *Host   // ground is the network namespace of the virtual switch that connects the hosts. See network.go.
+	images *[]byte // images is an archive of images to preload into each engine, or nil. See preload.go.
+	lateGC bool    // If lateGC is true, Go programs on the hosts collect garbage less often.
+	// reexec is a faster helper that the engines run instead of re-executing dockerd. It is nil if the
+	// engines re-execute themselves.
+	reexec *reexec
 }
 
-// lateGC lets Go programs use more memory before they collect garbage. Most are
-// short-lived, and otherwise spend up to a sixth of their processor time on that.
+// lateGC is an environment setting that lets Go programs use more memory before they collect garbage. Most
+// programs in a testbed are short-lived, and would otherwise spend up to a sixth of their CPU time on garbage
+// collection.
 const lateGC = "GOGC=400"
 
-// validName limits names because they become part of interface names, paths and
-// cgroups.
+// validName restricts testbed names, because they become part of interface names, paths and cgroups.
 var validName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,30}$`)
 
-// New returns a bed; Up creates it.
+// New returns a testbed that is not running yet. Call Up to create its hosts.
 func New(cfg Config) (*Bed, error) {
 	if !validName.MatchString(cfg.Name) {
 		return nil, fmt.Errorf("bed name %q: use up to 31 of a-z, 0-9 and -", cfg.Name)
@@ -82,7 +87,7 @@ func New(cfg Config) (*Bed, error) {
 	}, cfg.Log), nil
 }
 
-// Open returns a bed that another process created.
+// Open returns a testbed that another process created.
 func Open(name string, log *zap.Logger) (*Bed, error) {
 	state, err := readState(name)
 	if err != nil {
@@ -113,7 +118,7 @@ func build(state State, log *zap.Logger) *Bed {
 	return b
 }
 
-// number assigns every host its address, once the bed's subnet is known.
+// number assigns an IP address to every host, once the testbed's subnet is known.
 func (b *Bed) number() {
 	if !b.state.Subnet.IsValid() {
 		return
@@ -125,10 +130,10 @@ func (b *Bed) number() {
 	}
 }
 
-// Name returns the bed's name.
+// Name returns the name of the testbed.
 func (b *Bed) Name() string { return b.state.Name }
 
-// Dir returns the directory of all the bed's files.
+// Dir returns the directory that holds all files of the testbed.
 func (b *Bed) Dir() string { return filepath.Join(Root, b.state.Name) }
 
 // Hosts returns the hosts that have an engine.
@@ -137,12 +142,12 @@ func (b *Bed) Hosts() []*Host { return b.hosts }
 // Host returns Hosts()[i].
 func (b *Bed) Host(i int) *Host { return b.hosts[i] }
 
-// Client returns a host without an engine on the same network. It stands for
-// the outside world: a published service must see its address.
+// Client returns a host without a Docker engine on the same network. It represents an external client, so a
+// service with a published port must see this host's IP address as the source address.
 func (b *Bed) Client() *Host { return b.client }
 
-// Lookup returns the host with the given name; the client and the routers of
-// sites are among them.
+// Lookup returns the testbed host with the given name. It also finds the client host and the routers of
+// simulated sites.
 func (b *Bed) Lookup(name string) (*Host, error) {
 	for _, h := range b.all() {
 		if h.Name == name && h != b.ground {
@@ -160,8 +165,8 @@ func (b *Bed) all() []*Host {
 	return all
 }
 
-// Up creates the hosts and starts their engines. If it fails, only the bed's
-// directory with the logs is left, which Down removes.
+// Up creates the hosts and starts their Docker engines. If Up fails, only the testbed's directory with the
+// logs remains, and Down removes that directory.
 func (b *Bed) Up(ctx context.Context) (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("a testbed needs root: it makes network namespaces and runs Docker engines")

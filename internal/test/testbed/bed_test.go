@@ -183,12 +183,11 @@ func TestDownLeavesNothing(t *testing.T) {
 		Must(t, h.EngineDocker("run", "-d", "-p", "80:80", WebV1))
 		Must(t, h.Run(t.Context(), "ip", "netns", "add", "left-behind"))
 	}
-	// Files that a host creates in its own file system must not be visible
-	// outside.
+	// Files that a testbed host creates in its own file system must not be visible on the real machine.
 	if left := traces(t, bed); len(left) < 4 || strings.Contains(strings.Join(left, " "), "left-behind") {
 		t.Fatalf("a bed that is up leaves only these traces: %v", left)
 	}
-	for range 2 { // the second time there is nothing to do
+	for range 2 { // Call Down twice. The second call must succeed although there is nothing left to remove.
 		if err := bed.Down(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -198,13 +197,12 @@ func TestDownLeavesNothing(t *testing.T) {
 	}
 }
 
-// traces lists everything of the bed that is visible on this machine.
+// traces lists the processes and other resources of a testbed that are visible on the real machine.
 func traces(t *testing.T, bed *Bed) []string {
 	t.Helper()
 	var found []string
 	if err := eachProcess(func(pid int) {
-		// Containers' command lines do not contain the bed's name, but their
-		// cgroups do.
+		// The command lines of containers do not contain the testbed's name, but their cgroup paths do.
 		cgroup, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 		if (err == nil && strings.Contains(string(cgroup), "/shoal-testbed/"+bed.Name()+"/")) ||
 			strings.Contains(strings.Join(cmdline(pid), " "), bed.Dir()) {
@@ -240,9 +238,8 @@ func traces(t *testing.T, bed *Bed) []string {
 	return found
 }
 
-// TestSweepRemovesTheBedsOfTheDead: a process that is killed while it creates a
-// bed leaves processes and a directory, and perhaps no state. The next Sweep
-// must remove them.
+// TestSweepRemovesTheBedsOfTheDead checks that Sweep removes a testbed whose owner process was killed while
+// creating it. Such a testbed leaves processes and a directory behind, and may have no state file.
 func TestSweepRemovesTheBedsOfTheDead(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Fatal("this test needs root")
@@ -273,7 +270,7 @@ func TestSweepRemovesTheBedsOfTheDead(t *testing.T) {
 	if err := owner.Process.Signal(unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	_ = owner.Wait() // the error is that it was killed
+	_ = owner.Wait() // Ignore the error, which only says that the process was killed.
 	if err := Sweep(t.Context(), zap.NewNop()); err != nil {
 		t.Fatal(err)
 	}
@@ -307,12 +304,13 @@ func TestRegistryIsReal(t *testing.T) {
 	}
 }
 
-// Containers write to a test's temporary directories until their hosts are removed.
+// A test's temporary directories must outlive its testbed, because containers write to them until the hosts
+// are removed.
 func TestTempDirOutlivesTheBed(t *testing.T) {
 	t.Parallel()
 	Start(t, 1, WithoutEngines())
 	var dir string
-	t.Cleanup(func() { // runs just before the bed is removed
+	t.Cleanup(func() { // This cleanup runs just before the testbed is removed.
 		if _, err := os.Stat(dir); err != nil {
 			t.Errorf("the directory was removed while the bed was up: %v", err)
 		}

@@ -24,23 +24,22 @@ var debianScript string
 //go:embed servers.sh
 var serversScript string
 
-// debianPackages are nginx, redis and postgres, and clients for them. The
-// versions are Debian's.
+// debianPackages lists the Debian packages of nginx, Redis, PostgreSQL and clients for these servers. Tests
+// use the versions that Debian ships.
 var debianPackages = []string{
 	"nginx", "redis-server", "redis-tools", "postgresql", "wrk", "curl", // servers under test, and clients
 	"dash", "busybox-static", "util-linux", // a shell, small tools, and setpriv
 }
 
-// Debian is a directory with the file system of real software.
+// Debian is a directory with a root file system of unpacked Debian packages, with which tests run real software.
 type Debian struct{ dir string }
 
-// Fetch downloads all software of Debian that tests use, so that no test has to
-// wait for it.
+// Fetch downloads all Debian packages that tests use, so that no test has to wait for a download.
 func Fetch(ctx context.Context) error {
-	// One after another, as two cannot update apt's lists at the same time.
+	// Download sequentially, because two processes cannot update apt's package lists at the same time.
 	all := []func(context.Context) (Debian, error){makeFirewalld, MakeClients, MakeDebian}
 	if !HasSSHD() {
-		all = slices.Insert(all, 0, MakeSSH) // its tests run first
+		all = slices.Insert(all, 0, MakeSSH) // Download the SSH server first, because the tests that need it run first.
 	}
 	for _, get := range all {
 		if _, err := get(ctx); err != nil {
@@ -81,8 +80,8 @@ func unpack(ctx context.Context, finish string, packages []string) (Debian, erro
 	return d, nil
 }
 
-// Names of the images that Import creates. As with the test image, nothing
-// listens at their registry's address.
+// These are the names of the images that Import creates. As for the test image, nothing listens at the
+// registry address in these names.
 const (
 	debianBase = "127.0.0.1:9/debian"
 	Nginx      = "127.0.0.1:9/nginx"
@@ -90,8 +89,8 @@ const (
 	Postgres   = "127.0.0.1:9/postgres"
 )
 
-// servers are the default commands and settings of the images: those of the
-// public registry's images of the same names.
+// servers holds the default commands and settings of the server images. They match the images with the same
+// names in the public registry.
 var servers = map[string][]string{
 	Nginx: {`CMD ["nginx","-g","daemon off;"]`, "EXPOSE 80/tcp"},
 	Redis: {`CMD ["redis-server","--protected-mode","no"]`, "EXPOSE 6379/tcp", "WORKDIR /data", "VOLUME /data"},
@@ -101,23 +100,28 @@ var servers = map[string][]string{
 	},
 }
 
-// Import adds the images to a host's engine.
+// Import adds the nginx, Redis and PostgreSQL images to a host's Docker engine.
 func (d Debian) Import(ctx context.Context, h *Host) error {
+	return d.importImages(ctx, h, debianBase, servers)
+}
+
+// importImages imports the file system under the name base, and derives images with other settings from it.
+func (d Debian) importImages(ctx context.Context, h *Host, base string, images map[string][]string) error {
 	engine, err := h.Engine()
 	if err != nil {
 		return err
 	}
 	defer engine.Close()
-	if err := d.importBase(ctx, engine); err != nil {
-		return fmt.Errorf("import %s on %s: %w", debianBase, h.Name, err)
+	if err := d.importBase(ctx, engine, base); err != nil {
+		return fmt.Errorf("import %s on %s: %w", base, h.Name, err)
 	}
 	// Committing a container with other settings is cheaper than importing the
 	// same files again.
-	made, err := engine.ContainerCreate(ctx, &container.Config{Image: debianBase, Cmd: []string{"true"}}, nil, nil, nil, "")
+	made, err := engine.ContainerCreate(ctx, &container.Config{Image: base, Cmd: []string{"true"}}, nil, nil, nil, "")
 	if err != nil {
 		return fmt.Errorf("derive images on %s: %w", h.Name, err)
 	}
-	for name, changes := range servers {
+	for name, changes := range images {
 		if _, err := engine.ContainerCommit(ctx, made.ID, container.CommitOptions{Reference: name, Changes: changes}); err != nil {
 			return fmt.Errorf("derive %s on %s: %w", name, h.Name, err)
 		}
@@ -125,7 +129,7 @@ func (d Debian) Import(ctx context.Context, h *Host) error {
 	return engine.ContainerRemove(ctx, made.ID, container.RemoveOptions{})
 }
 
-func (d Debian) importBase(ctx context.Context, engine *client.Client) error {
+func (d Debian) importBase(ctx context.Context, engine *client.Client, name string) error {
 	tar := exec.CommandContext(ctx, "tar", "-C", d.dir, "-c", ".")
 	var told bytes.Buffer
 	tar.Stderr = &told
@@ -138,7 +142,7 @@ func (d Debian) importBase(ctx context.Context, engine *client.Client) error {
 	}
 	source := image.ImportSource{Source: files, SourceName: "-"}
 	changes := []string{"ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
-	body, err := engine.ImageImport(ctx, source, debianBase, image.ImportOptions{Changes: changes})
+	body, err := engine.ImageImport(ctx, source, name, image.ImportOptions{Changes: changes})
 	if err == nil {
 		defer body.Close()
 		err = drain(body)
@@ -150,15 +154,15 @@ func (d Debian) importBase(ctx context.Context, engine *client.Client) error {
 	return nil
 }
 
-// Command returns a command line that runs one of Debian's programs on any
-// host.
+// Command returns a command line that runs a program from the unpacked Debian packages on any testbed host.
 func (d Debian) Command(argv ...string) []string {
 	return append([]string{"chroot", d.dir}, argv...)
 }
 
-// CommandWith is like Command for a program that also sees a directory of its host, under the same
-// absolute path. The mount is the program's own, and ends with it. It is that of the path's first
-// name, such as /tmp, so that the cached files gain no directory for each test.
+// CommandWith is like Command, but the program can also access a directory of its host under the same
+// absolute path. The bind mount is private to the program and disappears when the program exits. The mount
+// covers the top-level directory of the path, such as /tmp, so that the cached Debian file system does not
+// gain a new directory for each test.
 func (d Debian) CommandWith(dir string, argv ...string) []string {
 	const script = `mkdir -p "$0$1"; mount --rbind "$1" "$0$1"; shift; PATH=$PATH:/usr/sbin exec chroot "$0" "$@"`
 	top, _, _ := strings.Cut(strings.TrimPrefix(dir, "/"), "/")

@@ -15,25 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// downTimeout is enough for a bed with many busy hosts.
+// downTimeout is the timeout for removing a testbed. It is long enough for a testbed with many busy hosts.
 const downTimeout = time.Minute
 
-// Down removes everything that belongs to the bed. It works from any state,
-// even after a crash, and is idempotent.
+// Down removes everything that belongs to the testbed. It works from any state, even after a crash, and is
+// idempotent.
 func (b *Bed) Down(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, downTimeout)
 	defer cancel()
 	if err := b.endHosts(ctx); err != nil {
 		return err
 	}
-	// The mounts below it were in the hosts' namespaces, which are gone.
+	// The directory can be removed safely, because the mounts below it existed only in the hosts' namespaces,
+	// which are gone.
 	if err := os.RemoveAll(b.Dir()); err != nil {
 		return fmt.Errorf("remove bed %s: %w", b.Name(), err)
 	}
 	return nil
 }
 
-// endHosts ends the bed's processes and removes what they leave in the kernel.
+// endHosts kills the testbed's processes, and removes the network interface and cgroups that they leave behind.
 func (b *Bed) endHosts(ctx context.Context) error {
 	holders, err := findHolders(b.Dir())
 	if err != nil {
@@ -53,7 +54,7 @@ func (b *Bed) endHosts(ctx context.Context) error {
 		ending = append(ending, p)
 	}
 	for _, p := range ending {
-		// Process 1 of a host ends last, after all others in it.
+		// PID 1 of a host exits only after all other processes in its PID namespace.
 		if err := p.wait(ctx); err != nil {
 			return err
 		}
@@ -62,8 +63,8 @@ func (b *Bed) endHosts(ctx context.Context) error {
 		h.stopForwarder()
 		h.pid = 0
 	}
-	// The kernel removes namespaces asynchronously, but this end of the cable
-	// can be removed at once.
+	// The kernel removes namespaces asynchronously, but this machine's end of the veth pair can be removed
+	// immediately.
 	if b.state.Subnet.IsValid() {
 		if link, err := netlink.LinkByName(b.state.link()); err == nil {
 			if err := netlink.LinkDel(link); err != nil && !errors.Is(err, unix.ENODEV) {
@@ -79,7 +80,7 @@ func (b *Bed) endHosts(ctx context.Context) error {
 func (b *Bed) removeCgroups(ctx context.Context) error {
 	return poll(ctx, 20*time.Millisecond, func() error {
 		var left error
-		// Version 1 has one tree per controller, version 2 a single one.
+		// cgroup v1 has one hierarchy per controller, and cgroup v2 has a single hierarchy.
 		for _, pattern := range []string{"/sys/fs/cgroup/shoal-testbed", "/sys/fs/cgroup/*/shoal-testbed"} {
 			trees, err := filepath.Glob(pattern)
 			if err != nil {
@@ -87,8 +88,8 @@ func (b *Bed) removeCgroups(ctx context.Context) error {
 			}
 			for _, tree := range trees {
 				left = errors.Join(left, removeTree(filepath.Join(tree, b.Name())))
-				// This succeeds only after the last bed; before, it is not
-				// empty.
+				// Removing the parent cgroup succeeds only after the last testbed is gone. Until then, the
+				// cgroup is not empty.
 				_ = os.Remove(tree)
 			}
 		}
@@ -96,8 +97,8 @@ func (b *Bed) removeCgroups(ctx context.Context) error {
 	})
 }
 
-// removeTree removes directories from the leaves up. The files in a cgroup
-// cannot be removed, and need not be.
+// removeTree removes a cgroup directory tree, deepest directories first. The files in a cgroup cannot be
+// removed, and do not have to be.
 func removeTree(root string) error {
 	var dirs []string
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -121,8 +122,7 @@ func removeTree(root string) error {
 	return nil
 }
 
-// Remove removes the bed with the given name, even if only its directory or its
-// processes are left.
+// Remove removes the testbed with the given name, even if only its directory or its processes are left.
 func Remove(ctx context.Context, name string, log *zap.Logger) error {
 	if !validName.MatchString(name) {
 		return fmt.Errorf("bed name %q: use up to 31 of a-z, 0-9 and -", name)
@@ -134,7 +134,7 @@ func Remove(ctx context.Context, name string, log *zap.Logger) error {
 	return build(state, log).Down(ctx)
 }
 
-// Sweep removes temporary beds whose owner has ended without removing them.
+// Sweep removes temporary testbeds whose owner process has exited without removing them.
 func Sweep(ctx context.Context, log *zap.Logger) error {
 	names, err := List()
 	if err != nil {

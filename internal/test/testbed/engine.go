@@ -13,31 +13,32 @@ import (
 )
 
 const (
-	// engineStart is enough for a cold start of twenty engines on two cores.
+	// engineStart is the timeout for starting a Docker engine. It is long enough for a cold start of twenty
+	// engines on two cores.
 	engineStart = 90 * time.Second
-	// engineStop is enough for an engine that first waits for its containers to
-	// end.
+	// engineStop is the timeout for stopping a Docker engine, including the time that the engine waits for
+	// its containers to exit.
 	engineStop = 40 * time.Second
 )
 
 func isEngine(argv []string) bool { return len(argv) > 0 && filepath.Base(argv[0]) == "dockerd" }
 
-// EngineSocket returns the path of the engine's API socket on this machine; on
-// the host it is /run/docker.sock.
+// EngineSocket returns the path of the engine's API socket as seen from the real machine. Inside the testbed
+// host, the path is /run/docker.sock.
 func (h *Host) EngineSocket() string { return h.file("run/docker.sock") }
 
-// cgroup returns the parent of the cgroups of the host's containers. It
-// distinguishes them from other engines' containers, and lets the bed remove
-// them.
+// cgroup returns the parent cgroup of the host's containers. A separate parent distinguishes these containers
+// from those of other engines, and lets the testbed remove them.
 func (h *Host) cgroup() string { return filepath.Join("/shoal-testbed", h.bed.Name(), h.Name) }
 
 func (h *Host) engineConfig() string {
-	// The BuildKit of engine 20.10 knows registries without TLS only by their addresses, not by a subnet.
+	// BuildKit in Docker Engine 20.10 recognizes an insecure registry only by its exact address, not by a subnet.
 	registry := fmt.Sprintf("http://%s:%d", h.bed.client.IP, registryPort)
 	raw, err := json.MarshalIndent(map[string]any{
 		"live-restore":  false,
 		"cgroup-parent": h.cgroup(),
-		// systemd, if present, does not know this host's processes.
+		// Use the cgroupfs driver, because the machine's systemd, if present, does not know the processes of
+		// this testbed host.
 		"exec-opts":           []string{"native.cgroupdriver=cgroupfs"},
 		"insecure-registries": []string{h.bed.state.Subnet.String(), registry},
 		"debug":               true,
@@ -53,7 +54,7 @@ func (h *Host) engineConfig() string {
 func (h *Host) StartEngine(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, engineStart)
 	defer cancel()
-	// A running engine would answer instead of the new one.
+	// Fail if an engine is already running, because that engine would answer instead of the new engine.
 	if up, err := h.EngineRunning(); err != nil {
 		return err
 	} else if up {
@@ -64,7 +65,8 @@ func (h *Host) StartEngine(ctx context.Context) error {
 			return err
 		}
 	}
-	// A killed engine may not have been reaped yet, and the next one would then take it for running.
+	// Remove the PID file. A killed engine may not have been reaped yet, and the new engine would assume that
+	// it is still running.
 	if err := os.RemoveAll(filepath.Join(h.Dir(), "run", "docker.pid")); err != nil {
 		return err
 	}

@@ -12,9 +12,8 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 )
 
-// Exec runs a command in a container through the engine's API, without the
-// `docker exec` process, which costs as much processor time as the command.
-// stdin may be nil.
+// Exec runs a command in a container through the engine's API. It avoids starting `docker exec`, which uses
+// as much CPU time as the command itself. stdin may be nil.
 func (h *Host) Exec(ctx context.Context, stdin io.Reader, id string, argv ...string) Result {
 	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
@@ -50,9 +49,9 @@ func execute(ctx context.Context, engine *client.Client, id string, argv []strin
 		return 0, err
 	}
 	defer stream.Close()
-	defer context.AfterFunc(ctx, stream.Close)() // ends the copies
+	defer context.AfterFunc(ctx, stream.Close)() // Closing the stream on cancellation stops the copying of input and output.
 	if stdin != nil {
-		go func() { // ends with the stream, if the command does not read its input
+		go func() { // If the command does not read its input, this goroutine exits when the stream is closed.
 			_, _ = io.Copy(stream.Conn, stdin)
 			_ = stream.CloseWrite()
 		}()

@@ -10,26 +10,27 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Faults are the ways in which a site's router hinders traffic.
+// Faults describes how the router of a simulated site disrupts traffic.
 type Faults struct {
-	// BlockUDP drops all UDP, as the firewalls of offices do.
+	// BlockUDP drops all UDP packets, as some office firewalls do.
 	BlockUDP bool `json:"blockUDP,omitempty"`
-	// MTU limits packets in both directions; 0 for no limit. The router
-	// fragments larger ones, or answers them with ICMP.
+	// MTU limits the packet size in both directions, and 0 means no limit. The router fragments larger
+	// packets, or rejects them with an ICMP error.
 	MTU int `json:"mtu,omitempty"`
-	// BlackHole drops those fragments and ICMP messages.
+	// BlackHole drops the IP fragments and ICMP errors that result from the MTU limit.
 	BlackHole bool `json:"blackHole,omitempty"`
 	// Portal makes the router a captive portal: it answers every new TCP
 	// connection with an HTTP redirect, and forwards nothing.
 	Portal bool `json:"portal,omitempty"`
 }
 
-// portalScript answers a connection, and reads on so that closing it sends no reset. It waits for the first byte
-// of the request, because Go's HTTP client drops a connection on which an answer comes earlier.
+// portalScript answers a connection with a captive portal redirect, and keeps reading so that closing the
+// connection does not send a TCP reset. It waits for the first byte of the request, because Go's HTTP client
+// drops a connection on which a response arrives too early.
 const portalScript = `busybox head -c 1 >/dev/null; ` +
 	`printf 'HTTP/1.1 302 Found\r\nLocation: http://portal.example/login\r\nContent-Length: 0\r\n\r\n'; cat >/dev/null`
 
-// SetFaults replaces the faults of the site's router. It keeps its mappings.
+// SetFaults replaces the faults that the site's router injects. The router keeps its NAT mappings.
 func (s *Site) SetFaults(ctx context.Context, f Faults) error {
 	if f.MTU != 0 && (f.MTU < 576 || f.MTU > 1500) {
 		return fmt.Errorf("MTU %d: use 576 to 1500", f.MTU)
@@ -60,7 +61,8 @@ func (f Faults) rules() (rules string) {
 	return rules
 }
 
-// linkRules drops fragments as they leave: in the hooks of IP, conntrack has reassembled them.
+// linkRules returns nftables rules that drop IP fragments in the egress hook. The IP hooks would not see
+// fragments, because conntrack has already reassembled them there.
 func (f Faults) linkRules() (rules string) {
 	if f.BlackHole {
 		for _, link := range []string{portName, bridgeName} {
@@ -70,8 +72,8 @@ func (f Faults) linkRules() (rules string) {
 	return rules
 }
 
-// setMTU limits the router's routes. The MTU of a veth would not do: it lets
-// packets pass that are yet to be segmented, and answers none.
+// setMTU sets the MTU on the router's routes. Setting the MTU of a veth interface would not work, because a
+// veth passes large packets that have not been segmented yet, and sends no ICMP errors.
 func (s *Site) setMTU() error {
 	nl, err := s.Router().netlink()
 	if err != nil {
@@ -89,7 +91,7 @@ func (s *Site) setMTU() error {
 	return nil
 }
 
-// startPortal starts the portal's server, unless it runs.
+// startPortal starts the server of the simulated captive portal, unless the server is already running.
 func (h *Host) startPortal(ctx context.Context) error {
 	if up, err := h.running(func(argv []string) bool { return slices.Contains(argv, portalScript) }); up || err != nil {
 		return err

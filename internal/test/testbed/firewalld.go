@@ -19,9 +19,8 @@ type Firewalld struct {
 	root Debian
 }
 
-// shareHost gives programs that run in Debian's file system access to the
-// host's processes, devices and sockets, and a copy of the settings that other
-// hosts do not see.
+// shareHost is a script that gives programs in the unpacked Debian file system access to the host's
+// processes, devices and sockets. It also gives the host a private copy of the firewalld configuration.
 const shareHost = `set -eu
 mkdir -p /run/dbus /var/lib/firewalld.etc
 cp -a "$1/etc/firewalld/." /var/lib/firewalld.etc

@@ -19,25 +19,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Host is one host of a bed.
+// Host is one simulated host of a testbed.
 type Host struct {
 	Name string
 	IP   netip.Addr
 
 	bed   *Bed
 	index int
-	pid   int    // process 1 of the host, 0 until it is started
-	shoal string // the host's own binary, "" for the bed's
-	root  string // where this machine sees the host's programs, "" if they are its own
+	pid   int    // The PID of the host's init process (PID 1 inside the host), or 0 until the host is started.
+	shoal string // The path of the host's own shoal binary, or "" to use the testbed's binary.
+	// The path on the real machine of the root file system with the host's programs, or "" if the host uses
+	// the machine's programs.
+	root string
 
-	behind *Host     // its router, nil on the public network
-	slow   *slowLink // nil unless this process slows its link
+	behind *Host     // The NAT router that the host is behind, or nil if the host is on the public network.
+	slow   *slowLink // slow is nil unless this process is slowing down the host's network link.
 }
 
-// IPv6 returns the host's IPv6 address, which ends in the IPv4 one.
+// IPv6 returns the host's IPv6 address, whose last four bytes are the host's IPv4 address.
 func (h *Host) IPv6() netip.Addr { return IPv6Of(h.IP) }
 
-// IPv6Of returns the IPv6 address of the host that has an IPv4 address.
+// IPv6Of returns the IPv6 address of the testbed host with the given IPv4 address.
 func IPv6Of(v4 netip.Addr) netip.Addr {
 	a, b := netip.MustParseAddr("fd00:bed::").As16(), v4.As4()
 	copy(a[12:], b[:])
@@ -47,13 +49,13 @@ func IPv6Of(v4 netip.Addr) netip.Addr {
 //go:embed hostfs.sh
 var hostfsScript string
 
-// Dir returns the directory of the host's own files: run/ is its /run, and so
-// on.
+// Dir returns the directory that holds the host's private files. For example, the subdirectory run/ is
+// mounted as the host's /run.
 func (h *Host) Dir() string { return filepath.Join(h.bed.Dir(), h.Name) }
 
-// file returns where this machine sees a file that is the host's own.
+// file converts the path of a host's private file to the path at which the real machine sees that file.
 func (h *Host) file(path string) string {
-	if h.root != "" { // a system, whose files are in its own mounts
+	if h.root != "" { // This host has its own root file system, whose files are visible only in the host's mount namespace.
 		return filepath.Join("/proc", strconv.Itoa(h.pid), "root", path)
 	}
 	return filepath.Join(h.Dir(), path)
@@ -62,7 +64,7 @@ func (h *Host) file(path string) string {
 // LogDir returns the directory of the host's logs, one file per daemon.
 func (h *Host) LogDir() string { return filepath.Join(h.Dir(), "log") }
 
-// hold starts the host's process 1.
+// hold starts the host's init process (PID 1), which keeps the host's namespaces alive.
 func (h *Host) hold() error {
 	pid, err := startHolder(h.bed.Dir(), h.Name)
 	h.pid = pid
@@ -102,9 +104,8 @@ func (h *Host) makeFiles() error {
 	for name, content := range map[string]string{
 		"etc/hosts":    hosts.String(),
 		"etc/hostname": h.Name + "\n",
-		// The gateway has no name server and refuses queries at once. The
-		// address must not be a loopback one: an engine would replace that with
-		// a public name server.
+		// Use the gateway as the name server: it runs no DNS server, so queries fail immediately. A loopback
+		// address would not work, because Docker Engine would replace it with a public name server.
 		"etc/resolv.conf":        fmt.Sprintf("nameserver %s\noptions attempts:1 timeout:1\n", h.bed.ground.IP),
 		"etc/docker/daemon.json": h.engineConfig(),
 	} {
@@ -120,8 +121,8 @@ type Result struct {
 	Args   []string
 	Stdout string
 	Stderr string
-	Code   int   // -1 if it did not run or was killed
-	err    error // why it did not run
+	Code   int   // The exit code, or -1 if the command did not run or was killed.
+	err    error // The reason why the command did not run.
 }
 
 // Err returns nil if the command succeeded, and otherwise an error with its
@@ -143,13 +144,14 @@ func (h *Host) Command(ctx context.Context, argv ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, h.find(argv[0]), argv[1:]...)
 	cmd.Args[0] = argv[0]
 	cmd.Env = append(h.environment(), "PATH="+h.path())
-	if h.bed.lateGC && !isShoal(argv) { // tests measure the daemon's memory
+	// The shoal daemon keeps its normal garbage collection settings, because tests measure its memory use.
+	if h.bed.lateGC && !isShoal(argv) {
 		cmd.Env = append(cmd.Env, lateGC)
 	}
 	if h.bed.reexec != nil && isEngine(argv) {
 		cmd.Env = append(cmd.Env, "LD_AUDIT="+reexecLibrary)
 	}
-	cmd.WaitDelay = 5 * time.Second // for grandchildren that keep the output open
+	cmd.WaitDelay = 5 * time.Second // Limit the wait for child processes of the command that keep its output pipes open.
 	return cmd
 }
 
@@ -161,8 +163,8 @@ func (h *Host) StartOn(cmd *exec.Cmd) error {
 	return enter(h.pid, allNamespaces, cmd.Start)
 }
 
-// environment returns this process's environment, without variables that would
-// direct a client to other daemons than the host's.
+// environment returns this process's environment, without the variables that would point a Docker or shoal
+// client at a daemon outside the testbed host.
 func (h *Host) environment() []string {
 	var env []string
 	for _, kv := range os.Environ() {
@@ -174,8 +176,8 @@ func (h *Host) environment() []string {
 	return env
 }
 
-// path returns the host's PATH. This process's PATH may lack the sbin
-// directories, which contain the engine.
+// path returns the PATH for commands on the host. This process's own PATH is not used, because it may not
+// include the sbin directories that contain dockerd.
 func (h *Host) path() string {
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	if h.bed.state.Engine != "" {
@@ -198,7 +200,7 @@ func (h *Host) find(name string) string {
 			return file
 		}
 	}
-	return name // the start then fails with an error that names it
+	return name // The command was not found. Starting it then fails with an error that names the command.
 }
 
 // Run runs a command on the host and waits for it. When ctx ends, the command
@@ -207,7 +209,7 @@ func (h *Host) Run(ctx context.Context, argv ...string) Result {
 	return h.RunInput(ctx, nil, argv...)
 }
 
-// RunInput is Run with input for the command.
+// RunInput is like Run, but passes stdin to the command's standard input.
 func (h *Host) RunInput(ctx context.Context, stdin io.Reader, argv ...string) Result {
 	var stdout, stderr bytes.Buffer
 	cmd := h.Command(ctx, argv...)
@@ -225,8 +227,8 @@ func (h *Host) RunInput(ctx context.Context, stdin io.Reader, argv ...string) Re
 	return res
 }
 
-// startDaemon starts a process that outlives this one and writes its output to
-// a log file.
+// startDaemon starts a background process on the host, with its output in a log file. The process keeps
+// running after the calling process exits.
 func (h *Host) startDaemon(log string, argv ...string) (*daemon, error) {
 	f, err := os.OpenFile(filepath.Join(h.LogDir(), log), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -254,11 +256,10 @@ type daemon struct {
 	log   string
 	pid   int
 	ended chan struct{}
-	err   error // after ended
+	err   error // err is valid only after the channel ended is closed.
 }
 
-// await polls until the daemon is ready. It fails if the daemon or ctx ends
-// first.
+// await polls until the daemon is ready. It fails if the daemon exits or ctx is canceled first.
 func (d *daemon) await(ctx context.Context, ready func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -17,8 +17,8 @@ import (
 // enough for a developer to wait.
 const getTime = 20 * time.Second
 
-// Dial connects from the host's network. The address must be numeric, or
-// localhost.
+// Dial opens a connection from the host's network namespace. The address must contain an IP address or
+// "localhost", not a domain name.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if h.pid == 0 {
 		return nil, fmt.Errorf("host %s is not up", h.Name)
@@ -26,8 +26,8 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 	if rest, ok := strings.CutPrefix(address, "localhost:"); ok {
 		address = "127.0.0.1:" + rest
 	}
-	// Go would resolve a name, and try a second address family, on other
-	// threads, which are not in the host's network.
+	// Accept only IP addresses. Go would resolve a name, and try a second address family, on other threads
+	// that are not in the host's network namespace.
 	if host, _, err := net.SplitHostPort(address); err != nil {
 		return nil, err
 	} else if net.ParseIP(host) == nil {
@@ -51,20 +51,20 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 	return l, err
 }
 
-// HTTP returns a client whose connections start on the host. It does not reuse
-// connections, so that each request is balanced anew.
+// HTTP returns an HTTP client that connects from the testbed host. The client does not reuse connections, so
+// that each request is load balanced separately.
 func (h *Host) HTTP() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: h.Dial, DisableKeepAlives: true}}
 }
 
-// Answer is the response to a Get. Report is set if a webapp answered.
+// Answer is the response that Get returns. Report is set if the response came from the test image's web server.
 type Answer struct {
 	Code int
 	Body string
 	webapp.Report
 }
 
-// Get fetches a page from the host over a new connection.
+// Get sends an HTTP GET request from the testbed host over a new connection.
 func (h *Host) Get(url string) (Answer, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), getTime)
 	defer cancel()

@@ -22,9 +22,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Web is the test image's name without its tag. Nothing listens at that
-// address, so that a pull is refused at once, outside a bed too, instead of
-// after a registry's timeouts.
+// Web is the name of the test image, without a tag. Nothing listens at the registry address in this name, so
+// a pull fails immediately instead of timing out, both inside and outside a testbed.
 const Web = "127.0.0.1:9/web"
 
 // Three versions of the test image, which differ only in the version that they
@@ -82,8 +81,8 @@ func goBuild(ctx context.Context, source, out, pkg string) error {
 	return nil
 }
 
-// pack creates the file system: the server, and busybox with a link for each of
-// its commands.
+// pack creates the root file system of the test image as a tar archive. It contains the web server, and
+// busybox with a link for each busybox command.
 func pack(ctx context.Context, server, box []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -155,8 +154,8 @@ func (i Image) Import(ctx context.Context, engine *client.Client, name, version 
 	return nil
 }
 
-// drain reads an engine's progress messages to the end. An engine reports
-// failures there, after a successful HTTP status.
+// drain reads the engine's stream of progress messages to the end, and returns any error in it. The engine
+// reports failures in this stream even after a successful HTTP status.
 func drain(body io.Reader) error {
 	for dec := json.NewDecoder(body); ; {
 		var msg struct {
@@ -173,8 +172,8 @@ func drain(body io.Reader) error {
 	}
 }
 
-// ImportWeb adds the three versions of the test image to the host's engine. They have the
-// same IDs on all hosts, as after a pull: nodes with other ones would get them from each
+// ImportWeb adds the three versions of the test image to the host's engine. The images have the same IDs on
+// all hosts, as they would after a pull. If the IDs differed, the nodes would copy the images from each
 // other.
 func (h *Host) ImportWeb(ctx context.Context, img Image) error {
 	engine, err := h.Engine()
@@ -197,7 +196,8 @@ func (h *Host) ImportWeb(ctx context.Context, img Image) error {
 	return nil
 }
 
-// archive returns images for `docker load` that differ in the version that they report.
+// archive returns an archive for `docker load` with one test image per name. The images differ only in the
+// version that their web server reports.
 func (i Image) archive(names ...string) ([]byte, error) {
 	layer := fmt.Sprintf("%x", sha256.Sum256(i.tar))
 	files := map[string][]byte{layer + ".tar": i.tar}

@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// tail returns the last n lines of a file, without those that contain one of
-// the given words. An error is returned as text, for the log that the lines are
-// printed to.
+// tail returns the last n lines of a file, omitting lines that contain any of the given words. If the file
+// cannot be read, tail returns the error text instead, so that the error appears in the test log.
 func tail(path string, n int, without ...string) string {
 	const most = 1 << 20
 	f, err := os.Open(path)

@@ -14,21 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// marker is an argument of every holder, so that a bed finds its processes even
-// if it was killed before it could store their PIDs.
+// marker is a command line argument of the init process of every testbed host. It lets a testbed find its
+// processes even if its creator was killed before it could store their PIDs.
 const marker = "shoal-testbed-holder"
 
-// holderScript is process 1 of a host. It keeps the namespaces alive and, as
-// process 1, reaps orphans of the host's daemons: the shell does so while it
-// waits.
+// holderScript is the init process (PID 1) of a testbed host. It keeps the host's namespaces alive. While the
+// shell waits, it also reaps orphaned processes of the host's daemons.
 const holderScript = `while :; do sleep 3600 & wait; done`
 
-// allNamespaces are the namespaces of a host. As they include a PID namespace,
-// killing process 1 ends everything on the host, containers included.
+// allNamespaces are the namespaces that each testbed host gets. They include a PID namespace, so killing the
+// host's PID 1 kills all its processes, including containers.
 const allNamespaces = unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC
 
-// startHolder starts a process in new namespaces, which outlives this one and
-// keeps them alive. findHolders finds it by dir and name.
+// startHolder starts a host's init process in new namespaces. The process outlives the calling process and
+// keeps the namespaces alive. findHolders finds the process again by dir and name.
 func startHolder(dir, name string) (int, error) {
 	cmd := exec.Command("/bin/sh", "-c", holderScript, marker, dir, name)
 	cmd.Dir = "/"
@@ -36,11 +35,11 @@ func startHolder(dir, name string) (int, error) {
 	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("start the namespaces of %s: %w", name, err)
 	}
-	go func() { _ = cmd.Wait() }() // reaps it once Down has killed it
+	go func() { _ = cmd.Wait() }() // Reap the process after Down has killed it.
 	return cmd.Process.Pid, nil
 }
 
-// findHolders returns the PIDs of the holders of the bed in dir, by host name.
+// findHolders returns the PIDs of the init processes of the testbed in dir, keyed by host name.
 func findHolders(dir string) (map[string]int, error) {
 	found := make(map[string]int)
 	err := eachProcess(func(pid int) {
@@ -52,8 +51,8 @@ func findHolders(dir string) (map[string]int, error) {
 	return found, err
 }
 
-// isFirst reports whether a process is process 1 of its PID namespace. The
-// shell's children have the same command line until they call exec.
+// isFirst reports whether a process is PID 1 in its PID namespace. Checking the command line is not enough,
+// because a shell's children have the same command line until they call exec.
 func isFirst(pid int) bool {
 	status, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
 	if err != nil {
@@ -61,7 +60,7 @@ func isFirst(pid int) bool {
 	}
 	for line := range strings.Lines(string(status)) {
 		if numbers, ok := strings.CutPrefix(line, "NSpid:"); ok {
-			fields := strings.Fields(numbers) // outermost namespace first
+			fields := strings.Fields(numbers) // The PID in the outermost namespace is listed first.
 			return len(fields) > 1 && fields[len(fields)-1] == "1"
 		}
 	}

@@ -7,32 +7,32 @@ import (
 	"strings"
 )
 
-// NAT is the way in which a router translates UDP (RFC 3489, section 5). With
-// all kinds, TCP connections can only be opened from inside.
+// NAT is the type of network address translation that a router applies to UDP (RFC 3489, section 5). With
+// every type, TCP connections can only be opened from the inside.
 type NAT string
 
-// The kinds of NAT. None keeps the port of a UDP socket.
+// These are the supported types of NAT. No type preserves the source port of a UDP socket.
 const (
-	// FullCone gives a socket one public port, to which everyone may send.
+	// FullCone maps a socket to one public port, and accepts packets to that port from any sender.
 	FullCone NAT = "full-cone"
 	// AddressRestricted accepts packets only from addresses that the socket has sent to.
 	AddressRestricted NAT = "address-restricted"
-	// PortRestricted accepts them only from the ports that it has sent to.
+	// PortRestricted accepts packets only from the IP address and port pairs that the socket has sent to.
 	PortRestricted NAT = "port-restricted"
-	// Symmetric gives a socket another public port for each destination.
+	// Symmetric maps a socket to a different public port for each destination.
 	Symmetric NAT = "symmetric"
-	// CarrierGrade is two port restricted routers in a row: the home's and the provider's.
+	// CarrierGrade is two port-restricted NAT routers in series: a home router and the provider's router.
 	CarrierGrade NAT = "carrier-grade"
 )
 
 // NATs returns all kinds of NAT.
 func NATs() []NAT { return []NAT{FullCone, AddressRestricted, PortRestricted, Symmetric, CarrierGrade} }
 
-// natTable is a router's table. Conntrack alone translates each flow by
-// itself, so the maps remember the public port of each socket.
+// natTable is the nftables table of a NAT router. Conntrack translates each flow independently, so the maps
+// are needed to remember the public port of each socket.
 //
-// Unsolicited packets to the router are dropped before conntrack confirms their
-// flow. Otherwise that flow would occupy the port, and hole punching would fail.
+// Unsolicited packets to the router are dropped before conntrack confirms their flow. Otherwise that flow
+// would occupy the port, and hole punching would fail.
 const natTable = `
 map public { type ipv4_addr . inet_service : inet_service; flags dynamic, timeout; timeout 2m; }
 map hosts { type inet_service : ipv4_addr; flags dynamic, timeout; timeout 2m; }
@@ -71,7 +71,7 @@ chain forward {
 	ct status dnat accept
 }`
 
-// natRules returns the table of a router with the given public address.
+// natRules returns the nftables rules for a NAT router with the given public IP address.
 func natRules(kind NAT, public netip.Addr) string {
 	const toSocket = "dnat to udp dport map @hosts : udp dport map @ports"
 	var inbound, outbound string
@@ -87,8 +87,8 @@ func natRules(kind NAT, public netip.Addr) string {
 	return fmt.Sprintf(natTable, inbound, outbound)
 }
 
-// setTable replaces an nftables table in one transaction. Its name may begin
-// with a family.
+// setTable replaces an nftables table in one transaction. The table name may be prefixed with an address
+// family, such as "inet".
 func (h *Host) setTable(ctx context.Context, name, rules string) error {
 	script := fmt.Sprintf("table %[1]s\ndelete table %[1]s\ntable %[1]s {%[2]s\n}\n", name, rules)
 	return h.RunInput(ctx, strings.NewReader(script), "nft", "-f", "-").Err()

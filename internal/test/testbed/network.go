@@ -20,15 +20,13 @@ const (
 	portName   = "eth0" // a host's only network interface
 )
 
-// makeGround creates the network: a bridge in a namespace of its own, which is
-// also the hosts' gateway, and a veth pair that connects it to this machine. As
-// the bridge is not in this machine's namespace, this machine's firewall and
-// bridge settings do not affect the hosts' traffic, and ending one process
-// removes everything.
+// makeGround creates the testbed's network: a bridge in its own network namespace, which is also the hosts'
+// gateway, and a veth pair that connects the bridge to the real machine. Because the bridge is not in the
+// machine's namespace, the machine's firewall and bridge settings do not affect traffic between hosts, and
+// killing one process removes the whole network.
 //
-// The gateway forwards but has no route out, so that everything outside the bed
-// is refused at once: an engine's pull from a registry fails within
-// milliseconds instead of after its timeouts.
+// The gateway forwards packets but has no default route, so connections to addresses outside the testbed fail
+// immediately. For example, an image pull from a registry fails within milliseconds instead of timing out.
 func (b *Bed) makeGround() error {
 	g := b.ground
 	if err := g.hold(); err != nil {
@@ -51,12 +49,13 @@ func (b *Bed) makeGround() error {
 // makeGateway gives the host a bridge with the first address of a subnet, and
 // lets it forward packets.
 func (h *Host) makeGateway(subnet netip.Prefix) error {
-	// ICMP errors are rate-limited by default, and connections whose error is
-	// missing time out.
+	// Disable the default rate limit for ICMP errors, because a connection whose ICMP error is suppressed
+	// would time out instead of failing.
 	if err := errors.Join(h.sysctl("ipv4/ip_forward", "1"), h.sysctl("ipv4/icmp_ratemask", "0")); err != nil {
 		return err
 	}
-	// Without br_netfilter there is nothing to disable.
+	// The setting does not exist if the kernel module br_netfilter is not loaded, and then there is nothing
+	// to disable.
 	if err := h.sysctl("bridge/bridge-nf-call-iptables", "0"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -65,7 +64,7 @@ func (h *Host) makeGateway(subnet netip.Prefix) error {
 		return err
 	}
 	defer inside.Close()
-	// Without an address of its own, a bridge changes it as ports come and go.
+	// Set a fixed MAC address, because a bridge otherwise changes its MAC address as ports are added and removed.
 	la := attrs(bridgeName)
 	la.HardwareAddr = append(net.HardwareAddr{2, 0}, nth(subnet, gatewayNumber).AsSlice()...)
 	if err := inside.LinkAdd(&netlink.Bridge{LinkAttrs: la}); err != nil {
@@ -82,8 +81,8 @@ func (h *Host) sysctl(key, value string) error {
 	return h.OnNetwork(func() error { return os.WriteFile("/proc/sys/net/"+key, []byte(value), 0) })
 }
 
-// plug connects an interface in another namespace to the host's bridge; port is
-// the name of the bridge's end.
+// plug creates a veth pair between the host's bridge and another network namespace. The argument port is the
+// name of the end that is attached to the bridge.
 func (h *Host) plug(port, name string, peer netlink.NsPid) error {
 	ground, err := h.netlink()
 	if err != nil {
@@ -109,7 +108,7 @@ func attrs(name string) netlink.LinkAttrs {
 	return la
 }
 
-// raise assigns an address to a link, if there is one, and sets the link up.
+// raise brings a network interface up, after assigning the IP address if address is not nil.
 func raise(h *netlink.Handle, name string, address *net.IPNet) error {
 	link, err := h.LinkByName(name)
 	if err != nil {
@@ -126,10 +125,10 @@ func raise(h *netlink.Handle, name string, address *net.IPNet) error {
 	return nil
 }
 
-// OnNetwork calls fn on a thread in the host's network namespace. What fn opens stays there.
+// OnNetwork calls fn on a thread in the host's network namespace. Sockets that fn opens remain in that namespace.
 func (h *Host) OnNetwork(fn func() error) error { return enter(h.pid, unix.CLONE_NEWNET, fn) }
 
-// connect connects the host to the bed's network.
+// connect connects the host to the testbed's network.
 func (h *Host) connect() error {
 	if err := h.upstream().plug(h.Name, portName, netlink.NsPid(h.pid)); err != nil {
 		return err
@@ -137,7 +136,8 @@ func (h *Host) connect() error {
 	return h.configure()
 }
 
-// configure gives the host its addresses and its default route. Sites have no IPv6.
+// configure gives the host its IP addresses and its default route. Hosts in simulated sites behind a NAT
+// router get no IPv6 address.
 func (h *Host) configure() error {
 	inside, err := h.netlink()
 	if err != nil {
@@ -155,7 +155,7 @@ func (h *Host) configure() error {
 		if err != nil {
 			return fmt.Errorf("find %s: %w", portName, err)
 		}
-		// The bed assigns each address once, so no host has to ask for duplicates first.
+		// Skip duplicate address detection, because the testbed assigns each IPv6 address only once.
 		address := &netlink.Addr{IPNet: &net.IPNet{IP: h.IPv6().AsSlice(), Mask: net.CIDRMask(96+h.bed.state.Subnet.Bits(), 128)}, Flags: unix.IFA_F_NODAD}
 		if err := inside.AddrReplace(link, address); err != nil {
 			return fmt.Errorf("give %s the address %s: %w", h.Name, h.IPv6(), err)
@@ -168,15 +168,14 @@ func (h *Host) configure() error {
 	return nil
 }
 
-// LinkDown disconnects the host's cable, which causes a partition, until
-// LinkUp.
+// LinkDown takes the host's network link down, which isolates the host until LinkUp is called.
 func (h *Host) LinkDown() error { return h.port((*netlink.Handle).LinkSetDown) }
 
-// LinkUp reconnects the host's cable.
+// LinkUp brings the host's network link back up.
 func (h *Host) LinkUp() error { return h.port((*netlink.Handle).LinkSetUp) }
 
-// port changes the bridge's end of the cable, so that the host keeps its own
-// settings and sees a lost carrier.
+// port applies an action to the bridge's end of the host's veth pair. The host therefore keeps its own
+// network settings, and only sees the carrier go down or up.
 func (h *Host) port(act func(*netlink.Handle, netlink.Link) error) error {
 	return h.upstream().onLink(h.Name, act)
 }
@@ -201,7 +200,7 @@ func (h *Host) onLink(name string, act func(*netlink.Handle, netlink.Link) error
 	return nil
 }
 
-// attach makes one of the host's interfaces a port of one of its bridges.
+// attach adds a network interface of the host to a bridge on the same host.
 func (h *Host) attach(port, bridge string) error {
 	return h.onLink(port, func(nl *netlink.Handle, link netlink.Link) error {
 		return nl.LinkSetMaster(link, &netlink.Bridge{LinkAttrs: attrs(bridge)})
@@ -210,8 +209,9 @@ func (h *Host) attach(port, bridge string) error {
 
 // netlink opens a netlink handle in the host's network namespace.
 //
-// netlink.NewHandleAt could switch the main thread to that namespace for a moment. The kernel takes the
-// main thread's namespace for that of the process, so makeGround would put another bed's cable there.
+// It avoids netlink.NewHandleAt, which could briefly switch the main thread to that namespace. The kernel
+// treats the main thread's namespace as the namespace of the process, so a concurrent makeGround would put
+// another testbed's veth interface into the wrong namespace.
 func (h *Host) netlink() (handle *netlink.Handle, err error) {
 	err = h.OnNetwork(func() (err error) {
 		handle, err = netlink.NewHandle(unix.NETLINK_ROUTE)

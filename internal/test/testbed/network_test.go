@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// TestProcessStaysOnItsNetwork opens netlink handles of a host, and watches the namespace of the process
-// meanwhile. A bed that is created at the same time puts its cable into that namespace.
+// TestProcessStaysOnItsNetwork checks that the test process stays in its own network namespace while it opens
+// netlink handles for a host. This matters because a testbed that is created at the same time puts its veth
+// interface into the namespace of the process.
 func TestProcessStaysOnItsNetwork(t *testing.T) {
 	h := Start(t, 1, WithoutEngines()).Host(0)
 	want, err := os.Readlink("/proc/self/ns/net")

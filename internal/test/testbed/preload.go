@@ -13,9 +13,9 @@ import (
 // keeps images, if it uses overlay2.
 var engineFiles = []string{"image/overlay2", "overlay2"}
 
-// webFiles is a tar archive of engineFiles with the test images, taken from the
-// first engine of this process that imported them. Unpacking it before an
-// engine starts takes a fiftieth of the processor time of the imports.
+// webFiles is a tar archive of the engine's image directories with the test images. It is taken from the
+// first engine in this process that imported the images. Unpacking the archive before an engine starts takes
+// one fiftieth of the CPU time of importing the images.
 var webFiles atomic.Pointer[[]byte]
 
 func (h *Host) engineDir() string { return filepath.Join(h.Dir(), "var/lib/docker") }
@@ -25,7 +25,7 @@ func (h *Host) engineDir() string { return filepath.Join(h.Dir(), "var/lib/docke
 func (h *Host) saveImages() ([]byte, error) {
 	for _, dir := range engineFiles {
 		if _, err := os.Stat(filepath.Join(h.engineDir(), dir)); err != nil {
-			return nil, nil // another storage driver
+			return nil, nil // The engine uses a storage driver other than overlay2.
 		}
 	}
 	var stderr bytes.Buffer

@@ -23,8 +23,7 @@ type process struct {
 
 func (p process) close() { _ = unix.Close(p.fd) }
 
-// openProcess returns the process if is returns true for it after its pidfd was
-// opened.
+// openProcess opens a pidfd for a PID, and returns the process if the predicate still matches it afterwards.
 func openProcess(pid int, is func(pid int) bool) (process, bool) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
@@ -45,7 +44,7 @@ func (p process) signal(sig unix.Signal) error {
 	return nil
 }
 
-// wait waits until the process has ended.
+// wait waits until the process has exited.
 func (p process) wait(ctx context.Context) error {
 	fds := []unix.PollFd{{Fd: int32(p.fd), Events: unix.POLLIN}}
 	for {
@@ -62,7 +61,7 @@ func (p process) wait(ctx context.Context) error {
 	}
 }
 
-// processes returns the host's processes for which is returns true.
+// processes returns the host's processes whose arguments match the predicate.
 func (h *Host) processes(is func(argv []string) bool) ([]process, error) {
 	space, err := os.Readlink(namespaceOf(h.pid))
 	if err != nil {
@@ -81,9 +80,9 @@ func (h *Host) processes(is func(argv []string) bool) ([]process, error) {
 	return found, err
 }
 
-// containerProcesses returns those in the host's containers, which have PID namespaces of their own.
+// containerProcesses returns the processes in the host's containers, which have their own PID namespaces.
 func (h *Host) containerProcesses() (found []process) {
-	_ = eachProcess(func(pid int) { // processes has reported if /proc cannot be read
+	_ = eachProcess(func(pid int) { // if /proc cannot be read, the processes method has already reported that
 		p, ok := openProcess(pid, func(pid int) bool {
 			groups, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cgroup"))
 			return bytes.Contains(groups, []byte(":"+h.cgroup()+"/"))
@@ -99,8 +98,8 @@ func namespaceOf(pid int) string {
 	return filepath.Join("/proc", strconv.Itoa(pid), "ns", "pid")
 }
 
-// end signals the host's processes for which is returns true, and waits until
-// they have ended. There may be none.
+// end sends a signal to the host's processes that match the predicate, and waits until they have exited. It
+// is not an error if no process matches.
 func (h *Host) end(ctx context.Context, sig unix.Signal, is func(argv []string) bool) error {
 	found, err := h.processes(is)
 	defer closeAll(found)
@@ -127,9 +126,9 @@ func endAll(ctx context.Context, sig unix.Signal, found []process) error {
 	return nil
 }
 
-// Crash kills everything on the host at once, engine and containers included.
-// Boot restarts it; StartEngine and StartShoal do too, but keep the old /run.
-// Unlike after a reboot, the kernel keeps the host's network settings.
+// Crash kills all processes on the host at once, including the engine and its containers. Boot restarts the
+// host. StartEngine and StartShoal also restart it, but keep the old /run. Unlike after a real reboot, the
+// kernel keeps the host's network settings.
 func (h *Host) Crash(ctx context.Context) error {
 	found, err := h.processes(func(argv []string) bool { return !slices.Contains(argv, marker) })
 	found = append(found, h.containerProcesses()...)
@@ -138,8 +137,8 @@ func (h *Host) Crash(ctx context.Context) error {
 	if err := errors.Join(err, endAll(ctx, unix.SIGKILL, found)); err != nil {
 		return err
 	}
-	// A process stays in its container's cgroup until its parent has asked how it ended. Engines
-	// refuse to start a container whose cgroup is not empty.
+	// A process stays in its container's cgroup until its parent has reaped it. Engines refuse to start a
+	// container whose cgroup is not empty.
 	return poll(ctx, 5*time.Millisecond, func() error {
 		for _, p := range found {
 			if unix.PidfdSendSignal(p.fd, 0, nil, 0) == nil {
@@ -150,21 +149,21 @@ func (h *Host) Crash(ctx context.Context) error {
 	})
 }
 
-// running reports whether the host has a process for which is returns true.
+// running reports whether the host has a process whose arguments match the predicate.
 func (h *Host) running(is func(argv []string) bool) (bool, error) {
 	found, err := h.processes(is)
 	defer closeAll(found)
 	return len(found) > 0, err
 }
 
-// CPUTime returns the processor time, in user and kernel mode, that the host's processes for which
-// is returns true have taken so far.
+// CPUTime returns the total user and kernel CPU time used so far by the host's processes that match the predicate.
 func (h *Host) CPUTime(is func(argv []string) bool) (all time.Duration, err error) {
 	found, err := h.processes(is)
 	for _, p := range found {
 		defer p.close()
-		var used unix.Timespec                                               // by the process's clock, which counts threads that have ended, too
-		if err := unix.ClockGettime(int32(^p.pid<<3|2), &used); err != nil { // as clock_getcpuclockid(3) makes it
+		// from the process's CPU clock, which includes threads that have exited
+		var used unix.Timespec
+		if err := unix.ClockGettime(int32(^p.pid<<3|2), &used); err != nil { // the clock ID is built as in clock_getcpuclockid(3)
 			return 0, fmt.Errorf("processor time of process %d: %w", p.pid, err)
 		}
 		all += time.Duration(used.Nano())
@@ -172,9 +171,9 @@ func (h *Host) CPUTime(is func(argv []string) bool) (all time.Duration, err erro
 	return all, err
 }
 
-// poll calls cond until it returns nil. If ctx ends first, the error includes
-// cond's last one. Polling takes CPU time from what is awaited and from other
-// beds, so the interval grows to ten times the initial one.
+// poll calls cond until it returns nil. If ctx is done first, the returned error includes the last error of
+// cond. The interval grows to ten times its initial value, because polling takes CPU time away from the
+// awaited work and from other testbeds.
 func poll(ctx context.Context, every time.Duration, cond func() error) error {
 	begin := time.Now()
 	for {
@@ -190,8 +189,8 @@ func poll(ctx context.Context, every time.Duration, cond func() error) error {
 	}
 }
 
-// Poll calls cond until it returns nil, at most for the duration within. After
-// that, the error includes cond's last one.
+// Poll calls cond until it returns nil, for at most the duration within. After a timeout, the returned error
+// includes the last error of cond.
 func Poll(ctx context.Context, within time.Duration, cond func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// Where a host's engine finds the files of reexec.
+// These are the paths at which a host's engine finds the reexec library and command.
 const (
 	reexecLibrary = "/run/testbed-reexec.so"
 	reexecCommand = "/run/testbed-reexec"
 )
 
-// reexecSource is a library that the dynamic linker loads before a program's own
-// code, if LD_AUDIT names it. If the program is an engine that started itself for
-// a small job, the command takes over. Version 0 makes the linker drop the library
-// from all others. With a system call of its own it needs neither headers nor
-// libc, whose second copy would cost each program a millisecond.
+// reexecSource is the C source of a library that the dynamic linker loads before a program's own code, if
+// LD_AUDIT names it. If the program is a Docker engine that has re-executed itself for a small job, the
+// library runs the testbed's command instead. In all other programs, it returns version 0, which makes the
+// linker unload it. The library makes its system call directly, so it needs neither headers nor libc. A
+// second copy of libc would cost each program a millisecond.
 const reexecSource = `
 static int is(const char *a, const char *b)
 {
@@ -38,11 +38,12 @@ __attribute__((constructor)) void start(int argc, char **argv, char **env)
 unsigned la_version(unsigned version) { return 0; }
 `
 
-// reexec has the contents of the files that save engines from starting themselves.
+// reexec holds the library and the command that save Docker engines from re-executing their own binary for
+// small jobs.
 type reexec struct{ library, command []byte }
 
-// buildReexec needs a C compiler and an amd64 processor. source is a directory in
-// the module.
+// buildReexec builds the reexec library and command. It needs a C compiler and an amd64 processor. source is
+// a directory in the module.
 func buildReexec(ctx context.Context, source string) (*reexec, error) {
 	temp, err := os.MkdirTemp("", "shoal-reexec-")
 	if err != nil {
@@ -66,8 +67,8 @@ func buildReexec(ctx context.Context, source string) (*reexec, error) {
 	return &r, err
 }
 
-// install writes the files for the host's engine. A container of the previous
-// engine may still run the command.
+// install writes the reexec files for the host's engine, unless they already exist. A container of the
+// previous engine may still be running the command.
 func (r *reexec) install(h *Host) error {
 	if _, err := os.Stat(h.file(reexecCommand)); err == nil {
 		return nil

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// resolverPorts are different for each container.
+// resolverPorts matches the ports of Docker's embedded DNS resolver, which differ for each container.
 var resolverPorts = regexp.MustCompile(`(127\.0\.0\.11|--sport )(:?)\d{4,}`)
 
-// TestReexec compares containers of an engine that starts itself for each of them
-// with those of the same engine when the testbed's command does these jobs.
+// TestReexec checks that containers are the same whether the engine re-executes itself to set them up, or the
+// testbed's command does these jobs.
 func TestReexec(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the testbed's library is for amd64: engines start themselves here")

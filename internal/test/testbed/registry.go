@@ -25,10 +25,9 @@ func isRegistry(argv []string) bool {
 	return len(argv) > 0 && filepath.Base(argv[0]) == "docker-registry"
 }
 
-// StartRegistry starts Debian's docker-registry on the client host and returns
-// its address, the prefix of its images' names. The bed's engines accept it
-// without TLS. If lines of an htpasswd file are given, only their users have
-// access.
+// StartRegistry starts Debian's docker-registry on the client host and returns its address, which is the
+// prefix of its image names. The testbed's engines accept the registry without TLS. If htpasswd lines are
+// given, only these users have access.
 func (b *Bed) StartRegistry(ctx context.Context, htpasswd ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, registryStart)
 	defer cancel()
@@ -69,7 +68,7 @@ func (b *Bed) StartRegistry(ctx context.Context, htpasswd ...string) (string, er
 	return address, nil
 }
 
-// StopRegistry stops the registry. Pushed images stay until the bed is removed.
+// StopRegistry stops the registry. Pushed images are kept until the testbed is removed.
 func (b *Bed) StopRegistry(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, registryStart)
 	defer cancel()

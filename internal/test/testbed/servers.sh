@@ -33,10 +33,14 @@ set -eu
 as="setpriv --reuid=postgres --regid=postgres --clear-groups"
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
 	mkdir -p "$PGDATA" && chown postgres:postgres "$PGDATA" && chmod 700 "$PGDATA"
-	cat "$POSTGRES_PASSWORD_FILE" >/tmp/password && chown postgres /tmp/password
+	echo "${POSTGRES_PASSWORD:-$(cat "$POSTGRES_PASSWORD_FILE")}" >/tmp/password && chown postgres /tmp/password
 	$as initdb --locale=C --encoding=UTF8 --auth=scram-sha-256 --pwfile=/tmp/password --no-sync >/dev/null
 	rm /tmp/password
 	echo "host all all all scram-sha-256" >>"$PGDATA/pg_hba.conf"
+	# As in the public image, these scripts run only for a new database. A blank line ends each statement.
+	for script in /docker-entrypoint-initdb.d/*.sql; do
+		[ ! -f "$script" ] || $as postgres --single -j -c exit_on_error=on postgres <"$script" >/dev/null
+	done
 fi
 mkdir -p /var/run/postgresql && chown postgres /var/run/postgresql
 exec $as "$@" -c "listen_addresses=*" -c "unix_socket_directories=/var/run/postgresql"

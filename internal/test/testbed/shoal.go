@@ -18,8 +18,7 @@ import (
 const (
 	shoalStart = 30 * time.Second
 	shoalStop  = 30 * time.Second
-	// commandTime is the timeout of a client's command. Commands that wait for
-	// a service to converge take longest.
+	// commandTime is the timeout of a CLI command. Commands that wait for a service to converge take the longest.
 	commandTime = 5 * time.Minute
 )
 
@@ -27,13 +26,13 @@ func isShoal(argv []string) bool {
 	return len(argv) > 1 && strings.HasPrefix(filepath.Base(argv[0]), "shoal") && argv[1] == "daemon"
 }
 
-// IsRouter recognizes shoal's HTTP router, for CPUTime.
+// IsRouter reports whether argv belongs to shoal's built-in reverse proxy. It is meant as a predicate for CPUTime.
 func IsRouter(argv []string) bool {
 	return len(argv) > 2 && strings.HasPrefix(filepath.Base(argv[0]), "shoal") && argv[1] == "system" && argv[2] == "router"
 }
 
-// Socket returns the path of shoal's API socket on this machine; on the host it
-// is /run/shoal.sock.
+// Socket returns the path of shoal's API socket as seen from this machine. Inside the test host, the path is
+// /run/shoal.sock.
 func (h *Host) Socket() string { return h.file("run/shoal.sock") }
 
 // DataDir returns the path of the host's /var/lib/shoal, for tests that inspect
@@ -78,8 +77,7 @@ func (h *Host) StartShoalUnder(ctx context.Context, command []string, args ...st
 	return nil
 }
 
-// Boot restarts a crashed host as if shoal were installed on it: with an empty
-// /run, and shoal before the engine.
+// Boot restarts a crashed host as if shoal were installed on it: /run is emptied, and shoal starts before the engine.
 func (h *Host) Boot(ctx context.Context) error {
 	run := filepath.Join(h.Dir(), "run")
 	left, err := os.ReadDir(run)
@@ -97,7 +95,7 @@ func (h *Host) Boot(ctx context.Context) error {
 	return h.StartEngine(ctx)
 }
 
-// StopShoal sends the daemon SIGTERM and waits until it has ended.
+// StopShoal sends SIGTERM to the daemon and waits until it has exited.
 func (h *Host) StopShoal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, shoalStop)
 	defer cancel()
@@ -111,12 +109,11 @@ func (h *Host) KillShoal(ctx context.Context) error {
 	return h.end(ctx, unix.SIGKILL, isShoal)
 }
 
-// ShoalRunning reports whether a daemon runs on the host, even one that another
-// process started.
+// ShoalRunning reports whether a shoal daemon runs on the host, even if another process started it.
 func (h *Host) ShoalRunning() (bool, error) { return h.running(isShoal) }
 
-// ShoalPID returns the daemon's PID on this machine, for /proc. It has another
-// PID on the host.
+// ShoalPID returns the daemon's PID as seen from this machine, for use with /proc. The daemon has a different
+// PID inside the test host.
 func (h *Host) ShoalPID() (int, error) { return h.pidOf("shoal daemons", isShoal) }
 
 // WatchdogPID returns the PID of the process that watches the leases of exclusive tasks.
@@ -152,7 +149,7 @@ func (h *Host) API() (*client.Client, error) {
 // ShoalBinary returns the path of the host's shoal binary.
 func (h *Host) ShoalBinary() string { return cmp.Or(h.shoal, h.bed.state.Shoal) }
 
-// Install sets the host's shoal binary, for the daemon's next start.
+// Install sets the shoal binary that the host uses from the next start of the daemon.
 func (h *Host) Install(binary string) { h.shoal = binary }
 
 // Shoal runs a shoal command on the host.

@@ -15,33 +15,33 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// SiteConfig describes a private network behind a router.
+// SiteConfig describes a private network behind a NAT router.
 type SiteConfig struct {
 	Name   string       `json:"name"`
 	NAT    NAT          `json:"nat"`
-	Subnet netip.Prefix `json:"subnet"` // a /24; by default 192.168.1.0/24, as in most homes
+	Subnet netip.Prefix `json:"subnet"` // a /24; by default 192.168.1.0/24, as in most home networks
 }
 
 // siteState is the stored description of a site.
 type siteState struct {
 	SiteConfig
-	Number int            `json:"number"` // last byte of the public address
-	Hosts  map[string]int `json:"hosts"`  // last bytes of their addresses, by name
+	Number int            `json:"number"` // the last byte of the site's public IP address
+	Hosts  map[string]int `json:"hosts"`  // the last byte of each host's IP address, by host name
 	Faults Faults         `json:"faults,omitzero"`
 }
 
-// Site is a private network whose hosts reach the rest of the bed through NAT.
+// Site is a private network whose hosts reach the rest of the testbed through NAT.
 type Site struct {
 	bed     *Bed
 	state   *siteState
-	routers []*Host // the one with the public address first
+	routers []*Host // the router with the public IP address comes first
 }
 
-// validSite leaves room for suffixes in the names of interfaces.
+// validSite matches site names that are short enough to leave room for suffixes in interface names.
 var validSite = regexp.MustCompile(`^[a-z][a-z0-9]{0,7}$`)
 
-// AddSite creates a site and moves hosts to it. The first host of every site
-// has the address .11, so that those of different sites collide.
+// AddSite creates a site and moves hosts to it. The IP address of the first host of every site ends in .11,
+// so that the addresses of different sites collide.
 func (b *Bed) AddSite(ctx context.Context, cfg SiteConfig, hosts ...*Host) (*Site, error) {
 	cfg.Subnet = cmp.Or(cfg.Subnet, netip.MustParsePrefix("192.168.1.0/24")).Masked()
 	switch {
@@ -74,7 +74,7 @@ func (b *Bed) AddSite(ctx context.Context, cfg SiteConfig, hosts ...*Host) (*Sit
 	return s, b.state.write()
 }
 
-// buildSite adds a site to the bed's description, without changing the kernel.
+// buildSite adds a site to the testbed's description, without changing anything in the kernel.
 func (b *Bed) buildSite(state *siteState) *Site {
 	s := &Site{bed: b, state: state}
 	s.routers = []*Host{{bed: b, Name: state.Name, IP: b.state.address(state.Number)}}
@@ -90,8 +90,8 @@ func (b *Bed) buildSite(state *siteState) *Site {
 	return s
 }
 
-// nextPublic returns the last byte of a public address for a site. Addresses
-// are used in turn, so that a former one stays unreachable.
+// nextPublic returns the last byte of a new public IP address for a site. Addresses are assigned in rotation,
+// so that a former address stays unreachable.
 func (b *Bed) nextPublic() (int, error) {
 	const first, count = clientNumber + 1, machineNumber - clientNumber - 1
 	for range count {
@@ -104,7 +104,7 @@ func (b *Bed) nextPublic() (int, error) {
 	return 0, fmt.Errorf("all %d public addresses of bed %s are in use", count, b.Name())
 }
 
-// Sites returns the bed's sites.
+// Sites returns the testbed's sites.
 func (b *Bed) Sites() []*Site { return b.sites }
 
 // Site returns the site with the given name.
@@ -120,9 +120,9 @@ func (b *Bed) Site(name string) (*Site, error) {
 // Config returns the site's configuration.
 func (s *Site) Config() SiteConfig { return s.state.SiteConfig }
 
-// Router returns the router whose IP is the site's public address. Its link is
-// that of the whole site: LinkDown cuts the site off while its LAN works, and
-// Slow and Traffic apply to all that leaves or enters it.
+// Router returns the router that has the site's public IP address. Its link is the uplink of the whole site:
+// LinkDown cuts the site off while its LAN keeps working, and Slow and Traffic apply to all traffic that
+// leaves or enters the site.
 func (s *Site) Router() *Host { return s.routers[0] }
 
 // home returns the router that the hosts are connected to.
@@ -150,16 +150,16 @@ func (s *Site) makeRouter(ctx context.Context, i int) error {
 	if err := r.connect(); err != nil {
 		return err
 	}
-	// Connections whose mapping is lost must not get it back with their next packet.
+	// A connection whose NAT mapping was lost must not get the mapping back with its next packet.
 	if err := r.sysctl("netfilter/nf_conntrack_tcp_loose", "0"); err != nil {
 		return err
 	}
 	return r.setTable(ctx, "nat", natRules(s.state.NAT, r.IP))
 }
 
-// MoveTo connects the host to a site, or to the public network if s is nil, and
-// changes its IP. A move to the host's own site gives it another address there.
-// Its link must not be slow.
+// MoveTo connects the host to a site, or to the public network if s is nil, and changes its IP address.
+// Moving a host to its current site gives it another address there. The host's link must not have been slowed
+// down with Slow.
 func (h *Host) MoveTo(s *Site) error {
 	if h.slow != nil {
 		return fmt.Errorf("move %s: its link is slow", h.Name)
@@ -192,7 +192,7 @@ func (h *Host) MoveTo(s *Site) error {
 	return nil
 }
 
-// readdress replaces the addresses of the host's interface with those of its IP.
+// readdress replaces the addresses of the host's interface with the addresses derived from h.IP.
 func (h *Host) readdress() error {
 	if err := h.onLink(portName, func(nl *netlink.Handle, link netlink.Link) error {
 		addresses, err := nl.AddrList(link, netlink.FAMILY_ALL)
@@ -208,8 +208,8 @@ func (h *Host) readdress() error {
 	return h.configure()
 }
 
-// ChangeAddress gives the site another public address, as providers do at
-// night. All mappings are lost.
+// ChangeAddress gives the site a new public IP address, as some internet providers do every night. All NAT
+// mappings are lost.
 func (s *Site) ChangeAddress(ctx context.Context) error {
 	number, err := s.bed.nextPublic()
 	if err != nil {
@@ -222,8 +222,8 @@ func (s *Site) ChangeAddress(ctx context.Context) error {
 	return errors.Join(s.setMTU(), s.ForgetMappings(ctx), s.bed.state.write())
 }
 
-// ForgetMappings empties the routers' tables, as their restart does. Open TCP
-// connections get no more answers, and UDP sockets get other ports.
+// ForgetMappings clears the NAT tables of the site's routers, as a router restart does. Open TCP connections
+// get no more responses, and UDP sockets get new public ports.
 func (s *Site) ForgetMappings(ctx context.Context) error {
 	for _, r := range s.routers {
 		if err := r.setTable(ctx, "nat", natRules(s.state.NAT, r.IP)); err != nil {
@@ -243,5 +243,5 @@ func nth(subnet netip.Prefix, n int) netip.Addr {
 	return netip.AddrFrom4(a)
 }
 
-// masked returns an address with the mask of a /24, which all subnets have.
+// masked returns an IP address with a /24 mask, which all testbed subnets have.
 func masked(a netip.Addr) *net.IPNet { return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)} }

@@ -41,8 +41,8 @@ func listenUDP(t *testing.T, h *Host, port uint16) socket {
 	return s
 }
 
-// send sends size bytes to an address, and returns the sender that the receiver
-// sees. It fails the test unless the packet arrives as wanted.
+// send sends size bytes to an address, and returns the source address that the receiver sees. It fails the
+// test unless the packet arrives when want is true, or is dropped when want is false.
 func (s socket) send(size int, to netip.AddrPort, receiver socket, want bool) netip.AddrPort {
 	s.t.Helper()
 	_, err := s.WriteToUDPAddrPort(make([]byte, size), to)
@@ -86,14 +86,14 @@ func TestNATs(t *testing.T) {
 			server.send(1, public, in, true)
 			otherPort.send(1, public, in, want.otherPort)
 			otherHost.send(1, public, in, want.otherHost)
-			neighbor.send(1, public, in, false) // no hairpin
-			// Three ports, as two random ones are the same once in 64,000 runs.
+			neighbor.send(1, public, in, false) // the router does not support hairpin NAT
+			// Compare three ports, because two random ports are equal once in 64,000 runs.
 			if second, third := in.seenBy(otherHost), in.seenBy(otherPort); (second == public && third == public) != want.onePort {
 				t.Errorf("public ports: %s, %s and %s", public, second, third)
 			}
 			server.send(1, neighbor.seenBy(server), neighbor, true)
 
-			// Hole punching, with a home that has the same subnet.
+			// Test hole punching with a second site that has the same subnet.
 			Behind(t, PortRestricted, bed.Host(3))
 			far := listenUDP(t, bed.Host(3), 7)
 			farPublic := far.seenBy(server)
@@ -125,7 +125,7 @@ func serveBytes(t *testing.T, h *Host) string {
 	return "http://" + h.IP.String()
 }
 
-// download returns the status of a complete response, or 0.
+// download fetches a URL and returns the HTTP status, or 0 if the response is not complete.
 func download(t *testing.T, h *Host, url string, within time.Duration) int {
 	ctx, cancel := context.WithTimeout(t.Context(), within)
 	defer cancel()
@@ -184,7 +184,7 @@ func TestSiteFaults(t *testing.T) {
 	in.send(1, server.addr, server, false)
 	in.seenBy(listenUDP(t, bed.Host(1), 7))
 
-	// Another process finds the site, and moves the host out of it.
+	// Reopen the testbed as another process would, find the site, and move the host out of it.
 	again, err := Open(bed.Name(), zap.NewNop())
 	check(t, err)
 	if again.Host(0).IP != h.IP || again.Sites()[0].Router().IP != public.Addr() {

@@ -19,11 +19,11 @@ import (
 // round trip takes twice the delay.
 type Link struct {
 	Delay time.Duration
-	Loss  float64 // share of packets, from 0 to 1
-	Seed  uint64  // chooses the packets that are lost
+	Loss  float64 // the fraction of packets that are lost, from 0 to 1
+	Seed  uint64  // seeds the random choice of the lost packets
 }
 
-// inFlight is how many frames a direction holds; more are dropped, as by a full queue.
+// inFlight is how many frames can be queued in each direction. Further frames are dropped.
 const inFlight = 8192
 
 // slowLink is a forwarder between two tap devices, spliced into a host's cable:
@@ -37,9 +37,9 @@ type slowLink struct {
 	running sync.WaitGroup
 }
 
-// Slow makes the host's link slow, or fast again if l is zero. This process
-// forwards the packets, so the link breaks if it ends before that. Packets that
-// are under way during a change are lost.
+// Slow adds delay and loss to the host's link, or removes them if l is zero. This process forwards the
+// packets, so the link breaks if the process exits while the link is slow. Packets that are in transit during
+// a change are lost.
 func (h *Host) Slow(l Link) error {
 	if l.Delay < 0 || l.Loss < 0 || l.Loss > 1 {
 		return fmt.Errorf("delay %s and loss %g: use a delay from 0, and a loss from 0 to 1", l.Delay, l.Loss)
@@ -67,7 +67,7 @@ func (h *Host) startForwarder(up *Host, l Link) error {
 	if err := nl.LinkAdd(&netlink.Bridge{LinkAttrs: attrs(splice)}); err != nil && !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("add bridge: %w", err)
 	}
-	// The bridge would answer for the addresses of its namespace.
+	// Otherwise the bridge would answer ARP requests for the IP addresses of its namespace.
 	if err := up.onLink(splice, (*netlink.Handle).LinkSetARPOff); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (h *Host) stopForwarder() {
 	h.slow = nil
 }
 
-// openTap creates a tap device that lasts as long as the file.
+// openTap creates a tap device that exists until the returned file is closed.
 func (h *Host) openTap(name string) (tap *os.File, err error) {
 	err = h.OnNetwork(func() error {
 		req, err := unix.NewIfreq(name)
@@ -131,7 +131,7 @@ type frame struct {
 	due  time.Time
 }
 
-// receive queues the frames that are not lost, until the tap is closed.
+// receive reads frames from a tap and queues them, dropping some to simulate loss, until the tap is closed.
 func (l Link) receive(from *os.File, queue chan<- frame, random *rand.Rand) {
 	defer close(queue)
 	buf := make([]byte, 1<<16)
@@ -141,7 +141,7 @@ func (l Link) receive(from *os.File, queue chan<- frame, random *rand.Rand) {
 			return
 		}
 		f := frame{data: slices.Clone(buf[:n]), due: time.Now().Add(l.Delay)}
-		if binary.BigEndian.Uint16(buf[12:]) == unix.ETH_P_ARP { // real ARP crosses no slow link
+		if binary.BigEndian.Uint16(buf[12:]) == unix.ETH_P_ARP { // in real networks, ARP does not cross a slow link
 			f.due = time.Time{}
 		} else if random.Float64() < l.Loss {
 			continue
@@ -162,7 +162,7 @@ func deliver(queue <-chan frame, to *os.File) {
 	}
 }
 
-// Wait returns when the host is removed, or with an error when ctx ends.
+// Wait blocks until the host is removed. It returns an error if ctx is done first.
 func (h *Host) Wait(ctx context.Context) error {
 	p, ok := openProcess(h.pid, isFirst)
 	if !ok {
@@ -172,11 +172,11 @@ func (h *Host) Wait(ctx context.Context) error {
 	return p.wait(ctx)
 }
 
-// Traffic counts the bytes of Ethernet frames. On a link that is not slow, the
-// headers of a large write count once, as no device segments it.
+// Traffic counts the bytes of Ethernet frames. On a link that is not slowed down, the headers of a large
+// write are counted only once, because no device segments it.
 type Traffic struct{ Sent, Received uint64 }
 
-// Traffic returns what has passed the host's link so far.
+// Traffic returns the bytes that have passed through the host's link so far.
 func (h *Host) Traffic() (t Traffic, err error) {
 	err = h.onLink(portName, func(_ *netlink.Handle, link netlink.Link) error {
 		t = Traffic{Sent: link.Attrs().Statistics.TxBytes, Received: link.Attrs().Statistics.RxBytes}

@@ -9,7 +9,7 @@ import (
 //go:embed ssh.sh
 var sshScript string
 
-// SSHD is OpenSSH's server, on the machine as well as in the result of MakeSSH.
+// SSHD is the path of OpenSSH's server, both on the machine and in the result of MakeSSH.
 const SSHD = "/usr/sbin/sshd"
 
 // MakeSSH downloads and unpacks OpenSSH and rsync. Installing them would start a server that

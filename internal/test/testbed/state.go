@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// State is the stored description of a bed, with which other processes can use
-// and remove it. It has no PIDs, which could become stale: processes are found
-// by the marker in their arguments.
+// State is the stored description of a testbed, which lets other processes use and remove it. It has no PIDs
+// of the testbed's processes, because they could become stale. Processes are found by the marker in their
+// arguments instead.
 type State struct {
 	Name   string       `json:"name"`
 	Hosts  int          `json:"hosts"`
@@ -28,11 +28,11 @@ type State struct {
 	Owner  Owner        `json:"owner,omitzero"`
 
 	Sites    []*siteState `json:"sites,omitempty"`
-	Assigned int          `json:"assigned,omitempty"` // how many public addresses sites have got
+	Assigned int          `json:"assigned,omitempty"` // how many public IP addresses have been assigned to sites
 }
 
-// Owner is the process that a temporary bed belongs to. The start time
-// distinguishes it from a later process with the same PID.
+// Owner is the process that owns a temporary testbed. The start time distinguishes it from a later process
+// with the same PID.
 type Owner struct {
 	PID   int    `json:"pid,omitempty"`
 	Start string `json:"start,omitempty"`
@@ -45,7 +45,7 @@ func ownerOf(pid int) Owner {
 	return Owner{PID: pid, Start: startTime(pid)}
 }
 
-// dead reports whether there is an owner that has ended.
+// dead reports whether the testbed has an owner process and that process has exited.
 func (o Owner) dead() bool {
 	return o.PID != 0 && startTime(o.PID) != o.Start
 }
@@ -64,20 +64,19 @@ func startTime(pid int) string {
 	return fields[19]
 }
 
-// The last byte of addresses in the bed's /24.
+// These constants define the last byte of the IP addresses in the testbed's /24 subnet.
 const (
 	gatewayNumber   = 1
 	firstHostNumber = 11
 	maxHosts        = 180
 	clientNumber    = 201
-	machineNumber   = 254 // the machine that runs the bed
+	machineNumber   = 254 // the machine that runs the testbed
 )
 
-// address returns the n-th address of the bed's subnet.
+// address returns the n-th IP address of the testbed's subnet.
 func (s State) address(n int) netip.Addr { return nth(s.Subnet, n) }
 
-// link returns the name of the bed's only interface in the machine's own
-// namespace.
+// link returns the name of the testbed's only interface in the machine's own network namespace.
 func (s State) link() string {
 	a := s.Subnet.Addr().As4()
 	return fmt.Sprintf("shoalbed%02x%02x", a[1], a[2])
@@ -109,7 +108,7 @@ func (s State) write() error {
 	return os.Rename(temp, statePath(s.Name))
 }
 
-// List returns the names of the beds on this machine.
+// List returns the names of the testbeds on this machine.
 func List() ([]string, error) {
 	entries, err := os.ReadDir(Root)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -127,7 +126,7 @@ func List() ([]string, error) {
 	return names, nil
 }
 
-// claim creates the bed's directory and reserves a subnet for it.
+// claim creates the testbed's directory and reserves a subnet for it.
 func (b *Bed) claim() error {
 	unlock, err := lock()
 	if err != nil {
@@ -150,8 +149,7 @@ func (b *Bed) claim() error {
 	return b.state.write()
 }
 
-// lock prevents beds that are created at the same time from choosing the same
-// subnet.
+// lock prevents testbeds that are created at the same time from choosing the same subnet.
 func lock() (unlock func(), err error) {
 	if err := os.MkdirAll(Root, 0o755); err != nil {
 		return nil, fmt.Errorf("make %s: %w", Root, err)
@@ -166,8 +164,8 @@ func lock() (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// takenSubnets returns the subnets of other beds and those that this machine
-// has a route to, except for its default route.
+// takenSubnets returns the subnets of other testbeds and the subnets that this machine has a route to, except
+// for its default route.
 func takenSubnets() ([]netip.Prefix, error) {
 	names, err := List()
 	if err != nil {
@@ -175,8 +173,7 @@ func takenSubnets() ([]netip.Prefix, error) {
 	}
 	var taken []netip.Prefix
 	for _, name := range names {
-		// A bed without a readable state has no subnet yet, or was never
-		// completed.
+		// A testbed without a readable state has no subnet yet, or was never completed.
 		if s, err := readState(name); err == nil && s.Subnet.IsValid() {
 			taken = append(taken, s.Subnet)
 		}
@@ -198,10 +195,9 @@ func takenSubnets() ([]netip.Prefix, error) {
 	return taken, nil
 }
 
-// freeSubnet returns a free /24 between 10.200.0.0 and 10.254.255.255. That is
-// the upper end of the range that swarms use for their networks, which start at
-// the lower end. The search begins at a place that depends on the name, so that
-// a recreated bed has the same address.
+// freeSubnet returns a free /24 between 10.200.0.0 and 10.254.255.255. That is the upper end of the range
+// that swarms use for their networks, which are allocated from the lower end. The search starts at a position
+// derived from the name, so that a recreated testbed gets the same subnet.
 func freeSubnet(name string, taken []netip.Prefix) (netip.Prefix, error) {
 	const count = 55 * 256
 	sum := fnv.New32a()

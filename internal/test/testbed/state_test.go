@@ -45,8 +45,8 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-// TestNamesFit: with the longest allowed names, socket paths and link names
-// stay within the kernel's limits.
+// TestNamesFit checks that socket paths and interface names stay within the kernel's limits, even with the
+// longest allowed testbed names.
 func TestNamesFit(t *testing.T) {
 	bed, err := New(Config{Name: strings.Repeat("x", 31), Hosts: maxHosts})
 	if err != nil {

@@ -17,11 +17,11 @@ import (
 //go:embed system.sh
 var systemScript string
 
-// systemPackages are what a machine with an engine has, and what `make install`
-// and the other kind of packages need.
+// systemPackages lists the packages of a typical machine with a Docker engine, plus the packages that `make
+// install` and RPM packages need.
 const systemPackages = "systemd-sysv,dbus,docker.io,nftables,iproute2,iptables,procps,curl,ca-certificates,make,git,rpm"
 
-// ThisSystem is for StartSystem, too: a copy of this machine, with its software, but
+// ThisSystem returns a root file system for StartSystem that is a copy of this machine, with its software but
 // without its data and services.
 func ThisSystem() Debian { return Debian{"/"} }
 
@@ -49,26 +49,27 @@ func MakeSystem(ctx context.Context) (Debian, error) {
 		return Debian{}, err
 	}
 	cmd := exec.CommandContext(ctx, "mmdebstrap", "--mode=root", "--format=directory", "--variant=minbase", "--include="+systemPackages, string(release), part)
-	cmd.Env = append(os.Environ(), "DPKG_FORCE=unsafe-io") // it syncs each file otherwise
+	cmd.Env = append(os.Environ(), "DPKG_FORCE=unsafe-io") // otherwise dpkg syncs each file
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return Debian{}, fmt.Errorf("install Debian: %w\n%s", err, out[max(0, len(out)-2000):])
 	}
 	return d, os.Rename(part, d.dir)
 }
 
-// systemStart is enough for systemd and an engine on a busy machine.
+// systemStart is a timeout that is long enough for systemd and an engine to start on a busy machine.
 const systemStart = 3 * time.Minute
 
-// StartSystem boots a Debian with systemd on the host, from the file system in
-// root, which it does not change. The result is a host like others, with the
-// same address and a file system, processes and services of its own: whatever is
-// to run there must be installed there. It sees the shared directories of this
-// machine, too.
+// StartSystem boots Debian with systemd on the host, from the file system in root, which it does not modify.
+// It returns a Host with the same IP address, but with its own file system, processes and services, so
+// anything that should run there must be installed there. The shared directories of this machine are also
+// visible in the system.
 func (h *Host) StartSystem(ctx context.Context, name string, root Debian, shared ...string) (*Host, error) {
 	ctx, cancel := context.WithTimeout(ctx, systemStart)
 	defer cancel()
 	dir := filepath.Join(h.Dir(), name)
-	d, err := h.startDaemon(name+".log", append([]string{"/bin/sh", "-c", systemScript, "system", root.dir, dir, filepath.Join(h.cgroup(), name), name}, shared...)...)
+	d, err := h.startDaemon(
+		name+".log",
+		append([]string{"/bin/sh", "-c", systemScript, "system", root.dir, dir, filepath.Join(h.cgroup(), name), name}, shared...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -18,19 +18,18 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// LogsEnv names the directory for logs of failed tests.
+// LogsEnv is the environment variable that sets the directory for the logs of failed tests.
 const LogsEnv = "SHOAL_TESTBED_LOGS"
 
-// ShoalEnv names the shoal binary to test; if unset, the tests build one.
+// ShoalEnv is the environment variable that sets the shoal binary to test. If it is unset, the tests build a binary.
 const ShoalEnv = "SHOAL_BIN"
 
-// beds counts the beds of this process, for unique names: a test may start
-// several.
+// beds counts the testbeds of this process to give them unique names, because a test may start several.
 var beds atomic.Int32
 
-// webImage is the test image, built once for all beds of this process.
+// webImage is the test image, built once for all testbeds of this process.
 var webImage = sync.OnceValues(func() (Image, error) {
-	ctx := context.Background() // not that of the first test, as others use the image too
+	ctx := context.Background() // not the first test's context, because other tests use the image too
 	root, err := moduleRoot(ctx)
 	if err != nil {
 		return Image{}, err
@@ -38,8 +37,8 @@ var webImage = sync.OnceValues(func() (Image, error) {
 	return BuildImage(ctx, root)
 })
 
-// ownReexec is built once, too. It is nil if that failed, for example without a C
-// compiler: engines then start themselves.
+// ownReexec builds the reexec files once per process. The result is nil if the build failed, for example
+// without a C compiler. Engines then re-execute themselves as usual.
 var ownReexec = sync.OnceValues(func() (*reexec, error) {
 	ctx := context.Background()
 	root, err := moduleRoot(ctx)
@@ -60,25 +59,24 @@ type options struct {
 // Option changes what Start does.
 type Option func(*options)
 
-// WithoutShoal starts no daemons.
+// WithoutShoal makes Start skip the shoal daemons.
 func WithoutShoal() Option { return func(o *options) { o.shoal = false } }
 
-// WithBinary makes the hosts run another shoal binary than the one under test.
+// WithBinary makes the hosts run the given shoal binary instead of the binary under test.
 func WithBinary(path string) Option { return func(o *options) { o.binary = path } }
 
 // WithFlags adds flags for `shoal daemon`.
 func WithFlags(flags ...string) Option { return func(o *options) { o.flags = flags } }
 
-// WithoutImages imports no images.
+// WithoutImages makes Start skip importing the test images.
 func WithoutImages() Option { return func(o *options) { o.images = false } }
 
-// WithoutEngines makes hosts that are only on the network, without engines and daemons.
+// WithoutEngines makes Start create hosts that only have a network, without engines or shoal daemons.
 func WithoutEngines() Option { return func(o *options) { *o = options{bare: true} } }
 
-// Start creates n hosts for a test, each with an engine that has the test
-// images and a shoal daemon that is in no swarm yet. They are removed when the
-// test ends. If it failed, the end of every log is printed, and whole logs are
-// saved.
+// Start creates n hosts for a test. Each host has an engine with the test images, and a shoal daemon that has
+// not joined a swarm yet. The hosts are removed when the test ends. If the test failed, the end of every log
+// is printed, and the full logs are saved.
 func Start(t testing.TB, n int, opts ...Option) *Bed {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -112,7 +110,7 @@ func Start(t testing.TB, n int, opts ...Option) *Bed {
 	t.TempDir()
 	t.Cleanup(func() { bed.finish(t) })
 	bed.lateGC, bed.bare = true, o.bare
-	if o.shoal { // tests of the engine alone use its own ways
+	if o.shoal { // tests without shoal use the unmodified engine
 		if bed.reexec, err = ownReexec(); err != nil {
 			log.Warn("engines start themselves for each container, which takes long", zap.Error(err))
 		}
@@ -136,8 +134,7 @@ func Start(t testing.TB, n int, opts ...Option) *Bed {
 	return bed
 }
 
-// importFirst imports the test images, and saves them for this process's next
-// beds.
+// importFirst imports the test images, and saves them for later testbeds of this process.
 func (b *Bed) importFirst(ctx context.Context) error {
 	img, err := webImage()
 	if err != nil {
@@ -153,7 +150,7 @@ func (b *Bed) importFirst(ctx context.Context) error {
 	return err
 }
 
-// Behind moves hosts to a new site with the subnet 192.168.1.0/24.
+// Behind moves hosts behind a NAT router, into a new site with the subnet 192.168.1.0/24.
 func Behind(t testing.TB, nat NAT, hosts ...*Host) *Site {
 	t.Helper()
 	bed := hosts[0].bed
@@ -195,7 +192,7 @@ func (b *Bed) StartShoal(ctx context.Context, flags ...string) error {
 	return group.Wait()
 }
 
-// finish removes a test's bed. The test's context is canceled by then.
+// finish removes a test's testbed. The test's context has already been canceled at that point.
 func (b *Bed) finish(t testing.TB) {
 	ctx := context.WithoutCancel(t.Context())
 	if t.Failed() {
@@ -225,9 +222,8 @@ func logsDir() string {
 	return filepath.Join(os.TempDir(), "shoal-testbed-logs")
 }
 
-// Binary returns the path of the shoal binary to test: the one that ShoalEnv
-// names, or one built for this test. Repeated builds are cheap thanks to Go's
-// build cache.
+// Binary returns the path of the shoal binary to test: the binary that ShoalEnv names, or else a binary built
+// for this test. Repeated builds are cheap thanks to Go's build cache.
 func Binary(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv(ShoalEnv); path != "" {
@@ -257,8 +253,8 @@ func moduleRoot(ctx context.Context) (string, error) {
 	return filepath.Dir(strings.TrimSpace(string(out))), nil
 }
 
-// eventually is the first interval between a test's looks at a condition. Most
-// conditions start a process, which keeps a processor busy for 80 ms.
+// eventually is the initial interval at which a test polls a condition. Most conditions start a process,
+// which keeps a CPU busy for 80 ms.
 const eventually = 150 * time.Millisecond
 
 // Eventually waits until cond returns nil. If that takes longer than within,

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// thawing lets frozen containers below some cgroups go on, until stop is called. With version 1 of cgroups,
-// a frozen process does not end when it is killed, and what would have thawed it is killed, too.
+// thawing keeps unfreezing the containers below the matching cgroups, until stop is called. With cgroup v1, a
+// frozen process does not exit when it is killed, and the process that would have unfrozen it is killed too.
 func thawing(pattern string) (stop func()) {
-	const every = 200 * time.Millisecond // the signals are sent by then, so nothing runs again
+	const every = 200 * time.Millisecond // the kill signals have been sent by then, so no unfrozen process keeps running
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -25,19 +25,20 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/plugin"
 )
 
-// nodeDir makes the test binary run one node of a bed, with its sockets in that directory.
+// nodeDir is the environment variable that makes the test binary run as one node of a test cluster. Its value
+// is the directory for the node's sockets.
 const nodeDir = "SHOAL_MESHTEST_NODE"
 
-// beNode runs a node's network: driver, overlay and mesh in a process of their own, as in a
-// daemon, until the test closes the connection.
+// beNode runs a node's network driver, overlay and routing mesh in a separate process, as a daemon would,
+// until the test closes the process's standard input.
 func beNode(dir string) int {
 	cfg := zap.NewDevelopmentConfig()
 	cfg.Level.SetLevel(zap.ErrorLevel)
@@ -45,8 +46,8 @@ func beNode(dir string) int {
 	if err != nil {
 		return 1
 	}
-	// A private /run, shared with the node's next process, gives it control sockets of its
-	// own.
+	// Mount a private /run so that the node has its own control sockets. The directory is reused when the
+	// node's process is restarted.
 	own := filepath.Join(dir, "run")
 	err = errors.Join(os.MkdirAll(own, 0o700), unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, ""), unix.Mount(own, "/run", "", unix.MS_BIND, ""))
 	if err != nil {
@@ -103,13 +104,14 @@ func beNode(dir string) int {
 		}
 		_ = json.NewEncoder(w).Encode(out)
 	})
-	mux.HandleFunc("/unmetered", func(w http.ResponseWriter, r *http.Request) { // until the next state
+	// Removes the traffic counters until the next state is applied.
+	mux.HandleFunc("/unmetered", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, meter.Clear(r.Context()))
 	})
 	mux.HandleFunc("/clear", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, mesh.Clear(r.Context()), net1.Clear(r.Context()))
 	})
-	_ = os.Remove(filepath.Join(dir, "node.sock")) // of the node's previous process
+	_ = os.Remove(filepath.Join(dir, "node.sock")) // Remove the socket left by the node's previous process.
 	ln, err := net.Listen("unix", filepath.Join(dir, "node.sock"))
 	if err != nil {
 		log.Error("listen", zap.Error(err))
@@ -124,7 +126,7 @@ func beNode(dir string) int {
 	return 0
 }
 
-// bed is a cluster's networks: some nodes on one switch, and a client.
+// bed simulates the networking of a cluster, with several nodes and a client connected to one switch.
 type bed struct {
 	version
 	t        testing.TB
@@ -132,36 +134,36 @@ type bed struct {
 	nodes    []*node
 	networks map[string]*api.Network
 	services map[string]*api.Endpoint
-	// specs are those of the tasks' services, by the task's name, where they matter.
+	// specs holds the service spec of each task for which the test needs one, keyed by task name.
 	specs map[string]swarm.ServiceSpec
-	// unlisted are tasks that other nodes are not told of, by name.
+	// unlisted holds the names of the tasks that are hidden from the state sent to other nodes.
 	unlisted map[string]bool
 }
 
-// node is a node of a bed.
+// node is one node of the simulated cluster.
 type node struct {
 	*host
 	id      string
 	addr    netip.Addr
 	control *http.Client
 	tasks   map[string]*api.Task
-	second  netip.Addr // its IPv6 address, if addr is IPv4 and it reports one
+	second  netip.Addr // the node's IPv6 address, if addr is IPv4 and the node also reports an IPv6 address
 	away    bool       // removed from the cluster
 	dir     string
 	process *exec.Cmd
-	alive   io.Closer // the process runs while this is open
+	alive   io.Closer // the node's process runs until this is closed
 }
 
 const clientAddr = "192.0.2.100"
 
-// newBed starts a cluster of n nodes, whose kernels check senders and filter as strictly as
-// any.
+// newBed starts a simulated cluster of n nodes. Their kernels use the strictest settings for source address
+// validation and packet filtering.
 func newBed(t testing.TB, n int) *bed {
 	t.Helper()
 	return newBedOf(t, ipv4, n)
 }
 
-// newBedOf starts a cluster whose clients use an IP version.
+// newBedOf starts a simulated cluster whose clients use the given IP version.
 func newBedOf(t testing.TB, v version, n int) *bed {
 	t.Helper()
 	b := &bed{version: v, t: t, client: nettest.NewNS(t), networks: map[string]*api.Network{}, services: map[string]*api.Endpoint{}}
@@ -192,7 +194,8 @@ func (b *bed) start(id string, addr netip.Addr) *node {
 	n.sh("echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter; iptables -P FORWARD DROP; iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER")
 	t.Cleanup(func() {
 		n.end()
-		n.sh("ip link del " + netkit.WireGuard + " 2>/dev/null || true") // its process outlives the node's
+		// The WireGuard process would otherwise keep running after the node's process exits.
+		n.sh("ip link del " + netkit.WireGuard + " 2>/dev/null || true")
 	})
 	n.begin()
 	return n
@@ -221,7 +224,7 @@ func (n *node) begin() {
 	}
 }
 
-// end stops it gracefully.
+// end stops the node's process gracefully.
 func (n *node) end() {
 	n.t.Helper()
 	n.plugin.CloseIdleConnections()
@@ -254,7 +257,7 @@ func (n *node) sh(script string) (out string) {
 	return out
 }
 
-// command runs a command in the caller's namespace.
+// command runs a shell script in the caller's network namespace.
 func command(script string) (string, error) {
 	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
 	if err != nil {
@@ -272,7 +275,7 @@ func (b *bed) network(id, subnet string, change func(*api.Network)) {
 	b.networks[id] = n
 }
 
-// run starts a task that serves under a name.
+// run starts a task that answers requests with the given name.
 func (b *bed) run(on *node, network, addr, name string) *task {
 	b.t.Helper()
 	c := b.idle(on, network, addr, name)
@@ -280,7 +283,7 @@ func (b *bed) run(on *node, network, addr, name string) *task {
 	return c
 }
 
-// idle starts a task that serves nothing.
+// idle starts a task that does not listen on any port.
 func (b *bed) idle(on *node, network, addr, name string) *task {
 	b.t.Helper()
 	on.host.state = &api.NodeState{Networks: map[string]*api.Network{}}
@@ -294,7 +297,7 @@ func (b *bed) idle(on *node, network, addr, name string) *task {
 	return c
 }
 
-// service publishes port 8080 of tasks, by their names, and gives them a VIP.
+// service defines a service from the named tasks, with the given published port and virtual IP.
 func (b *bed) service(id, network, vip string, published uint16, tasks ...string) {
 	e := &api.Endpoint{ServiceID: id}
 	if published != 0 {
@@ -313,7 +316,7 @@ func (b *bed) service(id, network, vip string, published uint16, tasks ...string
 	b.services[id] = e
 }
 
-// state returns what managers would send to a node.
+// state returns the node state that the managers would send to a node.
 func (b *bed) state(self *node) *api.NodeState {
 	s := &api.NodeState{
 		Node: &api.Node{Meta: api.Meta{ID: self.id}, DataPath: self.addr.String(), Second: api.Second{DataPath: self.second}}, DataPathPort: 4789,
@@ -390,13 +393,13 @@ func (n *node) post(path string, body []byte) {
 	}
 }
 
-// at returns an address with a port on the node.
+// at returns the node's IP address with the given port, as "host:port".
 func (n *node) at(port int) string { return netip.AddrPortFrom(n.addr, uint16(port)).String() }
 
-// udpPacket returns what a tunnel carries from one node to another: VXLAN, Ethernet, IP and
-// UDP headers, and some data.
+// udpPacket builds a packet as the tunnel between two nodes carries it: VXLAN, Ethernet, IP and UDP headers,
+// followed by a payload.
 func udpPacket(nodeFrom, nodeTo netip.Addr, from, to string, port uint16, word string) []byte {
-	p := []byte{8, 0, 0, 0, 0, 0x10, 0, 0} // network 4096
+	p := []byte{8, 0, 0, 0, 0, 0x10, 0, 0} // VXLAN header with network ID (VNI) 4096
 	p = append(append(append(p, netkit.TunnelMAC(nodeTo)...), netkit.TunnelMAC(nodeFrom)...), 8, 0)
 	udp := append([]byte{0x30, 0x39, byte(port >> 8), byte(port), 0, byte(8 + len(word)), 0, 0}, word...)
 	ip := []byte{0x45, 0, 0, byte(20 + len(udp)), 0, 1, 0, 0, 64, 17, 0, 0}

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// BenchmarkBetweenNodes compares, in one run, connections between tasks on two nodes and
-// through the mesh with the bare wire and a plain tunnel between the hosts.
+// BenchmarkBetweenNodes measures connections between tasks on two nodes and through the routing mesh. In the
+// same run, it compares them with a direct connection and with a plain VXLAN tunnel between the hosts.
 func BenchmarkBetweenNodes(b *testing.B) {
 	c := newBed(b, 2)
 	c.network("ing", "10.0.0.0/24", ingress)
@@ -46,7 +46,7 @@ func BenchmarkBetweenNodes(b *testing.B) {
 		name string
 		from place
 		at   string
-		task *task // listens for the one-way benchmark; nil skips that
+		task *task // the task that listens for the one-way benchmark; nil skips that benchmark
 	}{
 		{"wire", one.ns, two.at(7000), nil},
 		{"plain tunnel", one.ns, "172.30.0.2:7000", nil},
@@ -124,8 +124,8 @@ func BenchmarkBetweenNodes(b *testing.B) {
 	}
 }
 
-// reportServing reports the CPU time that one end of encrypted networks costs in addition
-// to the kernel's work, if a process serves it.
+// reportServing reports the CPU time that one node's userspace process for encrypted networks uses in
+// addition to the kernel's work, if the node runs such a process.
 func (n *node) reportServing(b *testing.B, before time.Duration, bytes int) {
 	b.Helper()
 	if spent := n.serving(b) - before; spent > 0 {
@@ -148,7 +148,7 @@ func (n *node) serving(b *testing.B) (spent time.Duration) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			spent += time.Duration(n) * 10 * time.Millisecond // the kernel's unit for user space
+			spent += time.Duration(n) * 10 * time.Millisecond // /proc reports CPU time in ticks of 10 ms.
 		}
 	}
 	return spent

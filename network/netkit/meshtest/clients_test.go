@@ -13,11 +13,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestAllowFrom: a task with the label accepts only the services that it names, from this
-// node and others, however they address it.
+// TestAllowFrom checks that a task with the allow-from label accepts connections only from the services
+// listed in the label, whether they are on the same node or another node, and whichever address they connect
+// to.
 func TestAllowFrom(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { allowFrom(t, func(*api.Network) {}) })
 	t.Run("encrypted", func(t *testing.T) { allowFrom(t, encrypted) })
@@ -70,10 +71,10 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 		refused(other, at)
 		refused(otherAway, at)
 	}
-	there.want(db2, "tcp", "10.0.1.10:80", "db1 10.0.1.11") // replicas reach each other
+	there.want(db2, "tcp", "10.0.1.10:80", "db1 10.0.1.11") // Replicas of the same service can reach each other.
 	here.want(db, "tcp", "10.0.1.11:80", "db2 10.0.1.10")
 
-	// Published ports are for everybody, others of the same task for nobody.
+	// Any client can reach the task's published ports, but not its other ports.
 	here.want(b.client, "tcp", here.at(8080), "shop1 "+clientAddr)
 	there.want(b.client, "tcp", there.at(8080), "shop1 "+clientAddr)
 	here.want(guest, "tcp", here.at(8080), "shop1 10.0.0.20")
@@ -82,9 +83,9 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 		refused(from, "10.0.0.10:81")
 		refused(from, "10.0.0.100:81")
 	}
-	here.want(here.ns, "tcp", "10.0.0.10:81", "hidden 192.0.2.1") // the host itself
+	here.want(here.ns, "tcp", "10.0.0.10:81", "hidden 192.0.2.1") // The task's own host can always connect.
 
-	// Another service gets the address of an allowed task.
+	// A task of a different service takes over the IP address of an allowed task.
 	spec("other", "", "web2")
 	b.sync()
 	refused(webAway, "10.0.1.10:80")
@@ -92,7 +93,7 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 	b.sync()
 	there.want(webAway, "tcp", "10.0.1.10:80", "db1 10.0.1.21")
 
-	// A port alone, and everybody on another.
+	// Allow one service on a single port, and any client on another port.
 	spec("db", "web:80,any:82", "db1")
 	here.serveAt(db, ":81", "closed")
 	here.serveAt(db, ":82", "open")
@@ -105,7 +106,7 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 	}
 	here.want(other, "tcp", "10.0.1.10:82", "open 10.0.1.30")
 
-	// Open connections end with their right, even if only the task still sends.
+	// Open connections are cut when their permission is revoked, even if only the restricted task is still sending.
 	pushed := db.Listen(":90")
 	spec("db", "web,other", "db1")
 	b.sync()
@@ -133,7 +134,7 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 		b.sync()
 	}
 
-	// Without restricted tasks, the kernel has no rules for them.
+	// When no task restricts its clients, the nftables table for such restrictions is removed.
 	for name := range b.specs {
 		spec(b.specs[name].Name, "", name)
 	}
@@ -144,7 +145,7 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 	}
 }
 
-// crosses returns an error unless what one end of a connection writes arrives at the other.
+// crosses returns an error unless data written at one end of a connection arrives at the other end.
 func crosses(from, to net.Conn) error {
 	if _, err := fmt.Fprintln(from, "still there"); err != nil {
 		return err

@@ -21,8 +21,8 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 	"shoal/network/overlay"
 	"shoal/network/plugin"
@@ -73,8 +73,8 @@ echo '{}' > "$1/daemon.json" && exec dockerd --config-file "$1/daemon.json" -H "
 	begin := time.Now()
 	began, ended := make(chan error), make(chan struct{})
 	go func() {
-		// The kernel sends that signal when the thread that started the process ends, and those
-		// that were in another network namespace do.
+		// Lock the goroutine to its thread. The kernel sends the parent-death signal when the thread that
+		// started the process exits, and threads that have entered another network namespace do exit.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -138,14 +138,14 @@ func (e *engine) ask(container, addr, port string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// listens waits until the server in a new container accepts connections: the engine reports
-// the container as running before that.
+// listens waits until the server in a new container accepts connections. The engine reports the container as
+// running before its server is listening.
 func (e *engine) listens(container string) {
 	e.t.Helper()
 	await(e.t, time.Minute, "server in "+container, func() bool { return e.ask(container, "127.0.0.1", "80") == container })
 }
 
-// post calls the engine's API, for what the command line does not support.
+// post calls the engine's API directly, for operations that the Docker CLI does not support.
 func (e *engine) post(path string, body any) {
 	e.t.Helper()
 	b, err := json.Marshal(body)
@@ -200,8 +200,8 @@ func (e *engine) importBusybox() {
 	}
 }
 
-// TestEngine attaches real containers through a real engine, restarts the driver and the
-// engine while they run, and removes everything.
+// TestEngine attaches real containers to cluster networks through a real Docker engine, restarts the network
+// driver and the engine while the containers run, and removes everything.
 func TestEngine(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a Docker engine")

@@ -8,17 +8,18 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestExtensionHeaders: a routing header is dropped wherever it stands among the headers; others pass.
+// TestExtensionHeaders checks that IPv6 packets with a routing header are dropped wherever that header
+// appears among the extension headers. Packets with other extension headers pass.
 func TestExtensionHeaders(t *testing.T) {
 	h := newHostOf(t, ipv6)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
 	from, to := h.run("a", "10.1.0.7/24"), h.run("a", "10.1.0.8/24")
 	h.set()
 	const routing, options, experiment = 43, 60, 253
-	// No hops are left, so the receiver would accept the routing header.
+	// The Segments Left field is zero, so the receiver would accept this routing header.
 	route := func(next byte) []byte { return []byte{next, 0, experiment, 0, 0, 0, 0, 0} }
 	padding := func(next byte) []byte { return []byte{next, 0, 1, 4, 0, 0, 0, 0} }
 	var in net.PacketConn

@@ -10,13 +10,13 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
 
-// TestHostIP: a port that is published on some addresses is open there only, and leaves the others to
-// programs of the host.
+// TestHostIP checks that a port that is published on specific IP addresses is open only on those addresses.
+// Programs on the host can use the same port on other addresses.
 func TestHostIP(t *testing.T) { eachVersion(t, hostIP) }
 
 func hostIP(t *testing.T, v version) {
@@ -49,11 +49,11 @@ func hostIP(t *testing.T, v version) {
 	here := task{NS: nettest.Here(t)}
 	h.serveAt(&here, "192.0.2.1:8080", "program")
 	h.want(h.client, "tcp", "192.0.2.1:8080", "program 192.0.2.2")
-	publish("127.0.0.1") // no tasks
+	publish("127.0.0.1") // The service has no tasks.
 	h.refused(self{}, "tcp", "127.0.0.1:8080")
 	h.want(h.client, "tcp", "192.0.2.1:8080", "program 192.0.2.2")
 
-	publish("192.0.2.1,192.0.2.9", web) // the second is another node's
+	publish("192.0.2.1,192.0.2.9", web) // The second IP address belongs to another node.
 	for _, proto := range []string{"tcp", "udp"} {
 		h.want(h.client, proto, "192.0.2.1:8080", "web 192.0.2.2")
 		h.want(other, proto, "192.0.2.1:8080", "web 10.0.0.9")
@@ -61,8 +61,9 @@ func hostIP(t *testing.T, v version) {
 	h.refused(self{}, "tcp", "127.0.0.1:8080")
 }
 
-// loopbackOfNeighbor: a neighbor that sends packets for 127.0.0.1 here must not get in. With IPv6, the kernel
-// drops them at once.
+// loopbackOfNeighbor checks that another machine on the local network cannot reach a port published on
+// 127.0.0.1 by sending packets for that address to this host. With IPv6, the kernel itself drops such
+// packets.
 func loopbackOfNeighbor(t *testing.T, h *host, web *task) {
 	var seen *nettest.Capture
 	web.Must(func() error { seen = nettest.Listen(t, "eth0"); return nil })
@@ -71,7 +72,8 @@ func loopbackOfNeighbor(t *testing.T, h *host, web *task) {
 		if err != nil {
 			return err
 		}
-		if err := netlink.LinkSetDown(lo); err != nil { // and its route to the address
+		// Taking the loopback interface down also removes the client's own route to 127.0.0.1.
+		if err := netlink.LinkSetDown(lo); err != nil {
 			return err
 		}
 		if err := netlink.RouteAdd(&netlink.Route{Dst: netkit.IPNet(netip.MustParsePrefix("127.0.0.1/32")), Gw: nodeAddr.AsSlice()}); err != nil {

@@ -25,8 +25,8 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
-	"shoal/internal/notify"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 	"shoal/lb/nft"
 	"shoal/network/netkit"
@@ -47,19 +47,19 @@ func TestMain(m *testing.M) {
 
 const (
 	nodeID = "node1"
-	// patient is how long an answer may take, silence how long to wait for one that must
-	// not come.
+	// patient is the timeout for an expected response. silence is how long to wait to confirm that no
+	// response arrives.
 	patient = 20 * time.Second
 	silence = 300 * time.Millisecond
 )
 
 var nodeAddr = netip.MustParseAddr("192.0.2.1")
 
-// host is a node: this process's namespace, with a client's host beside it.
+// host is a node that runs in this process's network namespace, with a client host connected to it.
 type host struct {
 	version
 	t       testing.TB
-	ns      *nettest.NS // nil for this process's
+	ns      *nettest.NS // nil means this process's network namespace
 	client  *nettest.NS // 192.0.2.2
 	overlay *overlay.Overlay
 	mesh    *lb.Mesh
@@ -69,8 +69,8 @@ type host struct {
 	tasks   int
 }
 
-// newMesh returns a routing mesh that the kernel serves and counts, as on a node. asked gets
-// the services that clients wait for.
+// newMesh returns a routing mesh that forwards and counts traffic in the kernel, as on a real node. asked
+// receives the services that are scaled to zero and for which clients are waiting.
 func newMesh(asked *notify.Set, log *zap.Logger) (*lb.Mesh, *nft.Plane, *nft.Meter) {
 	hold, err := netkit.HoldRule()
 	if err != nil {
@@ -90,7 +90,7 @@ func newHost(t testing.TB) *host {
 	return newHostOf(t, ipv4)
 }
 
-// newHostOf returns a host whose clients use an IP version.
+// newHostOf returns a host whose clients use the given IP version.
 func newHostOf(t testing.TB, v version) *host {
 	t.Helper()
 	log := zaptest.NewLogger(t)
@@ -153,7 +153,7 @@ func onSocket(path string) *http.Client {
 	}}}
 }
 
-// call sends a request as the engine does.
+// call sends a request to the network plugin, as the engine would.
 func (h *host) call(name string, req any) map[string]any {
 	h.t.Helper()
 	b, err := json.Marshal(req)
@@ -195,10 +195,10 @@ func (h *host) network(id, subnet string, change func(*api.Network)) {
 
 func ingress(n *api.Network) { n.Spec.Ingress = true }
 
-// task is a container with an address on one network.
+// task is a container with an IP address on one network.
 type task struct {
 	*nettest.NS
-	id   string // of the endpoint
+	id   string // the network endpoint's ID
 	addr netip.Prefix
 }
 
@@ -303,7 +303,7 @@ func ip(a net.Addr) string {
 	return host
 }
 
-// service publishes port 8080 of the given tasks, and gives them a VIP.
+// service defines a service from the given tasks, with the given published port and virtual IP.
 func (h *host) service(id, network, vip string, published uint16, tasks ...*task) {
 	e := &api.Endpoint{ServiceID: id}
 	if published != 0 {
@@ -323,7 +323,7 @@ func (h *host) service(id, network, vip string, published uint16, tasks ...*task
 
 func (h *host) set() {
 	h.t.Helper()
-	state := *h.state // a state must not change once it is set
+	state := *h.state // Copy the state, because a state must not be modified after it has been set.
 	state.Endpoints, state.Networks = maps.Clone(state.Endpoints), maps.Clone(state.Networks)
 	if err := h.mesh.Set(context.Background(), &state); err != nil {
 		h.t.Fatal(err)
@@ -333,7 +333,7 @@ func (h *host) set() {
 	}
 }
 
-// place is the origin of a request; nil is the host itself.
+// place is the network namespace from which a request is sent; nil is the host itself.
 type place interface{ Do(func() error) error }
 
 type self struct{}
@@ -417,7 +417,7 @@ func (h *host) refused(from place, proto, addr string) {
 	}
 }
 
-// silent checks that there is no answer of any kind.
+// silent checks that a connection attempt gets no response of any kind.
 func (h *host) silent(from place, proto, addr string) {
 	h.t.Helper()
 	addr = h.text(addr)
@@ -487,7 +487,7 @@ func TestIsolation(t *testing.T) {
 	})
 	t.Run("other networks", func(t *testing.T) {
 		h.silent(a, "tcp", "10.2.0.7:80")
-		h.silent(a, "tcp", "10.2.0.2:80") // a virtual address
+		h.silent(a, "tcp", "10.2.0.2:80") // a service's virtual IP
 		h.silent(a, "udp", "10.2.0.7:80")
 	})
 	t.Run("from outside, by address", func(t *testing.T) {
@@ -545,7 +545,9 @@ func (h *host) listenHere(addr string) net.Listener {
 			if err != nil {
 				return
 			}
-			_, _ = c.Read(make([]byte, 64)) // unread data would reset the connection, and the answer could be lost
+			// Read the request first, because closing with unread data would reset the connection and the
+			// response could be lost.
+			_, _ = c.Read(make([]byte, 64))
 			_, _ = io.WriteString(c, "the host itself\n")
 			_ = c.Close()
 		}
@@ -577,7 +579,7 @@ func noBackends(t *testing.T, v version) {
 	h.set()
 	h.want(h.client, "tcp", "192.0.2.1:8080", "web 192.0.2.2")
 	h.want(h.client, "udp", "192.0.2.1:8080", "web 192.0.2.2")
-	h.refused(other, "tcp", "10.0.0.5:8080") // the VIP serves the task's ports, not the published one
+	h.refused(other, "tcp", "10.0.0.5:8080") // The virtual IP serves the task's own ports, not the published port.
 }
 
 func TestBackendLeaves(t *testing.T) { eachVersion(t, backendLeaves) }
@@ -613,7 +615,7 @@ func backendLeaves(t *testing.T, v version) {
 	h.want(h.client, "tcp", "192.0.2.1:8080", "two 192.0.2.2")
 }
 
-// TestMute excludes a node's tasks from the mesh, and includes them again.
+// TestMute excludes a node's tasks from the routing mesh, and then includes them again.
 func TestMute(t *testing.T) { eachVersion(t, mute) }
 
 func mute(t *testing.T, v version) {

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkMeter compares requests through the mesh with and without the counters of
-// published ports. Both ends of the connection are in one thread: the kernel delivers each
-// packet while it is sent, so the thread's CPU time is all that a request costs, but for the
-// work of real clients and servers. It reports the lower quartiles.
+// BenchmarkMeter compares requests through the routing mesh with and without the traffic counters for
+// published ports, and reports the lower quartiles. Both ends of the connection run in one thread. The kernel
+// delivers each packet during the send call, so the thread's CPU time is the entire cost of a request, apart
+// from the work that real clients and servers would do.
 func BenchmarkMeter(b *testing.B) {
 	c := newBed(b, 2)
 	c.network("ing", "10.0.0.0/24", ingress)
@@ -28,7 +28,7 @@ func BenchmarkMeter(b *testing.B) {
 	defer runtime.UnlockOSThread()
 	for _, way := range []struct{ name, at string }{{"by its node", two.at(8080)}, {"by the other", one.at(8080)}} {
 		b.Run(way.name, func(b *testing.B) {
-			costs := map[bool][]float64{} // by whether the nodes count
+			costs := map[bool][]float64{} // keyed by whether the traffic counters are enabled
 			for i := 0; b.Loop(); i++ {
 				for _, count := range []bool{i%2 == 0, i%2 != 0} {
 					c.sync()
@@ -54,8 +54,8 @@ func quartile(xs []float64) float64 {
 	return xs[len(xs)/4]
 }
 
-// requests returns what requests of 100 bytes with answers of the same size cost, in
-// nanoseconds: several averages over a hundred each.
+// requests measures the cost in nanoseconds of a 100-byte request with a 100-byte response. It returns
+// several averages, each over a hundred requests.
 func requests(b *testing.B, client place, at string, ln net.Listener, averages int) (cost []float64) {
 	b.Helper()
 	here, err := dial(client, "tcp", at, patient)
@@ -88,7 +88,8 @@ func requests(b *testing.B, client place, at string, ln net.Listener, averages i
 	return cost
 }
 
-// blocking returns a descriptor of a connection that the runtime does not wait for.
+// blocking returns a file descriptor for a connection in blocking mode, which bypasses the Go runtime's
+// network poller.
 func blocking(b *testing.B, c net.Conn) int {
 	b.Helper()
 	f, err := c.(*net.TCPConn).File()

@@ -13,13 +13,13 @@ import (
 	ip6 "golang.org/x/net/ipv6"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/wireguard"
 )
 
-// TestMixedVersions: a node with IPv6 alone joins two that use IPv4, and leaves again.
+// TestMixedVersions covers an IPv6-only node that joins two nodes that use IPv4, and then leaves again.
 func TestMixedVersions(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { mixed(t, ingress, 1430) })
 	t.Run("encrypted", func(t *testing.T) { mixed(t, func(n *api.Network) { ingress(n); encrypted(n) }, 1350) })
@@ -70,7 +70,7 @@ func mixed(t *testing.T, kind func(*api.Network), mtu int) {
 			}
 		}
 	}
-	// A later task needs only its routes, and has packets that fit every tunnel.
+	// A task that starts later needs only its routes, and gets an MTU that fits every tunnel.
 	for i, n := range []*node{one, six} {
 		name, addr := fmt.Sprintf("late%d", i), fmt.Sprintf("10.1.0.%d", 21+i)
 		late := b.run(n, "a", addr+"/24", name)
@@ -88,7 +88,7 @@ func mixed(t *testing.T, kind func(*api.Network), mtu int) {
 			}
 			defer func() { _ = c.Close() }()
 			buf := make([]byte, 2000)
-			for range 3 { // the first may only find the path's MTU
+			for range 3 { // retry, because the first packet may only trigger path MTU discovery
 				_, _ = c.Write(packet)
 				_ = sink.SetReadDeadline(time.Now().Add(silence))
 				if n, _, err := sink.ReadFrom(buf); err == nil {
@@ -104,7 +104,7 @@ func mixed(t *testing.T, kind func(*api.Network), mtu int) {
 			}
 			within(t, patient, "the same packet arrives from a node", func() bool { return arrives(from.ns, ipv6.text(home.at(4789)), packet) == "hello" })
 		}
-		large := strings.Repeat("x", mtu+20-28) // these tasks started with the MTU of IPv4
+		large := strings.Repeat("x", mtu+20-28) // these tasks were started with the larger MTU of the IPv4 tunnel
 		within(t, patient, "a large packet arrives", func() bool { return arrives(peers[from], to+":7777", []byte(large)) == large })
 	}
 
@@ -116,8 +116,9 @@ func mixed(t *testing.T, kind func(*api.Network), mtu int) {
 	want(ipv4, peers[one], "tcp", "10.1.0.12:80", "a2 10.1.0.11")
 }
 
-// TestWireGuardPeersOfBothVersions: the first packet for each peer goes to that peer's address, also right after
-// one for a peer of the other IP version. Traffic alone would not tell: a lost handshake is repeated.
+// TestWireGuardPeersOfBothVersions checks that the first packet for each WireGuard peer is sent to that
+// peer's IP address, even directly after a packet for a peer with the other IP version. Checking only that
+// traffic flows would not detect the bug, because WireGuard retries a lost handshake.
 func TestWireGuardPeersOfBothVersions(t *testing.T) {
 	ns := nettest.NewNS(t)
 	ns.Must(func() error { return sh("ip -6 route add local fd00::/16 dev lo") })
@@ -141,7 +142,7 @@ func TestWireGuardPeersOfBothVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The name of its control socket must be unique on the machine.
+	// The device name must be unique on the machine, because the device's control socket is named after it.
 	device := wireguard.New(fmt.Sprintf("both%d", os.Getpid()), "/proc/self/exe", wireguardCommand)
 	t.Cleanup(func() { ns.Must(device.Remove) })
 	ns.Must(func() error { _, err := device.Set(c); return err })

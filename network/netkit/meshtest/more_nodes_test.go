@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 func plain(*api.Network) {}
 
-// TestBetweenNodes checks what a task on one node must not do to tasks on another.
+// TestBetweenNodes checks which traffic from a task on one node to tasks on another node must be blocked.
 func TestBetweenNodes(t *testing.T) {
 	b := newBed(t, 3)
 	b.network("ing", "10.0.0.0/24", ingress)
@@ -46,8 +46,8 @@ func TestBetweenNodes(t *testing.T) {
 
 	one.silent(a1, "tcp", "10.2.0.12:80")
 	one.silent(a1, "udp", "10.2.0.12:80")
-	one.silent(a1, "tcp", "10.2.0.100:80") // a virtual address
-	one.silent(a2, "tcp", "10.0.0.13:80")  // behind a published port
+	one.silent(a1, "tcp", "10.2.0.100:80") // the virtual IP of a service on another network
+	one.silent(a2, "tcp", "10.0.0.13:80")  // a task behind a published port
 	one.refused(a1, "tcp", "10.1.0.99:80")
 
 	t.Run("from outside by address", func(t *testing.T) {
@@ -66,9 +66,9 @@ func TestBetweenNodes(t *testing.T) {
 		}
 	})
 	t.Run("through the tunnel's port", func(t *testing.T) {
-		// A task, a process on one of the engine's networks and a host outside the cluster
-		// each send what looks like a tunnel's packet: from b1's address to b2. Each names
-		// itself, since packets may arrive late.
+		// A task, a process on one of the Docker engine's networks and a host outside the cluster each send a
+		// forged tunnel packet, addressed from task b1 to task b2. Each packet contains the name of its
+		// sender, because packets may arrive late.
 		got := make(chan string, 100)
 		sink := b2.ListenUDP("10.2.0.12:7777")
 		go func() {
@@ -116,7 +116,8 @@ func TestBetweenNodes(t *testing.T) {
 				return
 			}
 		}
-		shout(one.ns, "the node") // it may, which proves that the packet is right
+		// the node itself is allowed to send this packet, which proves that the forged packet is well-formed
+		shout(one.ns, "the node")
 		hears("the node", true)
 		shout(a1, "a task")
 		hears("a task", false)
@@ -145,7 +146,7 @@ func dialAs(from place, as, to string) (net.Conn, error) {
 	return c, err
 }
 
-// TestPeersChange: nodes join, leave and change their address.
+// TestPeersChange covers nodes that join, leave and change their IP address.
 func TestPeersChange(t *testing.T) {
 	b := newBed(t, 3)
 	b.network("ing", "10.0.0.0/24", ingress)
@@ -178,7 +179,8 @@ func TestPeersChange(t *testing.T) {
 	}
 	still("opened")
 
-	// The third node moves; its old address is unused at first, then the second node's.
+	// The third node changes its IP address. Its old IP address is unused at first, and is then taken by the
+	// second node.
 	three.sh("echo 1 > /proc/sys/net/ipv4/conf/eth0/promote_secondaries; ip addr add 192.0.2.33/24 dev eth0; ip addr del 192.0.2.3/24 dev eth0")
 	three.addr = netip.MustParseAddr("192.0.2.33")
 	b.sync()
@@ -186,7 +188,7 @@ func TestPeersChange(t *testing.T) {
 	one.want(b.client, "udp", three.at(8081), "web1 "+clientAddr)
 	two.sh("ip addr add 192.0.2.3/24 dev eth0")
 	two.addr = netip.MustParseAddr("192.0.2.3")
-	one.sh("ip neigh flush dev eth0") // as if the second node had announced its new address
+	one.sh("ip neigh flush dev eth0") // flush the ARP cache, as if the second node had announced its new IP address
 	three.sh("ip neigh flush dev eth0")
 	b.client.Must(func() error { return sh("ip neigh flush dev eth0") })
 	b.sync()
@@ -197,7 +199,7 @@ func TestPeersChange(t *testing.T) {
 	two.away = true
 	b.sync()
 	one.refused(b.client, "tcp", one.at(8082))
-	two.silent(b.client, "tcp", two.at(8083)) // no node accepts the second one's packets
+	two.silent(b.client, "tcp", two.at(8083)) // no other node accepts packets from the second node anymore
 	one.want(b.client, "tcp", three.at(8081), "web1 "+clientAddr)
 	for _, n := range b.nodes {
 		n.post("/clear", nil)
@@ -207,7 +209,8 @@ func TestPeersChange(t *testing.T) {
 	}
 }
 
-// TestTwoBeds runs two clusters on one wire that have the same networks, tasks and VNI.
+// TestTwoBeds runs two clusters on the same physical network, with identical networks, tasks and VXLAN
+// network identifier (VNI).
 func TestTwoBeds(t *testing.T) {
 	b := newBed(t, 2)
 	other := &bed{t: t, client: b.client, networks: b.networks, services: map[string]*api.Endpoint{}}
@@ -227,7 +230,7 @@ func TestTwoBeds(t *testing.T) {
 			}
 		}
 	}
-	// A node that believes it belongs to the other cluster is ignored there.
+	// A node that wrongly believes that it belongs to the other cluster is ignored by that cluster.
 	s := other.state(other.nodes[0])
 	s.Peers = map[string]api.Peer{"x": {NodeID: "x", DataPath: b.nodes[1].addr}}
 	for _, r := range s.Remotes {
@@ -237,8 +240,8 @@ func TestTwoBeds(t *testing.T) {
 	other.nodes[0].silent(b.client, "tcp", other.nodes[0].at(8080))
 }
 
-// TestLarge transfers more than fits into a packet, with sizes around the MTU of the tunnel
-// and of the wire, in both directions, through each node.
+// TestLarge transfers data that does not fit into one packet, in both directions and through each node. The
+// sizes are close to the MTU of the tunnel and the MTU of the physical network.
 func TestLarge(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { large(t, ingress, 1450) })
 	t.Run("encrypted", func(t *testing.T) {
@@ -306,7 +309,7 @@ func large(t *testing.T, kind func(*api.Network), mtu int) {
 				}
 				buf := make([]byte, 1<<16)
 				answered := false
-				for try := 0; try < 3 && !answered; try++ { // the first may tell the sender the MTU
+				for try := 0; try < 3 && !answered; try++ { // retry, because the first packet may only make the sender learn the path MTU
 					_ = u.SetDeadline(time.Now().Add(patient / 5))
 					_, _ = u.Write(data[:size])
 					n, err := u.Read(buf)

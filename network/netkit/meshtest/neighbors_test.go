@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestNeighborDiscovery: what the kernel does not track, such as neighbor discovery, leaves no network either.
+// TestNeighborDiscovery checks that packets that bypass connection tracking, such as IPv6 neighbor discovery,
+// also cannot leave their network.
 func TestNeighborDiscovery(t *testing.T) {
 	h := newHostOf(t, ipv6)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
@@ -50,7 +51,7 @@ func TestNeighborDiscovery(t *testing.T) {
 			}
 		}
 	}
-	// Containers may look for their next hop from a link-local address, and for nothing else.
+	// A container may use a link-local source address only for neighbor discovery of its next hop.
 	a.Must(func() error {
 		_, err := command("ip -6 addr add fe80::7/64 dev eth0 nodad")
 		return err
@@ -62,7 +63,7 @@ func TestNeighborDiscovery(t *testing.T) {
 	}
 }
 
-// hearsICMPv6 reports whether a message of a type arrives.
+// hearsICMPv6 sends an ICMPv6 message of the given type and reports whether the message arrives.
 func hearsICMPv6(from, to place, source, dest string, kind byte) (heard bool, err error) {
 	const icmp = "ip6:ipv6-icmp"
 	var in, out net.PacketConn

@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestNodes tries every route into a cluster: from each place, by each node, to a task on
-// each node. The task must see the client's address.
+// TestNodes tries every path into a cluster: from each kind of client, through each node, to a task on each
+// node. The task must see the client's IP address.
 func TestNodes(t *testing.T) {
 	eachVersion(t, func(t *testing.T, v version) {
 		t.Run("plain", func(t *testing.T) { everyWay(t, v, ingress) })
@@ -47,13 +47,15 @@ func everyWay(t *testing.T, v version, kind func(*api.Network)) {
 					hit.want(hit.ns, proto, at, name+own)
 					hit.want(hit.ns, proto, fmt.Sprintf("127.0.0.1:%d", port), name+"@"+hit.addr.String())
 					for k, from := range b.nodes {
-						// From a host to another's port, and from a task, which other hosts
-						// see as its host.
+						// Connect to another host's published port, both from a host and from a task. Other
+						// hosts see the task's traffic as coming from the task's host.
 						seen := from.addr.String()
 						if from == home && from != hit {
-							seen = hit.addr.String() // a host drops packets from its own address
+							// the source IP address is rewritten, because a host drops incoming packets that
+							// have its own IP address as the source
+							seen = hit.addr.String()
 							if v == ipv6 {
-								seen = "@" + from.addr.String() // it handles them itself
+								seen = "@" + from.addr.String() // with IPv6, the client's host handles these connections itself
 							}
 						}
 						if from != hit {
@@ -63,7 +65,7 @@ func everyWay(t *testing.T, v version, kind func(*api.Network)) {
 						}
 						own := fmt.Sprintf("10.0.0.%d", 11+k)
 						if i == j {
-							own = "169.254.1.1" // the task itself
+							own = "169.254.1.1" // the task connects to itself (hairpin)
 						}
 						hit.want(tasks[from], proto, at, name+own)
 					}
@@ -81,7 +83,8 @@ func everyWay(t *testing.T, v version, kind func(*api.Network)) {
 	}
 }
 
-// TestOwnTask: a host reaches its own task by another node's port, also if no network card corrects the checksums.
+// TestOwnTask checks that a host can reach its own task through another node's published port, even if no
+// network card recomputes the checksums.
 func TestOwnTask(t *testing.T) {
 	eachVersion(t, func(t *testing.T, v version) {
 		for name, kind := range map[string]func(*api.Network){
@@ -108,7 +111,7 @@ func TestOwnTask(t *testing.T) {
 	})
 }
 
-// noChecksums has the kernel compute the checksums of what an interface sends.
+// noChecksums disables transmit checksum offload on an interface, so that the kernel computes the checksums itself.
 func noChecksums(iface string) error {
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

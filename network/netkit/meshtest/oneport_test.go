@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOnePort: a client uses one source port towards all nodes at once, as a load balancer
-// in front of them does, and they redirect it to one task. The task must see separate
-// connections with the client's address, which do not affect each other, and each datagram
-// must be answered by the node that it was sent to.
+// TestOnePort covers a client that uses the same source port to connect to all nodes at once, as an external
+// load balancer does. All nodes forward the traffic to the same task. The task must see separate, independent
+// connections with the client's IP address, and each datagram must be answered by the node that it was sent
+// to.
 func TestOnePort(t *testing.T) {
 	b := newBed(t, 4)
 	b.network("ing", "10.0.0.0/24", ingress)
@@ -45,7 +45,7 @@ func TestOnePort(t *testing.T) {
 				}
 			}
 		}
-		// The end of one connection does not affect the others.
+		// Closing one connection must not affect the other connections.
 		_ = conns[0].(*net.TCPConn).SetLinger(0)
 		_ = conns[0].Close()
 		for i, c := range conns[1:] {
@@ -87,7 +87,7 @@ func TestOnePort(t *testing.T) {
 	})
 }
 
-// dialFrom connects from a port that may be in use for other destinations.
+// dialFrom connects from a local port that may already be in use for connections to other destinations.
 func dialFrom(from place, local, to string) (c net.Conn, err error) {
 	own, err := net.ResolveTCPAddr("tcp4", local)
 	if err != nil {

@@ -11,21 +11,23 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// plainWay leads from a client to a server over the same kinds of interfaces as the mesh does, without shoal.
+// plainWay is a baseline network path from a client to a server. It uses the same kinds of interfaces as the
+// routing mesh, but does not use shoal.
 type plainWay struct {
 	b                   *testing.B
-	next                int       // last byte of the next host's address
-	client, entry, home plainHost // the client sends to entry; the server is behind home
+	next                int       // last byte of the IP address of the next host that is added
+	client, entry, home plainHost // the client sends to the entry host; the server is attached to the home host
 	server              plainHost
 }
 
-// plainHost is a namespace with its IPv4 address. It has the IPv6 address that belongs to that, too.
+// plainHost is a network namespace with its IPv4 address. The namespace also has the corresponding IPv6 address.
 type plainHost struct {
 	*nettest.NS
 	addr string
 }
 
-// newPlainWay plugs hosts into the bed's switch, with up to three addresses from 192.0.2.first on.
+// newPlainWay connects hosts to the testbed's switch. The hosts use up to three consecutive IP addresses,
+// starting at 192.0.2.<first>.
 func newPlainWay(b *testing.B, first int) *plainWay {
 	b.Helper()
 	w := &plainWay{b: b, next: first, server: plainHost{nettest.NewNS(b), "10.9.0.2"}}
@@ -48,10 +50,10 @@ func (w *plainWay) plug() plainHost {
 	return h
 }
 
-// The addresses within the tunnel.
+// These are the IP addresses of the two ends inside the tunnel.
 const entryEnd, homeEnd = "10.9.1.1", "10.9.1.2"
 
-// addTunnel makes the client send to another host, which has a VXLAN tunnel to the server's.
+// addTunnel makes the client send to a separate entry host, which has a VXLAN tunnel to the server's host.
 func (w *plainWay) addTunnel(over version) {
 	const vxlan = "ip link add bare type vxlan id 9 dstport 4789 nolearning local %s remote %s"
 	w.entry = w.plug()
@@ -63,7 +65,7 @@ func (w *plainWay) addTunnel(over version) {
 	w.entry.route(w.server.addr, homeEnd, "main")
 }
 
-// routed completes the way with routes alone.
+// routed completes the network path from the client to the server using only routes, without NAT.
 func (w *plainWay) routed() path {
 	w.client.route(w.server.addr, w.entry.addr, "main")
 	if w.entry != w.home {
@@ -72,8 +74,9 @@ func (w *plainWay) routed() path {
 	return path{w.client, w.server.addr + ":80", listenBoth(w.server.NS)}
 }
 
-// published completes it with the least that publishes a port with the client's address: one host rewrites
-// the destination, and the other sends replies back by the tunnel. Nothing is filtered.
+// published completes the network path with the minimal rules that publish a port and preserve the client's
+// IP address. One host rewrites the destination address, and the other host sends replies back through the
+// tunnel. No packets are filtered.
 func (w *plainWay) published() path {
 	for v, f := range map[version]string{ipv4: "ip", ipv6: "ip6"} {
 		w.entry.rules(f, "nat hook prerouting priority dstnat", "tcp dport 8080 dnat to "+v.text(w.server.addr+":80"))
@@ -98,7 +101,7 @@ func (h plainHost) sh(format string, args ...any) {
 	h.Must(func() error { _, err := command(fmt.Sprintf(format, args...)); return err })
 }
 
-// connect gives an interface its addresses, and makes the host a router.
+// connect assigns IPv4 and IPv6 addresses to an interface, and enables IP forwarding on the host.
 func (h plainHost) connect(iface, addr string) {
 	h.sh("ip link set %[1]s up; ip addr add %[2]s/24 dev %[1]s; ip addr add %[3]s/120 dev %[1]s nodad", iface, addr, ipv6.text(addr))
 	h.sh("echo 1 > /proc/sys/net/ipv4/ip_forward; echo 1 > /proc/sys/net/ipv6/conf/all/forwarding")
@@ -108,7 +111,7 @@ func (h plainHost) route(to, via, table string) {
 	h.sh("ip route add %s via %s table %[5]s; ip route add %[3]s via %[4]s table %[5]s", to, via, ipv6.text(to), ipv6.text(via), table)
 }
 
-// rules adds a chain at a hook.
+// rules adds an nftables chain with the given rules at a netfilter hook.
 func (h plainHost) rules(family, hook, rules string) {
 	h.sh("nft 'table %s plain { chain %s { type %s; %s; }; }'", family, strings.ReplaceAll(hook, " ", "_"), hook, rules)
 }

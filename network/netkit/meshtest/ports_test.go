@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit/nettest"
 )
 
-// TestHostPort: a port that a task publishes in host mode behaves like one of the mesh.
+// TestHostPort checks that a port that a task publishes in host mode behaves like a port of the routing mesh.
 func TestHostPort(t *testing.T) { eachVersion(t, hostPort) }
 
 func hostPort(t *testing.T, v version) {
@@ -33,13 +33,13 @@ func hostPort(t *testing.T, v version) {
 		h.want(other, proto, "192.0.2.1:9090", "web 10.2.0.7")
 		h.want(web, proto, "192.0.2.1:9090", "web 169.254.1.1")
 	}
-	h.service("s1", "a", "10.1.0.5", 0) // it gets no new connections
+	h.service("s1", "a", "10.1.0.5", 0) // remove the task from the service, so that the task gets no new connections
 	h.set()
 	h.refused(h.client, "tcp", "192.0.2.1:9090")
 }
 
-// TestDaemonPorts: containers cannot reach the daemon of any node, but other ports of these
-// hosts.
+// TestDaemonPorts checks that containers cannot reach the shoal daemon's port on any node, but can reach
+// other ports on the same hosts.
 func TestDaemonPorts(t *testing.T) {
 	h := newHost(t)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
@@ -60,7 +60,7 @@ func TestDaemonPorts(t *testing.T) {
 	h.want(self{}, "udp", "192.0.2.2:2377", "daemon 192.0.2.1")
 	for _, addr := range []string{"192.0.2.1:2377", "192.0.2.2:2377"} {
 		h.refused(a, "tcp", addr)
-		// The kernel limits the rate of its ICMP errors, so there may be none.
+		// The kernel rate-limits ICMP errors, so the UDP request may time out instead of being refused.
 		if got, err := getWithin(silence, a, "udp", addr); err == nil {
 			t.Errorf("udp %s answers %q", addr, got)
 		}
@@ -70,9 +70,9 @@ func TestDaemonPorts(t *testing.T) {
 	h.want(a, "tcp", "192.0.2.1:2378", "the host itself")
 }
 
-// TestPublishedNamesPort: a service that publishes port 53 gets what is sent to this host's
-// addresses, but neither containers' DNS queries nor those of the host to its own server,
-// with or without tasks behind the port.
+// TestPublishedNamesPort checks that a service that publishes port 53 receives the traffic that is sent to
+// this host's IP addresses. The service must not intercept the DNS queries of containers, or the host's
+// queries to its own DNS server, whether or not the service has tasks.
 func TestPublishedNamesPort(t *testing.T) {
 	h := newHost(t)
 	h.network("ing", "10.0.0.0/24", ingress)
@@ -80,7 +80,8 @@ func TestPublishedNamesPort(t *testing.T) {
 	h.serve(web, "web")
 	h.service("s1", "ing", "10.0.0.5", 53, web)
 	h.set()
-	h.silent(other, "udp", "169.254.1.1:53") // clients ask again, and the daemon may be back by then
+	// a DNS query is dropped instead of refused, because clients retry and the daemon may be running again by then
+	h.silent(other, "udp", "169.254.1.1:53")
 	h.refused(other, "udp", "169.254.1.1:54")
 	here := task{NS: nettest.Here(t)}
 	h.serveAt(&here, "169.254.1.1:53", "names")
@@ -104,7 +105,8 @@ func TestPublishedNamesPort(t *testing.T) {
 	undisturbed()
 }
 
-// TestDaemonsPort: containers do not reach other nodes' daemons, but tasks on a port of the same number.
+// TestDaemonsPort checks that containers cannot reach the daemons of other nodes, but can reach tasks that
+// listen on the same port number as the daemons.
 func TestDaemonsPort(t *testing.T) {
 	eachVersion(t, func(t *testing.T, v version) {
 		h := newHostOf(t, v)
@@ -136,8 +138,8 @@ func TestDaemonsPort(t *testing.T) {
 	})
 }
 
-// TestSmallMTU: if packets between nodes are too small for IPv6, clients who use it get the tasks of the node
-// that they ask, and are refused where there are none.
+// TestSmallMTU covers an MTU between nodes that is too small for IPv6. IPv6 clients are then served only by
+// tasks on the node that they connect to, and are refused if that node has no tasks.
 func TestSmallMTU(t *testing.T) {
 	b := newBedOf(t, ipv6, 2)
 	b.network("ing", "10.0.0.0/24", ingress)

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// TestSleepingService checks that connections to a service without tasks wait for one, by TCP
-// and UDP, from clients of every kind, and that they see nothing of it.
+// TestSleepingService checks that TCP and UDP connections to a service that is scaled to zero wait until a
+// task is running. This must work for every kind of client, and the clients must not see any error.
 func TestSleepingService(t *testing.T) { eachVersion(t, sleepingService) }
 
 func sleepingService(t *testing.T, v version) {
@@ -32,7 +32,7 @@ func sleepingService(t *testing.T, v version) {
 	}
 	for _, proto := range []string{"tcp", "udp"} {
 		asleep()
-		h.refused(self{}, proto, "127.0.0.1:8080") // a health checker
+		h.refused(self{}, proto, "127.0.0.1:8080") // a local client, such as a health check, is refused and does not wake the service
 		if got := h.asked.Take(); len(got) > 0 {
 			t.Errorf("%s: a client that may not, woke %s", proto, got)
 		}
@@ -60,11 +60,11 @@ func sleepingService(t *testing.T, v version) {
 		if len(got) != 1 || got[0] != "s1" {
 			t.Errorf("%s: requested tasks of %s", proto, got)
 		}
-		time.Sleep(100 * time.Millisecond) // so that most clients have to wait
+		time.Sleep(100 * time.Millisecond) // delay the task, so that most clients have to wait for it
 		start := time.Now()
 		asleep(web)
 		clients.Wait()
-		h.asked.Take() // of those that came later
+		h.asked.Take() // discard the wake-up requests from clients that connected later
 		t.Logf("%s: all were served %s after the task", proto, time.Since(start).Round(time.Millisecond))
 		h.want(self{}, proto, "127.0.0.1:8080", "web @192.0.2.1")
 	}

@@ -10,14 +10,14 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/notify"
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 	"shoal/network/netkit/nettest"
 )
 
 func portName(id lb.PortID) string { return fmt.Sprintf("%s %d", id.Protocol, id.Published) }
 
-// traffic returns what a mesh has counted, by protocol and port.
+// traffic returns the traffic counters of a routing mesh, keyed by protocol and port.
 func traffic(t *testing.T, m *lb.Mesh) map[string]lb.Traffic {
 	t.Helper()
 	counted, err := m.Traffic()
@@ -31,8 +31,9 @@ func traffic(t *testing.T, m *lb.Mesh) map[string]lb.Traffic {
 	return out
 }
 
-// TestTraffic: each connection through a published port counts once, wherever it comes from,
-// and others do not. Changes of services and restarts reset nothing.
+// TestTraffic checks that each connection through a published port is counted exactly once, wherever it comes
+// from, and that other connections are not counted. Service changes and daemon restarts must not reset the
+// counters.
 func TestTraffic(t *testing.T) { eachVersion(t, trafficCounts) }
 
 func trafficCounts(t *testing.T, v version) {
@@ -44,10 +45,10 @@ func trafficCounts(t *testing.T, v version) {
 	here := task{NS: nettest.Here(t)}
 	h.serveAt(&here, "169.254.1.1:53", "names")
 	h.service("s1", "ing", "10.0.0.5", 8080, web)
-	h.service("s2", "ing", "10.0.0.6", 80, other) // the port that virtual addresses are asked on
+	h.service("s2", "ing", "10.0.0.6", 80, other) // publish port 80, which is also the port that clients use on virtual IPs
 	h.service("s3", "ing", "10.0.0.8", 53)
 	h.set()
-	headers := uint64(20 + 8) // of IP and UDP
+	headers := uint64(20 + 8) // size of the IP and UDP headers
 	if v == ipv6 {
 		headers = 40 + 8
 	}
@@ -65,11 +66,12 @@ func trafficCounts(t *testing.T, v version) {
 				received, sent = received+headers+uint64(len("hello\n")), sent+headers+uint64(len(said+"\n"))
 			}
 		}
-		h.want(other, proto, "10.0.0.5:80", "web 10.0.0.9") // a virtual address
-		h.want(other, proto, "10.0.0.7:80", "web 10.0.0.9") // the task itself
+		h.want(other, proto, "10.0.0.5:80", "web 10.0.0.9") // a connection to a virtual IP, which is not counted
+		h.want(other, proto, "10.0.0.7:80", "web 10.0.0.9") // a direct connection to the task, which is not counted
 		h.want(other, proto, "169.254.1.1:53", "names 10.0.0.9")
 		h.refused(h.client, proto, "192.0.2.1:53")
-		if said, err := getWithin(silence, self{}, proto, v.text("10.0.0.5:8080")); err == nil { // virtual addresses are for containers
+		// virtual IPs are reachable only from containers, not from the host
+		if said, err := getWithin(silence, self{}, proto, v.text("10.0.0.5:8080")); err == nil {
 			t.Errorf("%s: a virtual address answers its host %q", proto, said)
 		}
 	}
@@ -79,7 +81,7 @@ func trafficCounts(t *testing.T, v version) {
 	check := func(when string, m *lb.Mesh) {
 		t.Helper()
 		got := traffic(t, m)
-		// A TCP connection has at least three packets of its client and two of its task.
+		// A TCP connection consists of at least three packets from the client and two packets from the task.
 		if tcp := got["tcp 8080"]; tcp.Received < 5*3*40 || tcp.Sent < 5*2*40 {
 			t.Errorf("%s: of TCP, %+v is counted", when, tcp)
 		} else {
@@ -110,7 +112,8 @@ func trafficCounts(t *testing.T, v version) {
 	check("after a restart of the daemon", h.mesh)
 }
 
-// TestTrafficOfNodes: the node counts by which the client came in, and no other.
+// TestTrafficOfNodes checks that a connection is counted only by the node through which the client entered
+// the cluster.
 func TestTrafficOfNodes(t *testing.T) {
 	b := newBed(t, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
@@ -123,7 +126,8 @@ func TestTrafficOfNodes(t *testing.T) {
 			one.want(b.client, proto, one.at(8080), "web "+clientAddr)
 		}
 		two.want(b.client, proto, two.at(8080), "web "+clientAddr)
-		one.want(two.ns, proto, one.at(8080), "web "+one.addr.String()) // back to where it came from
+		// this connection is routed back to the node that it came from
+		one.want(two.ns, proto, one.at(8080), "web "+one.addr.String())
 	}
 	for n, want := range map[*node]uint64{one: 4, two: 1} {
 		resp, err := n.control.Get("http://node/traffic")

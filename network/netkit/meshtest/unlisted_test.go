@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// TestUnlistedClients: tasks on the ingress network are clients of published ports, also of
-// nodes that are not told of them and have no route to them.
+// TestUnlistedClients checks that tasks on the ingress network can connect to published ports, including on
+// nodes that have not been told about these tasks and have no route to them.
 func TestUnlistedClients(t *testing.T) {
 	for name, filter := range map[string]int{"no reverse path check": 0, "strict": 1, "loose": 2} {
 		t.Run(name, func(t *testing.T) { unlistedClients(t, ingress, filter) })
@@ -46,9 +46,9 @@ func unlistedClients(t *testing.T, kind func(*api.Network), filter int) {
 		one.want(client, proto, three.at(8080), "web 192.0.2.1")
 		one.refused(client, proto, one.at(8081))
 	}
-	one.refused(client, "tcp", one.at(8082)) // by the host
+	one.refused(client, "tcp", one.at(8082)) // the host itself refuses this connection
 
-	// The host also tells the client that its packets are too large.
+	// The host must also send the client an ICMP error when the client's packets are too large.
 	two.sh("ip link set $(ip -o route get 10.0.0.13 | grep -o 'shl[^ ]*') mtu 1000")
 	sink := deaf.ListenUDP(":80")
 	conn, err := dial(client, "udp", one.at(8081), patient)
@@ -64,8 +64,9 @@ func unlistedClients(t *testing.T, kind func(*api.Network), filter int) {
 	})
 }
 
-// TestFalseSenders: a node does not speak for tasks of the node that it speaks to, nor for
-// unknown ones of networks whose tasks have a route.
+// TestFalseSenders checks that a node drops tunnel packets with a spoofed source address. Another node must
+// not use the IP address of one of the receiving node's own tasks, or an unknown IP address in a network in
+// which every task has a route.
 func TestFalseSenders(t *testing.T) {
 	b := newBed(t, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
@@ -80,7 +81,7 @@ func TestFalseSenders(t *testing.T) {
 		to    *task
 		heard bool
 	}{
-		{"10.0.0.11", web, true}, // the test's packets are right
+		{"10.0.0.11", web, true}, // a legitimate source address, which proves that the test's packets are well-formed
 		{"10.0.0.13", web, false},
 		{"10.0.0.12", web, false},
 		{"10.1.0.12", web, false},
@@ -109,8 +110,9 @@ func TestFalseSenders(t *testing.T) {
 	}
 }
 
-// TestRouteOfClient: a client's connections stay open while its task's node is told of the
-// client and no longer is, whichever end speaks first, and over restarts of the daemon there.
+// TestRouteOfClient checks that a client's connections stay open while the node of the server task learns
+// about the client and then forgets the client again. This must hold whichever side sends first, and across
+// restarts of that node's daemon.
 func TestRouteOfClient(t *testing.T) {
 	b := newBed(t, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
@@ -166,7 +168,7 @@ type line struct {
 	clientFirst  bool
 }
 
-// works sends something in both directions.
+// works checks that data can be sent over the connection in both directions.
 func (l *line) works() error {
 	first, second := l.task, l.client
 	if l.clientFirst {
@@ -209,7 +211,7 @@ func exchange(t *testing.T, from place, at string, task net.PacketConn, clientFi
 	return &line{client, talk{task, with}, clientFirst}
 }
 
-// talk is a UDP socket as the connection to one client.
+// talk adapts a UDP socket so that it acts as a connection to a single client.
 type talk struct {
 	net.PacketConn
 	with net.Addr

@@ -14,9 +14,10 @@ import (
 	"shoal/network/netkit/nettest"
 )
 
-// BenchmarkVersions compares what requests and connections through the mesh cost by IPv4 and by IPv6, in
-// processor time of the kernel, as BenchmarkMeter does. The same way without shoal, with routes alone ("plain")
-// and with the fewest rules that publish a port ("nat"), shows what the kernel's IPv6 costs anybody.
+// BenchmarkVersions compares the cost of requests and connections through the routing mesh over IPv4 and over
+// IPv6. Like BenchmarkMeter, it measures kernel CPU time. Two baselines without shoal show the overhead of
+// IPv6 in the kernel itself: one with only routes ("plain"), and one with the minimal rules that publish a
+// port ("nat").
 func BenchmarkVersions(b *testing.B) {
 	c := newBedOf(b, ipv6, 2)
 	c.network("ing", "10.0.0.0/24", ingress)
@@ -51,8 +52,9 @@ func BenchmarkVersions(b *testing.B) {
 	}
 }
 
-// compareVersions reports medians over all turns. The speed of a shared machine changes by more than the
-// versions differ, so each turn is short, and IPv6 is compared with the IPv4 of the same turn.
+// compareVersions reports the medians over all benchmark rounds. The speed of a shared machine varies by more
+// than the difference between IPv4 and IPv6. Each round is therefore short, and IPv6 is compared with the
+// IPv4 result of the same round.
 func compareVersions(b *testing.B, paths map[string]path, measure func(*testing.B, place, string, net.Listener, int) []float64) {
 	const averages = 4
 	four, more := map[string][]float64{}, map[string][]float64{}
@@ -77,7 +79,7 @@ func median(xs []float64) float64 {
 	return xs[len(xs)/2]
 }
 
-// path is a way from a client to a server that listens on both versions.
+// path is a network path from a client to a server that listens on both IPv4 and IPv6.
 type path struct {
 	client    place
 	at        string
@@ -88,7 +90,7 @@ func listenBoth(ns *nettest.NS) map[version]net.Listener {
 	return map[version]net.Listener{ipv4: ns.Listen("0.0.0.0:80"), ipv6: ns.Listen("[::]:80")}
 }
 
-// connections returns what it costs to open and reset connections, in nanoseconds: several averages.
+// connections measures the cost of opening and resetting a connection, and returns several averages in nanoseconds.
 func connections(b *testing.B, client place, at string, ln net.Listener, averages int) (cost []float64) {
 	b.Helper()
 	const each = 20
@@ -97,7 +99,7 @@ func connections(b *testing.B, client place, at string, ln net.Listener, average
 		b.Fatal(err)
 	}
 	defer f.Close()
-	accept := int(f.Fd()) // and blocking from now on
+	accept := int(f.Fd()) // calling Fd also switches the socket to blocking mode
 	target := netip.MustParseAddrPort(at)
 	var to unix.Sockaddr = &unix.SockaddrInet6{Addr: target.Addr().As16(), Port: int(target.Port())}
 	family := unix.AF_INET6

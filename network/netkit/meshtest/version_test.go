@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 )
 
-// Tests name IPv4 addresses. With IPv6, the same addresses mean the IPv6 ones that belong to them, so that
-// each test can run for both.
+// The tests are written with IPv4 addresses. When a test runs with IPv6, each IPv4 address is translated to
+// its corresponding IPv6 address, so that the same test covers both IP versions.
 
 // version is the IP version that clients use.
 type version bool
@@ -22,18 +22,18 @@ const (
 	ipv6 version = true
 )
 
-// eachVersion runs a test for both versions.
+// eachVersion runs a test once with IPv4 and once with IPv6.
 func eachVersion(t *testing.T, test func(t *testing.T, v version)) {
 	t.Run("IPv4", func(t *testing.T) { test(t, ipv4) })
 	t.Run("IPv6", func(t *testing.T) { test(t, ipv6) })
 }
 
 var (
-	pool  = netip.MustParsePrefix("fd00:1::/96")   // of the cluster's networks
-	hosts = netip.MustParsePrefix("2001:db8::/96") // of the hosts
+	pool  = netip.MustParsePrefix("fd00:1::/96")   // IPv6 prefix of the cluster's networks
+	hosts = netip.MustParsePrefix("2001:db8::/96") // IPv6 prefix of the hosts
 )
 
-// of returns the address that belongs to an IPv4 one.
+// of returns the IP address that corresponds to an IPv4 address in this IP version.
 func (v version) of(a netip.Addr) netip.Addr {
 	within := &api.Network{IPv6: pool}
 	switch {
@@ -49,7 +49,7 @@ func (v version) of(a netip.Addr) netip.Addr {
 	return within.IPv6Of(a)
 }
 
-// text translates an address, perhaps with a port, as text.
+// text translates an IP address string, with an optional port, to this IP version.
 func (v version) text(s string) string {
 	if at, err := netip.ParseAddrPort(s); err == nil {
 		return netip.AddrPortFrom(v.of(at.Addr()), at.Port()).String()
@@ -60,8 +60,9 @@ func (v version) text(s string) string {
 	return s
 }
 
-// answer translates what a task answers: its name, and its client's address. @192.0.2.1 is the address that
-// stands for a node.
+// answer translates a task's expected response to this IP version. The response consists of the task's name
+// and the client's IP address. An address with an @ prefix, such as @192.0.2.1, means the IP address that
+// represents that node.
 func (v version) answer(s string) string {
 	name, client, _ := strings.Cut(s, " ")
 	if node, ok := strings.CutPrefix(client, "@"); ok {

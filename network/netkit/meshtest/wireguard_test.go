@@ -24,14 +24,14 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/overlay"
 	"shoal/network/wireguard"
 )
 
-// wireguardCommand makes the test binary serve WireGuard.
+// wireguardCommand is the argument that makes the test binary run a userspace WireGuard device.
 const wireguardCommand = "wireguard"
 
 func beWireGuard(name string) int {
@@ -45,14 +45,14 @@ func beWireGuard(name string) int {
 	return 0
 }
 
-// crypt is a node's part in encrypted networks.
+// crypt holds a test node's state for encrypted networks.
 type crypt struct {
 	overlay *overlay.Overlay
 	ring    *wireguard.Keyring
 	state   *api.NodeState
 }
 
-// soon is a rotation that waits only for other nodes.
+// soon is a key rotation policy that waits only for the other nodes, with no additional delays.
 var soon = wireguard.Rotation{Period: time.Hour}
 
 func newCrypt(log *zap.Logger) (*overlay.Overlay, *crypt, error) {
@@ -94,8 +94,8 @@ func (n *node) keys() (w api.WireGuard) {
 	return w
 }
 
-// rotate takes steps until the node's keys are as wanted, and sends them to the other nodes
-// after a while.
+// rotate performs key rotation steps until the done function accepts the node's keys. It then calls the while
+// function, and only afterwards sends the keys to the other nodes.
 func (b *bed) rotate(n *node, what string, done func(api.WireGuard) bool, while func()) {
 	b.t.Helper()
 	now := time.Now()
@@ -115,7 +115,7 @@ func (b *bed) rotate(n *node, what string, done func(api.WireGuard) bool, while 
 	b.t.Fatalf("%s has not %s: %+v", n.id, what, n.keys())
 }
 
-// newClosedBed returns a bed whose nodes drop all incoming IPv6.
+// newClosedBed returns a testbed whose nodes drop all incoming IPv6 packets.
 func newClosedBed(t *testing.T, n int) *bed {
 	t.Helper()
 	b := newBed(t, n)
@@ -129,11 +129,11 @@ func encrypted(n *api.Network) {
 	n.Spec.DriverConfiguration = &swarm.Driver{Name: "overlay", Options: map[string]string{api.OptionEncrypted: ""}}
 }
 
-// raw returns an address as packets contain it.
+// raw returns an IP address in the binary form in which it appears in packets.
 func raw(addr string) string { return string(netip.MustParseAddr(addr).AsSlice()) }
 
-// TestEncrypted captures the wire while tasks communicate on an encrypted network and on a
-// plain one.
+// TestEncrypted captures the traffic between nodes while tasks communicate on an encrypted network and on an
+// unencrypted network.
 func TestEncrypted(t *testing.T) {
 	b := newClosedBed(t, 3)
 	b.network("open", "10.4.0.0/24", plain)
@@ -160,7 +160,7 @@ func TestEncrypted(t *testing.T) {
 		one.want(closed[0], proto, "10.5.0.100:80", "confidential-2 10.5.0.11")
 	}
 	one.refused(closed[0], "tcp", "10.5.0.99:80")
-	// Neither content nor addresses are readable.
+	// Neither the payload nor the tasks' IP addresses on the encrypted network may appear in the captured traffic.
 	c.Without("readable-o2", "confidential", raw("10.5.0.11")+raw("10.5.0.12"), raw("10.5.0.12")+raw("10.5.0.11"), raw("10.5.0.13")+raw("10.5.0.12"))
 
 	t.Run("nobody writes to it in the clear", func(t *testing.T) {
@@ -251,8 +251,8 @@ func TestEncrypted(t *testing.T) {
 	})
 }
 
-// TestEncryptedFailsClosed removes parts of the encrypted tunnel while the node's process
-// is stopped, so that it repairs nothing: no packet may leave unencrypted.
+// TestEncryptedFailsClosed removes parts of the encrypted tunnel while the node's process is suspended and
+// therefore cannot repair the tunnel. No packet may leave the node unencrypted.
 func TestEncryptedFailsClosed(t *testing.T) {
 	b := newClosedBed(t, 2)
 	b.network("open", "10.4.0.0/24", plain)
@@ -292,7 +292,8 @@ func TestEncryptedFailsClosed(t *testing.T) {
 			if err := one.process.Process.Signal(syscall.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
-			defer func() { _ = one.process.Process.Signal(syscall.SIGCONT) }() // or it never ends
+			// resume the process in any case, because a suspended process would never exit
+			defer func() { _ = one.process.Process.Signal(syscall.SIGCONT) }()
 			one.sh(damage)
 			c := nettest.Listen(t, "")
 			for _, proto := range []string{"tcp", "udp"} {
@@ -313,8 +314,8 @@ func TestEncryptedFailsClosed(t *testing.T) {
 	}
 }
 
-// TestEncryptedIsRemoved removes the network while its tasks still send, as when they are
-// slow to stop.
+// TestEncryptedIsRemoved removes an encrypted network while its tasks are still sending packets, as happens
+// when tasks are slow to stop.
 func TestEncryptedIsRemoved(t *testing.T) {
 	t.Run("the only one", func(t *testing.T) { removeEncrypted(t, false) })
 	t.Run("one of two", func(t *testing.T) { removeEncrypted(t, true) })
@@ -330,7 +331,7 @@ func removeEncrypted(t *testing.T, another bool) {
 	c1 := b.idle(one, "closed", "10.5.0.11/24", "c1")
 	c2 := b.idle(two, "closed", "10.5.0.12/24", "c2")
 	var k1 *task
-	if another { // then the tunnel stays
+	if another { // with a second encrypted network, the encrypted tunnel is not removed
 		b.network("kept", "10.6.0.0/24", encrypted)
 		k1 = b.idle(one, "kept", "10.6.0.11/24", "k1")
 		b.run(two, "kept", "10.6.0.12/24", "k2")
@@ -354,7 +355,7 @@ func removeEncrypted(t *testing.T, another bool) {
 		n.tell(s)
 	}
 	for _, step := range []func(){
-		func() { removed(one) }, // the other node does not know yet
+		func() { removed(one) }, // the other node does not know yet that the network was removed
 		func() { one.sh("ip route del 10.5.0.11") },
 		func() { removed(two) },
 	} {
@@ -380,11 +381,11 @@ func removeEncrypted(t *testing.T, another bool) {
 	c.Without("readable-o2", "confidential", "still here", raw("10.5.0.11")+raw("10.5.0.12"), raw("10.5.0.12")+raw("10.5.0.11"))
 }
 
-// serving lists the processes that serve the device of the host that it runs on.
+// serving is a shell command that lists the userspace WireGuard processes of the host on which the command runs.
 const serving = "for p in $(pgrep -x -f '.*exe " + wireguardCommand + " " + netkit.WireGuard + "'); do [ $(readlink /proc/$p/ns/net) != $(readlink /proc/self/ns/net) ] || echo $p; done"
 
-// served returns the process that serves the node's device. If the kernel does that, there
-// is nothing to test.
+// served returns the PID of the userspace process that runs the node's WireGuard device. It skips the test if
+// the kernel implements WireGuard.
 func (n *node) served(t *testing.T) (pid string) {
 	t.Helper()
 	if strings.Contains(n.sh("ip -d link show dev "+netkit.WireGuard), " wireguard ") {
@@ -397,7 +398,7 @@ func (n *node) served(t *testing.T) (pid string) {
 	return pids[0]
 }
 
-// sentByWireGuard returns how much the kernel has passed to the node's device.
+// sentByWireGuard returns the number of bytes and packets that the kernel has passed to the node's WireGuard device.
 func (n *node) sentByWireGuard(t *testing.T) (bytes, packets uint64) {
 	t.Helper()
 	n.ns.Must(func() error {
@@ -423,14 +424,14 @@ func kernelAtLeast(t *testing.T, major, minor int) bool {
 	return have[0] > major || have[0] == major && have[1] >= minor
 }
 
-// chatter sends a numbered packet every millisecond and counts the answers.
+// chatter sends a numbered packet every millisecond and counts the replies.
 type chatter struct {
 	sent, answered atomic.Int64
 	ended          atomic.Bool
 	stop           func()
 }
 
-// over reports whether all answers have arrived.
+// over reports whether sending has ended and all replies have arrived.
 func (c *chatter) over() bool { return c.ended.Load() && c.answered.Load() >= c.sent.Load() }
 
 func chat(t *testing.T, from *task, to *task, port int) *chatter {
@@ -484,7 +485,7 @@ func chat(t *testing.T, from *task, to *task, port int) *chatter {
 		close(stop)
 		<-sender
 		c.ended.Store(true)
-		wait := patient / 10 // for packets in transit
+		wait := patient / 10 // time to wait for packets that are still in transit
 		if c.over() {
 			wait = 0
 		}
@@ -495,12 +496,12 @@ func chat(t *testing.T, from *task, to *task, port int) *chatter {
 	return c
 }
 
-// losable is how many packets, at one per millisecond, one key change may lose: those
-// between the calls that change a key and the address that belongs to it. Usually few are
-// lost, but on a busy machine the process may be suspended in between.
+// losable is the number of packets, sent at one per millisecond, that may be lost during one key change.
+// Packets are lost between the call that changes a key and the call that changes the key's IP address.
+// Usually only a few are lost, but on a busy machine the process may be suspended between the two calls.
 const losable = 500
 
-// TestKeysRotate changes the keys, and restarts the process of a node, under traffic.
+// TestKeysRotate rotates the WireGuard keys and restarts a node's process while traffic is flowing.
 func TestKeysRotate(t *testing.T) {
 	b := newClosedBed(t, 3)
 	b.network("closed", "10.5.0.0/24", encrypted)
@@ -557,8 +558,8 @@ func TestKeysRotate(t *testing.T) {
 			within(t, patient, "answers", func() bool {
 				return there.answered.Load() > 100 && back.answered.Load() > 100 && third.answered.Load() > 100
 			})
-			// A fault that lasts longer than a change loses far more packets than a busy
-			// machine does during one.
+			// Send many packets after each key change. A fault that persists after the change then loses far
+			// more packets than a busy machine loses during the change.
 			changes := int64(0)
 			more := func() {
 				changes++
@@ -576,7 +577,7 @@ func TestKeysRotate(t *testing.T) {
 			for name, ch := range chatters {
 				lost := ch.sent.Load() - ch.answered.Load()
 				t.Logf("%s: %d of %d packets lost", name, lost, ch.sent.Load())
-				if lost > losable*max(changes-1, 1) { // the last one follows no change
+				if lost > losable*max(changes-1, 1) { // the last batch of packets does not follow a key change, so it is not counted
 					t.Errorf("%s: %d of %d packets lost", name, lost, ch.sent.Load())
 				}
 			}
@@ -588,7 +589,7 @@ func TestKeysRotate(t *testing.T) {
 	}
 }
 
-// echoing returns a connection to a task that returns what it receives.
+// echoing returns a connection to a task that echoes back everything it receives.
 func echoing(t *testing.T, from, to *task) net.Conn {
 	t.Helper()
 	at := netip.AddrPortFrom(to.addr.Addr(), 80).String()

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Capture records the traffic on interfaces of a namespace.
+// Capture records the packets on the interfaces of a network namespace.
 type Capture struct {
 	t    testing.TB
 	file *os.File
@@ -22,8 +22,8 @@ type Capture struct {
 	heard []byte
 }
 
-// Listen captures the traffic of an interface in the caller's namespace, or of all that
-// exist if the name is empty, until the test ends.
+// Listen captures the traffic of an interface in the caller's network namespace until the test ends. If the
+// name is empty, the traffic of all interfaces is captured.
 func Listen(t testing.TB, iface string) *Capture {
 	t.Helper()
 	c, err := Open(t, iface)
@@ -33,7 +33,7 @@ func Listen(t testing.TB, iface string) *Capture {
 	return c
 }
 
-// Open is Listen for goroutines that must not call t.Fatal.
+// Open is like Listen, but returns an error, for use in goroutines that must not call t.Fatal.
 func Open(t testing.TB, iface string) (*Capture, error) {
 	at := &unix.SockaddrLinklayer{Protocol: htons(unix.ETH_P_ALL)}
 	if iface != "" {
@@ -43,7 +43,8 @@ func Open(t testing.TB, iface string) (*Capture, error) {
 		}
 		at.Ifindex = link.Attrs().Index
 	}
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0) // receives nothing before it is bound
+	// with protocol 0, the socket receives no packets until it is bound
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err == nil {
 		err = unix.Bind(fd, at)
 	}
@@ -78,7 +79,8 @@ func (c *Capture) record(packet []byte) {
 	c.heard = append(c.heard, packet...)
 }
 
-// drain records the packets that still wait in the socket. On a busy machine, the reader may be far behind.
+// drain records the packets that are still queued in the socket. On a busy machine, the reading goroutine may
+// be far behind.
 func (c *Capture) drain(fd int, buf []byte) {
 	for began := time.Now(); time.Since(began) < maxDrainTime; {
 		n, err := unix.Read(fd, buf)
@@ -89,24 +91,25 @@ func (c *Capture) drain(fd int, buf []byte) {
 	}
 }
 
-// maxDrainTime ends a capture whose traffic never pauses.
+// maxDrainTime limits how long a stopping capture reads queued packets, in case the traffic never pauses.
 const maxDrainTime = 5 * time.Second
 
 func (c *Capture) stop() {
-	_ = c.file.SetReadDeadline(time.Now()) // it fails only if the capture was stopped before
+	_ = c.file.SetReadDeadline(time.Now()) // setting the deadline fails only if the capture was already stopped
 	<-c.done
 	_ = c.file.Close()
 }
 
-// Heard reports whether some text was captured so far.
+// Heard reports whether the given text appears in the packets captured so far.
 func (c *Capture) Heard(words string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return bytes.Contains(c.heard, []byte(words))
 }
 
-// Without stops the capture. The test fails if an absent text was captured, or if present
-// was not, which proves that the capture worked.
+// Without stops the capture and fails the test if any text in the absent list was captured. It also fails the
+// test if the text in the present parameter was not captured, because that text proves that the capture
+// worked.
 func (c *Capture) Without(present string, absent ...string) {
 	c.t.Helper()
 	c.stop()

@@ -1,5 +1,5 @@
-// Package nettest isolates tests in network namespaces: the test process itself runs in a
-// new one, and creates more for other hosts and containers.
+// Package nettest isolates tests in network namespaces. The test process itself runs in a new namespace, and
+// creates more namespaces to simulate other hosts and containers.
 package nettest
 
 import (
@@ -18,11 +18,11 @@ import (
 	"shoal/network/netkit"
 )
 
-// inside marks the process that already has its own namespace.
+// inside is the environment variable that marks a test process that already runs in its own network namespace.
 const inside = "SHOAL_NETTEST"
 
-// Main runs a package's tests in a new network namespace, with loopback up. TestMain must
-// call it last: it does not return.
+// Main runs a package's tests in a new network namespace, with the loopback interface up. Main does not
+// return, so TestMain must call it last.
 func Main(m *testing.M) {
 	if os.Getenv(inside) == "" {
 		os.Exit(rerun())
@@ -57,13 +57,13 @@ func rerun() int {
 	return 0
 }
 
-// NS is another network namespace: a client's host, or a container.
+// NS is an additional network namespace that simulates a client's host or a container.
 type NS struct {
 	t  testing.TB
 	fd netns.NsHandle
 }
 
-// NewNS creates a namespace that is removed after the test.
+// NewNS creates a network namespace that is removed after the test.
 func NewNS(t testing.TB) *NS {
 	t.Helper()
 	ns := &NS{t: t}
@@ -83,7 +83,7 @@ func NewNS(t testing.TB) *NS {
 	return ns
 }
 
-// Here returns the namespace of the test itself, for helpers that take any.
+// Here returns the test's own network namespace, for helpers that accept any namespace.
 func Here(t testing.TB) *NS {
 	t.Helper()
 	fd, err := netns.Get()
@@ -94,10 +94,11 @@ func Here(t testing.TB) *NS {
 	return &NS{t: t, fd: fd}
 }
 
-// Path returns the path of the namespace, as an engine reports a container's.
+// Path returns the file system path of the network namespace, like the path that the Docker engine reports
+// for a container's namespace.
 func (ns *NS) Path() string { return fmt.Sprintf("/proc/self/fd/%d", ns.fd) }
 
-// Do runs f inside. Sockets opened by f stay in the namespace.
+// Do runs f inside the network namespace. Sockets that f opens stay in that namespace.
 func (ns *NS) Do(f func() error) error {
 	return netkit.OnOwnThread(func() error {
 		if err := netns.Set(ns.fd); err != nil {
@@ -115,14 +116,14 @@ func (ns *NS) Must(f func() error) {
 	}
 }
 
-// Take moves an interface in, renames it, and gives it an address and routes, as the engine
-// does with a container's end.
+// Take moves an interface into the network namespace, renames the interface, and gives it an IP address and
+// routes. The Docker engine does the same with the container's end of a veth pair.
 func (ns *NS) Take(iface, name string, addr netip.Prefix, routes ...*netlink.Route) {
 	ns.t.Helper()
 	ns.TakeFrom(nil, iface, name, addr, routes...)
 }
 
-// TakeFrom is Take from a namespace other than the test's own.
+// TakeFrom is like Take, but moves the interface from a network namespace other than the test's own.
 func (ns *NS) TakeFrom(from *NS, iface, name string, addr netip.Prefix, routes ...*netlink.Route) {
 	ns.t.Helper()
 	move := func() error {
@@ -165,7 +166,8 @@ func (ns *NS) TakeFrom(from *NS, iface, name string, addr netip.Prefix, routes .
 	})
 }
 
-// address returns an address that is usable at once: the kernel probes IPv6 ones for a second.
+// address returns an interface address that is usable immediately. For IPv6, it disables duplicate address
+// detection, which takes the kernel a second.
 func address(p netip.Prefix) *netlink.Addr {
 	a := &netlink.Addr{IPNet: netkit.IPNet(p)}
 	if p.Addr().Is6() {
@@ -174,8 +176,8 @@ func address(p netip.Prefix) *netlink.Addr {
 	return a
 }
 
-// Connect links the test's own namespace and ns with a veth pair. here and there are the
-// addresses of its ends; ns routes everything over it.
+// Connect links the test's own network namespace and ns with a veth pair. The parameters here and there are
+// the IP addresses of the two ends. The default route of ns goes through the veth pair.
 func (ns *NS) Connect(iface string, here, there netip.Prefix) {
 	ns.t.Helper()
 	attrs := netlink.NewLinkAttrs()
@@ -195,7 +197,7 @@ func (ns *NS) Connect(iface string, here, there netip.Prefix) {
 	ns.Take(iface+"p", "eth0", there, &netlink.Route{Gw: here.Addr().AsSlice()})
 }
 
-// Switch creates a bridge in the test's own namespace.
+// Switch creates a Linux bridge in the test's own network namespace.
 func Switch(t testing.TB, name string) {
 	t.Helper()
 	attrs := netlink.NewLinkAttrs()
@@ -211,7 +213,7 @@ func Switch(t testing.TB, name string) {
 	t.Cleanup(func() { _ = netlink.LinkDel(br) })
 }
 
-// Plug connects ns to a bridge with a veth pair, and gives it an address and an MTU.
+// Plug connects ns to a Linux bridge with a veth pair, and sets the IP address and MTU of the new interface.
 func (ns *NS) Plug(bridge, cable string, addr netip.Prefix, mtu int) {
 	ns.t.Helper()
 	br, err := netlink.LinkByName(bridge)
@@ -231,7 +233,7 @@ func (ns *NS) Plug(bridge, cable string, addr netip.Prefix, mtu int) {
 	ns.Take(cable+"p", "eth0", addr)
 }
 
-// version returns the IP version of an address to listen on: 6 if it has brackets.
+// version returns the IP version of a listen address: "6" if the address starts with a bracket, and otherwise "4".
 func version(addr string) string {
 	if addr[0] == '[' {
 		return "6"
@@ -239,7 +241,7 @@ func version(addr string) string {
 	return "4"
 }
 
-// Listen opens a TCP listener inside.
+// Listen opens a TCP listener inside the network namespace.
 func (ns *NS) Listen(addr string) net.Listener {
 	ns.t.Helper()
 	var ln net.Listener
@@ -248,7 +250,7 @@ func (ns *NS) Listen(addr string) net.Listener {
 	return ln
 }
 
-// ListenUDP opens a UDP socket inside.
+// ListenUDP opens a UDP socket inside the network namespace.
 func (ns *NS) ListenUDP(addr string) net.PacketConn {
 	ns.t.Helper()
 	var c net.PacketConn

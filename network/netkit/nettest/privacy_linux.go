@@ -14,8 +14,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// WithPrivacyAddress creates a host whose eth0 has an address as from a router's advertisement, and the temporary
-// one that the kernel adds to it.
+// WithPrivacyAddress creates a host whose eth0 has a stable IPv6 address, as if configured from a router
+// advertisement, and the temporary privacy address that the kernel derives from it.
 func WithPrivacyAddress(t testing.TB, stable netip.Prefix) *NS {
 	t.Helper()
 	if os.Getuid() != 0 {

@@ -6,11 +6,11 @@ import (
 	"shoal/network/netkit"
 )
 
-// typeBits is the size of each field's type in that of a key.
+// typeBits is the number of bits that each field's type occupies in the type of a concatenated nftables set key.
 const typeBits = 6
 
-// NoRangesOverFields checks that no set has ranges over several fields of its key: these
-// need Linux 5.6.
+// NoRangesOverFields checks that no nftables set uses ranges with a key that concatenates several fields,
+// because such sets require Linux 5.6.
 func NoRangesOverFields(t *testing.T, r *netkit.Ruleset) {
 	t.Helper()
 	for _, s := range r.Sets {

@@ -7,22 +7,23 @@ import (
 
 	"github.com/pion/stun/v3"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// answerTime is how long an answer to a check is accepted.
+// answerTime is how long a reply to a connectivity check is accepted after the check was sent.
 const answerTime = 5 * time.Second
 
-// check is one that was sent.
+// check is a connectivity check that has been sent on a path.
 type check struct {
 	path   *path
 	key    Key
 	sent   time.Time
-	number uint64 // zero for one of full size, which says nothing of loss
+	number uint64 // the check's sequence number; zero for a full-size MTU check, which does not count toward packet loss
 }
 
-// ask sends a check on a path, once for each key that the peer may use. On a detour, it names this node's
-// addresses: the peer then sends checks to them, which open its NAT for ours.
+// ask sends a connectivity check on a path, once for each key that the peer may be using. On an indirect
+// path, the check lists this node's candidate addresses. The peer then sends checks to those addresses, which
+// opens its NAT for this node's checks.
 func (t *Table) ask(now time.Time, w *path, keys ...Key) {
 	m := message{}
 	if w.kind != api.PathDirect {
@@ -43,7 +44,7 @@ func (t *Table) sendCheck(c check, m message) {
 	}
 }
 
-// sendMessage sends a check or an answer. These are never split.
+// sendMessage sends a connectivity check or a reply to one. These packets are never split.
 func (t *Table) sendMessage(w *path, packet []byte) {
 	if w.kind == api.PathRelay {
 		if packet, w = wrap(packet, w.peer.Addr), w.via.hop(); w == nil {
@@ -51,19 +52,19 @@ func (t *Table) sendMessage(w *path, packet []byte) {
 		}
 	}
 	if t.net.Send([][]byte{packet}, w.to) != nil && w.kind == api.PathDirect {
-		w.to = t.net.Endpoint(w.addr) // its source address may be gone
+		w.to = t.net.Endpoint(w.addr) // Reset the endpoint, because its cached source address may no longer exist.
 	}
 }
 
-// candidates returns where this node may be reached directly.
+// candidates returns the addresses at which peers may be able to reach this node directly.
 func (t *Table) candidates() []netip.AddrPort {
 	seen := t.seen()
 	all := slices.Concat(seen[:min(len(seen), maxCandidates/3)], t.local)
 	return all[:min(len(all), maxCandidates)]
 }
 
-// seen returns the addresses at which peers see this node, other than its own: first those of relays, which
-// are kept open.
+// seen returns this node's external addresses as peers observe them, excluding its local addresses. Addresses
+// observed by relays come first, because their NAT mappings are kept open.
 func (t *Table) seen() (out []netip.AddrPort) {
 	add := func(p *peer) {
 		if p.seen.IsValid() && len(out) < maxCandidates && !slices.Contains(out, p.seen) && !slices.Contains(t.local, p.seen) {
@@ -79,7 +80,8 @@ func (t *Table) seen() (out []netip.AddrPort) {
 	return out
 }
 
-// receiveMessage takes a check or an answer that came from an endpoint, or else through a relay.
+// receiveMessage handles a connectivity check or reply that arrived directly from an endpoint or, if relayed
+// is set, through a relay.
 func (t *Table) receiveMessage(now time.Time, packet []byte, from Endpoint, relayed *path) {
 	m, authentic, ok := decode(packet)
 	if !ok {
@@ -108,19 +110,22 @@ func (t *Table) receiveMessage(now time.Time, packet []byte, from Endpoint, rela
 		w = t.senders[addrOf(from)]
 	default:
 		if w = t.direct(now, p, addrOf(from)); w != nil {
-			w.to = from // with the address that it was sent to as the source
+			// Remember the endpoint on which the connectivity check arrived, so that the source address of
+			// replies is the local address that the peer sent the check to.
+			w.to = from
 		}
 	}
 	if w != nil && w.peer == p {
-		t.askedOn(now, w, m, p.Keys[i])
+		t.answerCheck(now, w, m, p.Keys[i])
 	}
 }
 
-// askedOn answers a check. Anybody may have recorded it and sent it again, so what it says only leads to checks
-// of this node's own.
-func (t *Table) askedOn(now time.Time, w *path, m message, key Key) {
+// answerCheck replies to a connectivity check. An attacker could have recorded and replayed the check, so its
+// content only triggers this node's own checks and changes nothing directly.
+func (t *Table) answerCheck(now time.Time, w *path, m message, key Key) {
 	p := w.peer
-	// Before the answer: the peer begins a handshake when it has that, and this node needs a path by then.
+	// Send this node's own check before the reply. The peer starts a WireGuard handshake when it gets the
+	// reply, and this node needs a verified path by then.
 	news := key != p.key || m.session != p.theirs
 	elsewhere := w != p.current && (!p.current.works(now) || w.kind != api.PathRelay)
 	unsure := (elsewhere || !w.works(now)) && now.Sub(w.asked) >= repeatAfter/2 && (w.open > 0 || now.Sub(w.answered) >= repeatAfter)
@@ -128,7 +133,7 @@ func (t *Table) askedOn(now time.Time, w *path, m message, key Key) {
 		t.ask(now, w, key)
 	}
 	if p.current != nil && p.current != w && p.current.open == 0 && now.Sub(p.current.answered) > 2*repeatAfter {
-		t.suspect(now, p.current) // the peer does
+		t.suspect(now, p.current) // The peer is checking another path, so it probably suspects the current path.
 	}
 	answer := message{id: m.id, answer: true, session: p.own}
 	if w.kind == api.PathDirect {
@@ -140,7 +145,8 @@ func (t *Table) askedOn(now time.Time, w *path, m message, key Key) {
 	t.punch(now, p, m.candidates, key)
 }
 
-// punch sends checks to the addresses that a peer has named.
+// punch sends connectivity checks to a peer's candidate addresses, which also opens this node's NAT for the
+// peer (hole punching).
 func (t *Table) punch(now time.Time, p *peer, candidates []netip.AddrPort, key Key) {
 	for _, a := range candidates {
 		if w := t.direct(now, p, a); w != nil && now.Sub(w.asked) >= repeatAfter {
@@ -149,7 +155,8 @@ func (t *Table) punch(now time.Time, p *peer, candidates []netip.AddrPort, key K
 	}
 }
 
-// answered takes the answer to a check: its path works both ways, and the peer has the key.
+// answered handles the reply to a connectivity check. The reply proves that the path works in both directions
+// and that the peer has the key.
 func (t *Table) answered(now time.Time, c check, m message, from Endpoint) {
 	w, p := c.path, c.path.peer
 	if c.number == 0 {
@@ -161,7 +168,8 @@ func (t *Table) answered(now time.Time, c check, m message, from Endpoint) {
 	w.waiting = time.Time{}
 	if w.kind == api.PathDirect {
 		moved := p.seen.IsValid() && p.seen.Addr() != m.seen.Addr() && w == p.current
-		if w.to, w.named, t.senders[w.addr] = from, now, w; w == p.current || !had || p.current.kind != api.PathDirect {
+		w.to, w.named, t.senders[w.addr] = from, now, w
+		if w == p.current || !had || p.current.kind != api.PathDirect {
 			p.seen = m.seen
 		}
 		if moved && p.Relay {
@@ -173,10 +181,10 @@ func (t *Table) answered(now time.Time, c check, m message, from Endpoint) {
 	if t.home == nil && p.Relay && p.hop() != nil {
 		t.home = p
 	}
-	if !had && p.hop() != nil && p.Relay { // others may be waiting for a relay
+	if !had && p.hop() != nil && p.Relay { // Other peers may be waiting for a relay to become available.
 		for other := range t.active {
 			if !other.lost.IsZero() {
-				other.hurry(now)
+				other.restart(now)
 			}
 		}
 	}

@@ -8,33 +8,34 @@ import (
 	"github.com/pion/stun/v3"
 )
 
-// A check is a STUN binding request, as in ICE (RFC 8445). It and its answer are authenticated with a secret
-// that the keys of the two nodes determine.
+// A connectivity check is a STUN binding request, as in ICE (RFC 8445). The check and its reply are
+// authenticated with a secret that is derived from the keys of the two nodes.
 
 type transaction = [stun.TransactionIDSize]byte
 
-// Our own attributes, from the range that others may ignore.
+// These are shoal's own STUN attributes, from the comprehension-optional range.
 const (
 	attrSession    stun.AttrType = 0xc5a0
 	attrCandidates stun.AttrType = 0xc5a1
 )
 
-// maxCandidates bounds the addresses that a node names.
+// maxCandidates is the maximum number of candidate addresses that a node advertises.
 const maxCandidates = 12
 
-// message is a check or its answer.
+// message is a connectivity check or the reply to one.
 type message struct {
 	id      transaction
 	answer  bool
-	from    netip.Addr     // of a check
-	seen    netip.AddrPort // of an answer: where the check came from
+	from    netip.Addr     // in a check, the sender's address inside the WireGuard network
+	seen    netip.AddrPort // in a reply, the address that the check came from
 	session uint32
-	// candidates are where the sender may be reached directly.
+	// candidates are the addresses at which the sender may be directly reachable.
 	candidates []netip.AddrPort
-	size       int // to pad it to
+	size       int // the size to pad the encoded message to
 }
 
-// encode returns nil for a message that cannot be encoded, which is lost like any packet.
+// encode serializes and signs the message. It returns nil if the message cannot be encoded, which callers
+// treat like a lost packet.
 func (m message) encode(secret []byte) []byte {
 	s := &stun.Message{Type: stun.BindingRequest, TransactionID: m.id}
 	if m.answer {
@@ -51,11 +52,11 @@ func (m message) encode(secret []byte) []byte {
 	if len(m.candidates) > 0 {
 		var list []byte
 		for _, c := range m.candidates {
-			list, _ = c.AppendBinary(append(list, byte(c.Addr().BitLen()/8+2))) // it never fails
+			list, _ = c.AppendBinary(append(list, byte(c.Addr().BitLen()/8+2))) // AppendBinary never fails.
 		}
 		s.Add(attrCandidates, inverted(list))
 	}
-	const rest = 4 + 24 // the padding's header, and the integrity
+	const rest = 4 + 24 // size of the padding attribute's header plus the message integrity attribute
 	if missing := m.size - len(s.Raw) - rest; missing > 0 {
 		s.Add(stun.AttrPadding, make([]byte, missing))
 	}
@@ -65,12 +66,13 @@ func (m message) encode(secret []byte) []byte {
 	return s.Raw
 }
 
-// decode parses a message. It must not be believed until authentic has agreed.
+// decode parses a message. The caller must not trust the message until the returned authentic function has
+// verified it.
 func decode(packet []byte) (m message, authentic func(secret []byte) bool, ok bool) {
 	s := &stun.Message{Raw: packet}
 	integrity := func(a stun.RawAttribute) bool { return a.Type == stun.AttrMessageIntegrity }
 	if s.Decode() != nil || slices.IndexFunc(s.Attributes, integrity) != len(s.Attributes)-1 {
-		return m, nil, false // attributes after the first integrity would not be covered by it
+		return m, nil, false // Attributes after the first integrity attribute would not be authenticated.
 	}
 	m.id, m.answer = s.TransactionID, s.Type == stun.BindingSuccess
 	session, _ := s.Get(attrSession)
@@ -79,7 +81,7 @@ func decode(packet []byte) (m message, authentic func(secret []byte) bool, ok bo
 	}
 	m.session = binary.BigEndian.Uint32(session)
 	name, _ := s.Get(stun.AttrUsername)
-	_ = m.from.UnmarshalText(name) // then it is no peer's
+	_ = m.from.UnmarshalText(name) // If parsing fails, the zero address matches no peer.
 	var seen stun.XORMappedAddress
 	if seen.GetFrom(s) == nil {
 		ip, _ := netip.AddrFromSlice(seen.IP)
@@ -95,7 +97,8 @@ func decode(packet []byte) (m message, authentic func(secret []byte) bool, ok bo
 	return m, func(secret []byte) bool { return secret != nil && stun.MessageIntegrity(secret).Check(s) == nil }, true
 }
 
-// inverted hides addresses from NATs that rewrite what looks like theirs, and reveals them again.
+// inverted returns b with all bits flipped. This hides addresses from NATs that rewrite anything that looks
+// like their own address. Applying it again restores the original bytes.
 func inverted(b []byte) []byte {
 	out := make([]byte, len(b))
 	for i := range b {

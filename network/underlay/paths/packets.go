@@ -5,27 +5,27 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// A packet is WireGuard's own, whose second byte is zero; a STUN message, whose second byte is one; or one
-// of these, by its first byte:
+// Each packet is either a WireGuard packet, whose second byte is zero, a STUN message, whose second byte is
+// one, or one of the following types, identified by its first byte.
 const (
-	typeForward   = 0xf1 // three zeros, the address of the receiver, and a packet: to a relay
-	typeForwarded = 0xf2 // the same with the address of the sender: from a relay
-	typeHalf      = 0xf3 // see width.go
+	typeForward   = 0xf1 // sent to a relay; followed by three zero bytes, the receiver's address and the inner packet
+	typeForwarded = 0xf2 // sent by a relay; followed by three zero bytes, the sender's address and the inner packet
+	typeHalf      = 0xf3 // one half of a split packet; see width.go
 )
 
 const (
-	// RelayHeader is what a relayed packet has in front of it.
+	// RelayHeader is the size, in bytes, of the header in front of a relayed packet.
 	RelayHeader = 8
-	// MaxPacket is the largest packet: what a path of 1500 bytes takes over IPv6.
+	// MaxPacket is the largest packet size: the UDP payload that fits a path with an MTU of 1500 bytes over IPv6.
 	MaxPacket = 1500 - 40 - 8
-	// minPacket is less than any.
+	// minPacket is smaller than any valid packet, so shorter packets are dropped.
 	minPacket = 16
 )
 
-// wrap returns a packet for a relay to pass on, in the same memory if there is room.
+// wrap adds the header that tells a relay to forward a packet. It reuses the packet's buffer if there is room.
 func wrap(packet []byte, to netip.Addr) []byte {
 	n := len(packet)
 	packet = append(packet, make([]byte, RelayHeader)...)
@@ -39,15 +39,15 @@ func setHeader(packet []byte, kind byte, node netip.Addr) {
 	copy(packet, []byte{kind, 0, 0, 0, a[0], a[1], a[2], a[3]})
 }
 
-// route is how a batch of packets leaves. It is used without the table's lock.
+// route describes how a batch of packets is sent. It can be used without holding the table's lock.
 type route struct {
-	hop   *path // nil: there is none
+	hop   *path // nil if no path is available
 	to    Endpoint
 	split bool
-	id    uint16 // of the first packet, if they are split
+	id    uint16 // the ID of the first packet, if the packets are split
 }
 
-// routeBy returns the route of packets whose first hop is a peer.
+// routeBy returns the route for packets whose first hop is the peer p.
 func (t *Table) routeBy(now time.Time, p *peer, packets [][]byte) route {
 	t.use(now, p)
 	w := p.hop()
@@ -68,7 +68,7 @@ func (t *Table) transmit(now time.Time, r route, packets [][]byte) {
 	}
 	if !r.split {
 		if err := t.net.Send(packets, r.to); !errors.Is(err, ErrTooLarge) || !hasLarge(packets) {
-			return // other errors are losses, which checks notice
+			return // Other errors count as packet loss, which the connectivity checks detect.
 		}
 		t.mu.Lock()
 		r.hop.refused(now)
@@ -77,7 +77,7 @@ func (t *Table) transmit(now time.Time, r route, packets [][]byte) {
 	_ = t.net.Send(split(packets, r.id), r.to)
 }
 
-// Send sends packets of WireGuard to a peer, or drops them while there is no path. It may change them.
+// Send sends WireGuard packets to a peer, or drops them if no path is available. It may modify the packets.
 func (t *Table) Send(now time.Time, to netip.Addr, packets [][]byte) {
 	t.mu.Lock()
 	p := t.peers[to]
@@ -91,7 +91,9 @@ func (t *Table) Send(now time.Time, to netip.Addr, packets [][]byte) {
 		t.use(now, p)
 		p = p.current.via
 	} else if p.Relay && p.current.works(now) {
-		t.home = p // the path that has traffic anyway
+		// Choose this relay as the single relay that a node on a metered link stays connected to (its home
+		// relay), because the path to this relay already carries traffic.
+		t.home = p
 	}
 	r := t.routeBy(now, p, packets)
 	t.mu.Unlock()
@@ -103,9 +105,10 @@ func (t *Table) Send(now time.Time, to netip.Addr, packets [][]byte) {
 	t.transmit(now, r, packets)
 }
 
-// Receive takes packets that have come in, each in a buffer of at least MaxPacket bytes. It leaves WireGuard's
-// at the start of their buffers, and sets the size of all others to zero. It calls relayed, which must not call
-// the Table, for those of WireGuard's handshakes that have come through a relay.
+// Receive processes incoming packets, each in a buffer of at least MaxPacket bytes. It leaves packets for
+// WireGuard at the start of their buffers and sets the size of all other packets to zero. It calls relayed
+// for each WireGuard handshake packet that arrived through a relay. relayed must not call methods of the
+// Table.
 func (t *Table) Receive(now time.Time, buffers [][]byte, sizes []int, from func(i int) Endpoint, relayed func(i int, sender netip.Addr)) {
 	type batch struct {
 		to      *peer
@@ -137,8 +140,9 @@ func (t *Table) Receive(now time.Time, buffers [][]byte, sizes []int, from func(
 	}
 }
 
-// receive returns a packet for WireGuard, or one to pass on to a peer, or nothing. Only WireGuard's packets
-// and checks are taken from unknown senders: they authenticate themselves.
+// receive processes one incoming packet. The result is a packet to pass to WireGuard, or a packet to relay
+// together with the peer that it is for, or nothing. From unknown senders, receive accepts only WireGuard
+// packets and connectivity checks, because these two kinds carry their own authentication.
 func (t *Table) receive(now time.Time, packet []byte, from Endpoint, relayedHandshake func(sender netip.Addr)) (out []byte, to *peer) {
 	w := t.senders[addrOf(from)]
 	if packet[0] == typeHalf {

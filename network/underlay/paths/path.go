@@ -6,54 +6,58 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// path is one way to a peer. It is used once a check that was sent on it has been answered on it.
+// path is one way to reach a peer. A path is used only after a connectivity check sent on it has been
+// answered on the same path.
 type path struct {
 	peer *peer
 	kind api.PathKind
-	addr netip.AddrPort // of the first hop; zero with a relay
+	addr netip.AddrPort // the address of the first hop; zero for a relayed path
 	to   Endpoint
 	via  *peer
 	gone bool
 
-	named    time.Time // when the peer last named or used it
-	answered time.Time // zero if it never did
+	named    time.Time // when the peer last advertised or used this path
+	answered time.Time // when a check on this path was last answered; zero if never
 	asked    time.Time
-	open     int       // checks since the last answer
-	since    time.Time // when the first of them was sent
+	open     int       // number of checks sent since the last reply
+	since    time.Time // when the first unanswered check was sent
 	rtt      time.Duration
-	// Checks are numbered. The lowest bit of results is that of the last one that was answered, and counted
-	// says how many bits mean anything.
+	// Connectivity checks have sequence numbers. results is a bitmap of the answered checks, whose lowest bit
+	// is the most recently answered check. counted is the number of valid bits in results.
 	sent, last, results uint64
 	counted             int
 
-	waiting time.Time // when the first packet was sent since anything came in
-	carried time.Time // when a packet last came in after one was sent
+	waiting time.Time // when the first packet was sent after the last packet was received
+	carried time.Time // when a packet was last received after a packet had been sent
 	width
 }
 
 const (
-	// repeatAfter is the pause between checks of a path that is suspected.
+	// repeatAfter is the interval between connectivity checks on a path that is suspected of having failed.
 	repeatAfter = 100 * time.Millisecond
-	// maxPaths bounds the direct paths to a peer, and so the checks that it can make this node send.
+	// maxPaths is the maximum number of direct paths to one peer. It also limits the number of checks that a
+	// peer can make this node send.
 	maxPaths = 24
-	// forgetAfter is how long a path that is not in use stays known.
+	// forgetAfter is how long an unused path is remembered.
 	forgetAfter = 2 * time.Minute
 )
 
-// late reports whether a path has left so many checks unanswered that another one is better. At 5 % loss
-// each way, one in a thousand suspicions of a path that works ends like this, and costs a short detour.
+// late reports whether so many connectivity checks on a network path are unanswered that another path should
+// be preferred. If a working path with 5% packet loss in each direction is checked for a suspected failure,
+// late is wrongly true in one of a thousand cases. That only causes a brief switch to another path.
 func (w *path) late(now time.Time) bool {
 	return w.open >= 3 && now.Sub(w.since) >= 3*repeatAfter+2*w.rtt
 }
 
-// works reports whether there is a path, and no reason to think that it has failed.
+// works reports whether the path exists, has answered a check, and shows no sign of having failed.
 func (w *path) works(now time.Time) bool { return w != nil && !w.answered.IsZero() && !w.late(now) }
 
-// better reports whether it is worth leaving another path for this one. Of two of a kind, one overdue answer
-// is enough: that is how a peer at a new address is followed.
+// better reports whether it is worth switching from the other path to this path. Between two paths of the
+// same kind, a single overdue reply on the other path is enough. This is how the node follows a peer that has
+// moved to a new address.
 func (w *path) better(now time.Time, other *path) bool {
 	if w.kind != other.kind {
 		return w.kind == api.PathDirect || other.kind == api.PathRelay
@@ -62,7 +66,7 @@ func (w *path) better(now time.Time, other *path) bool {
 	return overdue || w.rtt+time.Millisecond < other.rtt*2/3
 }
 
-// asking records a check, and returns its number.
+// asking records that a connectivity check was sent, and returns its sequence number.
 func (w *path) asking(now time.Time) uint64 {
 	if w.open == 0 {
 		w.since = now
@@ -71,10 +75,10 @@ func (w *path) asking(now time.Time) uint64 {
 	return w.sent
 }
 
-// answer records the answer to a check.
+// answer records the reply to a connectivity check and updates the path's round-trip time and loss statistics.
 func (w *path) answer(now time.Time, number uint64, rtt time.Duration) {
 	switch {
-	case !w.works(now): // an outage is no loss, and it may be another route now
+	case !w.works(now): // Reset the statistics: an outage does not count as packet loss, and the network route may have changed.
 		w.rtt, w.last, w.results, w.counted = rtt, number, 1, 1
 	case number > w.last:
 		w.results, w.counted = w.results<<(number-w.last)|1, min(64, w.counted+int(number-w.last))
@@ -90,7 +94,8 @@ func (w *path) loss() float64 {
 	return 1 - float64(bits.OnesCount64(w.results))/float64(w.counted)
 }
 
-// direct returns the path to a UDP address of a peer; nil if packets must not be sent there.
+// direct returns the direct path to a peer's UDP address and creates it if necessary. It returns nil if
+// packets must not be sent to that address.
 func (t *Table) direct(now time.Time, p *peer, addr netip.AddrPort) *path {
 	ip := addr.Addr()
 	if !ip.IsGlobalUnicast() || addr.Port() == 0 || t.self.Contains(ip) {
@@ -118,7 +123,7 @@ func (t *Table) direct(now time.Time, p *peer, addr netip.AddrPort) *path {
 	return w
 }
 
-// through returns the path to a peer through a relay.
+// through returns the path to a peer through the given relay, and creates it if necessary.
 func (p *peer) through(now time.Time, relay *peer) *path {
 	i := slices.IndexFunc(p.paths, func(w *path) bool { return w.via == relay })
 	if i < 0 {
@@ -128,7 +133,8 @@ func (p *peer) through(now time.Time, relay *peer) *path {
 	return p.paths[i]
 }
 
-// hop returns the path to a peer if packets for others can go that way: a packet has one relay at most.
+// hop returns the current path to a peer if it can carry relayed packets for other peers, and nil otherwise.
+// A packet passes through at most one relay.
 func (p *peer) hop() *path {
 	if p.current == nil || p.current.kind == api.PathRelay {
 		return nil

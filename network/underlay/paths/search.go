@@ -5,42 +5,46 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/reconcile"
 )
 
 const (
-	// keepalive is the longest silence on the path to a relay. NATs forget a mapping after 30 s or more.
+	// keepalive is the longest time that the path to a relay may stay idle. NATs drop an idle mapping after
+	// 30 seconds or more.
 	keepalive = 25 * time.Second
-	// activeFor is how long after its last packet a path to a peer is looked for.
+	// activeFor is how long the search for a path to a peer continues after the last packet was sent to that peer.
 	activeFor = 10 * time.Second
-	// confirmEvery is how often a path in use is checked although packets come in: it may fail one way.
+	// confirmEvery is how often a path in use is checked even though packets are arriving, because the path
+	// may fail in one direction only.
 	confirmEvery = 5 * time.Second
-	// The longest pauses between the rounds of a search: without any path, in the first minute and later;
-	// and for a direct one, while another works.
+	// These are the maximum pauses between the rounds of a path search. lostPause applies during the first
+	// minute without any path, and longLostPause after that. detourPause and meteredPause apply to the search
+	// for a direct path while an indirect path works.
 	lostPause, longLostPause = time.Second, 4 * time.Second
 	detourPause              = time.Minute
 	meteredPause             = time.Hour
-	// relaysPerRound bounds the relays that are tried at a time, and othersPerRound the further nodes that
-	// are tried if these do not help.
+	// relaysPerRound is the maximum number of relays that are tried in one search round. othersPerRound is
+	// the number of additional nodes that are tried as relays if those do not help.
 	relaysPerRound, othersPerRound = 7, 3
 
 	busyTick, idleTick = 25 * time.Millisecond, time.Second
 )
 
-// search is the progress of looking for a path to a peer, or for a better one.
+// search holds the progress of the search for a path, or a better path, to a peer.
 type search struct {
-	used   time.Time // when the last packet was sent to it
+	used   time.Time // when the last packet was sent to the peer
 	rounds int
-	next   time.Time // of the next round
-	lost   time.Time // since when no path works; zero if one does
-	noUDP  time.Time // the same for direct paths
+	next   time.Time // when the next search round is due
+	lost   time.Time // since when no path has worked; zero if a path works
+	noUDP  time.Time // since when no direct path has worked; zero if a direct path works
 }
 
-// hurry makes a search begin anew.
-func (s *search) hurry(now time.Time) { s.rounds, s.next = 0, now }
+// restart restarts the search immediately and resets its backoff.
+func (s *search) restart(now time.Time) { s.rounds, s.next = 0, now }
 
-// Tick sends the checks that are due. It returns what the caller must do to the WireGuard device, in order,
-// and when to call again.
+// Tick sends the connectivity checks that are due. It returns the actions that the caller must apply to the
+// WireGuard device, in order, and the delay until the next call.
 func (t *Table) Tick(now time.Time) (actions []Action, pause time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,10 +63,10 @@ func (t *Table) Tick(now time.Time) (actions []Action, pause time.Duration) {
 	return actions, pause
 }
 
-// kept reports whether the path to a peer stays open without traffic.
+// kept reports whether the path to a peer is kept alive even without traffic.
 func (t *Table) kept(p *peer) bool { return p.Relay && (!t.metered || t.home == nil || t.home == p) }
 
-// step does what is due for a peer, and returns the time until more may be.
+// step performs the checks that are due for a peer, and returns the time until more checks may be due.
 func (t *Table) step(now time.Time, p *peer) (pause time.Duration) {
 	t.choose(now, p)
 	w, pause := p.current, idleTick
@@ -72,7 +76,9 @@ func (t *Table) step(now time.Time, p *peer) (pause time.Duration) {
 			t.suspect(now, w)
 			pause = 0
 		}
-		if w.takesAll && now.Sub(w.large) < 2*widthEvery { // senders whose packets vanish pause ever longer
+		// Keep checking the MTU for a while after the last large packet, because a sender whose packets are
+		// lost backs off for longer and longer.
+		if w.takesAll && now.Sub(w.large) < 2*widthEvery {
 			t.probe(now, w)
 			pause = min(pause, w.probeAt.Sub(now))
 		}
@@ -96,26 +102,27 @@ func (t *Table) step(now time.Time, p *peer) (pause time.Duration) {
 	return min(pause, p.next.Sub(now))
 }
 
-// note records since when a peer has no path, and no direct one. Each loss begins a search.
+// note records since when a peer has had no path, and since when it has had no direct path. Losing either one
+// restarts the search.
 func (p *peer) note(now time.Time) {
 	since := func(t *time.Time, holds bool) {
 		if !holds {
 			*t = time.Time{}
 		} else if t.IsZero() {
 			*t = now
-			p.hurry(now)
+			p.restart(now)
 		}
 	}
 	works := p.current.works(now)
 	if works && !p.lost.IsZero() {
-		p.hurry(now) // a relay has brought news of the peer
+		p.restart(now) // A relayed path has just started to work and may have brought new addresses of the peer.
 	}
 	since(&p.lost, !works)
 	since(&p.noUDP, !works || p.current.kind != api.PathDirect)
 }
 
-// choose takes the best of the paths that have just answered. A path that has failed stays until there is
-// another: it may come back first.
+// choose selects the best of the paths that have answered recently. A failed path stays selected until
+// another path is available, because the failed path may recover first.
 func (t *Table) choose(now time.Time, p *peer) {
 	was := p.current
 	for _, w := range p.paths {
@@ -129,7 +136,7 @@ func (t *Table) choose(now time.Time, p *peer) {
 	}
 }
 
-// round checks every path that may be better than the present one.
+// round sends a connectivity check on every path that could be better than the current path.
 func (t *Table) round(now time.Time, p *peer) {
 	for _, a := range p.Endpoints {
 		t.direct(now, p, a)
@@ -143,7 +150,7 @@ func (t *Table) round(now time.Time, p *peer) {
 		for _, r := range t.relaysFor(now, p) {
 			p.through(now, r)
 			if hop := r.hop(); hop.open == 0 && hop.answered.Before(p.lost) {
-				t.suspect(now, hop) // this node may have moved
+				t.suspect(now, hop) // Check the path to the relay too, because this node's own address may have changed.
 			}
 		}
 		if keys, longest = p.Keys, lostPause; now.Sub(p.lost) > time.Minute {
@@ -157,11 +164,12 @@ func (t *Table) round(now time.Time, p *peer) {
 			t.ask(now, w, keys...)
 		}
 	}
-	p.next = now.Add(min(repeatAfter<<min(max(0, p.rounds-2), 16), longest))
+	p.next = now.Add(reconcile.Delay(repeatAfter, longest, p.rounds-2))
 	p.rounds++
 }
 
-// relaysFor returns the nodes that a round asks to pass on a check. Where there are many, rounds take turns.
+// relaysFor returns the nodes that a search round uses to relay a check to a peer. If there are many relays,
+// each round uses a different subset.
 func (t *Table) relaysFor(now time.Time, to *peer) (out []*peer) {
 	add := func(p *peer) {
 		if p != to && p.hop() != nil && !slices.Contains(out, p) {
@@ -175,7 +183,7 @@ func (t *Table) relaysFor(now time.Time, to *peer) (out []*peer) {
 		return out
 	}
 	most := len(out) + othersPerRound
-	for p := range t.active { // in random order
+	for p := range t.active { // Map iteration gives a random order.
 		if len(out) == most {
 			break
 		}
@@ -186,8 +194,8 @@ func (t *Table) relaysFor(now time.Time, to *peer) (out []*peer) {
 	return out
 }
 
-// suspect checks a path, unless that has just been done. Tick repeats it for the current one until it answers
-// or is late.
+// suspect sends a connectivity check on a path that may have failed, unless one was just sent. For the
+// current path, Tick repeats the check until the path answers or is considered failed.
 func (t *Table) suspect(now time.Time, w *path) {
 	if now.Sub(w.asked) < repeatAfter {
 		return
@@ -199,10 +207,10 @@ func (t *Table) suspect(now time.Time, w *path) {
 	t.ask(now, w, w.peer.key)
 }
 
-// recheck checks all paths in use, after something has changed here.
+// recheck checks all paths in use. It is called after this node's address or key has changed.
 func (t *Table) recheck(now time.Time) {
 	for p := range t.active {
-		p.hurry(now)
+		p.restart(now)
 		if p.current != nil {
 			t.ask(now, p.current, p.key)
 		}
@@ -210,7 +218,8 @@ func (t *Table) recheck(now time.Time) {
 	t.net.Wake()
 }
 
-// use records that a packet is sent to a peer. It suspects the path if nothing has come back for a while.
+// use records that a packet is being sent to a peer. It checks the path if nothing has been received on it
+// for a while.
 func (t *Table) use(now time.Time, p *peer) {
 	if now.Sub(p.used) > activeFor/2 {
 		t.active[p] = true

@@ -8,41 +8,48 @@ import (
 	"time"
 
 	"golang.org/x/crypto/curve25519"
+
+	"shoal/cluster/lib/reconcile"
 )
 
-// WireGuard waits 5 s before it repeats a handshake, and 15 s before it gives up a session that the peer has
-// lost. Nodes would be declared down long before. Checks know sooner, and this file acts on that.
+// WireGuard waits 5 seconds before it retries a handshake, and 15 seconds before it gives up on a session
+// that the peer has lost. Nodes would be declared down long before that. Connectivity checks detect these
+// situations sooner, and the code in this file reacts to them.
 
-// Action is something to do to the WireGuard device.
+// Action is an operation to perform on the WireGuard device.
 type Action struct {
 	Peer netip.Addr
-	// One of these is its public key: to remove the peer, to add it, or to begin a handshake now.
+	// Exactly one of these fields contains the peer's public key. It selects the operation: remove the peer,
+	// add the peer, or start a handshake now.
 	Remove, Add, Handshake Key
 }
 
-// session is what is known of WireGuard's session with a peer.
+// session tracks the state of the WireGuard session with a peer.
 type session struct {
-	key     Key // that the device has for it; zero if none
+	key     Key // the peer's public key that is configured on the device; zero if none
 	secrets map[Key][]byte
-	// own and theirs are numbers that change when a node has lost the session, or cannot get one.
+	// own and theirs are the session numbers of this node and of the peer. A node changes its number when it
+	// has lost the session or cannot establish one.
 	own, theirs uint32
-	changed     time.Time // when key or theirs did
+	changed     time.Time // when key or theirs last changed
 
-	initiated  time.Time // when a handshake began; zero once there is a session
+	initiated  time.Time // when the pending handshake started; zero once a session exists
 	tries      int
-	unanswered time.Time // since when data is sent, and nothing of WireGuard's comes back; zero if something has
+	unanswered time.Time // since when data has been sent without any WireGuard data in return; zero if data has been received
 }
 
 func newSession() session { return session{own: rand.Uint32() | 1} }
 
-// secret returns what authenticates checks between this node and a peer with a key; nil if the key is invalid.
+// secret returns the shared secret that authenticates connectivity checks between this node and a peer with
+// the given public key. It returns nil if the key is invalid.
 func (t *Table) secret(p *peer, public Key) []byte {
 	secret, ok := p.secrets[public]
 	if ok {
 		return secret
 	}
 	if shared, err := curve25519.X25519(t.private[:], public[:]); err == nil {
-		secret, _ = hkdf.Key(sha256.New, shared, nil, "shoal underlay checks", sha256.Size) // the length is valid
+		// hkdf.Key fails only for an invalid length.
+		secret, _ = hkdf.Key(sha256.New, shared, nil, "shoal underlay checks", sha256.Size)
 	}
 	if p.secrets == nil {
 		p.secrets = map[Key][]byte{}
@@ -51,7 +58,8 @@ func (t *Table) secret(p *peer, public Key) []byte {
 	return secret
 }
 
-// useKey gives the device a peer anew. A key that two nodes claim belongs to the one that proves to have it.
+// useKey removes a peer from the WireGuard device and adds it again with the given key. If two nodes claim
+// the same key, the key goes to the node that proves that it has the private key.
 func (t *Table) useKey(now time.Time, p *peer, key Key, proven bool) {
 	t.dropKey(p)
 	if other := t.holders[key]; other != nil {
@@ -72,15 +80,17 @@ func (t *Table) dropKey(p *peer) {
 	}
 }
 
-// confirmSession follows a peer that has restarted or changed its key, as the answer to a check shows.
-// Forgetting the peer also forgets the time of its last handshake: its clock may be behind that now.
+// confirmSession resets the WireGuard session if the reply to a check shows that the peer has restarted or
+// changed its key. Removing the peer from the device also discards the timestamp of its last handshake. That
+// is necessary because the peer's clock may now be earlier than that timestamp.
 func (t *Table) confirmSession(now time.Time, c check, theirs uint32, hadPath bool) {
 	p := c.path.peer
 	if c.sent.Before(p.changed) {
 		return
 	}
 	anew := c.key != p.key || p.theirs != 0 && p.theirs != theirs
-	if p.theirs = theirs; anew {
+	p.theirs = theirs
+	if anew {
 		t.useKey(now, p, c.key, true)
 	}
 	if anew || !hadPath && !p.initiated.IsZero() {
@@ -94,22 +104,26 @@ func (t *Table) handshake(now time.Time, p *peer) {
 	t.net.Wake()
 }
 
-// handshakeTimeout returns how long a handshake may take. If both nodes begin one, the lower address goes first.
+// handshakeTimeout returns how long to wait for a handshake before retrying. If both nodes start a handshake,
+// the node with the lower address retries first.
 func (t *Table) handshakeTimeout(p *peer) time.Duration {
-	d := (2*repeatAfter + 2*p.current.rtt) << min(p.tries, 4)
+	first := 2*repeatAfter + 2*p.current.rtt
+	d := reconcile.Delay(first, 16*first, p.tries)
 	if p.Addr.Less(t.self.Addr()) {
 		return d * 3 / 2
 	}
 	return d
 }
 
-// retryHandshake repeats a handshake that got no answer, and reports whether one is under way.
+// retryHandshake repeats a handshake that got no response, and reports whether a handshake is in progress.
 func (t *Table) retryHandshake(now time.Time, p *peer) (waiting bool) {
 	if p.initiated.IsZero() || !p.current.works(now) {
 		return false
 	}
 	if now.Sub(p.initiated) >= t.handshakeTimeout(p) {
-		if p.tries++; p.tries%3 == 0 { // the peer refuses it, as when this node's clock was set back
+		// The peer keeps rejecting the handshake, for example because this node's clock was set back. A new
+		// session number makes the peer reset its state.
+		if p.tries++; p.tries%3 == 0 {
 			p.own = newSession().own
 		}
 		t.suspect(now, p.current)
@@ -118,13 +132,13 @@ func (t *Table) retryHandshake(now time.Time, p *peer) (waiting bool) {
 	return true
 }
 
-// Types of WireGuard's messages.
+// These are the WireGuard message types that this package inspects.
 const (
 	typeInitiation = 1
 	typeData       = 4
 )
 
-// sending follows the handshake by the packets that WireGuard sends.
+// sending tracks the state of the handshake by inspecting the packets that WireGuard sends.
 func (t *Table) sending(now time.Time, p *peer, packet []byte) {
 	switch packet[0] {
 	case typeInitiation:
@@ -136,20 +150,23 @@ func (t *Table) sending(now time.Time, p *peer, packet []byte) {
 	}
 }
 
-// renewUnanswered begins a handshake if checks are answered and data is not. The peer may have dropped a session
-// that this node takes for young, as after a suspend, when its clock stood still.
+// renewUnanswered starts a new handshake if the peer answers connectivity checks but not data packets. The
+// peer may have expired a session that this node still considers recent, for example after this node was
+// suspended and its clock stood still.
 func (t *Table) renewUnanswered(now time.Time, p *peer) {
 	switch w := p.current; {
 	case p.unanswered.IsZero() || now.Sub(p.used) > activeFor/2 || !w.works(now):
 		p.unanswered = now
 	case now.Sub(p.unanswered) > time.Second+4*w.rtt && w.answered.After(p.unanswered) && w.open == 0:
-		p.unanswered = now.Add(activeFor) // data may go one way only; WireGuard answers it by then
+		// Wait before trying again, because data may flow in only one direction. WireGuard sends a keepalive
+		// in response within this time.
+		p.unanswered = now.Add(activeFor)
 		t.handshake(now, p)
 	}
 }
 
-// crosses reports whether a packet begins a handshake that must give way to this node's own. If both nodes
-// answered, each would refuse the other's answer.
+// crosses reports whether a packet is a handshake initiation that must be dropped in favor of this node's own
+// pending handshake. If both nodes answered each other's initiation, each would reject the other's response.
 func (t *Table) crosses(now time.Time, p *peer, packet []byte) bool {
 	return packet[0] == typeInitiation && t.self.Addr().Less(p.Addr) && p.tries == 0 && p.current != nil &&
 		now.Sub(p.initiated) < t.handshakeTimeout(p)

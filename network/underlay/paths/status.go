@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// udpTime is how long a relay may not answer by UDP before a stream is worth trying.
+// udpTime is how long a relay must be unreachable over UDP before a TCP stream to it is worth trying.
 const udpTime = 750 * time.Millisecond
 
-// Unreached returns the relays that no direct path leads to, in order.
+// Unreached returns the sorted addresses of the relays that have no working direct UDP path.
 func (t *Table) Unreached(now time.Time) (relays []netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -24,7 +24,7 @@ func (t *Table) Unreached(now time.Time) (relays []netip.Addr) {
 	return relays
 }
 
-// Measure checks the path to every peer once, and begins to look for missing ones.
+// Measure sends one check on the path to every peer, and starts to search for paths to peers that have none.
 func (t *Table) Measure(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,7 +39,7 @@ func (t *Table) Measure(now time.Time) {
 	}
 }
 
-// Status returns what is known of the paths.
+// Status returns the current state of the paths to all peers.
 func (t *Table) Status(now time.Time) api.UnderlayStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package paths finds a way for WireGuard's packets to each other node: direct, over a stream, or through
-// a third node. It does no I/O and reads no clock: packets and the time go in, and packets come out.
+// Package paths finds a path for WireGuard packets to each other node: directly over UDP, over a TCP stream,
+// or relayed through a third node. The package does no I/O and reads no clock. The caller passes in packets
+// and the current time, and the package produces packets to send.
 package paths
 
 import (
@@ -11,14 +12,14 @@ import (
 	"github.com/pion/stun/v3"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Key is a private or a public key of WireGuard.
+// Key is a WireGuard private or public key.
 type Key = wgtypes.Key
 
-// Endpoint is the first hop of a packet. That of a stream has the address of its peer inside, and a port
-// that tells it from other streams.
+// Endpoint is the first hop of a packet. The endpoint of a stream has its peer's address inside the WireGuard
+// network, and a port number that distinguishes it from other streams.
 type Endpoint interface {
 	DstIP() netip.Addr
 	Port() uint16
@@ -26,39 +27,42 @@ type Endpoint interface {
 
 func addrOf(e Endpoint) netip.AddrPort { return netip.AddrPortFrom(e.DstIP().Unmap(), e.Port()) }
 
-// Network sends packets. Its methods must not block, nor call the Table.
+// Network sends packets. Its methods must not block and must not call methods of the Table.
 type Network interface {
-	// Endpoint returns that of a UDP address, without a source address.
+	// Endpoint returns the Endpoint for a UDP address, without a fixed source address.
 	Endpoint(netip.AddrPort) Endpoint
-	// Send may use the spare capacity of the packets. It returns ErrTooLarge if their size may be why it failed.
+	// Send sends packets to an endpoint, and may use the spare capacity of the packet slices. It returns
+	// ErrTooLarge if it may have failed because of the packets' size.
 	Send(packets [][]byte, to Endpoint) error
-	// Wake asks for a call of Tick.
+	// Wake requests a call to Tick.
 	Wake()
 }
 
-// Config describes this node and all others.
+// Config describes this node and all its peers.
 type Config struct {
 	Private Key
-	Addr    netip.Prefix // this node's address, with the length of the pool
-	// Metered keeps a path to one relay instead of all.
+	Addr    netip.Prefix // this node's address, with the prefix length of the address pool
+	// Metered makes the node maintain a path to only one relay instead of all relays.
 	Metered bool
 	Peers   []Peer
 }
 
-// Peer is another node.
+// Peer is another node in the WireGuard network.
 type Peer struct {
 	Addr netip.Addr
-	// Keys are its public keys, the one that it is known to use first. It may use any of them.
+	// Keys are the peer's public keys, starting with the key that it is known to use. The peer may use any of them.
 	Keys []Key
-	// Endpoints are where its UDP port may be. Further ones are learned from the node itself.
+	// Endpoints are the addresses at which the peer's UDP port may be reachable. More addresses are learned
+	// from the peer itself.
 	Endpoints []netip.AddrPort
-	// Relay keeps a path to it open at all times, so that others can reach this node through it.
+	// Relay makes this node keep a path to the peer open at all times, so that other nodes can reach this
+	// node through the peer.
 	Relay bool
-	// Metered has its path checked only if packets get no answer.
+	// Metered makes this node check the path to the peer only when packets go unanswered.
 	Metered bool
 }
 
-// Table has the paths to all peers. Its methods are safe for concurrent use.
+// Table holds the paths to all peers. Its methods are safe for concurrent use.
 type Table struct {
 	net Network
 
@@ -69,21 +73,21 @@ type Table struct {
 	local   []netip.AddrPort
 	peers   map[netip.Addr]*peer
 	relays  []*peer
-	home    *peer                    // the relay that a metered node keeps; nil while none answers
-	active  map[*peer]bool           // those for which Tick may have something to do
-	senders map[netip.AddrPort]*path // paths that have answered, by their first hop
+	home    *peer                    // the one relay that a metered node keeps a path to; nil while no relay answers
+	active  map[*peer]bool           // the peers that Tick may have work for
+	senders map[netip.AddrPort]*path // the paths that have answered a check, keyed by their first hop
 	holders map[Key]*peer
-	checks  map[[stun.TransactionIDSize]byte]check // without an answer so far
+	checks  map[[stun.TransactionIDSize]byte]check // the connectivity checks that have not been answered yet
 	actions []Action
-	halves  uint16 // counts packets that were split
+	halves  uint16 // counter that provides the IDs of split packets
 }
 
-// peer is what is known of another node.
+// peer holds the path and session state for another node.
 type peer struct {
 	Peer
 	paths   []*path
-	current *path          // nil until one has answered
-	seen    netip.AddrPort // where it sees this node
+	current *path          // the path in use; nil until a path has answered
+	seen    netip.AddrPort // this node's address as the peer sees it
 	session
 	search
 }
@@ -96,7 +100,7 @@ func New(n Network) *Table {
 	}
 }
 
-// Set changes the configuration. Paths to peers that stay are kept.
+// Set changes the configuration. It keeps the paths to peers that are still listed.
 func (t *Table) Set(now time.Time, c Config) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -107,7 +111,8 @@ func (t *Table) Set(now time.Time, c Config) {
 	c.Peers = slices.Clone(c.Peers)
 	for i := range c.Peers {
 		p := &c.Peers[i]
-		p.Keys = slices.DeleteFunc(slices.Clone(p.Keys), func(k Key) bool { return k == Key{} }) // zero means none here
+		// A zero key means that there is no key.
+		p.Keys = slices.DeleteFunc(slices.Clone(p.Keys), func(k Key) bool { return k == Key{} })
 		listed[p.Addr] = len(p.Keys) > 0 && p.Addr != c.Addr.Addr() && c.Addr.Contains(p.Addr)
 	}
 	for _, p := range t.peers {
@@ -145,7 +150,7 @@ func (t *Table) update(now time.Time, want Peer, rekeyed bool) {
 		t.useKey(now, p, want.Keys[0], false)
 	}
 	if keysDiffer || !slices.Equal(was.Endpoints, want.Endpoints) {
-		p.hurry(now)
+		p.restart(now)
 	}
 	if p.Relay {
 		t.relays = append(t.relays, p)
@@ -162,7 +167,8 @@ func (t *Table) remove(p *peer) {
 	delete(t.active, p)
 }
 
-// SetLocal says at which addresses this node's socket is. Paths are checked again if they have changed.
+// SetLocal sets the local addresses of this node's UDP socket. If they have changed, all paths in use are
+// checked again.
 func (t *Table) SetLocal(now time.Time, local []netip.AddrPort) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -172,13 +178,13 @@ func (t *Table) SetLocal(now time.Time, local []netip.AddrPort) {
 	t.local = local
 	for _, w := range t.senders {
 		if w.kind == api.PathDirect {
-			w.to = t.net.Endpoint(w.addr) // its source address may be gone
+			w.to = t.net.Endpoint(w.addr) // Reset the endpoint, because its cached source address may no longer exist.
 		}
 	}
 	t.recheck(now)
 }
 
-// AddStream makes a stream a path to the peer at its address. It reports whether there is such a peer.
+// AddStream adds a stream as a path to the peer that has the stream's address. It reports whether such a peer exists.
 func (t *Table) AddStream(now time.Time, stream Endpoint) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -192,18 +198,18 @@ func (t *Table) AddStream(now time.Time, stream Endpoint) bool {
 	return true
 }
 
-// RemoveStream forgets a stream that has ended.
+// RemoveStream removes the path for a stream that has been closed.
 func (t *Table) RemoveStream(now time.Time, stream Endpoint) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if w := t.senders[addrOf(stream)]; w != nil {
 		t.forget(w.peer, func(other *path) bool { return other == w })
-		w.peer.hurry(now)
+		w.peer.restart(now)
 		t.net.Wake()
 	}
 }
 
-// forget removes some paths of a peer.
+// forget removes each of a peer's network paths that matches the given predicate function.
 func (t *Table) forget(p *peer, which func(*path) bool) {
 	p.paths = slices.DeleteFunc(p.paths, func(w *path) bool {
 		if !which(w) {

@@ -11,10 +11,11 @@ import (
 
 	"github.com/pion/stun/v3"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// pair returns two nodes at sites of their own, which have had time to reach some relays.
+// pair returns two nodes at separate sites behind the given kinds of NAT, after the nodes have had time to
+// connect to the relays.
 func pair(t *testing.T, x, y natKind, relays int) (w *world, a, b *node) {
 	w = newWorld(t)
 	for range relays {
@@ -38,7 +39,7 @@ func TestEveryPairOfNATs(t *testing.T) {
 				for seed := range uint64(10) {
 					w, a, b := pair(t, x, y, 1)
 					w.loss, w.random = 0.02, rand.New(rand.NewPCG(seed, 0))
-					w.run(time.Duration(seed) * 4 * time.Second) // mappings must outlast the silence
+					w.run(time.Duration(seed) * 4 * time.Second) // the NAT mappings must survive this period without traffic
 					w.until(a, b, want, 3*time.Second)
 				}
 			})
@@ -55,7 +56,8 @@ func TestNodesOfOneSiteUseTheirLAN(t *testing.T) {
 	if got := a.path(b).Endpoint; got != b.local {
 		t.Errorf("the path ends at %s, want %s", got, b.local)
 	}
-	// The stranger has a's private address, so b's checks for it reach a.
+	// The unrelated node has the same private IP address as node a, so the connectivity checks that node b
+	// sends to the unrelated node reach node a instead.
 	w.until(b, stranger, api.PathRelay, time.Second)
 	relay.dead = true
 	w.run(time.Minute)
@@ -88,10 +90,10 @@ func TestFailover(t *testing.T) {
 			w, a, b := pair(t, c.nat, c.nat, 2)
 			w.loss = 0.02
 			w.until(a, b, c.before, 3*time.Second)
-			both := func() { b.send(a, data(100)) } // as gossip does
+			both := func() { b.send(a, data(100)) } // node b also sends packets on its own, as gossip does
 			w.run(20*time.Second, talk(a, b), both)
 			c.fault(w, a, b)
-			w.run(200*time.Millisecond, talk(a, b), both) // what was under way
+			w.run(200*time.Millisecond, talk(a, b), both) // deliver the packets that were already in transit
 			start := w.now
 			for a.got, b.got = nil, nil; len(a.got) == 0 || len(b.got) == 0; w.run(20*time.Millisecond, func() { a.send(b, data(100)) }, both) {
 				if w.now.Sub(start) > 1300*time.Millisecond {
@@ -217,7 +219,8 @@ func TestIdleBytes(t *testing.T) {
 	w.until(w.nodes[2], a, api.PathDirect, time.Second)
 }
 
-// TestAnsweringAMeteredNodeChecksNothing: each of its heartbeats would cost a check more.
+// TestAnsweringAMeteredNodeChecksNothing checks that replying to a node on a metered connection does not
+// trigger a path check. Otherwise each heartbeat of that node would cost an additional check.
 func TestAnsweringAMeteredNodeChecksNothing(t *testing.T) {
 	w, a, _ := pair(t, portRestricted, portRestricted, 1)
 	relay := w.nodes[0]
@@ -289,7 +292,8 @@ func TestAKeyBelongsToWhoHasIt(t *testing.T) {
 	}
 }
 
-// TestAKeyOfZerosIsNone: a node may report anything as its keys.
+// TestAKeyOfZerosIsNone checks that an all-zero key is treated as no key, because a node may report any value
+// as its keys.
 func TestAKeyOfZerosIsNone(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.add(nil), w.add(nil)
@@ -360,7 +364,7 @@ func TestASessionThatThePeerHasDroppedIsRenewed(t *testing.T) {
 	w, a, b := pair(t, noNAT, noNAT, 0)
 	w.until(a, b, api.PathDirect, time.Second)
 	a.actions = nil
-	for range 3 { // the last packet of an exchange has no answer
+	for range 3 { // the last packet of each exchange gets no reply
 		w.run(3*time.Second, talk(a, b))
 		w.run(time.Second)
 		a.send(b, data(100))
@@ -375,7 +379,8 @@ func TestASessionThatThePeerHasDroppedIsRenewed(t *testing.T) {
 	}
 }
 
-// TestStrangersGetNothing sends a relay what members have sent, from another address.
+// TestStrangersGetNothing replays packets of cluster members to a relay from an unknown IP address, and
+// checks that the relay does not respond.
 func TestStrangersGetNothing(t *testing.T) {
 	w, a, b := pair(t, symmetric, symmetric, 1)
 	relay, stranger := w.nodes[0], netip.MustParseAddrPort("203.0.113.200:1")

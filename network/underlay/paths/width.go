@@ -7,32 +7,35 @@ import (
 	"time"
 )
 
-// Paths that do not take 1500 bytes are common, and so are firewalls that drop the ICMP messages about that,
-// and fragments. So a large packet is sent in two halves, unless a check of full size has just been answered.
-// The device's MTU, and with it that of containers, need not depend on the worst link of any node.
+// Paths with an MTU below 1500 bytes are common, and so are firewalls that drop fragments and the ICMP
+// messages that report the MTU. A large packet is therefore split into two halves, unless a full-size check
+// on the path was answered recently. This way the MTU of the device, and therefore of containers, does not
+// depend on the worst link of any node.
 //
-// A half is typeHalf, 0 or 1, two bytes that count packets, and the data.
+// A half consists of the byte typeHalf, a byte that is 0 or 1, a two-byte packet ID, and the data.
 
-// ErrTooLarge says that this host does not send a packet of that size to an endpoint.
+// ErrTooLarge means that this host refuses to send a packet of that size to an endpoint.
 var ErrTooLarge = errors.New("packet too large")
 
 const (
-	// safePacket passes any path, also with a relay's header: IPv6 needs 1280 bytes.
+	// safePacket is the largest packet size that fits any path, even with a relay header. It is based on the
+	// minimum IPv6 MTU of 1280 bytes.
 	safePacket = 1280 - 40 - 8 - RelayHeader
 	halfHeader = 4
-	// widthEvery is how often the width of a path is checked while large packets are sent.
+	// widthEvery is how often a path's MTU is checked while large packets are being sent.
 	widthEvery = time.Second
-	// widthMisses unanswered checks in a row make a path narrow.
+	// widthMisses is the number of consecutive unanswered full-size checks after which a path is considered
+	// unable to carry large packets.
 	widthMisses = 3
 )
 
-// width is what is known of the size of packets that a path takes.
+// width tracks whether a path can carry full-size packets.
 type width struct {
 	takesAll bool
 	misses   int
 	probeAt  time.Time
-	large    time.Time // when the last such packet was sent
-	// waitingHalves are those without their twin, by the packet's number.
+	large    time.Time // when the last large packet was sent
+	// waitingHalves holds the received halves whose other half has not arrived yet, indexed by packet ID.
 	waitingHalves *[32][]byte
 }
 
@@ -40,7 +43,7 @@ func hasLarge(packets [][]byte) bool {
 	return slices.ContainsFunc(packets, func(p []byte) bool { return len(p) > safePacket })
 }
 
-// fits reports whether a path takes large packets, and checks that if it is due.
+// fits reports whether a path can carry large packets. It also sends a full-size check if one is due.
 func (t *Table) fits(now time.Time, w *path) bool {
 	w.large = now
 	t.probe(now, w)
@@ -52,26 +55,28 @@ func (t *Table) probe(now time.Time, w *path) {
 		return
 	}
 	w.takesAll = w.takesAll && w.misses < widthMisses
-	if w.probeAt = now.Add(widthEvery); w.misses < widthMisses {
-		w.probeAt = now.Add(repeatAfter + 2*w.rtt) // unless it is answered
+	w.probeAt = now.Add(widthEvery)
+	if w.misses < widthMisses {
+		w.probeAt = now.Add(repeatAfter + 2*w.rtt) // Retry soon, unless the check is answered first.
 	}
 	w.misses++
 	t.sendCheck(check{path: w, key: w.peer.key, sent: now}, message{size: MaxPacket})
 }
 
-// wide records the answer to a check of full size.
+// wide records that a full-size MTU probe was answered, which shows that the network path can carry large packets.
 func (w *width) wide(now time.Time) { w.takesAll, w.misses, w.probeAt = true, 0, now.Add(widthEvery) }
 
-// refused records that this host knows better. Checks would pass in fragments.
+// refused records that this host refused to send a large packet on the path. It also pauses the full-size
+// checks, which would succeed misleadingly because they would be fragmented.
 func (w *width) refused(now time.Time) {
 	w.takesAll, w.misses, w.probeAt = false, widthMisses, now.Add(time.Minute)
 }
 
-// narrow reports whether a path is known not to take large packets.
+// narrow reports whether a path is known to be unable to carry large packets.
 func (w *width) narrow() bool { return !w.takesAll && w.misses >= widthMisses }
 
-// split returns the packets with the large ones in halves. They follow each other in memory, so that joining
-// them for one system call moves nothing.
+// split returns the packets with each large packet split into two halves. The results are contiguous in
+// memory, so that batching them into one system call requires no copying.
 func split(packets [][]byte, id uint16) [][]byte {
 	size := 0
 	for _, p := range packets {
@@ -96,7 +101,8 @@ func split(packets [][]byte, id uint16) [][]byte {
 	return out
 }
 
-// join takes a half. With the second one, it returns the packet, in that half's buffer.
+// join stores one half of a split packet. When the second half arrives, it returns the reassembled packet in
+// that half's buffer.
 func (w *width) join(half []byte) []byte {
 	if w.waitingHalves == nil {
 		w.waitingHalves = new([32][]byte)

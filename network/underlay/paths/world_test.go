@@ -10,26 +10,26 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// world simulates nodes, their NATs and the links between them, a millisecond at a time.
+// world simulates nodes, their NAT gateways and the links between them, in steps of one millisecond.
 type world struct {
 	t      testing.TB
 	now    time.Time
 	random *rand.Rand
-	delay  time.Duration // each way
+	delay  time.Duration // one-way network delay
 	loss   float64
 	nodes  []*node
 	flying []flight
-	public byte // counts public addresses
+	public byte // number of public IP addresses allocated so far
 }
 
 type flight struct {
 	at       time.Time
 	from, to netip.AddrPort
-	site     *site // where a private address is; nil outside
-	stream   *node // the receiver, if it goes by a stream
+	site     *site // the site of a private destination IP address; nil for packets on the public network
+	stream   *node // the receiving node, if the packet is sent over a stream connection
 	data     []byte
 }
 
@@ -43,7 +43,7 @@ const (
 	symmetric      natKind = "symmetric"
 )
 
-// site is a private network behind NAT. Its mappings last 30 s after the last packet that went out.
+// site is a private network behind NAT. Its NAT mappings expire 30 seconds after the last outgoing packet.
 type site struct {
 	kind     natKind
 	public   netip.Addr
@@ -51,7 +51,8 @@ type site struct {
 }
 
 type mapping struct {
-	inside, only netip.AddrPort // only is the destination, for symmetric NAT
+	// the field named "only" is the one destination that the mapping is valid for, if the NAT is symmetric
+	inside, only netip.AddrPort
 	port         uint16
 	sent         map[netip.AddrPort]time.Time
 }
@@ -81,24 +82,24 @@ type endpoint struct{ netip.AddrPort }
 
 func (e endpoint) DstIP() netip.Addr { return e.Addr() }
 
-// node implements Network.
+// node is a simulated node that implements Network.
 type node struct {
 	*Table
 	w           *world
 	addr        netip.Addr
 	private     Key
-	next        []Key // further public keys that others are told
+	next        []Key // additional public keys that are announced to other nodes
 	local       netip.AddrPort
 	site        *site
 	relay       bool
 	metered     bool
 	dead, noUDP bool
-	mtu         int // of UDP's data; zero for any
+	mtu         int // maximum size of a UDP payload; zero means no limit
 	due         time.Time
 	actions     []Action
 	got         [][]byte
-	relayed     []netip.Addr // senders of handshakes
-	bytes       int          // sent and received, with the headers of UDP and IPv4
+	relayed     []netip.Addr // IP addresses of the nodes that sent relayed handshakes
+	bytes       int          // total bytes sent and received, including UDP and IPv4 headers
 }
 
 func newWorld(t testing.TB) *world {
@@ -125,7 +126,7 @@ func newKey(t testing.TB) Key {
 	return k
 }
 
-// add adds a node. The first ones of all sites have the same private address.
+// add adds a node to a site. The first node of every site gets the same private IP address.
 func (w *world) add(s *site) *node {
 	n := &node{w: w, site: s, private: newKey(w.t), addr: netip.AddrFrom4([4]byte{198, 19, 0, byte(len(w.nodes) + 1)})}
 	ip := netip.AddrFrom4([4]byte{192, 168, 1, 11})
@@ -147,7 +148,7 @@ func (w *world) addRelay() *node {
 	return n
 }
 
-// configure tells all nodes of each other, or only some nodes.
+// configure gives the list of peers to the given nodes, or to all nodes if none are given.
 func (w *world) configure(only ...*node) {
 	var peers []Peer
 	for _, n := range w.nodes {
@@ -209,7 +210,7 @@ func (n *node) receive(data []byte, from netip.AddrPort) {
 	}
 }
 
-// run lets time pass, and calls each every 20 ms.
+// run advances the simulated time by d, and calls the given functions every 20 ms.
 func (w *world) run(d time.Duration, each ...func()) {
 	for end := w.now.Add(d); w.now.Before(end); w.now = w.now.Add(time.Millisecond) {
 		flying := w.flying
@@ -246,7 +247,8 @@ func data(size int) []byte {
 
 func (n *node) send(to *node, packet []byte) { n.Table.Send(n.w.now, to.addr, [][]byte{packet}) }
 
-// talk returns a function with which a sends a packet to b, and b answers what it has got.
+// talk returns a function that makes node a send a packet to node b, and makes node b reply if it has
+// received any packets.
 func talk(a, b *node) func() {
 	return func() {
 		if a.send(b, data(100)); len(b.got) > 0 {
@@ -256,7 +258,8 @@ func talk(a, b *node) func() {
 	}
 }
 
-// until lets a talk to b until a has a path of a kind and gets answers, and returns how long that took.
+// until makes node a send packets to node b until both nodes use a path of the given kind and node a gets
+// replies. It returns the simulated time that this took.
 func (w *world) until(a, b *node, kind api.PathKind, limit time.Duration) time.Duration {
 	w.t.Helper()
 	start := w.now
@@ -273,7 +276,7 @@ func (n *node) path(to *node) api.Path {
 	return all[slices.IndexFunc(all, func(p api.Path) bool { return p.To == to.addr })]
 }
 
-// connect gives two nodes a stream, and returns a function that ends it.
+// connect opens a stream connection between two nodes, and returns a function that closes the connection.
 func (w *world) connect(a, b *node) (end func()) {
 	toB, toA := endpoint{netip.AddrPortFrom(b.addr, 1)}, endpoint{netip.AddrPortFrom(a.addr, 1)}
 	a.AddStream(w.now, toB)

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The status codes of gRPC that BuildKit tells apart.
+// These are the gRPC status codes that BuildKit distinguishes.
 const (
 	codeOK            = 0
 	codeUnknown       = 2
@@ -21,10 +21,10 @@ const (
 	codeUnimplemented = 12
 )
 
-// maxMessage bounds what the engine sends: names and numbers.
+// maxMessage limits the size of a message from the engine. These messages only contain names and numbers.
 const maxMessage = 1 << 20
 
-// statusError is an error with a status code of gRPC.
+// statusError is an error with a gRPC status code.
 type statusError struct {
 	code int
 	text string
@@ -32,8 +32,8 @@ type statusError struct {
 
 func (e statusError) Error() string { return e.text }
 
-// call is one call of a gRPC method: messages with their lengths in both bodies of an HTTP/2 request.
-// It implements fsutil.Stream.
+// call is one call of a gRPC method: length-prefixed messages in the request and response bodies of an HTTP/2
+// request. It implements fsutil.Stream.
 type call struct {
 	w http.ResponseWriter
 	r *http.Request
@@ -41,9 +41,11 @@ type call struct {
 
 func (c call) Context() context.Context { return c.r.Context() }
 
-func (c call) receive() ([]byte, error) {
+func (c call) receive() ([]byte, error) { return readMessage(c.r.Body) }
+
+func readMessage(from io.Reader) ([]byte, error) {
 	var head [5]byte
-	if _, err := io.ReadFull(c.r.Body, head[:]); err != nil {
+	if _, err := io.ReadFull(from, head[:]); err != nil {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(head[1:])
@@ -51,13 +53,18 @@ func (c call) receive() ([]byte, error) {
 		return nil, fmt.Errorf("a message of %d bytes is compressed or too large", size)
 	}
 	message := make([]byte, size)
-	_, err := io.ReadFull(c.r.Body, message)
+	_, err := io.ReadFull(from, message)
 	return message, err
 }
 
+// framed returns a message with the prefix that it has in a gRPC stream.
+func framed(message []byte) []byte {
+	head := binary.BigEndian.AppendUint32(make([]byte, 1, 5+len(message)), uint32(len(message)))
+	return append(head, message...)
+}
+
 func (c call) send(message []byte) error {
-	frame := binary.BigEndian.AppendUint32(make([]byte, 1, 5+len(message)), uint32(len(message)))
-	if _, err := c.w.Write(append(frame, message...)); err != nil {
+	if _, err := c.w.Write(framed(message)); err != nil {
 		return err
 	}
 	return http.NewResponseController(c.w).Flush()
@@ -79,7 +86,7 @@ func (c call) SendMsg(m any) error {
 	return c.send(message)
 }
 
-// end sends the call's status.
+// end sends the gRPC status of the call.
 func (c call) end(err error) {
 	code := codeOK
 	if err != nil {
@@ -92,7 +99,7 @@ func (c call) end(err error) {
 	c.w.Header().Set(http.TrailerPrefix+"Grpc-Status", strconv.Itoa(code))
 }
 
-// option returns the values of a key in the call's metadata. BuildKit escapes those that are not ASCII.
+// option returns the values of a key in the call's metadata. It decodes non-ASCII values, which BuildKit escapes.
 func (c call) option(key string) []string {
 	values := c.r.Header.Values(key)
 	if escaped, _ := strconv.ParseBool(c.r.Header.Get(key + "-encoded")); !escaped {
@@ -105,7 +112,7 @@ func (c call) option(key string) []string {
 	return out
 }
 
-// message has the fields of a protobuf message by their numbers. Those after a malformed one are missing.
+// message holds the fields of a protobuf message by field number. Fields that follow a malformed field are dropped.
 type message struct {
 	bytes   map[protowire.Number][][]byte
 	numbers map[protowire.Number]uint64
@@ -138,7 +145,7 @@ func (m message) text(field protowire.Number) string {
 	return ""
 }
 
-// encode returns a message with these values as its fields 1, 2 and so on.
+// encode returns a protobuf message with the given values as its fields 1, 2 and so on.
 func encode(values ...[]byte) (b []byte) {
 	for i, v := range values {
 		b = protowire.AppendBytes(protowire.AppendTag(b, protowire.Number(i+1), protowire.BytesType), v)

@@ -10,7 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The fields of StatusResponse and its parts; see api/services/control/control.proto of BuildKit.
+// These are the field numbers of StatusResponse and its nested messages. See
+// api/services/control/control.proto in BuildKit.
 const (
 	fieldVertexes, fieldStatuses, fieldLogs, fieldWarnings = 1, 2, 3, 4
 
@@ -21,9 +22,9 @@ const (
 )
 
 const (
-	// statusEvery is how often a transfer that goes on gets a line.
+	// statusEvery is how often a progress line is printed for a transfer that is still running.
 	statusEvery = 5 * time.Second
-	// maxLine bounds output that waits for the end of its line.
+	// maxLine limits how much output is buffered while waiting for a line break.
 	maxLine = 16 << 10
 )
 
@@ -31,23 +32,23 @@ const (
 type Progress struct {
 	out   io.Writer
 	steps map[string]*step // by digest
-	last  *step            // the one that printed last
+	last  *step            // the step that printed most recently
 	count int
 }
 
 type step struct {
-	number   int // 0 until it has printed
+	number   int // 0 until the step has printed a line
 	name     string
 	started  time.Time
-	ended    string               // its last line, once printed
+	ended    string               // the step's final status line, once it has been printed
 	partial  string               // output after the last line break
-	reported map[string]time.Time // transfers by ID; zero when done
+	reported map[string]time.Time // when each transfer was last reported, by ID; zero when the transfer is done
 }
 
-// NewProgress returns a Progress that ignores errors of out.
+// NewProgress returns a Progress that writes to out and ignores write errors.
 func NewProgress(out io.Writer) *Progress { return &Progress{out: out, steps: map[string]*step{}} }
 
-// Show prints what is new in a StatusResponse.
+// Show prints the new information in a BuildKit StatusResponse.
 func (p *Progress) Show(response []byte) {
 	r := decode(response)
 	var vertexes []message
@@ -83,7 +84,7 @@ func (p *Progress) step(digest string) *step {
 	return p.steps[digest]
 }
 
-// turnTo prints a step's name, unless the last line was of this step, too.
+// turnTo prints the name of a build step, unless the previous line belongs to the same step.
 func (p *Progress) turnTo(s *step) {
 	if p.last == s {
 		return
@@ -135,7 +136,7 @@ func (p *Progress) output(s *step, at time.Time, text string) {
 			return
 		}
 		s.partial = rest
-		// Programs draw progress bars by returning to the start of the line.
+		// Programs draw progress bars with carriage returns, so keep only the text after the last carriage return.
 		line = strings.TrimRight(line, "\r")
 		line = line[strings.LastIndexByte(line, '\r')+1:]
 		p.line(s, fmt.Sprintf("%.3f %s", max(0, at.Sub(s.started).Seconds()), line))
@@ -159,13 +160,15 @@ func (p *Progress) end(v message) {
 	case v.numbers[vertexCached] != 0:
 		text = "CACHED"
 	}
-	if s.ended != text { // BuildKit reports some steps again
+	// BuildKit completes some steps several times, each time with another duration. Only a failure is news then.
+	hasFailed := v.text(vertexError) != ""
+	if s.ended == "" || hasFailed && s.ended != text {
 		s.ended = text
 		p.line(s, text)
 	}
 }
 
-// time returns a field of type google.protobuf.Timestamp; zero if it is missing.
+// time returns a field of type google.protobuf.Timestamp, or the zero time if the field is missing.
 func (m message) time(field protowire.Number) time.Time {
 	if len(m.bytes[field]) == 0 {
 		return time.Time{}

@@ -1,6 +1,7 @@
-// Package buildkit is the client's side of a build by an engine's BuildKit: the session, in which the
-// engine asks for files, secrets and logins, and the progress that it reports. BuildKit's own client does
-// the same with gRPC, containerd and OpenTelemetry, which every start of this program would pay for.
+// Package buildkit implements the client side of a build with the Docker engine's BuildKit. It serves the
+// session, in which the engine requests files, secrets and registry credentials, and it prints the build
+// progress. BuildKit's own client is not used because it depends on gRPC, containerd and OpenTelemetry, which
+// would slow down every start of this program.
 package buildkit
 
 import (
@@ -14,10 +15,10 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/tonistiigi/fsutil"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// The methods of a session; see session/*/*.proto of BuildKit.
+// These are the gRPC methods of a session. See session/*/*.proto in BuildKit.
 const (
 	methodHealth = "/grpc.health.v1.Health/Check"
 	methodFiles  = "/moby.filesync.v1.FileSync/DiffCopy"
@@ -25,17 +26,18 @@ const (
 	methodSecret = "/moby.buildkit.secrets.v1.Secrets/GetSecret"
 )
 
-// Session is what an engine may ask for during one build.
+// Session holds the files, secrets and registry credentials that the engine may request during one build.
 type Session struct {
 	ID string
-	// Key identifies the files: BuildKit asks only for those that differ from the last ones with this key.
+	// Key identifies the build context. BuildKit only requests the files that have changed since the last
+	// session with the same key.
 	Key     string
 	Dirs    map[string]fsutil.FS           // "context" and "dockerfile"
 	Secrets map[string][]byte              // by ID
-	Logins  map[string]registry.AuthConfig // by the host in names of images
+	Logins  map[string]registry.AuthConfig // by registry host, as it appears in image names
 }
 
-// Headers returns those of the request to the engine's /session.
+// Headers returns the HTTP headers for the request to the engine's /session endpoint.
 func (s *Session) Headers() map[string][]string {
 	return map[string][]string{
 		"X-Docker-Expose-Session-Uuid":        {s.ID},
@@ -45,7 +47,8 @@ func (s *Session) Headers() map[string][]string {
 	}
 }
 
-// Serve answers the engine on the upgraded connection of that request, until it is closed or ctx ends.
+// Serve answers the engine's calls on the upgraded connection of the /session request, until the connection
+// is closed or ctx is canceled.
 func (s *Session) Serve(ctx context.Context, conn net.Conn) {
 	l := &oneConn{conn: make(chan net.Conn, 1), addr: conn.LocalAddr(), closed: make(chan struct{})}
 	l.conn <- conn
@@ -58,10 +61,10 @@ func (s *Session) Serve(ctx context.Context, conn net.Conn) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
-	_ = server.Serve(l) // a build that needs the session reports its end
+	_ = server.Serve(l) // the error is ignored because a build that still needs the session reports the failure itself
 }
 
-// ServeHTTP answers one call.
+// ServeHTTP handles one gRPC call from the engine.
 func (s *Session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := call{w, r}
 	w.Header().Set("Content-Type", "application/grpc")
@@ -81,11 +84,11 @@ func (s *Session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.end(err)
 }
 
-// answer returns the response of a method whose request has a name as its first field.
+// answer returns the response to a gRPC method whose request has a name as its first field.
 func (s *Session) answer(method, name string) ([]byte, error) {
 	switch method {
 	case methodHealth:
-		return []byte{1 << 3, 1}, nil // status = SERVING
+		return []byte{1 << 3, 1}, nil // This is the protobuf encoding of a gRPC health check response with the status SERVING.
 	case methodLogin:
 		login := s.Logins[api.RegistryHost(name)]
 		if login.IdentityToken != "" {
@@ -98,7 +101,7 @@ func (s *Session) answer(method, name string) ([]byte, error) {
 		}
 		return nil, statusError{codeNotFound, "secret " + name + " not found"}
 	}
-	// The engine then gets a registry's tokens by itself.
+	// When the token methods are unimplemented, the engine fetches registry tokens itself.
 	return nil, statusError{codeUnimplemented, "unknown method " + method}
 }
 
@@ -114,11 +117,12 @@ func (s *Session) sendFiles(c call) error {
 	if err != nil {
 		return err
 	}
-	// If a file cannot be read, Send still waits for the engine, and the engine for the file.
+	// If a file cannot be read, Send would wait for the engine while the engine waits for the file. Closing
+	// the call's input breaks this deadlock.
 	return fsutil.Send(c.Context(), c, interrupting{dir, c.r.Body}, nil)
 }
 
-// interrupting closes the input of a call when reading a file fails.
+// interrupting is a file system that closes the input of a gRPC call when reading a file fails.
 type interrupting struct {
 	fsutil.FS
 	input io.Closer
@@ -126,13 +130,13 @@ type interrupting struct {
 
 func (i interrupting) Open(path string) (io.ReadCloser, error) {
 	f, err := i.FS.Open(path)
-	// Send would take a file that cannot be opened for an empty one.
+	// Report the error on Read instead, because Send would treat a file that cannot be opened as an empty file.
 	return interruptingFile{f, err, i.input}, nil
 }
 
 type interruptingFile struct {
 	file  io.ReadCloser
-	err   error // of opening it
+	err   error // the error from opening the file
 	input io.Closer
 }
 

@@ -14,13 +14,14 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 )
 
-// remoteSource matches URLs, and git's short form for SSH.
+// remoteSource matches URLs and git's short SSH syntax (user@host:path).
 var remoteSource = regexp.MustCompile(`^([a-zA-Z0-9]+://|[\w.-]+@[\w.-]+:)`)
 
-// special are the characters that an engine interprets in a word.
+// special lists the characters that the Docker engine interprets in a Dockerfile word.
 const special = `$\'"`
 
-// rewriteAdd returns an ADD instruction with literal sources, in which each URL is that of the relay.
+// rewriteAdd returns an ADD instruction in which the variables in the sources are expanded and each URL is
+// replaced with a URL of the download relay.
 func rewriteAdd(n *parser.Node, v variables, relay func(string) (string, error)) (string, error) {
 	words := arguments(n)
 	if len(words) < 2 {
@@ -29,7 +30,7 @@ func rewriteAdd(n *parser.Node, v variables, relay func(string) (string, error))
 	sources := words[:len(words)-1]
 	if len(n.Heredocs) > 0 {
 		if !arePlainFiles(slices.DeleteFunc(sources, isHeredoc)) {
-			return "", unchecked("ADD with a here-document and a URL or variable", "use two instructions")
+			return "", uncheckableFeatureError("ADD with a here-document and a URL or variable", "use two instructions")
 		}
 		return withHeredocs(n), nil
 	}
@@ -51,7 +52,8 @@ func rewriteAdd(n *parser.Node, v variables, relay func(string) (string, error))
 	return strings.Join(append(line, string(list)), " "), err
 }
 
-// escapeFlag undoes what the parser has done to a flag. It reads flags byte by byte, and makes a rune of each byte.
+// escapeFlag converts a parsed Dockerfile flag back to its source text. The parser reads flags byte by byte
+// and turns each byte into a rune, so each rune is converted back to one byte.
 func escapeFlag(flag string) string {
 	var text []byte
 	for _, r := range flag {
@@ -69,14 +71,15 @@ func relayed(source string, relay func(string) (string, error)) (string, error) 
 	if isWeb && err != nil {
 		return "", fmt.Errorf("ADD: %w", err)
 	}
-	// The engine runs git, which follows redirects and fetches submodules.
+	// Git URLs are refused because the engine would run git, which follows redirects and fetches submodules
+	// from unchecked addresses.
 	if !isWeb || strings.HasSuffix(u.Path, ".git") {
-		return "", unchecked("ADD of a git repository", "add the URL of an archive, use RUN git clone")
+		return "", uncheckableFeatureError("ADD of a git repository", "add the URL of an archive, use RUN git clone")
 	}
 	return relay(source)
 }
 
-// quote keeps an engine from expanding a word again.
+// quote quotes an already expanded Dockerfile word, so that the engine does not expand it again.
 func quote(word string) string {
 	if !strings.ContainsAny(word, special) {
 		return word
@@ -86,7 +89,8 @@ func quote(word string) string {
 
 func isHeredoc(word string) bool { return strings.HasPrefix(word, "<<") }
 
-// arePlainFiles reports whether sources are files of the context, whatever the variables are.
+// arePlainFiles reports whether all sources of an ADD instruction are certain to be files in the build
+// context, regardless of the values of variables.
 func arePlainFiles(sources []string) bool {
 	return !slices.ContainsFunc(sources, func(s string) bool { return strings.ContainsAny(s, special) || remoteSource.MatchString(s) })
 }
@@ -104,12 +108,13 @@ func parseTrigger(text string) (*parser.Node, error) {
 	return n, checkTrigger(n)
 }
 
-// checkTrigger refuses an ONBUILD instruction that could fetch something: the engine runs it as it is in the image.
+// checkTrigger rejects an ONBUILD instruction that could fetch a URL or an image. Such an instruction cannot
+// be rewritten, because the engine runs it exactly as it is stored in the image.
 func checkTrigger(n *parser.Node) error {
 	words := arguments(n)
 	mayDownload := keyword(n) == command.Add && len(words) > 0 && !arePlainFiles(words[:len(words)-1])
 	if mayDownload || len(fromsOf(n)) > 0 {
-		return unchecked(fmt.Sprintf("ONBUILD %.200s", n.Original), "write the instruction into the stage that needs it")
+		return uncheckableFeatureError(fmt.Sprintf("ONBUILD %.200s", n.Original), "write the instruction into the stage that needs it")
 	}
 	return checkUnambiguous(n)
 }

@@ -1,41 +1,46 @@
-// Package dockerfile restricts what the Dockerfile of a limited caller makes an engine connect to.
+// Package dockerfile restricts the addresses that the Docker engine connects to when it builds the Dockerfile
+// of a caller with limited permissions.
 //
-// Engines differ in how they parse a Dockerfile and expand its variables. So the engine does not get the text that
-// was checked, but one that is written from the result: one line for each instruction, and literal images and sources.
+// Engines differ in how they parse a Dockerfile and expand its variables. The engine therefore does not get
+// the original text. It gets a Dockerfile that is generated from the checked result, with one line per
+// instruction and with literal image names and sources.
 package dockerfile
 
 import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/moby/buildkit/frontend/dockerfile/command"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// Base is an image that a stage begins with.
+// Base is the base image of a build stage.
 type Base struct {
-	Ref     string // with a digest, if the image has one
+	Ref     string // the image reference, with a digest if the image has one
 	Env     []string
 	OnBuild []string
 }
 
-// Node is the node that builds. Its methods fail for an address that the build may not reach.
+// Node is the cluster node that runs a build. Its methods return an error for an address that the build is
+// not allowed to connect to.
 type Node interface {
-	// Base returns a base image, which it pulls if necessary.
+	// Base returns a base image, and pulls the image if necessary.
 	Base(ctx context.Context, image, platform string) (Base, error)
-	// CheckImage checks an image that the engine takes only files from.
+	// CheckImage checks that the build may use an image from which the engine only copies or mounts files.
 	CheckImage(ctx context.Context, image, platform string) error
-	// Relay returns the URL from which the engine gets the content of another URL.
+	// Relay returns the URL of the download relay from which the engine fetches the content of the given URL.
 	Relay(url string) (string, error)
 }
 
-// Restrict returns the Dockerfile for a request with a limit. isClassic is set for the classic builder, which also
-// builds the stages that the target does not need.
+// Restrict checks the Dockerfile of a build request from a caller with limited permissions, and returns the
+// Dockerfile to send to the engine. isClassic is set for Docker's classic builder, which also builds stages
+// that the target does not need.
 func Restrict(ctx context.Context, r *api.BuildRequest, node Node, isClassic bool) (string, error) {
 	if r.Limit.Outbound == nil {
 		return r.Dockerfile, checkStacksOnly(ctx, r, isClassic)
@@ -66,8 +71,9 @@ func Restrict(ctx context.Context, r *api.BuildRequest, node Node, isClassic boo
 	return w.text.String(), nil
 }
 
-// checkStacksOnly checks the names of images for a caller with the host-network privilege. Such a caller may use
-// frontends with another syntax, so a file that cannot be parsed is left to the engine.
+// checkStacksOnly checks only that a Dockerfile uses no images of other stacks. It applies to callers with
+// the host-network privilege. Such a caller may use a BuildKit frontend with a different syntax, so a file
+// that cannot be parsed is passed to the engine unchecked.
 func checkStacksOnly(ctx context.Context, r *api.BuildRequest, isClassic bool) error {
 	for _, frontend := range frontends(r) {
 		if err := checkName(frontend, r.Limit.Stacks); err != nil {
@@ -95,7 +101,7 @@ func checkStacksOnly(ctx context.Context, r *api.BuildRequest, isClassic bool) e
 	return nil
 }
 
-// rewriter writes the Dockerfile that the engine gets.
+// rewriter generates the restricted Dockerfile that is sent to the engine.
 type rewriter struct {
 	*file
 	request *api.BuildRequest
@@ -111,7 +117,8 @@ func (w *rewriter) write(line int, text string) {
 	w.text.WriteString(text)
 }
 
-// writeInstruction adds the text for an instruction, after its comment for the build checks.
+// writeInstruction writes the text of an instruction, preceded by the instruction's comment that configures
+// build checks, if there is one.
 func (w *rewriter) writeInstruction(n *parser.Node, text string) {
 	if i := slices.IndexFunc(n.PrevComment, checkComment.MatchString); i >= 0 {
 		w.write(n.StartLine-1, "# "+n.PrevComment[i])
@@ -120,7 +127,7 @@ func (w *rewriter) writeInstruction(n *parser.Node, text string) {
 }
 
 func (w *rewriter) writeStage(ctx context.Context, s *stage) error {
-	if !s.isNeeded { // an empty stage keeps the numbers of the others, and needs no image
+	if !s.isNeeded { // write an unused stage as an empty stage, which needs no image and keeps the stage numbers unchanged
 		w.writeInstruction(s.from, s.fromLine(scratch))
 		return nil
 	}
@@ -139,7 +146,8 @@ func (w *rewriter) writeStage(ctx context.Context, s *stage) error {
 	return nil
 }
 
-// beginStage gives a stage the variables of its base, and returns the name by which the engine finds that base.
+// beginStage initializes the variables of a stage from its base image or parent stage, and returns the name
+// to use for that base in the FROM line.
 func (w *rewriter) beginStage(ctx context.Context, s *stage) (string, error) {
 	switch {
 	case s.baseError != nil:
@@ -193,7 +201,7 @@ func (w *rewriter) instruction(ctx context.Context, s *stage, n *parser.Node) (s
 		return rewriteAdd(n, s.variables, w.node.Relay)
 	case command.Onbuild:
 		if n.Next == nil || len(n.Next.Children) == 0 {
-			break // the engine reports it
+			break // the engine reports the empty ONBUILD instruction as an error
 		}
 		trigger := n.Next.Children[0]
 		if err := checkTrigger(trigger); err != nil {
@@ -226,8 +234,68 @@ func atLine(n *parser.Node, err error) error {
 	return fmt.Errorf("line %d of the Dockerfile: %w", n.StartLine, err)
 }
 
-// unchecked returns the error for a feature that could make the engine connect to any address.
-func unchecked(feature, instead string) error {
+// uncheckableFeatureError returns the error that rejects a Dockerfile feature with which the engine could connect to
+// arbitrary addresses.
+func uncheckableFeatureError(feature, instead string) error {
 	return fmt.Errorf("%s requires the %s privilege, because shoal cannot check which addresses the engine would connect to: "+
 		"%s, or ask an administrator for --allow %[2]s", feature, api.PrivilegeHostNetwork, instead)
+}
+
+// checkUnambiguous rejects a Dockerfile instruction in which an older engine could find additional
+// instructions that this package does not see.
+func checkUnambiguous(n *parser.Node) error {
+	for _, h := range n.Heredocs {
+		if readsAsInstructions(h) {
+			return uncheckableFeatureError("a here-document that consists of Dockerfile instructions", "end it with EOF, put it into a file")
+		}
+	}
+	return nil
+}
+
+// readsAsInstructions reports whether an engine without here-document support could run the lines of a
+// here-document as Dockerfile instructions. Usually such an engine fails before it builds anything, because
+// it finds an unknown instruction, at the latest at the here-document's delimiter.
+func readsAsInstructions(h parser.Heredoc) bool {
+	isContinued := false
+	for line := range strings.Lines(h.Content + h.Name) {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		first := strings.Fields(line)[0]
+		if !isContinued && !isInstruction(first) && !strings.HasSuffix(first, `\`) {
+			return false
+		}
+		if strings.Contains(line, "<") {
+			return true // the line may start another here-document that hides the delimiter
+		}
+		isContinued = strings.HasSuffix(line, `\`)
+	}
+	return true
+}
+
+// With "# check=error=true", every warning from BuildKit's build checks fails the build. Rewriting a
+// Dockerfile must therefore not cause new warnings.
+
+// rewrittenRules lists the BuildKit build checks that a rewritten Dockerfile can fail even though the
+// original passes. The rewritten file has literal platform values, and writes FROM and ADD in upper case.
+const rewrittenRules = "ConsistentInstructionCasing,FromPlatformFlagConstDisallowed"
+
+// checkComment matches a comment that configures the build checks for the next instruction.
+var checkComment = regexp.MustCompile(`^check\s*=\s*[\w=,;]+$`)
+
+// skipRewrittenRules adds rewrittenRules to the skipped checks in the value of a Dockerfile's "check" directive.
+func skipRewrittenRules(directive string) string {
+	options := strings.Split(directive, ";")
+	for i, option := range options {
+		name, rules, _ := strings.Cut(option, "=")
+		if strings.TrimSpace(name) != "skip" {
+			continue
+		}
+		if strings.TrimSpace(rules) != "all" {
+			options[i] += "," + rewrittenRules
+		}
+		return strings.Join(options, ";")
+	}
+	return directive + ";skip=" + rewrittenRules
 }

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// fakeNode refuses images of the registry private.example, and records what it is asked for.
+// fakeNode refuses images from the registry private.example, and records the requests that it gets.
 type fakeNode struct{ asked []string }
 
 func (f *fakeNode) Base(ctx context.Context, image, platform string) (Base, error) {
@@ -164,7 +164,8 @@ func TestHostNetworkLeavesOnlyTheStackCheck(t *testing.T) {
 	}
 }
 
-// The classic builder knows only the stages before the present one, and takes any other name for an image or its ID.
+// TestLaterStageIsAnImageForTheClassicBuilder checks references to later stages. Docker's classic builder
+// knows only the stages before the current stage, and treats any other name as an image name or image ID.
 func TestLaterStageIsAnImageForTheClassicBuilder(t *testing.T) {
 	for text, allowed := range map[string]bool{
 		"FROM base\nCOPY --from=abc123 / /\nFROM base AS abc123": false,

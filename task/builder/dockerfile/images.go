@@ -10,13 +10,13 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// imageID matches what an engine may take for the ID of any image that it has.
+// imageID matches strings that an engine may interpret as an image ID, which could refer to any image on that engine.
 var imageID = regexp.MustCompile(`^(sha256:)?[0-9a-f]+$`)
 
-// checkReference is checkName for a text that must be the name of an image.
+// checkReference runs checkName and also requires the text to be a valid image reference.
 func checkReference(image string, stacks []string) error {
 	if err := checkName(image, stacks); err != nil {
 		return err
@@ -27,7 +27,8 @@ func checkReference(image string, stacks []string) error {
 	return nil
 }
 
-// checkName returns an error for an image that was built for another stack than these; none stands for all.
+// checkName returns an error if an image was built for a stack that is not in stacks. An empty list allows
+// all stacks.
 func checkName(image string, stacks []string) error {
 	if len(stacks) == 0 {
 		return nil
@@ -43,11 +44,11 @@ func checkName(image string, stacks []string) error {
 	return nil
 }
 
-// officialFrontends interpret a Dockerfile as this package does. Any other frontend is a program that can make the
-// engine fetch anything.
+// officialFrontends lists the BuildKit frontends that interpret a Dockerfile in the same way as this package.
+// Any other frontend is an arbitrary program that can make the engine fetch from any address.
 var officialFrontends = []string{"docker/dockerfile", "docker/dockerfile-upstream"}
 
-// frontends returns the images that a build names to interpret its Dockerfile.
+// frontends returns the BuildKit frontend images that a build request selects to interpret its Dockerfile.
 func frontends(r *api.BuildRequest) (images []string) {
 	if image, _, _, ok := parser.DetectSyntax([]byte(r.Dockerfile)); ok {
 		images = append(images, image)
@@ -59,16 +60,18 @@ func frontends(r *api.BuildRequest) (images []string) {
 	return images
 }
 
-// checkedDirectives returns the parser directives that the engine gets.
+// checkedDirectives validates the parser directives of a Dockerfile and returns the directives to include in
+// the rewritten Dockerfile.
 func checkedDirectives(r *api.BuildRequest) (lines []string, err error) {
 	for _, image := range frontends(r) {
 		if repository, _ := api.SplitImage(image); !slices.Contains(officialFrontends, repository) {
-			return nil, unchecked(fmt.Sprintf("the frontend %q (# syntax or BUILDKIT_SYNTAX)", image), "use docker/dockerfile")
+			return nil, uncheckableFeatureError(fmt.Sprintf("the frontend %q (# syntax or BUILDKIT_SYNTAX)", image), "use docker/dockerfile")
 		}
 	}
 	text := []byte(r.Dockerfile)
 	if escape, _, _, ok := parser.ParseDirective("escape", text); ok && escape != `\` {
-		return nil, unchecked("# escape="+escape, "remove the directive and use backslashes") // engines differ in where it applies
+		// engines differ in where a custom escape character applies
+		return nil, uncheckableFeatureError("# escape="+escape, "remove the directive and use backslashes")
 	}
 	if image, _, _, ok := parser.DetectSyntax(text); ok {
 		lines = append(lines, "# syntax="+image)

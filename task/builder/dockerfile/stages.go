@@ -13,7 +13,7 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/command"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
 const scratch = "scratch"
@@ -21,8 +21,8 @@ const scratch = "scratch"
 // file is a parsed Dockerfile.
 type file struct {
 	isClassic  bool              // the engine uses the classic builder
-	args       map[string]string // of the build
-	globalArgs []*parser.Node    // before the first stage
+	args       map[string]string // the build arguments of the request
+	globalArgs []*parser.Node    // ARG instructions before the first stage
 	globals    variables
 	stages     []*stage
 	byName     map[string]*stage
@@ -34,11 +34,11 @@ type stage struct {
 	name         string
 	platform     string
 	base         string
-	baseError    error  // why the base or the platform is unknown; it matters only if the stage is needed
-	parent       *stage // nil if the base is an image
+	baseError    error  // error from expanding the base image or platform; reported only if the stage is needed
+	parent       *stage // the earlier stage that this stage is based on; nil if the base is an image
 	isNeeded     bool
 
-	// These are known once the stage is rewritten.
+	// The following fields are set while the stage is rewritten.
 	variables variables
 	triggers  []*parser.Node
 }
@@ -161,7 +161,7 @@ func (f *file) mark(s *stage) {
 	}
 }
 
-// findStage returns the stage with a name or number; nil if there is none.
+// findStage returns the build stage with the given name or number, or nil if there is none.
 func (f *file) findStage(from string) *stage {
 	if i, err := strconv.Atoi(from); err == nil && i >= 0 && i < len(f.stages) {
 		return f.stages[i]
@@ -169,11 +169,11 @@ func (f *file) findStage(from string) *stage {
 	return f.byName[strings.ToLower(from)]
 }
 
-// imagesOf returns the images that an instruction of a stage takes files from.
+// imagesOf returns the images from which a Dockerfile instruction copies or mounts files.
 func (f *file) imagesOf(in *stage, n *parser.Node) (images []string) {
 	for _, from := range fromsOf(n) {
 		named := f.findStage(from)
-		// The classic builder knows only the stages that it has finished.
+		// Docker's classic builder can refer only to stages that it has already built.
 		isStage := named != nil && (!f.isClassic || named.from.StartLine < in.from.StartLine)
 		if from != "" && from != scratch && !isStage {
 			images = append(images, from)
@@ -182,7 +182,8 @@ func (f *file) imagesOf(in *stage, n *parser.Node) (images []string) {
 	return images
 }
 
-// fromsOf returns the stages and images in the flags --from and --mount. Engines expand no variables in them.
+// fromsOf returns the stages and images that an instruction names in its --from and --mount flags. Engines do
+// not expand variables in these names.
 func fromsOf(n *parser.Node) (froms []string) {
 	for _, flag := range n.Flags {
 		switch name, value, _ := strings.Cut(flag, "="); name {
@@ -191,7 +192,7 @@ func fromsOf(n *parser.Node) (froms []string) {
 		case "--mount":
 			fields, err := csv.NewReader(strings.NewReader(value)).Read()
 			if err != nil {
-				froms = append(froms, flag) // it is refused as an invalid image
+				froms = append(froms, flag) // the malformed flag is later rejected as an invalid image name
 			}
 			for _, field := range fields {
 				if key, from, _ := strings.Cut(field, "="); strings.EqualFold(key, "from") {

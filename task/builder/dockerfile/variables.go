@@ -12,22 +12,22 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// maxExpanded bounds a word, and the values that it uses. Otherwise, a few lines that double a variable would fill
-// the daemon's memory.
+// maxExpanded limits the size of a Dockerfile word and of the variable values that it uses. Without a limit,
+// a few lines that each double a variable would exhaust the daemon's memory.
 const maxExpanded = 8 << 10
 
 // replaceAll matches ${NAME//OLD/NEW}, whose result grows exponentially if it is nested.
 var replaceAll = regexp.MustCompile(`\$\{[^{}/:$]*//`)
 
-// variables are those of ARG and ENV, by name.
+// variables holds the ARG and ENV variables of a Dockerfile, keyed by name.
 type variables map[string]variable
 
 type variable struct {
 	value string
-	err   error // why the value is unknown; it matters only if an image or a source uses the variable
+	err   error // error from expanding the value; reported only if an image name or an ADD source uses the variable
 }
 
 func variablesOf(env []string) variables {
@@ -39,7 +39,8 @@ func variablesOf(env []string) variables {
 	return v
 }
 
-// platformVariables returns the arguments that BuildKit predefines. A node builds only for its own platform.
+// platformVariables returns the build arguments that BuildKit predefines. The build and target platforms are
+// the same, because a node builds only for its own platform.
 func platformVariables(r *api.BuildRequest) variables {
 	system, arch := api.SplitPlatform(r.Platform)
 	variant := ""
@@ -58,7 +59,7 @@ func platformVariables(r *api.BuildRequest) variables {
 	return v
 }
 
-// declare applies an instruction to variables, if it is ARG or ENV.
+// declare adds the variables that an ARG or ENV instruction defines to v. It ignores other instructions.
 func (f *file) declare(v variables, n *parser.Node) {
 	words := arguments(n)
 	switch keyword(n) {
@@ -74,7 +75,8 @@ func (f *file) declare(v variables, n *parser.Node) {
 			}
 		}
 	case command.Env:
-		declared := variables{} // all values of one instruction see the variables from before it
+		// all values in one ENV instruction are expanded with the variables as they were before that instruction
+		declared := variables{}
 		for entry := range slices.Chunk(words, 3) {
 			declared[v.evaluate(entry[0]).value] = v.evaluate(entry[1])
 		}
@@ -101,7 +103,8 @@ func (v variables) expand(word string) (string, error) {
 	return value, cmp.Or(env.err, err)
 }
 
-// lookup gives variables to the lexer, and counts their bytes.
+// lookup provides variable values to the Dockerfile shell lexer, and counts the bytes of the values that the
+// lexer reads.
 type lookup struct {
 	variables variables
 	used      int

@@ -15,17 +15,20 @@ import (
 
 // BackupOptions are the options of one backup. All are optional.
 type BackupOptions struct {
-	Pause    tree.PauseFunc // nil if nothing writes to the directory, or with Busy
-	Busy     bool           // see tree.Options
-	SpoolDir string         // see tree.Options
-	Limit    int64          // bytes per second
-	Progress func(Stats)    // called up to five times a second; it must not block
-	Node     string         // for the snapshot's record, like Labels
+	Pause tree.PauseFunc // pauses the writers; nil if nothing writes to the directory, or if Busy is set
+	// Busy allows a backup of a directory that is being written to, without pausing the writers. The backup
+	// is then not a point-in-time snapshot.
+	Busy bool
+	// SpoolDir is the directory that temporarily holds the changes that are read while the writers are paused.
+	SpoolDir string
+	Limit    int64       // Limit is the bandwidth limit in bytes per second.
+	Progress func(Stats) // Progress is a callback that is called up to five times per second. It must not block.
+	Node     string      // Node is stored in the snapshot's metadata, together with Labels.
 	Labels   map[string]string
 }
 
-// Backup stores dir as a new snapshot. It reads only files that changed since the last one, and
-// sends only chunks that the repository lacks.
+// Backup stores dir as a new snapshot. It reads only files that have changed since the last snapshot, and
+// uploads only chunks that the repository does not have yet.
 func (r *Repository) Backup(ctx context.Context, dir string, o BackupOptions) (Snapshot, Stats, error) {
 	ctx = target.WithLimit(ctx, o.Limit)
 	if err := r.mayWrite(ctx); err != nil {
@@ -47,7 +50,7 @@ func (r *Repository) Backup(ctx context.Context, dir string, o BackupOptions) (S
 	return b.record.Snapshot, b.meter.stats, nil
 }
 
-// backup is one run of Backup.
+// backup holds the state of one call to Backup.
 type backup struct {
 	*Repository
 	meter    meter
@@ -57,13 +60,14 @@ type backup struct {
 	record   record
 }
 
-// place identifies an extent. Its hash alone must not: it is easy to make a file with that of another.
+// place identifies an extent of a file by path and position. The extent's hash alone is not enough, because
+// it is easy to craft a file that has the same hash as another file.
 type place struct {
 	path   string
 	extent tree.Extent
 }
 
-// run stores everything but the record.
+// run uploads all parts of the backup except the snapshot record.
 func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err error) {
 	if b.index, err = b.loadIndex(ctx); err != nil {
 		return err
@@ -83,8 +87,8 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 	return b.writeIndex(ctx, slices.Concat(b.index.packs, u.packs), b.index.files)
 }
 
-// loadParent chooses the new ID, and returns the files of the last snapshot. It leaves out extents
-// whose chunks are lost or avoided, so that they are read and sent again.
+// loadParent chooses the ID of the new snapshot and returns the files of the previous snapshot. It omits
+// extents whose chunks are lost or must not be reused, so that those extents are read and uploaded again.
 func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 	names, err := b.listSnapshotFolder(ctx)
 	if err != nil {
@@ -108,7 +112,7 @@ func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 		return nil, err
 	}
 	b.meter.stats.Total = parent.Bytes
-	for p, id := range m.pieces {
+	for p, id := range m.fileExtents {
 		if b.index.usable(id) {
 			b.chunks[place{p.file.Path, *p.extent}] = &id
 		} else {
@@ -121,7 +125,7 @@ func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 	return m.files, nil
 }
 
-// capture stores the data of dir and its manifest, and returns how long the writers were paused.
+// capture stores the data and the manifest of dir, and returns how long the processes that write to dir were paused.
 func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.Duration, error) {
 	b.record.Time = time.Now().UTC()
 	if pause := o.Pause; pause != nil {
@@ -134,7 +138,7 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	if err := cmp.Or(err, b.splitter.wait()); err != nil {
 		return 0, err
 	}
-	b.meter.mu.Lock() // uploads still report their progress
+	b.meter.mu.Lock() // The lock is needed because running uploads still report their progress.
 	b.meter.stats.Warnings = append(b.meter.stats.Warnings, captured.Warnings...)
 	b.meter.stats.Skipped = captured.Warnings
 	b.meter.mu.Unlock()
@@ -147,7 +151,7 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	}
 	b.record.Files, b.chunks = len(m.files)-1, nil
 	data := m.encode()
-	ids := make([]chunkID, 0, len(data)/minChunk+1) // never grows: workers point into it
+	ids := make([]chunkID, 0, len(data)/minChunk+1) // The slice must never be reallocated, because workers hold pointers into it.
 	err = b.splitter.split(bytes.NewReader(data), int64(len(data)), func([]byte) *chunkID {
 		ids = append(ids, chunkID{})
 		return &ids[len(ids)-1]

@@ -18,7 +18,8 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestSnapshotIsTheTreeDuringThePause changes files of all kinds before, in and after the pause.
+// TestSnapshotIsTheTreeDuringThePause changes files of all kinds before, during and after the pause of the
+// writers. The backup must match the tree during the pause.
 func TestSnapshotIsTheTreeDuringThePause(t *testing.T) {
 	t.Parallel()
 	store, base := newMemory(), treetest.Tmpfs(t, "64m")

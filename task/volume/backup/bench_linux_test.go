@@ -29,7 +29,7 @@ func BenchmarkVolume(b *testing.B) {
 				b.Run(name, func(b *testing.B) {
 					b.SetBytes(c.files * c.size)
 					debug.FreeOSMemory()
-					must(b, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)) // resets the peak
+					must(b, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)) // resets the peak memory counter
 					for b.Loop() {
 						run(b)
 					}
@@ -37,7 +37,7 @@ func BenchmarkVolume(b *testing.B) {
 				})
 			}
 			var r *Repository
-			parent := b // a repository outlives the first measurement
+			parent := b // the repository must outlive the first measurement
 			measure("first", func(b *testing.B) { r = openDirectory(parent, parent.TempDir()); backUp(b, r, dir) })
 			measure("unchanged", func(b *testing.B) { backUp(b, r, dir) })
 			measure("verify", func(b *testing.B) {

@@ -15,12 +15,13 @@ import (
 	"filippo.io/age"
 	"github.com/restic/chunker"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 const (
 	format = 1
-	// workFactor is age's default for scrypt. It is also the limit, or a target could ask for gigabytes.
+	// workFactor is the default scrypt work factor of age. It is also the maximum that is accepted, because
+	// otherwise a backup target could make the node allocate gigabytes of memory.
 	workFactor = 18
 	maxConfig  = 64 << 10
 )
@@ -28,20 +29,20 @@ const (
 // config is the content of repository.json.
 type config struct {
 	Format   int
-	Key      []byte // the JSON of type protected, encrypted with age and the passphrase
-	Checksum uint32 // of Key: age cannot tell a damaged header from a wrong passphrase
-	Owner    []byte // the ID of the cluster that may write, sealed
+	Key      []byte // the protected struct as JSON, encrypted with age using the passphrase
+	Checksum uint32 // checksum of Key, because age cannot distinguish a damaged header from a wrong passphrase
+	Owner    []byte // the encrypted ID of the cluster that may write to the repository
 }
 
-// protected is what the passphrase protects.
+// protected is the part of the repository configuration that is encrypted with the passphrase.
 type protected struct {
 	Volume     string
 	Master     secret.Bytes
-	Polynomial chunker.Pol // secret, so that the sizes of chunks do not reveal known files
+	Polynomial chunker.Pol // kept secret, so that chunk sizes do not reveal whether the backup contains a known file
 }
 
 func newConfig(o Options) (config, *keys, error) {
-	defer debug.FreeOSMemory() // scrypt's, which an idle daemon would keep for minutes
+	defer debug.FreeOSMemory() // Release scrypt's memory, which an idle daemon would otherwise keep for minutes.
 	polynomial, err := chunker.RandomPolynomial()
 	if err != nil {
 		return config{}, nil, err
@@ -80,11 +81,11 @@ func (c config) unlock(o Options) (*keys, error) {
 	}
 	switch {
 	case errors.Is(err, age.ErrIncorrectIdentity):
-		return nil, fmt.Errorf("%w for the backups of %s: use that of the first backup", ErrPassphrase, o.Volume)
+		return nil, fmt.Errorf("%w for the backups of %s: use the passphrase of the first backup", ErrPassphrase, o.Volume)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s/%s has an invalid key: %w", ErrDamaged, o.Volume, configName, err)
 	case s.Volume != o.Volume:
-		return nil, fmt.Errorf("folder %s has the backups of volume %s: rename it to that", o.Volume, s.Volume)
+		return nil, fmt.Errorf("folder %s contains the backups of volume %s: rename the folder to that volume's name", o.Volume, s.Volume)
 	}
 	return newKeys(s)
 }
@@ -94,7 +95,7 @@ func (r *Repository) readConfig(ctx context.Context) (c config, _ error) {
 	if err != nil {
 		return c, err
 	}
-	err = json.Unmarshal(data, &c) // it sets Format even if a later format changes the types of other fields
+	err = json.Unmarshal(data, &c) // Unmarshal sets Format even if a newer format has changed the types of other fields.
 	switch {
 	case c.Format > format:
 		return c, fmt.Errorf("%w: %s has format %d, and this release reads %d; upgrade shoal", ErrNewerFormat, r.options.Volume, c.Format, format)
@@ -115,7 +116,7 @@ func (r *Repository) checkOwner(c config) error {
 	return nil
 }
 
-// claim makes this cluster the owner.
+// claim makes this cluster the owner of the backup repository.
 func (r *Repository) claim(ctx context.Context) error {
 	r.config.Owner, r.isOurs = r.keys.seal(configName, []byte(r.options.ClusterID)), true
 	data, err := json.MarshalIndent(r.config, "", "\t")

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 func TestEachRepositoryHasItsOwnKey(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestDamage damages each object in each way. Verify must fail and name it, unless a restore does
-// not need it. The next backup must be whole, although no file has changed.
+// TestDamage corrupts each repository object in each possible way. Verify must fail and name the object,
+// unless a restore does not need it. The next backup must be complete, even though no file has changed.
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t)
@@ -29,7 +29,8 @@ func TestDamage(t *testing.T) {
 			for i, name := range names {
 				store := h.memory.clone()
 				r, other := h.on(store), store.objects[names[(i+1)%len(names)]].data
-				if store.objects[name] = (object{data: change(bytes.Clone(store.objects[name].data), other)}); how == "removed" {
+				store.objects[name] = (object{data: change(bytes.Clone(store.objects[name].data), other)})
+				if how == "removed" {
 					delete(store.objects, name)
 				}
 				_, stats, err := r.Verify(t.Context(), last.ID, ReadOptions{})
@@ -67,7 +68,7 @@ func TestBackupRepairsEarlierSnapshots(t *testing.T) {
 	_, _, err := r.Restore(t.Context(), first.ID, t.TempDir(), ReadOptions{})
 	fails(t, err, ErrDamaged, `lacks data of "data"`)
 
-	// Until then, the damaged pack has the only copy of its other chunks.
+	// Until the next backup, the damaged pack has the only copy of its other chunks.
 	if _, err := r.Prune(t.Context(), 1); err != nil || !slices.Contains(store.names(packFolder), pack) {
 		t.Fatalf("the pack is gone: %v", err)
 	}

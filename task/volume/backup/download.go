@@ -16,17 +16,18 @@ import (
 
 const (
 	maxRead = 8 << 20
-	maxGap  = 256 << 10 // reading this much in vain is faster than another request
+	maxGap  = 256 << 10 // downloading this many unneeded bytes between two chunks is faster than sending another request
 )
 
-// read is neighboring chunks of a pack, which one request gets.
+// read is a range of neighboring chunks in a pack file that is downloaded with a single request.
 type read struct {
 	location
 	ids []chunkID
 }
 
-// planReads returns reads that get each chunk once, and the chunks that no pack has. Packs keep
-// the order in which they are first needed, so that files are written mostly from start to end.
+// planReads returns the reads that download each chunk exactly once, and the IDs of the chunks that are not
+// in any pack. Packs are read in the order in which they are first needed, so that restored files are written
+// mostly from start to end.
 func (x *index) planReads(ids []chunkID) (reads []read, missing []chunkID) {
 	var packs []*pack
 	byPack := map[*pack][]chunkID{}
@@ -55,28 +56,28 @@ func (x *index) planReads(ids []chunkID) (reads []read, missing []chunkID) {
 	return reads, missing
 }
 
-// isLost reports whether the error of a read means that the object is missing, or is on a bad sector.
+// isLost reports whether a read error means that the object is missing or is stored on a bad disk sector.
 func isLost(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) }
 
-// damage is the error of a download that did not get all chunks.
-type damage struct {
+// damageError is the error returned when a download could not retrieve all chunks.
+type damageError struct {
 	lost  []chunkID
-	packs []string // that have lost chunks; the others are in no pack
-	from  string   // the folder of packs
-	// unmarked says why a damaged pack did not get its mark.
+	packs []string // names of the packs that contain lost chunks; any other lost chunks are not in any pack
+	from  string   // path of the folder that contains the packs
+	// unmarked is the error that prevented a damaged pack from being marked as one that later backups must avoid.
 	unmarked error
 }
 
-func (d *damage) Unwrap() error { return ErrDamaged }
+func (d *damageError) Unwrap() error { return ErrDamaged }
 
-func (d *damage) Error() string {
+func (d *damageError) Error() string {
 	if d.unmarked != nil {
 		return fmt.Sprintf("%s, and later backups may still use it: %v", d.describe(), d.unmarked)
 	}
 	return d.describe()
 }
 
-func (d *damage) describe() string {
+func (d *damageError) describe() string {
 	switch len(d.packs) {
 	case 0:
 		return fmt.Sprintf("%s: a pack is missing from %s, or has no readable table", ErrDamaged, d.from)
@@ -86,14 +87,15 @@ func (d *damage) describe() string {
 	return fmt.Sprintf("%s: %s/%s and %d more packs have wrong data", ErrDamaged, d.from, d.packs[0], len(d.packs)-1)
 }
 
-// download calls use with the verified data of each distinct chunk, concurrently and in any order.
-// It continues after damage, so that it marks all damaged packs and the next backup avoids them.
+// download calls the use function with the verified data of each distinct chunk, concurrently and in any
+// order. The download continues after it finds damage, so that all damaged packs are marked and the next
+// backup avoids them.
 func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *meter, use func(chunkID, []byte) error) error {
 	reads, lost := x.planReads(ids)
 	var mu sync.Mutex
 	bad := map[string]*pack{}
 	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(requests)
+	group.SetLimit(maxConcurrentReads)
 	for _, read := range reads {
 		group.Go(func() error {
 			data, err := r.store.Get(groupCtx, read.pack.path(), int64(read.offset), int64(read.length))
@@ -104,7 +106,8 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 			for _, id := range read.ids {
 				at := x.chunks[id]
 				plain, err := r.keys.open(id.label(), data[min(int(at.offset-read.offset), len(data)):min(int(at.end()-read.offset), len(data))])
-				// The ID also finds what a node's faulty memory changed before it was encrypted.
+				// Comparing the chunk ID, which is a hash, also detects data that was corrupted by faulty
+				// memory on a node before it was encrypted.
 				if err != nil || r.keys.id(plain) != id {
 					mu.Lock()
 					lost, bad[at.pack.name] = append(lost, id), at.pack
@@ -125,7 +128,7 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 		}
 	}
 	if err == nil && len(lost) > 0 {
-		return &damage{lost: lost, packs: slices.Sorted(maps.Keys(bad)), from: r.store.path(packFolder), unmarked: unmarked}
+		return &damageError{lost: lost, packs: slices.Sorted(maps.Keys(bad)), from: r.store.path(packFolder), unmarked: unmarked}
 	}
 	return err
 }

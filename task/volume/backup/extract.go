@@ -15,24 +15,26 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// Extracted says what Extract wrote, and counts the entries of which it could not keep something.
+// Extracted reports what Extract wrote, and counts the entries that could not be restored completely.
 type Extracted struct {
 	Snapshot Snapshot
 	Stats    Stats
-	Files    int // entries of all kinds that were written
+	Files    int // Files is the number of files, directories and other entries that were written.
 
-	Owners  int // these belong to the calling user instead, and have no setuid or setgid bit
-	Modes   int // the file system refused their permissions or times
-	Xattrs  int // these do not have all their extended attributes
-	Links   int // links that the file system refused
-	Special int // devices, sockets and named pipes, which are never created
+	// number of entries that are owned by the calling user instead of their original owner, and have no
+	// setuid or setgid bit
+	Owners  int
+	Modes   int // number of entries whose permissions or timestamps the file system rejected
+	Xattrs  int // number of entries that did not get all their extended attributes
+	Links   int // number of links that the file system refused to create
+	Special int // number of devices, sockets and named pipes, which Extract never creates
 }
 
-// Extract writes files of a snapshot into a directory that is empty or does not exist. Unlike Restore,
-// it works for every user and on every system, and keeps only as much metadata as it can. After an
-// error, the directory is empty again.
+// Extract writes the files of a snapshot into a directory that is empty or does not exist. Unlike Restore,
+// Extract works for any user and on any operating system, and preserves only as much metadata as it can.
+// After an error, the directory is left empty.
 func (r *Repository) Extract(ctx context.Context, id, dir string, o ReadOptions) (Extracted, error) {
-	// The files may be secret, and the directory above them keeps other users out.
+	// The extracted files may be confidential, so their parent directory denies access to other users.
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Extracted{}, err
 	}
@@ -74,7 +76,8 @@ func checkEmpty(dir string) error {
 	return fmt.Errorf("%s contains %q: restore into an empty directory", dir, names[0])
 }
 
-// extractor writes data first, and links and metadata at the end.
+// extractor writes the files of a snapshot to a directory. It writes file data first, and creates links and
+// sets metadata at the end.
 type extractor struct {
 	root *os.Root
 	done Extracted
@@ -83,7 +86,7 @@ type extractor struct {
 	created map[string]bool
 }
 
-func (w *extractor) write(p piece, data []byte) error {
+func (w *extractor) write(p fileExtent, data []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f, err := w.open(p.file.Path, !w.created[p.file.Path])
@@ -95,8 +98,8 @@ func (w *extractor) write(p piece, data []byte) error {
 	return cmp.Or(err, f.Close())
 }
 
-// open opens a file for writing. A new file must not exist: on a file system that ignores case, two
-// files of the volume would otherwise be mixed into one.
+// open opens a file for writing. If isNew is set, the file must not exist yet. Otherwise, on a
+// case-insensitive file system, two different files of the volume could be merged into one file.
 func (w *extractor) open(name string, isNew bool) (*os.File, error) {
 	if !isNew {
 		return w.root.OpenFile(name, os.O_WRONLY, 0)
@@ -115,7 +118,8 @@ func (w *extractor) finish(ctx context.Context, files []tree.File) error {
 			return err
 		}
 	}
-	// A directory comes after its content, because its permissions may forbid further changes.
+	// Set the metadata of a directory after the metadata of its contents, because the directory's permissions
+	// may forbid further changes.
 	for _, f := range slices.Backward(files) {
 		if f.Kind == tree.Regular || f.Kind == tree.Directory {
 			w.setMetadata(&f.Entry)
@@ -168,7 +172,8 @@ func (w *extractor) link(e *tree.Entry) {
 	}
 }
 
-// setMetadata sets the owner first, because a new owner clears capabilities and the setuid bit.
+// setMetadata applies the metadata of an entry to the extracted file. It sets the owner first, because
+// changing the owner clears file capabilities and the setuid bit.
 func (w *extractor) setMetadata(e *tree.Entry) {
 	mode := fileMode(e)
 	if w.root.Lchown(e.Path, int(e.UID), int(e.GID)) != nil {
@@ -185,7 +190,7 @@ func (w *extractor) setMetadata(e *tree.Entry) {
 	}
 }
 
-// discard removes what was written, so that no incomplete file is taken for a whole one.
+// discard removes everything that was extracted, so that an incomplete file cannot be mistaken for a complete file.
 func (w *extractor) discard() error {
 	entries, err := os.ReadDir(w.root.Name())
 	for _, e := range entries {
@@ -194,7 +199,7 @@ func (w *extractor) discard() error {
 	return err
 }
 
-// fileMode returns the permissions of an entry in Go's form.
+// fileMode converts the Unix permission bits of an entry to an fs.FileMode.
 func fileMode(e *tree.Entry) fs.FileMode {
 	mode := fs.FileMode(e.Mode) & fs.ModePerm
 	for bit, flag := range map[uint32]fs.FileMode{0o4000: fs.ModeSetuid, 0o2000: fs.ModeSetgid, 0o1000: fs.ModeSticky} {

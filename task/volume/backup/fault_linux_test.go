@@ -14,8 +14,9 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// history is a repository in which Prune has every kind of work: of the first snapshot's packs,
-// the second needs a few chunks. The next directory needs the others again, and has new data.
+// history is a repository that gives Prune every kind of work. The second snapshot needs only a few chunks
+// from the packs of the first snapshot. The directory next needs the other chunks again, and also has new
+// data.
 type history struct {
 	*Repository
 	memory *memory
@@ -50,7 +51,7 @@ func (h history) prune(t *testing.T, store Store) error {
 	return err
 }
 
-// recovers checks that the next backup and Prune work, and leave only what that backup needs.
+// recovers checks that the next backup and Prune succeed, and leave only the objects that this backup needs.
 func (h history) recovers(t *testing.T, store *memory) {
 	t.Helper()
 	store.makeLocksStale()
@@ -116,8 +117,8 @@ func TestInterruptedBackupIsNotSentAgain(t *testing.T) {
 	restores(t, h.Repository, Latest, h.next)
 }
 
-// startUntil runs an operation until it is about to make its nth request, as on a host that is
-// then paused. finish lets it continue.
+// startUntil runs an operation and blocks it just before its nth request, as if its host were paused. Calling
+// finish lets the operation continue.
 func startUntil(n int, store Store, run func(Store) error) (paused bool, finish func() error) {
 	reached, resume, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	reach := sync.OnceFunc(func() { close(reached) })
@@ -138,8 +139,8 @@ func startUntil(n int, store Store, run func(Store) error) (paused bool, finish 
 	}
 }
 
-// TestConcurrentWriters pauses one writer at each request, and lets another work until each of its
-// own. Then they finish in turn. Either may yield, but must not lose a snapshot.
+// TestConcurrentWriters pauses one writer at each of its requests, and runs a second writer up to each of its
+// own requests. Then both finish in turn. Either writer may give up, but no snapshot may be lost.
 func TestConcurrentWriters(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t)
@@ -218,7 +219,7 @@ func TestHeartbeatsKeepALockFresh(t *testing.T) {
 		l, err := h.lock(t.Context(), useLock)
 		must(t, err)
 		h.memory.makeLocksStale()
-		<-time.After(heartbeatPeriod) // of simulated time
+		<-time.After(heartbeatPeriod) // in simulated time
 		synctest.Wait()
 		fails(t, h.prune(t, h.memory), ErrBusy, "a later run")
 		l.release(t.Context())

@@ -17,8 +17,8 @@ import (
 
 var recordFormat = flag.Bool("record-format", false, "add a repository of the current format to testdata")
 
-// TestEarlierFormats restores the repositories in testdata, which must never change: once whole,
-// and once without the index, so that the tables of the packs are read.
+// TestEarlierFormats restores the repositories in testdata, which must never change. Each is restored once as
+// it is, and once without its index, so that the tables in the packs are read.
 func TestEarlierFormats(t *testing.T) {
 	treetest.NeedRoot(t)
 	if *recordFormat {

@@ -10,13 +10,14 @@ import (
 	"syscall"
 )
 
-// writeError marks the failure of a Put as ErrWrite, and keeps its text.
+// writeError wraps the error of a failed Put so that it matches ErrWrite, without changing the error message.
 type writeError struct{ error }
 
 func (w writeError) Unwrap() []error { return []error{w.error, ErrWrite} }
 
-// MayBeFull reports whether an error is what a full target returns. SFTP has only a general code for
-// that, and each S3 server has its own, so the answer can be wrong both ways.
+// MayBeFull reports whether an error suggests that the backup target is out of space. SFTP has only a generic
+// error code for this case, and each S3 server uses its own code, so both false positives and false negatives
+// are possible.
 func MayBeFull(err error) bool {
 	refused, isWrite := errors.AsType[writeError](err)
 	if !isWrite {
@@ -25,7 +26,8 @@ func MayBeFull(err error) bool {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return true
 	}
-	// The outer errors name the target and the volume, which may contain any word.
+	// Check only the innermost error. The outer errors include the names of the target and the volume, which
+	// may contain any word.
 	cause := refused.error
 	for errors.Unwrap(cause) != nil {
 		cause = errors.Unwrap(cause)
@@ -35,8 +37,8 @@ func MayBeFull(err error) bool {
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(text, sign) })
 }
 
-// putMark writes an empty object. Even that can need space, for its folder or an inode. On a full
-// target, it makes room by removing index objects, which are only a cache.
+// putMark writes an empty marker object. Even an empty object can need space for its folder or an inode. If
+// the backup target is full, putMark frees space by removing index objects, which are only a cache.
 func (r *Repository) putMark(ctx context.Context, name string) error {
 	err := r.store.Put(ctx, name, nil)
 	if !MayBeFull(err) {
@@ -58,9 +60,9 @@ func (r *Repository) putMark(ctx context.Context, name string) error {
 	return err
 }
 
-// MakeRoom is Prune for a target that has refused a backup. No new snapshot replaces the removed
-// ones, so it first reads snapshots back until one is whole, and never removes that one. It does
-// nothing unless there are more than keep snapshots.
+// MakeRoom is like Prune, but for a backup target that has rejected a backup. No new snapshot replaces the
+// removed snapshots, so MakeRoom first verifies existing snapshots until it finds an intact snapshot, and
+// never removes that snapshot. MakeRoom does nothing unless the number of snapshots is greater than keep.
 func (r *Repository) MakeRoom(ctx context.Context, keep int, o ReadOptions) (Pruned, error) {
 	list, err := r.List(ctx)
 	switch {
@@ -72,7 +74,8 @@ func (r *Repository) MakeRoom(ctx context.Context, keep int, o ReadOptions) (Pru
 	if err := r.mayWrite(ctx); err != nil {
 		return Pruned{}, err
 	}
-	// Reading a snapshot back can take hours, and is useless if nothing can be removed afterwards.
+	// Check first that the target allows removals. Verifying a snapshot can take hours, and is useless if
+	// nothing can be removed afterwards.
 	if err := r.checkRemoval(ctx); err != nil {
 		return Pruned{}, err
 	}
@@ -85,5 +88,5 @@ func (r *Repository) MakeRoom(ctx context.Context, keep int, o ReadOptions) (Pru
 			return Pruned{}, err
 		}
 	}
-	return Pruned{}, fmt.Errorf("%w: none of the backups of %s is whole, so all are kept", ErrDamaged, r.options.Volume)
+	return Pruned{}, fmt.Errorf("%w: none of the backups of %s is intact, so all of them are kept", ErrDamaged, r.options.Volume)
 }

@@ -13,7 +13,7 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// disk is a store on which each object, even an empty one, takes space.
+// disk is a store with limited capacity, on which every object takes space, even an empty one.
 type disk struct {
 	*memory
 	writing  sync.Mutex
@@ -64,7 +64,8 @@ func TestTargetWithoutAFreeByte(t *testing.T) {
 	}
 }
 
-// TestRepackingOnAFullTarget frees packs of which each still has needed data. All of that data does not fit at once.
+// TestRepackingOnAFullTarget frees packs that each still contain some needed data. The target does not have
+// room to copy all of that data at once.
 func TestRepackingOnAFullTarget(t *testing.T) {
 	store, dir := newMemory(), t.TempDir()
 	r := open(t, store, testOptions)
@@ -91,7 +92,7 @@ func TestMakeRoomKeepsTheLastGoodSnapshot(t *testing.T) {
 	backUp(t, r, dir)
 	for _, name := range store.names(packFolder) {
 		if !slices.Contains(before, name) {
-			store.objects[name].data[20] ^= 1 // nothing has noticed this yet
+			store.objects[name].data[20] ^= 1 // corruption that has not been detected yet
 		}
 	}
 	done, err := r.MakeRoom(t.Context(), 1, ReadOptions{})
@@ -123,7 +124,7 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-// appendOnly is a store whose key has no right to delete.
+// appendOnly is a store whose credentials do not allow deleting objects.
 type appendOnly struct{ Store }
 
 func (appendOnly) Delete(context.Context, string) error { return errInjected }
@@ -140,7 +141,8 @@ func TestBackupsContinueWhereNothingCanBeRemoved(t *testing.T) {
 	restores(t, r, Latest, dir)
 }
 
-// TestMakeRoomReadsNothingInVain matters because a schedule repeats a failed backup, and providers charge for downloads.
+// TestMakeRoomReadsNothingInVain checks that MakeRoom downloads nothing if it cannot remove anything. This
+// matters because a schedule retries a failed backup, and providers charge for downloads.
 func TestMakeRoomReadsNothingInVain(t *testing.T) {
 	r, store, _ := threeBackups(t)
 	read := false

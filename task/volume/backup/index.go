@@ -14,41 +14,42 @@ import (
 )
 
 const (
-	indexSize = 4 << 20 // of one index object
-	requests  = 4       // concurrent reads
+	indexSize          = 4 << 20 // size in bytes of one index object
+	maxConcurrentReads = 4       // maximum number of concurrent read requests
 )
 
-// index is what the packs of a repository contain. The packs that the target lists are the truth;
-// index objects only save reading the table of each.
+// index records which chunks the packs of a backup repository contain. The packs that the backup target lists
+// are the source of truth. Index objects are only a cache that avoids reading the chunk table of every pack.
 type index struct {
-	packs  []*pack // sorted by name
-	chunks map[chunkID]location
-	files  []indexFile
-	litter []string // objects that Prune removes: remains of interrupted writes, marks without a pack
+	packs     []*pack // sorted by name
+	chunks    map[chunkID]location
+	files     []indexFile
+	leftovers []string // leftover objects that Prune removes: remains of interrupted writes, and markers whose pack no longer exists
 }
 
-// indexFile is an object with the tables of several packs.
+// indexFile is a stored object that contains the chunk tables of several packs.
 type indexFile struct {
 	target.Object
 	packs    []*pack
-	outdated bool // it also has packs that no longer exist
+	outdated bool // true if the index object also lists packs that no longer exist
 	damaged  bool
 }
 
 func (f indexFile) path() string { return path.Join(indexFolder, f.Name) }
 
-// usable reports whether a new snapshot may refer to a chunk without storing it.
+// usable reports whether a new snapshot may refer to an already stored chunk instead of uploading the chunk again.
 func (x *index) usable(id chunkID) bool {
 	at, ok := x.chunks[id]
 	return ok && !at.pack.avoid
 }
 
-// list returns the objects of a folder that have random names, and notes its litter.
+// list returns the objects in a folder that have randomly generated names. It also records the folder's
+// leftover temporary objects, so that Prune can remove them.
 func (x *index) list(ctx context.Context, store Store, folder string) ([]target.Object, error) {
 	objects, err := store.List(ctx, folder)
 	return slices.DeleteFunc(objects, func(o target.Object) bool {
 		if isTemporary(o) {
-			x.litter = append(x.litter, path.Join(folder, o.Name))
+			x.leftovers = append(x.leftovers, path.Join(folder, o.Name))
 		}
 		return !isName(o.Name, nameSize)
 	}), err
@@ -60,7 +61,8 @@ func isTemporary(o target.Object) bool {
 
 func (r *Repository) loadIndex(ctx context.Context) (*index, error) {
 	x := &index{}
-	// Prune removes a pack before its mark, so in this order no removed pack appears usable.
+	// List the markers of packs to avoid before listing the packs. Prune removes a pack before it removes the
+	// pack's marker, so in this order a removed pack never appears usable.
 	marks, err := x.list(ctx, r.store, avoidFolder)
 	if err != nil {
 		return nil, err
@@ -78,7 +80,7 @@ func (r *Repository) loadIndex(ctx context.Context) (*index, error) {
 		if p := byName[mark.Name]; p != nil {
 			p.avoid = true
 		} else {
-			x.litter = append(x.litter, path.Join(avoidFolder, mark.Name))
+			x.leftovers = append(x.leftovers, path.Join(avoidFolder, mark.Name))
 		}
 	}
 	if objects, err = x.list(ctx, r.store, indexFolder); err != nil {
@@ -91,9 +93,10 @@ func (r *Repository) loadIndex(ctx context.Context) (*index, error) {
 		}
 		x.files = append(x.files, f)
 	}
-	// Packs of an interrupted backup are in no index. Their tables save sending them again.
+	// The packs of an interrupted backup are not in any index object. Reading their chunk tables avoids
+	// uploading their data again.
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(requests)
+	group.SetLimit(maxConcurrentReads)
 	for _, p := range x.packs {
 		if p.table == nil {
 			group.Go(func() error { return r.readTable(ctx, p) })
@@ -106,7 +109,8 @@ func (r *Repository) loadIndex(ctx context.Context) (*index, error) {
 	return x, nil
 }
 
-// locate chooses a place for each chunk: the first pack that has it, if possible not an avoided one.
+// locate chooses the pack from which each chunk is read: the first pack that contains the chunk, preferring
+// packs that are not marked to be avoided.
 func (x *index) locate() {
 	rows := 0
 	for _, p := range x.packs {
@@ -122,7 +126,7 @@ func (x *index) locate() {
 	}
 }
 
-// readIndexFile gives packs their tables.
+// readIndexFile reads an index object and assigns the chunk tables in it to the matching packs.
 func (r *Repository) readIndexFile(ctx context.Context, o target.Object, packs map[string]*pack) (indexFile, error) {
 	f := indexFile{Object: o}
 	sealed, err := r.store.Get(ctx, f.path(), 0, maxObject)
@@ -145,7 +149,7 @@ func (r *Repository) readIndexFile(ctx context.Context, o target.Object, packs m
 	return f, nil
 }
 
-// writeIndex stores the tables of those packs that none of the files has.
+// writeIndex writes new index objects with the chunk tables of the packs that none of the given index files covers.
 func (r *Repository) writeIndex(ctx context.Context, packs []*pack, files []indexFile) error {
 	indexed := map[*pack]bool{}
 	for _, f := range files {
@@ -170,7 +174,7 @@ func (r *Repository) writeIndex(ctx context.Context, packs []*pack, files []inde
 	return nil
 }
 
-// warnings names damage that a restore may not depend on.
+// warnings describes damaged index objects and packs, which a restore does not necessarily need.
 func (r *Repository) warnings(x *index) (all []string) {
 	for _, f := range x.files {
 		if f.damaged {

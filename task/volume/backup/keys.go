@@ -15,16 +15,19 @@ import (
 	"github.com/restic/chunker"
 )
 
-// workers returns how many goroutines compress or decompress. The service needs processors, too.
+// workers returns the number of goroutines that compress or decompress data. The number is limited because
+// the service that uses the volume also needs CPU time.
 func workers() int { return min(runtime.GOMAXPROCS(0), 4) }
 
-// chunkID is the keyed hash of a chunk's plain data.
+// chunkID is the keyed hash (HMAC) of a chunk's unencrypted data.
 type chunkID [sha256.Size]byte
 
-// label returns what a chunk is sealed with. No object has such a name.
+// label returns the associated data that is used to encrypt a chunk. The label never equals the name of a
+// stored object.
 func (id chunkID) label() string { return "chunk " + string(id[:]) }
 
-// keys turn plain data into what the target stores, and back.
+// keys holds the keys and codecs that compress and encrypt data for the backup target, and that decrypt and
+// decompress the data again.
 type keys struct {
 	polynomial chunker.Pol
 	idKey      []byte
@@ -55,8 +58,8 @@ func (k *keys) id(plain []byte) (id chunkID) {
 	return id
 }
 
-// seal compresses and encrypts data. Only the same label opens it, so that a target cannot
-// swap objects or chunks.
+// seal compresses and encrypts data. Decryption requires the same label, so that a backup target cannot swap
+// objects or chunks without being detected.
 func (k *keys) seal(label string, plain []byte) []byte {
 	packed := k.encoder.EncodeAll(plain, make([]byte, 0, k.encoder.MaxEncodedSize(len(plain))+k.aead.Overhead()))
 	return k.aead.Seal(packed[:0], nil, packed, []byte(label))
@@ -70,7 +73,7 @@ func (k *keys) open(label string, sealed []byte) ([]byte, error) {
 	return k.decoder.DecodeAll(packed, nil)
 }
 
-// randomName returns size random bytes in hex, which also suits targets that ignore case.
+// randomName returns size random bytes as a hex string. Hex names also work on case-insensitive backup targets.
 func randomName(size int) string {
 	b := make([]byte, size)
 	rand.Read(b)

@@ -12,14 +12,17 @@ import (
 	"shoal/task/volume/target"
 )
 
-// A lock is an empty object, which fits on a full disk. It is written once, and others break it by
-// removing it. Its holder checks that it still exists at the decisive step, so no data depends on
-// clocks or timeouts: those decide only who yields.
+// A repository lock is an empty object, so that it fits on a full disk. The lock is written once, and other
+// processes break the lock by removing the object. The lock holder checks that the object still exists at the
+// critical step, so data safety never depends on clocks or timeouts. Timeouts only decide which process gives
+// way.
 const (
-	useLock   = "use-"   // of a backup or restore, which breaks the locks of Prune
-	pruneLock = "prune-" // Prune yields to a use lock, unless that is stale
+	useLock = "use-" // prefix of the lock that a backup or restore holds; taking this lock breaks the locks of Prune
+	// prefix of the lock that Prune holds; Prune gives way to a backup or restore lock unless that lock is stale
+	pruneLock = "prune-"
 
-	heartbeatSuffix = ".alive" // of an object that is rewritten while a use lock is held
+	// name suffix of the heartbeat object that is rewritten periodically while a backup or restore holds its lock
+	heartbeatSuffix = ".alive"
 	heartbeatPeriod = time.Minute
 	staleAfter      = 10 * time.Minute
 	releaseTimeout  = 10 * time.Second
@@ -28,10 +31,10 @@ const (
 type lock struct {
 	store folder
 	name  string
-	stop  func() // ends the heartbeats
+	stop  func() // stops the heartbeats
 }
 
-// lock takes a lock of a kind, and breaks those of Prune. The caller releases it.
+// lock takes a lock of the given kind and breaks any other locks that Prune holds. The caller must release the lock.
 func (r *Repository) lock(ctx context.Context, kind string) (*lock, error) {
 	l := &lock{store: r.store, name: kind + randomName(nameSize), stop: func() {}}
 	err := r.putMark(ctx, path.Join(lockFolder, l.name))
@@ -48,8 +51,8 @@ func (r *Repository) lock(ctx context.Context, kind string) (*lock, error) {
 	return l, nil
 }
 
-// checkRemoval returns an error if the target refuses to remove objects. Prune must not take its lock
-// there: a lock that cannot be broken would make all later backups fail.
+// checkRemoval returns an error if the backup target refuses to remove objects. Prune must not take its lock
+// on such a target, because a lock that cannot be removed would make all later backups fail.
 func (r *Repository) checkRemoval(ctx context.Context) error {
 	name := path.Join(lockFolder, "probe")
 	if err := r.putMark(ctx, name); err != nil {
@@ -68,7 +71,8 @@ func (l *lock) startHeartbeats(ctx context.Context) {
 		for tick := time.Tick(heartbeatPeriod); ; {
 			select {
 			case <-tick:
-				_ = l.store.Put(ctx, path.Join(lockFolder, l.name+heartbeatSuffix), nil) // at worst, check fails
+				// if a heartbeat cannot be written, the worst outcome is that the later lock check fails
+				_ = l.store.Put(ctx, path.Join(lockFolder, l.name+heartbeatSuffix), nil)
 			case <-ctx.Done():
 				return
 			}
@@ -87,13 +91,14 @@ func (l *lock) breakPruneLocks(ctx context.Context) error {
 	return err
 }
 
-// exclude returns ErrBusy if a backup or restore is running, and otherwise breaks the stale locks.
+// exclude returns ErrBusy if a backup or restore is running. Otherwise it removes the stale locks.
 func (l *lock) exclude(ctx context.Context) error {
 	objects, err := l.store.List(ctx, lockFolder)
 	if err != nil {
 		return err
 	}
-	// Ages are measured against this new lock, so that only the target's clock counts.
+	// The age of each lock is measured against the timestamp of this newly written lock, so that only the
+	// backup target's clock matters.
 	own := slices.IndexFunc(objects, func(o target.Object) bool { return o.Name == l.name })
 	if own < 0 {
 		return l.lost()
@@ -102,7 +107,8 @@ func (l *lock) exclude(ctx context.Context) error {
 	for _, o := range objects {
 		isStale := objects[own].Modified.Sub(o.Modified) > staleAfter
 		if !isStale && strings.HasPrefix(o.Name, useLock) {
-			return fmt.Errorf("%w: a backup or restore of %s runs, or was interrupted in the last %.0f minutes; a later run removes unused data", ErrBusy, l.store.name, staleAfter.Minutes())
+			return fmt.Errorf("%w: a backup or restore of %s is running, or was interrupted in the last %.0f minutes; "+
+				"a later run removes unused data", ErrBusy, l.store.name, staleAfter.Minutes())
 		}
 		if isStale && (strings.HasPrefix(o.Name, useLock) || isTemporary(o)) {
 			stale = append(stale, path.Join(lockFolder, o.Name))
@@ -124,7 +130,7 @@ func (l *lock) check(ctx context.Context) error {
 	return err
 }
 
-// release removes the lock, also if ctx has ended. If that fails, the lock goes stale.
+// release removes the lock, even if ctx is already canceled. If the removal fails, the lock eventually becomes stale.
 func (l *lock) release(ctx context.Context) {
 	l.stop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)

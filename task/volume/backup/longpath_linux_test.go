@@ -37,7 +37,7 @@ func TestLongPathsInPartialReads(t *testing.T) {
 	backUp(t, r, src)
 	c, err := r.openSnapshot(t.Context(), Latest, ReadOptions{})
 	must(t, err)
-	for p, id := range c.pieces {
+	for p, id := range c.fileExtents {
 		if p.file.Path == damaged && p.extent.Offset == 0 {
 			damageChunk(store, c.index, id)
 			clear(data[:p.extent.Length])

@@ -8,25 +8,25 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// manifest is the files of a snapshot. It is stored in chunks like their data, so that only its
-// changed parts are sent.
+// manifest is the list of files in a snapshot. Like file data, the manifest is stored in chunks, so that only
+// its changed parts are uploaded.
 type manifest struct {
 	files  []tree.File
-	chunks []chunkID // one for each extent of each file, in order
+	chunks []chunkID // one chunk ID for each extent of each file, in order
 }
 
-// piece is an extent of a file.
-type piece struct {
+// fileExtent is one extent (a contiguous range of data) of a file.
+type fileExtent struct {
 	file   *tree.File
 	extent *tree.Extent
 }
 
-// pieces iterates over all extents and their chunks.
-func (m manifest) pieces(yield func(piece, chunkID) bool) {
+// fileExtents iterates over the extents of all files, together with the chunk ID of each extent.
+func (m manifest) fileExtents(yield func(fileExtent, chunkID) bool) {
 	n := 0
 	for i := range m.files {
 		for j := range m.files[i].Extents {
-			if !yield(piece{&m.files[i], &m.files[i].Extents[j]}, m.chunks[n]) {
+			if !yield(fileExtent{&m.files[i], &m.files[i].Extents[j]}, m.chunks[n]) {
 				return
 			}
 			n++
@@ -43,7 +43,8 @@ func (m manifest) encode() (b []byte) {
 	return b
 }
 
-// decodeManifest decodes entries. After an error, it returns the entries before the invalid one.
+// decodeManifest decodes the file entries of a manifest. On error, it also returns the entries that precede
+// the invalid entry.
 func decodeManifest(data []byte, files int) (manifest, error) {
 	m := manifest{files: make([]tree.File, 0, files+1)}
 	for len(data) > 0 {
@@ -85,7 +86,8 @@ func splitIDs(b []byte) (ids []chunkID) {
 	return ids
 }
 
-// readManifest reads the files of a snapshot. With ErrDamaged, it also returns the entries that are still readable.
+// readManifest reads the list of files in a snapshot. If the error is ErrDamaged, it also returns the entries
+// that are still readable.
 func (r *Repository) readManifest(ctx context.Context, x *index, s record) (manifest, error) {
 	ids := splitIDs(s.Manifest)
 	parts := make([][]byte, len(ids))

@@ -7,23 +7,25 @@ import (
 )
 
 const (
-	packSize  = 16 << 20
-	maxObject = 64 << 20 // more than any object that is read whole; a target may report any size
-	nameSize  = 16       // random bytes in the names of packs, indexes and locks
+	packSize = 16 << 20
+	// limit that is larger than any object that is read in full; needed because a backup target may report any size
+	maxObject = 64 << 20
+	nameSize  = 16 // number of random bytes in the names of packs, index objects and locks
 	rowSize   = len(chunkID{}) + 4
 )
 
-// pack is an object with many sealed chunks, then its sealed table, then the length of that.
+// pack is a stored object that contains many encrypted chunks, followed by an encrypted table of those
+// chunks, followed by the length of that table.
 type pack struct {
 	name  string
 	size  int64
-	table []byte // the ID and the sealed length of each chunk; nil if it cannot be read
-	avoid bool   // it is damaged or about to be removed: new snapshots must not need it
+	table []byte // the ID and the encrypted length of each chunk; nil if the table cannot be read
+	avoid bool   // true if the pack is damaged or about to be removed, so new snapshots must not refer to it
 }
 
 func (p *pack) path() string { return path.Join(packFolder, p.name) }
 
-// location is where a sealed chunk is.
+// location is the position of an encrypted chunk in a pack.
 type location struct {
 	pack           *pack
 	offset, length uint32
@@ -31,7 +33,7 @@ type location struct {
 
 func (l location) end() uint32 { return l.offset + l.length }
 
-// chunks iterates over the table.
+// chunks iterates over the IDs and locations of the chunks in the pack's table.
 func (p *pack) chunks(yield func(chunkID, location) bool) {
 	at := location{pack: p}
 	for rest := p.table; len(rest) >= rowSize; rest = rest[rowSize:] {
@@ -46,7 +48,8 @@ func (p *pack) addRow(id chunkID, length int) {
 	p.table = binary.BigEndian.AppendUint32(append(p.table, id[:]...), uint32(length))
 }
 
-// appendTable completes the object of a pack whose chunks are in data.
+// appendTable completes a pack object by appending the encrypted chunk table and its length to data, which
+// contains the pack's chunks.
 func (p *pack) appendTable(data []byte, k *keys) []byte {
 	sealed := k.seal(p.path(), p.table)
 	data = binary.BigEndian.AppendUint32(append(data, sealed...), uint32(len(sealed)))
@@ -54,9 +57,9 @@ func (p *pack) appendTable(data []byte, k *keys) []byte {
 	return data
 }
 
-// readTable reads the table at the end of a pack. It leaves that of a damaged pack nil.
+// readTable reads the chunk table at the end of a pack. If the pack is damaged, p.table stays nil.
 func (r *Repository) readTable(ctx context.Context, p *pack) error {
-	const usual = 4 << 10 // enough for a pack of large chunks, which saves a request
+	const usual = 4 << 10 // enough bytes for the whole table of a pack with large chunks, which saves a second request
 	for want := min(usual, p.size); want >= 4 && want <= min(p.size, maxObject); {
 		tail, err := r.store.Get(ctx, p.path(), p.size-want, want)
 		if err != nil && !isLost(err) {
@@ -75,7 +78,7 @@ func (r *Repository) readTable(ctx context.Context, p *pack) error {
 	return nil
 }
 
-// markAvoided tells all later backups not to need a pack.
+// markAvoided writes a marker that tells all later backups not to refer to the data in a pack.
 func (r *Repository) markAvoided(ctx context.Context, p *pack) error {
 	return r.putMark(ctx, path.Join(avoidFolder, p.name))
 }

@@ -10,29 +10,29 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// DamagedSuffix ends the name of a restored file that has zeros in place of lost data. Under its own
-// name, a program would take the file for whole.
+// DamagedSuffix is appended to the name of a restored file that has zeros in place of lost data. If the file
+// kept its original name, programs would assume that it is intact.
 const DamagedSuffix = ".shoal-damaged"
 
-// maxName is the longest name of a file in a directory, on common file systems.
+// maxName is the maximum length of a file name on common file systems.
 const maxName = 255
 
-// Damage is what a partial restore could not restore.
+// Damage describes the data that a partial restore could not restore.
 type Damage struct {
 	Files []DamagedFile
-	// Unlisted counts the entries whose names are unknown, because the list of files is damaged.
+	// Unlisted is the number of entries whose names are unknown because the snapshot's list of files is damaged.
 	Unlisted int
 }
 
-// DamagedFile is a file whose data is lost in part or in whole.
+// DamagedFile is a file whose data is partly or completely lost.
 type DamagedFile struct {
 	Path string
-	Lost int64 // bytes; 0 for a hard link to such a file
-	// KeptAs is the path that has the rest of its data, or "" if the file is left out.
+	Lost int64 // number of bytes lost; 0 for a hard link to a damaged file
+	// KeptAs is the path at which the remaining data of the damaged file was restored, or "" if the file was omitted.
 	KeptAs string
 }
 
-// Any reports whether anything is missing.
+// Any reports whether any file or data could not be restored.
 func (d Damage) Any() bool { return len(d.Files) > 0 || d.Unlisted > 0 }
 
 // Summary describes the damage in one line that names at most limit files, or returns "" if there is none.
@@ -53,7 +53,7 @@ func (d Damage) Summary(limit int) string {
 	return strings.Join(parts, ", and ")
 }
 
-// planPartial lists the files that have lost bytes, and the hard links whose file is damaged or unknown.
+// planPartial lists the files that have lost data, and the hard links whose target file is damaged or unknown.
 func planPartial(files []tree.File, lost map[*tree.File]int64) (damaged []DamagedFile) {
 	isWhole := make(map[string]bool, len(files))
 	for i := range files {
@@ -84,8 +84,8 @@ func dataSize(f *tree.File) (size int64) {
 	return size
 }
 
-// setAside renames or removes what was written of the damaged files. It returns the entries to
-// finish, with their new names.
+// setAside renames or removes the partly written copies of damaged files. It returns the entries that the
+// restore still has to finish, with their new names.
 func setAside(dir string, files []tree.File, damaged []DamagedFile) ([]tree.File, error) {
 	if len(damaged) == 0 {
 		return files, nil
@@ -115,7 +115,8 @@ func setAside(dir string, files []tree.File, damaged []DamagedFile) ([]tree.File
 	return slices.DeleteFunc(files, func(f tree.File) bool { return f.Path == "" }), nil
 }
 
-// salvageManifest decodes the entries that lie wholly in the readable chunks of a manifest. A lost chunk is nil.
+// salvageManifest decodes the file entries that lie entirely within the readable chunks of a damaged
+// manifest. A lost chunk is nil in parts.
 func salvageManifest(parts [][]byte, x *index) (m manifest) {
 	for start := 0; start < len(parts); {
 		length := slices.IndexFunc(parts[start:], func(part []byte) bool { return part == nil })
@@ -126,7 +127,7 @@ func salvageManifest(parts [][]byte, x *index) (m manifest) {
 		if start > 0 {
 			data = skipToEntry(data, x)
 		}
-		run, _ := decodeManifest(data, 0) // it fails at the entry that the next lost chunk cuts off
+		run, _ := decodeManifest(data, 0) // the error is expected: decoding stops at the entry that the next lost chunk truncates
 		m.files = append(m.files, run.files...)
 		m.chunks = append(m.chunks, run.chunks...)
 		start += length + 1
@@ -134,8 +135,9 @@ func salvageManifest(parts [][]byte, x *index) (m manifest) {
 	return m
 }
 
-// skipToEntry finds the start of an entry in data that begins in the middle of one. Only a real entry
-// ends with the ID of a known chunk. That entry is skipped too, since its path may be cut off.
+// skipToEntry finds the start of a manifest entry in data that begins in the middle of an entry. It
+// recognizes a real entry because only a real entry ends with the ID of a known chunk. The first recognized
+// entry is skipped too, because its path may be truncated.
 func skipToEntry(data []byte, x *index) []byte {
 	for ; len(data) > 0; data = data[1:] {
 		_, chunks, rest, err := decodeFile(data)

@@ -15,7 +15,7 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// readers are the two ways to write a snapshot into a directory.
+// readers returns the two functions that write a snapshot into a directory: restore and extract.
 func readers(t *testing.T, r *Repository) map[string]func(string, ReadOptions) (Stats, error) {
 	return map[string]func(string, ReadOptions) (Stats, error){
 		"restore": func(dir string, o ReadOptions) (Stats, error) {
@@ -35,7 +35,7 @@ func damageChunk(store *memory, x *index, id chunkID) {
 	store.objects["db/"+at.pack.path()].data[at.offset+5] ^= 1
 }
 
-// namesIn returns the paths below a directory, without directories.
+// namesIn returns the paths of all files below a directory, excluding directories.
 func namesIn(t *testing.T, dir string) (names []string) {
 	must(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
@@ -65,12 +65,12 @@ func TestPartialRead(t *testing.T) {
 	backUp(t, r, dir)
 	c, err := r.openSnapshot(t.Context(), Latest, ReadOptions{})
 	must(t, err)
-	for p, id := range c.pieces {
+	for p, id := range c.fileExtents {
 		if p.extent.Offset == 0 && p.file.Path != "whole" {
 			damageChunk(store, c.index, id)
 		}
 	}
-	// A target that takes no marks must not prevent it.
+	// Reading must still work if the target refuses the writes that mark damaged data.
 	r = r.on(&hooked{Store: store, hook: func(_ int, written string, do func() error) error {
 		if written != "" {
 			return errInjected
@@ -104,7 +104,8 @@ func TestPartialRead(t *testing.T) {
 	}
 }
 
-// TestSalvageManifest cuts a manifest into three chunks at many places, and loses each chunk.
+// TestSalvageManifest splits a manifest into three chunks at many different offsets, and simulates the loss
+// of each chunk.
 func TestSalvageManifest(t *testing.T) {
 	store, dir := newMemory(), t.TempDir()
 	r := open(t, store, testOptions)

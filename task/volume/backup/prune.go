@@ -9,24 +9,27 @@ import (
 	"slices"
 )
 
-// maxSmallIndexes is how many index objects accumulate, one per backup, before Prune joins them.
+// maxSmallIndexes is the number of small index objects, one per backup, that may accumulate before Prune merges them.
 const maxSmallIndexes = 8
 
-// Pruned says what Prune removed.
+// Pruned reports what Prune removed.
 type Pruned struct {
-	Snapshots []string // their IDs
-	Freed     int64    // bytes of packs, less those of the packs that replace them
+	Snapshots []string // IDs of the removed snapshots
+	Freed     int64    // size in bytes of the removed packs, minus the size of the new packs that replace them
 }
 
-// Prune removes the snapshots before the last keep whole ones, and then the data that no snapshot
-// needs. While a backup or restore runs, or if it cannot read what a remaining snapshot needs, it
-// does only the former, and returns ErrBusy or ErrDamaged. While a snapshot is suspiciously small,
-// it removes nothing, and returns a *ShrinkError. target.WithLimit limits it.
+// Prune removes all snapshots that are older than the newest keep intact snapshots, and then removes the data
+// that no snapshot needs.
+//
+// If a backup or restore is running, or if Prune cannot determine which data a remaining snapshot needs,
+// Prune removes only the snapshots and returns ErrBusy or ErrDamaged. If a snapshot is suspiciously small,
+// Prune removes nothing and returns a *ShrinkError. Use target.WithLimit to limit the bandwidth.
 func (r *Repository) Prune(ctx context.Context, keep int) (Pruned, error) {
 	return r.pruneBefore(ctx, keep, "")
 }
 
-// pruneBefore is like Prune, but also keeps the snapshot with the ID oldest, if any, and all after it.
+// pruneBefore is like Prune, but if the oldest parameter is a snapshot ID, it also keeps that snapshot and
+// all newer snapshots.
 func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("cannot keep %d backups: keep at least 1", keep)
@@ -55,10 +58,11 @@ func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (
 	})
 }
 
-// chooser returns the IDs of the snapshots to remove. It must call pruner.keep for all others.
-type chooser func(*pruner, snapshotNames) ([]string, error)
+// snapshotSelector is a function that returns the IDs of the snapshots to remove. It must call pruner.keep for all
+// other snapshots.
+type snapshotSelector func(*pruner, snapshotNames) ([]string, error)
 
-func (r *Repository) prune(ctx context.Context, choose chooser) (Pruned, error) {
+func (r *Repository) prune(ctx context.Context, choose snapshotSelector) (Pruned, error) {
 	if err := r.mayWrite(ctx); err != nil {
 		return Pruned{}, err
 	}
@@ -72,23 +76,24 @@ func (r *Repository) prune(ctx context.Context, choose chooser) (Pruned, error) 
 	defer l.release(ctx)
 	c := pruner{Repository: r, lock: l, needed: map[chunkID]bool{}}
 	if err = c.run(ctx, choose); errors.Is(err, ErrDamaged) {
-		err = cmp.Or(l.check(ctx), err) // what seems missing, another Prune may have moved
+		// data that seems to be missing may have been moved by another Prune run, so report a lost lock first
+		err = cmp.Or(l.check(ctx), err)
 	}
 	c.done.Freed = max(c.done.Freed, 0)
 	return c.done, err
 }
 
-// pruner is one run of Prune or Remove.
+// pruner holds the state of one run of Prune or Remove.
 type pruner struct {
 	*Repository
 	lock     *lock
 	index    *index
 	needed   map[chunkID]bool
-	obstacle error // why only records may be removed, and no data
+	obstacle error // if not nil, the reason why only snapshot records may be removed, but no data
 	done     Pruned
 }
 
-func (c *pruner) run(ctx context.Context, choose chooser) error {
+func (c *pruner) run(ctx context.Context, choose snapshotSelector) error {
 	c.obstacle = c.lock.exclude(ctx)
 	if c.obstacle != nil && !errors.Is(c.obstacle, ErrBusy) {
 		return c.obstacle
@@ -114,7 +119,7 @@ func (c *pruner) run(ctx context.Context, choose chooser) error {
 	if c.obstacle != nil {
 		return c.obstacle
 	}
-	litter := slices.Concat(names.litter, c.index.litter)
+	litter := slices.Concat(names.litter, c.index.leftovers)
 	for _, id := range names.confirmed {
 		if slices.Contains(removed, id) || !slices.Contains(names.ids, id) {
 			litter = append(litter, snapshotPath(id+confirmedSuffix))
@@ -123,20 +128,21 @@ func (c *pruner) run(ctx context.Context, choose chooser) error {
 	return c.removeData(ctx, litter)
 }
 
-// keep protects the data of a snapshot that stays, and reports whether the snapshot is whole.
+// keep protects the data of a retained snapshot from removal, and reports whether the snapshot is intact.
 func (c *pruner) keep(ctx context.Context, id string) (bool, error) {
-	isWhole, err := c.need(ctx, id)
+	isWhole, err := c.markNeeded(ctx, id)
 	switch {
 	case errors.Is(err, ErrDamaged):
 		c.obstacle = cmp.Or(c.obstacle, fmt.Errorf("unused data stays until the damaged backup %s expires or is removed: %w", id, err))
-	case err != nil && !errors.Is(err, ErrNoSnapshot): // ErrNoSnapshot means that another Prune removed it.
+	case err != nil && !errors.Is(err, ErrNoSnapshot): // ErrNoSnapshot means that another Prune run removed the snapshot.
 		return false, err
 	}
 	return isWhole, nil
 }
 
-// need notes the chunks of a snapshot that stays, and reports whether none is missing or avoided.
-func (c *pruner) need(ctx context.Context, id string) (whole bool, _ error) {
+// markNeeded marks the chunks of a retained snapshot as needed. It reports whether all of the chunks exist in packs
+// that are not marked to be avoided.
+func (c *pruner) markNeeded(ctx context.Context, id string) (whole bool, _ error) {
 	s, err := c.readRecord(ctx, id)
 	if err != nil {
 		return false, err
@@ -154,11 +160,11 @@ func (c *pruner) need(ctx context.Context, id string) (whole bool, _ error) {
 
 func (c *pruner) removeData(ctx context.Context, litter []string) error {
 	unused, sparse := c.index.planPrune(c.needed)
-	// Removing comes before copying, which may need the space.
+	// Remove the unused packs before copying data into new packs, because the copies may need the freed space.
 	if err := c.removePacks(ctx, unused); err != nil {
 		return err
 	}
-	// The lock was checked after the listings, so the litter is not a running backup's.
+	// The lock was checked after the folders were listed, so the leftover objects cannot belong to a running backup.
 	if err := c.store.deleteAll(ctx, litter); err != nil {
 		return err
 	}
@@ -172,15 +178,16 @@ func (c *pruner) removeData(ctx context.Context, litter []string) error {
 	return c.rewriteIndex(ctx)
 }
 
-// sparsePack is a pack that is less than half used.
+// sparsePack is a pack in which less than half of the data is still needed.
 type sparsePack struct {
 	*pack
 	needed []chunkID
-	used   int64 // bytes
+	used   int64 // size in bytes of the chunks that are still needed
 }
 
-// batchSize returns how many packs to copy before they are removed: as many as fit into the space
-// that was freed so far, and at least one. A full target has no other space.
+// batchSize returns how many sparse packs to copy before removing the originals: as many as fit into the
+// space that was freed so far, and at least one. On a full backup target, the freed space is the only space
+// available.
 func batchSize(sparse []sparsePack, freed int64) int {
 	for i, p := range sparse {
 		freed -= p.used
@@ -208,7 +215,8 @@ func (c *pruner) repack(ctx context.Context, sparse []sparsePack) error {
 	return c.removePacks(ctx, old)
 }
 
-// planPrune returns the packs without needed chunks, and the sparse packs, the least used first.
+// planPrune returns the packs that contain no needed chunks, and the sparse (less than half used) packs,
+// sorted with the least used first.
 func (x *index) planPrune(needed map[chunkID]bool) (unused []*pack, sparse []sparsePack) {
 	complete := true
 	for id := range needed {
@@ -223,7 +231,8 @@ func (x *index) planPrune(needed map[chunkID]bool) (unused []*pack, sparse []spa
 			}
 		}
 		switch {
-		case p.table == nil && !complete: // it may have the missing chunks, and may be repaired
+		// keep a pack whose table is unreadable: it may contain the missing chunks, and may be repaired later
+		case p.table == nil && !complete:
 		case used == 0:
 			unused = append(unused, p)
 		case used < all/2 && !p.avoid:
@@ -234,8 +243,9 @@ func (x *index) planPrune(needed map[chunkID]bool) (unused []*pack, sparse []spa
 	return unused, sparse
 }
 
-// removePacks marks packs, checks the lock, and then removes them. A backup that begins after the
-// check sees the marks, so the removal is safe however late it happens.
+// removePacks marks the packs as to be avoided, checks that the lock is still held, and then removes the
+// packs. A backup that starts after the check sees the markers, so the removal is safe no matter how late it
+// happens.
 func (c *pruner) removePacks(ctx context.Context, packs []*pack) error {
 	for _, p := range packs {
 		if err := c.markAvoided(ctx, p); err != nil {
@@ -254,7 +264,8 @@ func (c *pruner) removePacks(ctx context.Context, packs []*pack) error {
 	return nil
 }
 
-// rewriteIndex replaces the index objects that are damaged, have removed packs, or are too many.
+// rewriteIndex replaces index objects that are damaged or list removed packs, and merges small index objects
+// if there are too many.
 func (c *pruner) rewriteIndex(ctx context.Context) error {
 	var old []string
 	isRemoved := func(p *pack) bool { return p.table == nil }
@@ -266,9 +277,46 @@ func (c *pruner) rewriteIndex(ctx context.Context) error {
 		}
 		return replace
 	})
-	// The index is only a cache. If it does not fit on a full target, the next backup writes it.
+	// The index is only a cache. If there is no space for the index on the backup target, the next backup
+	// writes the index.
 	if err := c.writeIndex(ctx, c.index.packs, kept); err != nil && !MayBeFull(err) {
 		return err
 	}
 	return c.store.deleteAll(ctx, old)
+}
+
+// Remove removes the snapshots with the given IDs, and then the data that no snapshot needs. Unless force is
+// set, Remove refuses to remove the last intact snapshot. It returns ErrBusy or ErrDamaged in the same cases
+// as Prune.
+func (r *Repository) Remove(ctx context.Context, ids []string, force bool) (Pruned, error) {
+	return r.prune(ctx, func(c *pruner, names snapshotNames) ([]string, error) {
+		for _, id := range ids {
+			if !slices.Contains(names.ids, id) {
+				return nil, r.unknownSnapshot(id)
+			}
+		}
+		var removed []string
+		wholeRemains := false
+		for _, id := range names.ids {
+			if slices.Contains(ids, id) {
+				removed = append(removed, id)
+				continue
+			}
+			isWhole, err := c.keep(ctx, id)
+			if err != nil {
+				return nil, err
+			}
+			wholeRemains = wholeRemains || isWhole
+		}
+		if !wholeRemains && !force {
+			return nil, fmt.Errorf("%w of %s would remain", ErrLastSnapshot, r.options.Volume)
+		}
+		return removed, nil
+	})
+}
+
+// RemoveUnused removes the data that no snapshot needs, such as data left by failed backups. It does not
+// remove any snapshot.
+func (r *Repository) RemoveUnused(ctx context.Context) (Pruned, error) {
+	return r.Remove(ctx, nil, true)
 }

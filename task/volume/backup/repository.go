@@ -1,5 +1,5 @@
-// Package backup keeps encrypted, deduplicated snapshots of one volume at a target.
-// DESIGN.md describes the format, and why failures and concurrent writers lose nothing.
+// Package backup stores encrypted, deduplicated snapshots of one volume at a backup target. DESIGN.md
+// describes the format, and explains why failures and concurrent writers cannot cause data loss.
 package backup
 
 import (
@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/target"
 )
 
-// Store is where repositories are. target.Target documents the methods.
+// Store is the object storage that holds backup repositories. The methods are documented on target.Target.
 type Store interface {
 	Put(ctx context.Context, name string, data []byte) error
 	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
@@ -24,10 +24,11 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// Errors that callers can recognize with errors.Is. Open returns the first five before it writes.
+// Callers can recognize these errors with errors.Is. If Open returns one of the first five errors, it has not
+// written anything.
 var (
 	ErrPassphrase   = errors.New("wrong passphrase")
-	ErrNotEmpty     = errors.New("the folder is not empty and is no backup repository")
+	ErrNotEmpty     = errors.New("the folder is not empty and is not a backup repository")
 	ErrOtherCluster = errors.New("the backups belong to another cluster")
 	ErrNoRepository = errors.New("no backups")
 	ErrNewerFormat  = errors.New("the backups have a newer format")
@@ -36,13 +37,14 @@ var (
 	ErrBusy         = errors.New("the backups are in use")
 	ErrNoFile       = errors.New("no file matches")
 	ErrLastSnapshot = errors.New("no whole backup")
-	// ErrPartlyReadable comes with ErrDamaged if ReadOptions.Partial would read the rest.
+	// ErrPartlyReadable is returned together with ErrDamaged if the undamaged part of the backup can be read
+	// with ReadOptions.Partial.
 	ErrPartlyReadable = errors.New("the backup is partly readable")
-	// ErrWrite comes with every error of Store.Put.
+	// ErrWrite is wrapped in every error that comes from Store.Put.
 	ErrWrite = errors.New("the target refused a write")
 )
 
-// The objects of a repository.
+// These are the names of the objects and folders in a backup repository.
 const (
 	configName     = "repository.json"
 	packFolder     = "packs"
@@ -52,33 +54,34 @@ const (
 	lockFolder     = "locks"
 )
 
-// Options say which repository to open, and for what.
+// Options specifies which backup repository to open, and which operations are allowed on it.
 type Options struct {
-	Volume     string // also the name of the repository's folder
+	Volume     string // name of the volume, which is also the name of the repository's folder
 	Passphrase secret.Value
-	// OtherPassphrases are tried if Passphrase does not open the repository. A new one gets Passphrase.
+	// OtherPassphrases are tried if Passphrase does not open the repository. A new repository is always
+	// created with Passphrase.
 	OtherPassphrases []secret.Value
 	ClusterID        string
 	Write            bool // allow Backup and Prune, and create the repository if its folder is empty
-	TakeOver         bool // with Write: make another cluster's repository this cluster's
-	MustExist        bool // with Write: do not create the repository
+	TakeOver         bool // if Write is set: take ownership of a repository that belongs to another cluster
+	MustExist        bool // if Write is set: do not create the repository if it does not exist
 
-	packSize, workFactor int // tests use small ones
+	packSize, workFactor int // overridden with small values in tests
 }
 
-// Repository is the backups of one volume. It is safe for concurrent use, keeps nothing of the
-// store's content between calls, and needs no closing.
+// Repository holds the backups of one volume. A Repository is safe for concurrent use, caches none of the
+// store's content between calls, and does not need to be closed.
 type Repository struct {
-	store    folder
-	options  Options
-	config   config
-	keys     *keys
-	spelling int  // see Spelling
-	isOurs   bool // only then does it write, even locks
-	packSize int
+	store           folder
+	options         Options
+	config          config
+	keys            *keys
+	passphraseIndex int  // index of the passphrase that opened the repository
+	isOurs          bool // true if this cluster owns the repository; otherwise nothing is written, not even locks
+	packSize        int
 }
 
-// Open opens a repository. It needs 256 MiB for about a second, to derive a key from the passphrase.
+// Open opens a backup repository. Deriving a key from the passphrase needs 256 MiB of memory for about a second.
 func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 	switch {
 	case o.Volume == "" || o.Volume[0] == '.' || strings.Contains(o.Volume, "/"):
@@ -112,12 +115,12 @@ func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 	return r, nil
 }
 
-// unlock gets the keys with the first passphrase that fits.
+// unlock decrypts the repository's keys with the first passphrase that works.
 func (r *Repository) unlock() (err error) {
 	o := r.options
 	for i, passphrase := range slices.Concat([]secret.Value{o.Passphrase}, o.OtherPassphrases) {
 		o.Passphrase = passphrase
-		r.spelling = i
+		r.passphraseIndex = i
 		r.keys, err = r.config.unlock(o)
 		if !errors.Is(err, ErrPassphrase) {
 			break
@@ -126,17 +129,18 @@ func (r *Repository) unlock() (err error) {
 	return err
 }
 
-// Spelling returns which passphrase opened the repository: 0 for Options.Passphrase, and 1 or more
+// PassphraseIndex returns which passphrase opened the repository: 0 for Options.Passphrase, and 1 or more
 // for Options.OtherPassphrases.
-func (r *Repository) Spelling() int { return r.spelling }
+func (r *Repository) PassphraseIndex() int { return r.passphraseIndex }
 
-// ID tells apart repositories that have the same path on different nodes. It is not secret.
+// ID returns an identifier that distinguishes repositories that have the same path on different nodes. The ID
+// is not secret.
 func (r *Repository) ID() string { return fmt.Sprintf("%08x", r.config.Checksum) }
 
 func (r *Repository) create(ctx context.Context) (_ *Repository, err error) {
 	mayCreate := r.options.Write && !r.options.MustExist
-	// The slow part comes first: between finding the folder empty and writing to it, another
-	// node could create a repository with another key.
+	// Do the slow key derivation first. This shortens the time between finding the folder empty and writing
+	// to it, during which another node could create a repository with a different key.
 	if mayCreate {
 		if r.config, r.keys, err = newConfig(r.options); err != nil {
 			return nil, err
@@ -161,7 +165,8 @@ func (r *Repository) create(ctx context.Context) (_ *Repository, err error) {
 	return r, nil
 }
 
-// mayWrite returns an error unless this cluster still owns the repository that it opened.
+// mayWrite returns an error unless the repository is open for writing, has not been replaced, and is still
+// owned by this cluster.
 func (r *Repository) mayWrite(ctx context.Context) error {
 	if !r.options.Write {
 		return fmt.Errorf("the backups of %s are open only for reading", r.options.Volume)
@@ -176,12 +181,12 @@ func (r *Repository) mayWrite(ctx context.Context) error {
 	return r.checkOwner(now)
 }
 
-// damaged returns an ErrDamaged that names an object.
+// damaged returns an error that wraps ErrDamaged and names the damaged object.
 func (r *Repository) damaged(name, problem string) error {
 	return fmt.Errorf("%w: %s %s", ErrDamaged, r.store.path(name), problem)
 }
 
-// folder is the part of a store below one name.
+// folder gives access to the objects of a Store that are under one path prefix.
 type folder struct {
 	store Store
 	name  string

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 func TestOpenRefuses(t *testing.T) {
@@ -51,7 +51,7 @@ func TestOpenRefuses(t *testing.T) {
 			t.Errorf("%v: the store has changed", err)
 		}
 	}
-	open(t, with("db/."+configName+".X", "{"), testOptions) // an interrupted creation
+	open(t, with("db/."+configName+".X", "{"), testOptions) // left by an interrupted creation of the repository
 }
 
 func TestAnotherCluster(t *testing.T) {
@@ -78,7 +78,7 @@ func TestAnotherCluster(t *testing.T) {
 	fails(t, err, ErrOtherCluster, "cluster two")
 }
 
-// TestCreatedTwice has two nodes that both found the folder empty.
+// TestCreatedTwice covers two nodes that both found the folder empty and both created a repository.
 func TestCreatedTwice(t *testing.T) {
 	store := newMemory()
 	loser := open(t, newMemory(), testOptions).on(store)

@@ -12,7 +12,7 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// Restore writes a snapshot into an empty directory, and returns once it is on disk. All data is
+// Restore writes a snapshot into an empty directory, and returns once the data is synced to disk. All data is
 // verified before it is written. After an error, the caller must discard the directory.
 func (r *Repository) Restore(ctx context.Context, id, dir string, o ReadOptions) (Snapshot, Stats, error) {
 	if err := checkEmpty(dir); err != nil {
@@ -35,17 +35,17 @@ func (r *Repository) Restore(ctx context.Context, id, dir string, o ReadOptions)
 	return s, stats, err
 }
 
-// treeWriter writes data in the order of the packs, so that each chunk is downloaded once. The
-// metadata follows at the end.
+// treeWriter writes restored file data in the order in which it is stored in the packs, so that each chunk is
+// downloaded only once. File metadata is set at the end.
 type treeWriter struct {
 	mu      sync.Mutex
 	dir     *tree.Dir
 	created map[*tree.File]bool
-	current *tree.File // stays open, as the next piece is usually its own
+	current *tree.File // the file that was written last; it stays open because the next extent usually belongs to the same file
 	file    *os.File
 }
 
-func (w *treeWriter) write(p piece, data []byte) error {
+func (w *treeWriter) write(p fileExtent, data []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.open(p.file); err != nil {
@@ -54,7 +54,7 @@ func (w *treeWriter) write(p piece, data []byte) error {
 	if _, err := w.file.WriteAt(data, p.extent.Offset); err != nil {
 		return err
 	}
-	if len(data) >= minChunk { // the disk works during the download, instead of in the last sync
+	if len(data) >= minChunk { // start writing to disk during the download, so that the final sync has less to do
 		_ = unix.SyncFileRange(int(w.file.Fd()), p.extent.Offset, p.extent.Length, unix.SYNC_FILE_RANGE_WRITE)
 	}
 	return nil
@@ -94,7 +94,7 @@ func (w *treeWriter) createEmpty(path string) error {
 	return f.Close()
 }
 
-// finish creates what has no data, sets all metadata, and syncs.
+// finish creates the entries that have no data, sets all metadata, and syncs everything to disk.
 func (w *treeWriter) finish(ctx context.Context, files []tree.File) error {
 	for i := range files {
 		f, err := &files[i], context.Cause(ctx)

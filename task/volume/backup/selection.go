@@ -8,11 +8,11 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// matches reports whether a pattern names a path, or a directory above it. A name that contains
-// special characters also matches itself.
+// matches reports whether a glob pattern matches a path or one of its parent directories. A pattern that
+// equals the path literally also matches, even if it contains glob characters.
 func matches(pattern, name string) bool {
 	for ; name != tree.Root; name = tree.Parent(name) {
-		matched, _ := path.Match(pattern, name) // a malformed pattern is a plain name
+		matched, _ := path.Match(pattern, name) // a malformed glob pattern is treated as a literal name
 		if matched || pattern == name {
 			return true
 		}
@@ -20,7 +20,7 @@ func matches(pattern, name string) bool {
 	return pattern == tree.Root
 }
 
-// selectPaths returns the entries that the patterns match, and the directories above them.
+// selectPaths returns the manifest entries that match the patterns, and their parent directories.
 func (m manifest) selectPaths(patterns []string) (manifest, error) {
 	if len(patterns) == 0 {
 		return m, nil
@@ -45,7 +45,8 @@ func (m manifest) selectPaths(patterns []string) (manifest, error) {
 	return m.only(selected), nil
 }
 
-// only returns the selected entries. A hard link whose first name is not selected takes its place.
+// only returns a manifest with only the selected entries. If a hard link is selected but its target file is
+// not, the file is returned under the name of the hard link.
 func (m manifest) only(selected map[string]bool) (out manifest) {
 	type source struct {
 		file   tree.File

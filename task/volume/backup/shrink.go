@@ -8,14 +8,15 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 )
 
-// confirmedSuffix follows a snapshot's ID in the name of the empty object that Confirm writes.
+// confirmedSuffix is appended to a snapshot's ID to form the name of the empty marker object that Confirm writes.
 const confirmedSuffix = ".confirmed"
 
-// comparedSnapshots is how many earlier snapshots a snapshot is compared with. A deletion that takes
-// a while is spread over several snapshots, and no single step may be large enough.
+// comparedSnapshots is the number of earlier snapshots that the size of a snapshot is compared with. A slow
+// deletion of data is spread over several snapshots, so the difference between two consecutive snapshots may
+// be too small to detect.
 const comparedSnapshots = 3
 
 func isFarSmaller(s, earlier Snapshot) bool {
@@ -23,23 +24,23 @@ func isFarSmaller(s, earlier Snapshot) bool {
 	return size(s).IsFarSmallerThan(size(earlier))
 }
 
-// OriginLabel is the label of a snapshot that tells apart volumes which had the same name.
+// OriginLabel is the snapshot label that distinguishes different volumes that had the same name.
 const OriginLabel = "origin"
 
-// isOfOtherVolume reports whether the volume was removed and created again between two snapshots. A new
-// database may be as large as the old one.
+// isOfOtherVolume reports whether the volume was removed and created again between two snapshots. Comparing
+// sizes does not always detect this, because a new database may be as large as the old database.
 func isOfOtherVolume(s, earlier Snapshot) bool {
 	now, before := s.Labels[OriginLabel], earlier.Labels[OriginLabel]
 	return now != "" && before != "" && now != before
 }
 
-// ShrinkError says that a snapshot is empty or far smaller than an earlier one, or is of another volume, and
-// that no person has confirmed it.
+// ShrinkError reports a suspicious snapshot that no user has confirmed yet. The snapshot is empty, is far
+// smaller than an earlier snapshot, or belongs to a different volume with the same name.
 type ShrinkError struct {
 	Small, Earlier Snapshot
 }
 
-// Error names both snapshots and their sizes.
+// Error returns a message that names the suspicious snapshot, the earlier snapshot and their sizes.
 func (e *ShrinkError) Error() string {
 	if !isFarSmaller(e.Small, e.Earlier) {
 		return fmt.Sprintf("backup %s is of a new volume with the same name as the volume in backup %s of %s",
@@ -60,10 +61,10 @@ func countFiles(n int) string {
 	return fmt.Sprintf("%d files", n)
 }
 
-// findShrinks returns the snapshots after the last confirmed one that are far smaller than those
-// before them, oldest first. Such a snapshot is never the measure for later ones.
+// findShrinks returns the snapshots after the last confirmed snapshot that are far smaller than their
+// predecessors, oldest first. Such a suspicious snapshot is never used as the baseline for later snapshots.
 func findShrinks(all []Snapshot, confirmed []string) (found []*ShrinkError) {
-	var measures []Snapshot // newest first
+	var measures []Snapshot // measures holds the earlier snapshots whose sizes a snapshot is compared with, newest first.
 	for _, s := range all {
 		if slices.Contains(confirmed, s.ID) {
 			measures = nil
@@ -83,8 +84,8 @@ func findShrinks(all []Snapshot, confirmed []string) (found []*ShrinkError) {
 	return found
 }
 
-// Confirm records that the last snapshot has the right size, so that Prune works again. It does
-// nothing unless a snapshot waits for that.
+// Confirm records that the size of the latest snapshot is expected, so that Prune can remove snapshots again.
+// Confirm does nothing unless a suspiciously small snapshot is waiting for confirmation.
 func (r *Repository) Confirm(ctx context.Context) error {
 	if err := r.mayWrite(ctx); err != nil {
 		return err

@@ -12,26 +12,32 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"shoal/cluster/api"
+	"shoal/task/volume/tree"
 )
 
-// Latest stands for the ID of the last snapshot.
+// Latest can be used in place of a snapshot ID to select the most recent snapshot.
 const Latest = "latest"
 
 // Snapshot describes a volume at one point in time.
 type Snapshot struct {
-	// ID is a number that counts up, so that the order depends on no clock, and a random part.
+	// ID consists of a sequence number and a random part. The sequence number makes the order of snapshots
+	// independent of any clock.
 	ID     string
 	Time   time.Time
 	Node   string            `json:",omitempty"`
 	Labels map[string]string `json:",omitempty"`
-	Files  int               // of all kinds, without the top directory
-	Bytes  int64             // of data, without holes
-	Added  int64             // bytes of the packs that this backup sent
-	// Damaged means that the record cannot be read, and only ID is set.
+	Files  int               // number of entries of all kinds, excluding the root directory
+	Bytes  int64             // size of the file data, excluding holes in sparse files
+	Added  int64             // size in bytes of the packs that this backup uploaded
+	// Damaged is true if the snapshot's record cannot be read. In that case, only ID is set.
 	Damaged bool `json:",omitempty"`
 }
 
-// record is the content of a snapshot's object.
+// record is the content of the stored object that describes a snapshot.
 type record struct {
 	Snapshot
 	Manifest []byte // the IDs of the manifest's chunks
@@ -39,7 +45,7 @@ type record struct {
 
 const idRandomSize = 4
 
-// sequence returns the number in a snapshot's ID, or 0 for other names.
+// sequence returns the sequence number in a snapshot ID, or 0 if the string is not a valid snapshot ID.
 func sequence(id string) uint64 {
 	number, random, _ := strings.Cut(id, "-")
 	if n, err := strconv.ParseUint(number, 10, 63); err == nil && isName(random, idRandomSize) {
@@ -50,11 +56,11 @@ func sequence(id string) uint64 {
 
 func snapshotPath(id string) string { return path.Join(snapshotFolder, id) }
 
-// snapshotNames is the content of the folder of snapshots.
+// snapshotNames lists the objects in the repository's snapshots folder.
 type snapshotNames struct {
-	ids       []string // oldest first
-	confirmed []string // the IDs that Confirm has marked
-	litter    []string // the remains of interrupted writes
+	ids       []string // snapshot IDs, oldest first
+	confirmed []string // IDs of the snapshots that Confirm has marked as confirmed
+	litter    []string // temporary objects left by interrupted writes
 }
 
 func (r *Repository) listSnapshotFolder(ctx context.Context) (names snapshotNames, _ error) {
@@ -79,7 +85,7 @@ func (r *Repository) unknownSnapshot(id string) error {
 	return fmt.Errorf("%w: %s has none with ID %q; list its backups", ErrNoSnapshot, r.options.Volume, id)
 }
 
-// readRecord reads the record of a snapshot, whose ID may be Latest.
+// readRecord reads the record of the snapshot with the given ID. The ID may be the constant Latest.
 func (r *Repository) readRecord(ctx context.Context, id string) (s record, _ error) {
 	if id == Latest {
 		names, err := r.listSnapshotFolder(ctx)
@@ -108,7 +114,7 @@ func (r *Repository) readRecord(ctx context.Context, id string) (s record, _ err
 	return s, nil
 }
 
-// commit writes the record of a snapshot whose chunks are stored.
+// commit writes the record of a snapshot after all of its chunks have been stored.
 func (r *Repository) commit(ctx context.Context, l *lock, s record) error {
 	plain, err := json.Marshal(s)
 	if err != nil {
@@ -121,11 +127,82 @@ func (r *Repository) commit(ctx context.Context, l *lock, s record) error {
 	if err := r.store.Put(ctx, name, r.keys.seal(name, plain)); err != nil {
 		return err
 	}
-	// Prune lists the snapshots after it breaks locks. So if the lock still exists, any Prune
-	// sees this snapshot. If not, the record still stays: a Prune that found it whole may have
-	// removed the snapshots before it.
+	// Prune lists the snapshots after it breaks locks. So if this backup's lock still exists, every Prune run
+	// sees the new snapshot. If the lock is gone, the snapshot record is still kept, because a Prune run that
+	// found the snapshot intact may already have removed the older snapshots.
 	if err := l.check(ctx); err != nil {
 		return fmt.Errorf("backup %s may be incomplete: %w", s.ID, err)
 	}
 	return nil
+}
+
+// Listing is the list of snapshots in a backup repository.
+type Listing struct {
+	Snapshots []Snapshot     // snapshot IDs, oldest first
+	Shrinks   []*ShrinkError // suspiciously small snapshots, oldest first; Prune removes nothing while this list is not empty
+}
+
+// List returns the snapshots of the repository, and identifies the snapshots that are suspiciously small.
+func (r *Repository) List(ctx context.Context) (Listing, error) {
+	names, err := r.listSnapshotFolder(ctx)
+	if err != nil {
+		return Listing{}, err
+	}
+	return r.readListing(ctx, names)
+}
+
+func (r *Repository) readListing(ctx context.Context, names snapshotNames) (Listing, error) {
+	all := make([]Snapshot, len(names.ids))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxConcurrentReads)
+	for i, id := range names.ids {
+		group.Go(func() error {
+			s, err := r.readRecord(ctx, id)
+			switch {
+			case err == nil:
+				all[i] = s.Snapshot
+			case errors.Is(err, ErrDamaged):
+				all[i] = Snapshot{ID: id, Damaged: true}
+			case !errors.Is(err, ErrNoSnapshot): // ErrNoSnapshot means that the snapshot was removed after it was listed.
+				return err
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return Listing{}, err
+	}
+	all = slices.DeleteFunc(all, func(s Snapshot) bool { return s.ID == "" })
+	return Listing{Snapshots: all, Shrinks: findShrinks(all, names.confirmed)}, nil
+}
+
+// Snapshots returns the snapshots, oldest first.
+func (r *Repository) Snapshots(ctx context.Context) ([]Snapshot, error) {
+	list, err := r.List(ctx)
+	return list.Snapshots, err
+}
+
+// Describe converts a snapshot to its API representation.
+func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
+	out := api.VolumeSnapshot{ID: s.ID, At: s.Time, Bytes: uint64(s.Bytes), Files: uint64(s.Files), Added: uint64(s.Added)}
+	for _, shrink := range l.Shrinks {
+		if shrink.Small.ID == s.ID {
+			out.Shrunk = shrink.Error()
+		}
+	}
+	return out
+}
+
+// DescribeAll converts all snapshots to their API representation.
+func (l Listing) DescribeAll() (all []api.VolumeSnapshot) {
+	for _, s := range l.Snapshots {
+		all = append(all, l.Describe(s))
+	}
+	return all
+}
+
+// Files returns the entries of a snapshot that o.Paths selects, without reading their data.
+func (r *Repository) Files(ctx context.Context, id string, o ReadOptions) (Snapshot, []tree.File, Damage, error) {
+	c, err := r.openSnapshot(ctx, id, o)
+	return c.Snapshot, c.files, Damage{Unlisted: c.unlisted}, err
 }

@@ -10,15 +10,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Chunks average 512 KiB. Smaller ones would send less of a changed database, but cost more memory.
+// Backup chunks are 512 KiB on average. Smaller chunks would reduce the upload for a changed database, but
+// would need more memory.
 const (
 	minChunk    = 256 << 10
 	maxChunk    = 2 << 20
-	averageBits = 18 // a boundary follows minChunk after 2^18 bytes on average
+	averageBits = 18 // on average, a chunk ends 2^18 bytes after it reaches the minimum size minChunk
 )
 
-// splitter cuts data into chunks, and gives the new ones to an uploader. The caller's goroutine
-// reads and finds the boundaries, while workers hash, compress and encrypt.
+// splitter splits data into chunks, and passes the chunks that are not stored yet to an uploader. The
+// caller's goroutine reads the data and finds the chunk boundaries, while worker goroutines hash, compress
+// and encrypt the chunks.
 type splitter struct {
 	index    *index
 	uploader *uploader
@@ -35,13 +37,14 @@ func newSplitter(x *index, u *uploader) *splitter {
 	s := &splitter{index: x, uploader: u, keys: u.r.keys, buffers: make(chan []byte, workers()+2), added: map[chunkID]bool{}}
 	s.chunker = chunker.New(nil, s.keys.polynomial)
 	for range cap(s.buffers) {
-		s.buffers <- nil // grows as needed
+		s.buffers <- nil // each buffer starts empty and grows as needed
 	}
 	return s
 }
 
-// split stores size bytes of r. It calls found for each chunk in order, which says where its ID
-// goes. The IDs are there after wait.
+// split reads size bytes from r and stores them as chunks. It calls the found function for each chunk in
+// order, and found returns a pointer to where the chunk's ID must be written. The IDs are available only
+// after wait returns.
 func (s *splitter) split(r io.Reader, size int64, found func(chunk []byte) *chunkID) error {
 	s.chunker.ResetWithBoundaries(r, s.keys.polynomial, minChunk, maxChunk)
 	s.chunker.SetAverageBits(averageBits)
@@ -64,7 +67,7 @@ func (s *splitter) split(r io.Reader, size int64, found func(chunk []byte) *chun
 	return nil
 }
 
-// isNew reports whether a chunk has yet to be stored. It says so only once.
+// isNew reports whether a chunk still has to be stored. It returns true at most once for each chunk.
 func (s *splitter) isNew(id chunkID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

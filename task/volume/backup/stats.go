@@ -7,18 +7,20 @@ import (
 
 const progressPeriod = 200 * time.Millisecond
 
-// Stats says what a backup, restore or verification has done so far.
+// Stats reports the progress of a backup, restore or verification.
 type Stats struct {
-	// Total is the data of the snapshot. While a backup runs, it is that of the one before.
+	// Total is the size in bytes of the snapshot's data. While a backup runs, Total is the size of the
+	// previous snapshot.
 	Total int64
-	// Processed is the data that a restore wrote, a verification checked, or a backup found changed.
+	// Processed is the number of bytes that a restore has written, a verification has checked, or a backup
+	// has found to be changed.
 	Processed int64
-	// Transferred is the bytes of packs that were sent or received.
+	// Transferred is the number of bytes of packs that were uploaded or downloaded.
 	Transferred int64
-	Pause       time.Duration // how long a backup paused the writers
-	Warnings    []string      // files that were left out, and damaged objects that did not prevent it
-	Skipped     []string      // the warnings about files that a backup has left out
-	Damage      Damage        // what a read with ReadOptions.Partial could not get
+	Pause       time.Duration // how long a backup paused the processes that write to the volume
+	Warnings    []string      // warnings about skipped files, and about damaged objects that did not prevent the operation
+	Skipped     []string      // only the warnings about files that a backup skipped
+	Damage      Damage        // the data that could not be read when ReadOptions.Partial was set
 }
 
 // meter collects Stats from several goroutines.

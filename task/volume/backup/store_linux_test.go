@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/target"
 	"shoal/task/volume/tree/treetest"
 )
@@ -25,7 +25,7 @@ var (
 	testOptions = Options{Volume: "db", Passphrase: secret.New("secret"), ClusterID: "one", Write: true, workFactor: 1}
 )
 
-// memory is a store with a clock of its own.
+// memory is an in-memory store with its own clock.
 type memory struct {
 	mu      sync.Mutex
 	objects map[string]object
@@ -95,11 +95,11 @@ func (m *memory) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-// hooked numbers the operations on a store from 0, and lets a test decide what becomes of each.
+// hooked numbers the operations on a store from 0, and lets a test decide the outcome of each operation.
 type hooked struct {
 	Store
 	count atomic.Int64
-	hook  func(n int, written string, do func() error) error // written is the name, if it is a Put
+	hook  func(n int, written string, do func() error) error // written is the object name if the operation is a Put
 }
 
 var errInjected = errors.New("injected failure")
@@ -126,7 +126,7 @@ func (h *hooked) Delete(ctx context.Context, name string) error {
 	return h.run("", func() error { return h.Store.Delete(ctx, name) })
 }
 
-// on returns the repository on another store with the same key.
+// on returns a copy of the repository that uses another store with the same key.
 func (r *Repository) on(store Store) *Repository {
 	other := *r
 	other.store.store = store
@@ -152,7 +152,7 @@ func backUp(t testing.TB, r *Repository, dir string) (Snapshot, Stats) {
 	return s, stats
 }
 
-// restores checks that a snapshot has what dir has now.
+// restores checks that restoring a snapshot produces the current content of dir.
 func restores(t testing.TB, r *Repository, id, dir string) {
 	t.Helper()
 	to := t.TempDir()
@@ -161,7 +161,7 @@ func restores(t testing.TB, r *Repository, id, dir string) {
 	treetest.Same(t, to, treetest.Describe(t, dir))
 }
 
-// verifyAll checks that every snapshot is whole, and returns their IDs.
+// verifyAll checks that every snapshot is intact, and returns their IDs.
 func verifyAll(t testing.TB, r *Repository) (ids []string) {
 	t.Helper()
 	all, err := r.Snapshots(t.Context())

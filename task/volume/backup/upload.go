@@ -7,40 +7,43 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-const uploads = 2 // one is sent while the target syncs the other
+const maxConcurrentUploads = 2 // number of concurrent uploads, so that one pack is sent while the backup target syncs the other pack to disk
 
-// uploader collects sealed chunks into packs, and sends those in the background.
+// uploader collects encrypted chunks into packs, and uploads the packs in the background.
 type uploader struct {
 	r     *Repository
 	meter *meter
-	ctx   context.Context // ends when an upload fails
+	ctx   context.Context // canceled when an upload fails
 	group *errgroup.Group
 
 	mu    sync.Mutex
 	open  *pack
-	data  []byte  // of open
-	packs []*pack // complete; stored once finish has succeeded
+	data  []byte  // contents of the pack that is currently being filled
+	packs []*pack // completed packs; they are guaranteed to be stored only after finish has succeeded
 }
 
-// newUploader returns an uploader, whose finish the caller must call.
+// newUploader returns an uploader. The caller must call the uploader's finish method.
 func (r *Repository) newUploader(ctx context.Context, m *meter) *uploader {
 	u := &uploader{r: r, meter: m}
 	u.group, u.ctx = errgroup.WithContext(ctx)
-	u.group.SetLimit(uploads)
+	u.group.SetLimit(maxConcurrentUploads)
 	return u
 }
 
-// add stores a chunk. It waits while the target is behind, which bounds the memory.
+// add encrypts a chunk and adds it to the current pack. It blocks while earlier uploads are still in
+// progress, which limits memory use.
 func (u *uploader) add(id chunkID, plain []byte) error {
 	sealed := u.r.keys.seal(id.label(), plain)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.open == nil {
-		// A seventh more is room for the chunk that fills the pack, and for the table.
+		// Allocate one seventh more than the pack size, to leave room for the chunk that fills the pack and
+		// for the chunk table.
 		u.open, u.data = &pack{name: randomName(nameSize)}, make([]byte, 0, u.r.packSize+u.r.packSize/7)
 	}
 	u.open.addRow(id, len(sealed))
-	if u.data = append(u.data, sealed...); len(u.data)+len(u.open.table) >= u.r.packSize {
+	u.data = append(u.data, sealed...)
+	if len(u.data)+len(u.open.table) >= u.r.packSize {
 		u.flush()
 	}
 	return context.Cause(u.ctx)
@@ -58,8 +61,8 @@ func (u *uploader) flush() {
 	})
 }
 
-// finish sends the last pack and waits for all. If the caller failed, it ends the uploads instead.
-// It returns the first error.
+// finish uploads the last pack and waits for all uploads to complete. If failure is not nil, finish cancels
+// the uploads instead. It returns the first error.
 func (u *uploader) finish(failure error) error {
 	if failure != nil {
 		u.group.Go(func() error { return failure })

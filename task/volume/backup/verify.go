@@ -9,29 +9,30 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// ReadOptions are the options of Restore, Extract and Verify. All are optional.
+// ReadOptions are the options of Restore, Extract and Verify. All fields are optional.
 type ReadOptions struct {
-	Limit    int64       // bytes per second
-	Progress func(Stats) // called up to five times a second; it must not block
-	// Paths select files and directories, by name or by a pattern of path.Match. The default is all.
+	Limit    int64       // bandwidth limit in bytes per second
+	Progress func(Stats) // progress callback that is called up to five times a second and must not block
+	// Paths selects files and directories by name or by a path.Match pattern. By default, all files are selected.
 	Paths []string
-	// Partial continues with what is readable in a damaged snapshot. Stats.Damage lists the rest.
+	// Partial reads the undamaged part of a damaged snapshot instead of failing. Stats.Damage lists the data
+	// that could not be read.
 	Partial bool
 }
 
-// Verify rehearses the restore of a snapshot: it does all but write the files. In a repository of
-// this cluster, it marks damaged packs, so that the next backup sends their data again.
+// Verify does a dry run of restoring a snapshot: it performs every step except writing the files. If this
+// cluster owns the repository, Verify marks damaged packs, so that the next backup uploads their data again.
 func (r *Repository) Verify(ctx context.Context, id string, o ReadOptions) (Snapshot, Stats, error) {
-	s, _, stats, err := r.read(ctx, id, o, func(piece, []byte) error { return nil })
+	s, _, stats, err := r.read(ctx, id, o, func(fileExtent, []byte) error { return nil })
 	return s, stats, err
 }
 
-// contents is a snapshot that is ready to be read.
+// contents is an opened snapshot whose manifest and chunk index are loaded, so that its data can be read.
 type contents struct {
 	Snapshot
 	manifest
 	index    *index
-	unlisted int // see Damage
+	unlisted int // number of entries whose names are lost; see Damage.Unlisted
 }
 
 // openSnapshot reads the record of a snapshot and the selected part of its manifest.
@@ -64,16 +65,17 @@ func (r *Repository) openSnapshot(ctx context.Context, id string, o ReadOptions)
 	return c, nil
 }
 
-// partlyReadable marks damage that ReadOptions.Partial gets past.
+// partlyReadable wraps an error about a damaged backup whose remaining data can be read with ReadOptions.Partial.
 type partlyReadable struct{ error }
 
 func (p partlyReadable) Unwrap() []error { return []error{p.error, ErrPartlyReadable} }
 
-// read calls write with the data of each extent of a snapshot, concurrently and in any order.
-func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write func(piece, []byte) error) (Snapshot, []tree.File, Stats, error) {
+// read calls the write function with the data of each file extent in a snapshot, concurrently and in any order.
+func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write func(fileExtent, []byte) error) (Snapshot, []tree.File, Stats, error) {
 	ctx = target.WithLimit(ctx, o.Limit)
 	if r.isOurs {
-		// A target that takes no writes can still be read, and Prune cannot run there either.
+		// Continue if the lock cannot be written. A read-only backup target can still be read, and Prune
+		// cannot run on such a target either.
 		if l, err := r.lock(ctx, useLock); err == nil {
 			defer l.release(ctx)
 		}
@@ -86,8 +88,8 @@ func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write f
 	if err != nil {
 		return c.Snapshot, nil, progress.stats, err
 	}
-	uses := make(map[chunkID][]piece, len(c.chunks))
-	for p, id := range c.pieces {
+	uses := make(map[chunkID][]fileExtent, len(c.chunks))
+	for p, id := range c.fileExtents {
 		uses[id] = append(uses[id], p)
 		progress.stats.Total += p.extent.Length
 	}
@@ -104,10 +106,10 @@ func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write f
 		}
 		return nil
 	})
-	d, isDamaged := errors.AsType[*damage](err)
+	d, isDamaged := errors.AsType[*damageError](err)
 	switch {
 	case isDamaged && !o.Partial:
-		err = partlyReadable{fmt.Errorf("%w; backup %s lacks data of %s", d, c.ID, affected(d.lost, uses))}
+		err = partlyReadable{fmt.Errorf("%w; backup %s lacks data of %s", d, c.ID, describeAffectedFiles(d.lost, uses))}
 	case isDamaged:
 		err = nil
 		progress.stats.Damage = Damage{Files: planPartial(c.files, lostBytes(d.lost, uses)), Unlisted: c.unlisted}
@@ -117,8 +119,8 @@ func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write f
 	return c.Snapshot, c.files, progress.stats, err
 }
 
-// lostBytes returns how much of each file is in the lost chunks.
-func lostBytes(lost []chunkID, uses map[chunkID][]piece) map[*tree.File]int64 {
+// lostBytes returns, for each affected file, the number of bytes that are in lost chunks.
+func lostBytes(lost []chunkID, uses map[chunkID][]fileExtent) map[*tree.File]int64 {
 	bytes := map[*tree.File]int64{}
 	counted := map[chunkID]bool{}
 	for _, id := range lost {
@@ -133,8 +135,8 @@ func lostBytes(lost []chunkID, uses map[chunkID][]piece) map[*tree.File]int64 {
 	return bytes
 }
 
-// affected describes the files that need lost chunks.
-func affected(lost []chunkID, uses map[chunkID][]piece) string {
+// describeAffectedFiles describes, for an error message, the files whose data is in lost chunks.
+func describeAffectedFiles(lost []chunkID, uses map[chunkID][]fileExtent) string {
 	files := lostBytes(lost, uses)
 	first := uses[lost[0]][0].file.Path
 	if len(files) == 1 {

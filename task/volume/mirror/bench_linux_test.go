@@ -14,7 +14,7 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// round makes a round over TCP with a newly opened copy, and reports its figures.
+// round runs one replication round over TCP with a newly opened replica, and reports its results.
 func round(b *testing.B, p *pair) {
 	p.reopen()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -39,7 +39,7 @@ func round(b *testing.B, p *pair) {
 	b.ReportMetric(stats.Pause.Seconds()*1000, "ms-paused")
 }
 
-// rounds measures a round after each call of prepare.
+// rounds benchmarks one replication round after each call of prepare.
 func rounds(b *testing.B, p *pair, name string, prepare func()) {
 	b.Run(name, func(b *testing.B) {
 		for b.Loop() {

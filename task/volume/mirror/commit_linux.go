@@ -13,13 +13,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/atomicfile"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/task/volume/tree"
 )
 
-// Commit makes what was received the copy's tree, under the name version. It is on disk when
-// Commit returns. After a crash, Open finds either the old version or the new one.
-// After an error, State says whether the old version is still there; if not, call Open.
+// Commit applies the received changes to the replica's directory tree, and records the result as the given
+// version. The data is on disk when Commit returns. After a crash, Open finds either the old version or the
+// new version. After an error, State reports whether the old version is still available. If it is not, the
+// caller must call Open again.
 func (r *Replica) Commit(version string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -43,8 +44,10 @@ func (r *Replica) Commit(version string) error {
 	}
 	r.step()
 	if err := atomicfile.Write(r.path(commitName), []byte(r.commitPrefix()+version), 0o600); err != nil {
-		// The file may exist all the same, and the next journal must not be taken for this one.
-		if r.failed = remove(r.dir, commitName, journalName); r.failed != nil {
+		// The commit file may exist despite the error. Remove the file, so that the next journal is not
+		// mistaken for the journal of this commit.
+		r.failed = remove(r.dir, commitName, journalName)
+		if r.failed != nil {
 			r.state.Store(new(State))
 		}
 		return errors.Join(err, r.failed)
@@ -54,19 +57,21 @@ func (r *Replica) Commit(version string) error {
 	return r.failed
 }
 
-// commitPrefix ties the commit file to the index that the journal builds on. With any other
-// index, the commit is already complete.
+// commitPrefix returns the prefix of the commit marker file. The prefix is the checksum of the replica's file
+// index before the pending changes. If the replica's index has a different checksum, the changes have already
+// been applied.
 func (r *Replica) commitPrefix() string { return fmt.Sprintf("%016x ", r.index.sum) }
 
-// prepare looks for reasons why the journal could not be applied, while the old version can
-// still stay.
+// prepare checks for problems that would prevent the journal from being applied. It runs before the replica
+// is changed, so that the old version can still be kept.
 func (r *Replica) prepare(u *update, p plan) error {
 	dir, err := tree.Open(r.path(dataName))
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	// These files are about to get new stamps, which would hide a modification.
+	// Check the files that the commit will change. They are about to get new stamps (change-detection
+	// metadata), which would hide an external modification.
 	touched := slices.Collect(maps.Keys(u.renamed))
 	for _, i := range p.put {
 		touched = append(touched, u.files[i].Path)
@@ -77,7 +82,7 @@ func (r *Replica) prepare(u *update, p plan) error {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			} else if stamp != r.index.local[old] {
-				return r.modified(u.old[old].Path)
+				return r.markModified(u.old[old].Path)
 			}
 		}
 	}
@@ -86,7 +91,7 @@ func (r *Replica) prepare(u *update, p plan) error {
 		return &fs.PathError{Op: "statfs", Path: r.dir, Err: err}
 	}
 	need, free := u.space(p), int64(disk.Bavail)*int64(disk.Bsize)
-	if uint32(disk.Type) == unix.BTRFS_SUPER_MAGIC { // it overwrites nothing in place
+	if uint32(disk.Type) == unix.BTRFS_SUPER_MAGIC { // Btrfs is copy-on-write, so overwritten data also needs new space
 		need += u.stats.Sent
 	}
 	if need > free {
@@ -95,7 +100,7 @@ func (r *Replica) prepare(u *update, p plan) error {
 	return nil
 }
 
-// recover finishes the commit that a crash or an error has interrupted, if there is one.
+// recover finishes a commit that was interrupted by a crash or an error, if there is such a commit.
 func (r *Replica) recover() error {
 	commit, err := os.ReadFile(r.path(commitName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -106,7 +111,7 @@ func (r *Replica) recover() error {
 		return nil
 	}
 	if root, err := r.rootStamp(); err != nil || root.Inode != r.index.local[0].Inode {
-		return err // the journal is for another tree
+		return err // the journal belongs to a different directory tree
 	}
 	u, err := r.readJournal(new(fileWriter))
 	if err != nil {
@@ -115,10 +120,11 @@ func (r *Replica) recover() error {
 	if err := r.replay(u, u.plan(), version); !errors.Is(err, tree.ErrXattrsNotStored) {
 		return err
 	}
-	return nil // the replica has no version now
+	return nil // the replay cleared the replica's version, so the next replication round repairs the replica
 }
 
-// replay applies the journal. It can be repeated from any point.
+// replay applies the journal to the replica. It is safe to repeat, no matter where an earlier attempt was
+// interrupted.
 func (r *Replica) replay(u *update, p plan, version string) error {
 	dir, err := tree.Open(r.path(dataName))
 	if err != nil {
@@ -129,7 +135,8 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		if len(u.written) == 0 {
 			return nil
 		}
-		// Content of a file that did not last could replace what a first try has put there.
+		// Write data only to paths that are regular files in the new version. Data for a file that was
+		// replaced during the transfer could overwrite the entry that an earlier replay created at that path.
 		_, err := r.readJournal(&fileWriter{dir: dir, step: r.step, want: func(path string) bool {
 			f := find(u.files, path)
 			return f != nil && f.Kind == tree.Regular
@@ -137,7 +144,8 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		return err
 	})
 	if errors.Is(err, tree.ErrXattrsNotStored) {
-		// Another replay would fail again. Without a version, the next round repairs the tree.
+		// Replaying the journal again would fail in the same way. Clear the replica's version, so that the
+		// next replication round repairs the directory tree.
 		r.setIndex(index{})
 		return cmp.Or(Release(r.dir), err)
 	}
@@ -145,7 +153,7 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		err = r.save(x, version)
 	}
 	if err != nil {
-		return fmt.Errorf("%s is not whole until its commit is finished: %w", r.dir, err)
+		return fmt.Errorf("%s is inconsistent until its commit has finished: %w", r.dir, err)
 	}
 	r.step()
 	return remove(r.dir, commitName, journalName)

@@ -13,8 +13,8 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// changing returns a copy at version "old", and the answer that leads to another tree. The
-// changes are those that are hardest to apply twice.
+// changing returns a replica at version "old", and the sender's response that turns it into a different tree.
+// It uses the changes that are hardest to apply twice.
 func changing(t *testing.T, base string) (p *pair, answer []byte, trees map[string][]string) {
 	must(t, os.RemoveAll(base+"/src"), os.RemoveAll(base+"/copy"))
 	p = newPair(t, base+"/src", base+"/copy")
@@ -48,7 +48,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 			_, err := p.accept(answer, "new")
 			must(t, err)
 		})
-		// Recovery crashes, too, a step later each time.
+		// The recovery also crashes, one step later each time.
 		for again := 0; crashes(again, func(step func()) { _, err := open(p.dir, step); must(t, err) }); again++ {
 		}
 		p.reopen()
@@ -64,7 +64,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 func TestCutAndDamagedAnswers(t *testing.T) {
 	p, answer, trees := changing(t, treetest.Tmpfs(t, "16m"))
 	for i := 0; i < len(answer); i += 3 {
-		if i > 300 && i < len(answer)-700 { // mostly data
+		if i > 300 && i < len(answer)-700 { // this part is mostly file data, so skip ahead
 			i += 500
 		}
 		damaged := bytes.Clone(answer)
@@ -105,7 +105,7 @@ func TestHostileAnswers(t *testing.T) {
 		{"not a path within", file(outside+"/x", 1)},
 		{"no such file", file("link/x", 0)},
 		{"no such file", file("link", 0)},
-		{"do not lead to", file("link/x", 1)},
+		{"did not produce the same files", file("link/x", 1)},
 		{"in no directory", entry(tree.Entry{Path: "link/x", Kind: tree.Fifo})},
 		{"cannot be a hard link", entry(tree.Entry{Path: "z", Kind: tree.Hardlink, Target: "link/x"})},
 		{"not a path within", entry(tree.Entry{Path: "z", Kind: tree.Hardlink, Target: "../../outside/x"})},
@@ -149,7 +149,8 @@ func TestFullDisk(t *testing.T) {
 			t.Fatalf("got %v, want a full disk", err)
 		}
 	}
-	for _, size := range []int{3 << 20, 1200 << 10} { // too much for the journal; for journal and tree
+	// the first size is too large for the journal, the second for journal and tree together
+	for _, size := range []int{3 << 20, 1200 << 10} {
 		p.write("b", treetest.Bytes(2, size))
 		_, err := p.accept(p.answer(SendOptions{}), "new")
 		full(err)

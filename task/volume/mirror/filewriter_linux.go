@@ -9,16 +9,16 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// writebackSize is how much is written to a file before the disk is told to start on it.
-// The final sync then has little left to do.
+// writebackSize is the number of bytes that are written to a file before the kernel is asked to start
+// flushing them to disk. The final sync then has little left to do.
 const writebackSize = 8 << 20
 
-// fileWriter writes the content of one file after the other. Its zero value discards it.
+// fileWriter writes the contents of files, one file at a time. The zero value discards all content.
 type fileWriter struct {
 	dir   *tree.Dir
 	want  func(path string) bool
 	step  func()
-	file  *os.File // nil while content is discarded
+	file  *os.File // nil while the content of the current file is being discarded
 	dirty int
 }
 
@@ -27,7 +27,7 @@ func (w *fileWriter) open(path string, size int64, fresh bool) (err error) {
 		return err
 	}
 	w.step()
-	if fresh { // a new inode, as the old one may have other names
+	if fresh { // create a new inode, because the old inode may have other hard links
 		w.file, err = w.dir.Create(path)
 		return err
 	}
@@ -53,7 +53,7 @@ func (w *fileWriter) write(data []byte, offset int64) error {
 	_, err := w.file.WriteAt(data, offset)
 	if w.dirty += len(data); w.dirty >= writebackSize {
 		w.dirty = 0
-		_ = unix.SyncFileRange(int(w.file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // the sync reports errors
+		_ = unix.SyncFileRange(int(w.file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // the final sync reports any write errors
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (w *fileWriter) close() error {
 	return err
 }
 
-// appender adds to the end of the file of a fileWriter.
+// appender is an io.Writer that appends to the current file of a fileWriter.
 type appender struct {
 	fileWriter
 	end int64

@@ -1,6 +1,5 @@
-// Package mirror keeps a copy of a directory on another node, with one request and one
-// answer: the copy sends its index, and the source answers with what differs.
-// See DESIGN.md.
+// Package mirror replicates a directory to another node. Each replication round consists of one request and
+// one response: the replica sends its index, and the source responds with the differences. See DESIGN.md.
 package mirror
 
 import (
@@ -16,46 +15,55 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// format begins every stream and file. A change of the frames needs a new one, except for
-// fields at the end of a frameEnd, which earlier releases ignore and do not send.
+// format is the format identifier at the start of every stream and file. Any change to the frames requires a
+// new identifier. The exception is adding fields at the end of a frameEnd, because earlier releases ignore
+// such fields and do not send them.
 const format = "shoal mirror 1"
 
-// The kinds of frames, with their content. The values are stored and sent.
+// These are the frame types, each with a description of its content. The numeric values are stored on disk
+// and sent over the network, so they must not change.
 const (
-	frameHello   = iota + 1 // format; in an answer, the checksum of the index that it builds on
-	frameEntry              // entry and stamp; in the index on disk, also the copy's own stamp
-	frameExtents            // more extents of the last entry
-	frameRemove             // path
-	frameFile               // path, size, and whether it starts empty; holes and data follow
-	frameHole               // offset and length
-	frameData               // extents; their bytes follow the frame
-	frameEnd                // of an index: version, longest path; of an answer: digest of the tree, pause, whether it may be incomplete
-	frameError              // why the sender gave up
-	frameRename             // a path that the new tree lacks, and the new name of its file; a frameFile may follow
+	frameHello = iota + 1 // the format identifier; in a response, also the checksum of the index on which the response is based
+	// a file entry and its stamp (change-detection metadata); in the index on disk, also the stamp of the
+	// replica's own file
+	frameEntry
+	frameExtents // additional extents of the preceding file entry
+	frameRemove  // the path to remove
+	frameFile    // a file's path and size, and whether the file starts empty; followed by hole and data frames
+	frameHole    // the offset and length of a hole in a sparse file
+	frameData    // a list of file extents, whose data follows the frame
+	// at the end of an index: the version and the longest path; at the end of a response: the digest of the
+	// directory tree, the pause duration, and whether the data may be incomplete
+	frameEnd
+	frameError // the error that made the sender abort
+	// a path that no longer exists in the new directory tree, and the new name of that file; a frameFile may follow
+	frameRename
 )
 
 const (
-	headerSize = 1 + 4 + 8 // kind, length, checksum
+	headerSize = 1 + 4 + 8 // sizes in bytes of the frame type, the length and the checksum
 	maxFrame   = tree.MaxEntry + 1024
-	// blockSize is the unit of change: two pages of PostgreSQL, or one of InnoDB.
+	// blockSize is the granularity at which changes are detected and sent. It equals two PostgreSQL pages or
+	// one InnoDB page.
 	blockSize = 16 << 10
-	maxData   = 32 * blockSize // after one frame
-	// bufferSize is below maxData, so that most data of large files bypasses the buffer. It holds
-	// many small files, as each read and write of a connection wakes several goroutines.
+	maxData   = 32 * blockSize // maximum number of data bytes that follow one frame
+	// bufferSize is smaller than maxData, so that most data of large files bypasses the buffer. The buffer is
+	// still large enough for many small files, because each read or write on a connection wakes several
+	// goroutines.
 	bufferSize = 256 << 10
 )
 
-// checksum continues the checksum of the frames before, so that a lost or repeated frame
-// is noticed, and the last checksum identifies a whole stream.
+// checksum computes a frame's checksum, chained to the checksum of the preceding frames. Chaining detects
+// lost or repeated frames, and lets the last checksum identify the whole stream.
 func checksum(before uint64, kind byte, body []byte) uint64 {
 	return xxh3.HashSeed(body, before+uint64(kind))
 }
 
-// frameWriter writes frames. After an error, every later write and Flush return it.
+// frameWriter writes frames. After a write error, all later writes and Flush return the same error.
 type frameWriter struct {
 	*bufio.Writer
 	sum    uint64
-	body   []byte // empty; to build the next frame in
+	body   []byte // empty, reusable buffer in which the next frame is built
 	header [headerSize]byte
 }
 
@@ -69,7 +77,7 @@ func (w *frameWriter) frame(kind byte, body []byte) {
 	w.sum, w.body, w.header[0] = checksum(w.sum, kind, body), body[:0], kind
 	binary.BigEndian.PutUint32(w.header[1:], uint32(len(body)))
 	binary.BigEndian.PutUint64(w.header[5:], w.sum)
-	_, _ = w.Write(w.header[:]) // see frameWriter
+	_, _ = w.Write(w.header[:]) // write errors are reported later by Flush; see frameWriter
 	_, _ = w.Write(body)
 }
 
@@ -80,7 +88,7 @@ func appendUints(b []byte, numbers ...uint64) []byte {
 	return b
 }
 
-// frameReader reads frames. Its Decoder has the body of the last one.
+// frameReader reads frames. The embedded Decoder holds the body of the most recently read frame.
 type frameReader struct {
 	tree.Decoder
 	in         *bufio.Reader
@@ -106,7 +114,7 @@ func (r *frameReader) number() uint64 { return r.Uint("a number", 1<<64-1) }
 
 func (r *frameReader) fill(b []byte) error {
 	_, err := io.ReadFull(r.in, b)
-	if err == io.EOF { // every stream has a last frame
+	if err == io.EOF { // EOF is always unexpected here, because every stream ends with an explicit final frame
 		return io.ErrUnexpectedEOF
 	}
 	return err
@@ -114,7 +122,8 @@ func (r *frameReader) fill(b []byte) error {
 
 var errChecksum = errors.New("the data is damaged: a checksum does not match")
 
-// next reads a frame and returns its kind. It also reports an error in decoding the last one.
+// next reads the next frame and returns its type. It also returns any error that occurred while the previous
+// frame was decoded.
 func (r *frameReader) next() (byte, error) {
 	if r.Err != nil {
 		return 0, r.Err
@@ -130,7 +139,8 @@ func (r *frameReader) next() (byte, error) {
 	if err := r.fill(r.body); err != nil {
 		return 0, err
 	}
-	if r.sum = checksum(r.sum, kind, r.body); r.sum != binary.BigEndian.Uint64(r.header[5:]) {
+	r.sum = checksum(r.sum, kind, r.body)
+	if r.sum != binary.BigEndian.Uint64(r.header[5:]) {
 		return 0, errChecksum
 	}
 	if kind == frameError {
@@ -140,7 +150,8 @@ func (r *frameReader) next() (byte, error) {
 	return kind, nil
 }
 
-// blocks reads and verifies the bytes of a frameData. They are valid until the next call.
+// blocks reads and verifies the data that follows a frameData frame. The returned bytes are valid until the
+// next call.
 func (r *frameReader) blocks() ([]tree.Extent, []byte, error) {
 	extents := r.Extents()
 	if r.Err != nil {

@@ -13,24 +13,28 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// index says what a copy has.
+// index lists the files that a replica has.
 type index struct {
-	version  string
-	files    []tree.File  // in order, with the stamps that they had at the source
-	local    []tree.Stamp // the stamps of the same files in the copy; not sent
-	sum      uint64       // of the stream that it was read from, or saved to
-	maxPath  int          // the longest path that the node which wrote the stream accepts
-	warnings []string     // of the commit that made it; not saved
+	version string
+	// files is sorted by path. Each file has the stamp (inode, size and timestamps, used to detect changes)
+	// that it had at the source.
+	files []tree.File
+	// local holds the stamps (inode, size and timestamps, used to detect changes) that the same files have in
+	// the replica. They are not sent to the source.
+	local    []tree.Stamp
+	sum      uint64   // the checksum of the stream that the index was read from or saved to
+	maxPath  int      // the maximum path length that the node that wrote the stream accepts
+	warnings []string // the warnings of the commit that produced this index; not saved
 }
 
 const (
 	maxVersion = 1024
 	maxName    = 255
-	// oldMaxPath is the limit of releases whose index does not name one.
+	// oldMaxPath is the maximum path length of older releases, whose index does not include the limit.
 	oldMaxPath = 4095
 )
 
-// write returns the checksum of the stream.
+// write writes the index to out and returns the checksum of the stream.
 func (x *index) write(out io.Writer) (uint64, error) {
 	w := newFrameWriter(out, 0)
 	for i := range x.files {
@@ -56,7 +60,7 @@ func readIndex(in io.Reader) (index, error) {
 		switch kind, err = r.next(); {
 		case err != nil:
 		case kind == frameEntry:
-			if len(x.files) == cap(x.files) { // append would copy them four times as often
+			if len(x.files) == cap(x.files) { // double the capacity, because append would copy the files four times as often
 				x.files = slices.Grow(x.files, len(x.files))
 			}
 			x.files = append(x.files, tree.File{Entry: r.Entry(), Stamp: r.Stamp()})
@@ -82,7 +86,7 @@ func readIndex(in io.Reader) (index, error) {
 	return index{}, err
 }
 
-// extend appends extents, which must come after the others.
+// extend appends more to extents. It returns an error unless the new extents come after the existing ones.
 func extend(extents, more []tree.Extent) ([]tree.Extent, error) {
 	if len(extents) == 0 {
 		return more, nil
@@ -93,7 +97,7 @@ func extend(extents, more []tree.Extent) ([]tree.Extent, error) {
 	return append(extents, more...), nil
 }
 
-// find returns the file of a path, or nil.
+// find returns the file with the given path, or nil.
 func find(files []tree.File, path string) *tree.File {
 	if i, ok := position(files, path); ok {
 		return &files[i]
@@ -105,9 +109,9 @@ func position(files []tree.File, path string) (int, bool) {
 	return slices.BinarySearchFunc(files, path, func(f tree.File, path string) int { return tree.ComparePaths(f.Path, path) })
 }
 
-// checkTree returns an error unless a directory could have exactly these files.
+// checkTree returns an error unless the list of files describes a valid directory tree.
 func checkTree(files []tree.File) error {
-	var above []string // the directories that lead to the current file
+	var above []string // the parent directories of the current file
 	for i := range files {
 		f := &files[i]
 		for parent := tree.Parent(f.Path); len(above) > 0 && above[len(above)-1] != parent; {
@@ -135,7 +139,7 @@ func checkTree(files []tree.File) error {
 	return nil
 }
 
-// digest lets both sides confirm that they mean the same tree.
+// digest returns a hash of a file tree, which lets the sender and the receiver confirm that they have the same tree.
 func digest(files []tree.File) uint64 {
 	var sum uint64
 	var b []byte

@@ -14,7 +14,7 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// round makes a whole round, and returns the warnings of both sides.
+// round runs a complete replication round, and returns the warnings of both sides.
 func (p *pair) round(t *testing.T, version string, o SendOptions) (string, error) {
 	t.Helper()
 	var request, answer bytes.Buffer
@@ -126,7 +126,8 @@ func TestReceiverWithoutRoomForXattrs(t *testing.T) {
 	p.sync("3")
 }
 
-// TestReceiverOfEarlierRelease has the index of an empty replica end as in release fffd74c.
+// TestReceiverOfEarlierRelease simulates a receiver on release fffd74c by ending the index of an empty
+// replica in that release's format.
 func TestReceiverOfEarlierRelease(t *testing.T) {
 	src := t.TempDir()
 	treetest.WriteLong(t, src, treetest.LongPath(25, "file"), "x")

@@ -14,8 +14,8 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestBusyWriter moves amounts between the accounts of two files, one of them mapped. In
-// each copy, the sum must be zero.
+// TestBusyWriter runs a writer that moves amounts between accounts in two files, one of which is
+// memory-mapped. In each replica, the sum of the accounts must be zero.
 func TestBusyWriter(t *testing.T) {
 	for name, mount := range map[string]func(*testing.T) string{
 		"disk":    (*testing.T).TempDir,
@@ -86,7 +86,8 @@ func TestBusyWriter(t *testing.T) {
 	}
 }
 
-// TestWithoutPause: while names come and go, each copy is a valid tree, and the round after the last change is exact.
+// TestWithoutPause checks that each replica is a valid tree while files are being created and removed, and
+// that the round after the last change produces an exact copy.
 func TestWithoutPause(t *testing.T) {
 	p := newPair(t, t.TempDir(), t.TempDir())
 	for i := range 20 {

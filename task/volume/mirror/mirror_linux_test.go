@@ -19,7 +19,7 @@ import (
 
 var must = treetest.Must
 
-// pair is a source with its copy.
+// pair is a source directory with its replica.
 type pair struct {
 	*Replica
 	t         treetest.T
@@ -44,7 +44,7 @@ func (p *pair) write(name string, data []byte) {
 	must(p.t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644))
 }
 
-// answer begins a round, and returns what the sender says.
+// answer starts a replication round, and returns the sender's response.
 func (p *pair) answer(o SendOptions) []byte {
 	p.t.Helper()
 	var request, answer bytes.Buffer
@@ -62,7 +62,7 @@ func (p *pair) accept(answer []byte, version string) (Stats, error) {
 	return stats, p.Commit(version)
 }
 
-// sync makes a round, checks its result, and returns how much data it sent.
+// sync runs a replication round, checks its result, and returns how much data was sent.
 func (p *pair) sync(version string) int64 {
 	p.t.Helper()
 	stats, err := p.accept(p.answer(SendOptions{}), version)
@@ -89,7 +89,7 @@ func pauseWith(before, after func()) tree.PauseFunc {
 
 var errCrash = errors.New("crash")
 
-// crashes runs f, and reports whether it was ended before step n.
+// crashes runs f with a simulated crash before step n, and reports whether the crash happened.
 func crashes(n int, f func(step func())) (crashed bool) {
 	defer func() {
 		if p := recover(); p != nil && p != errCrash {
@@ -109,8 +109,8 @@ func crashes(n int, f func(step func())) (crashed bool) {
 // TestRandomRounds changes a tree before, during and after each capture, and sometimes
 // crashes the receiver, or modifies its tree.
 func TestRandomRounds(t *testing.T) {
-	base := treetest.Tmpfs(t, "64m") // where syncs are free
-	disk := t.TempDir()              // where stamps are trusted
+	base := treetest.Tmpfs(t, "64m") // syncs cost nothing on tmpfs
+	disk := t.TempDir()              // file stamps are trusted on a real disk
 	rapid.Check(t, func(t *rapid.T) {
 		must(t, os.RemoveAll(disk+"/src"), os.RemoveAll(base+"/copy"), os.Mkdir(disk+"/src", 0o755))
 		p := newPair(t, disk+"/src", base+"/copy")
@@ -169,7 +169,7 @@ func TestOnlyChangesTravel(t *testing.T) {
 func TestManyFiles(t *testing.T) {
 	p := newPair(t, t.TempDir(), treetest.Tmpfs(t, "16m"))
 	for _, version := range []string{"1", "2"} {
-		for i := range 2*fewFiles + 1 {
+		for i := range 2*maxIndividualSyncs + 1 {
 			p.write(fmt.Sprintf("%d/%d", i%7, i), []byte(version))
 		}
 		p.sync(version)
@@ -194,7 +194,7 @@ func TestCopyBecomesVolumeAndCopyAgain(t *testing.T) {
 	p.sync("1")
 	volume := t.TempDir() + "/volume"
 	must(t, os.Rename(p.data, volume))
-	if p.reopen(); p.State() != (State{}) { // a crash came before Release
+	if p.reopen(); p.State() != (State{}) { // simulates a crash before Release
 		t.Fatalf("%+v", p.State())
 	}
 	must(t, os.Rename(volume, p.data))

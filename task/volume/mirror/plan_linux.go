@@ -11,20 +11,20 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// fewFiles is how many files are synced one by one. For more, syncing the file system is
-// faster, although that also waits for the data of others.
-const fewFiles = 256
+// maxIndividualSyncs is the largest number of files that are synced individually. For more files, syncing the whole
+// file system is faster, although that also waits for the data of other processes.
+const maxIndividualSyncs = 256
 
-// plan is what remains to do besides writing content. It says what the result is, and not
-// how the source got there, so it can be repeated from any point.
+// plan lists the changes of an update other than writing file content. It describes the final state, not the
+// steps that the source took, so it can be applied again after an interruption at any point.
 type plan struct {
 	remove []string
-	put    []int // positions in the new tree, ascending
+	put    []int // put lists the files to create or update, as ascending positions in the new tree's file list.
 }
 
 func (u *update) plan() plan {
 	dirty := map[string]bool{}
-	mark := func(path string) { // a change in a directory changes the directory's time
+	mark := func(path string) { // also mark the parents, because a change in a directory changes its modification time
 		for ; !dirty[path]; path = tree.Parent(path) {
 			dirty[path] = true
 		}
@@ -34,14 +34,16 @@ func (u *update) plan() plan {
 	}
 	for path := range u.written {
 		mark(path)
-		// A first copy has really replaced a directory that was a file for a while.
+		// If a directory was temporarily a file during an initial transfer, the directory was really replaced
+		// on disk, so its contents must be recreated.
 		if i, ok := position(u.files, path); ok {
 			for i++; i < len(u.files) && strings.HasPrefix(u.files[i].Path, path+"/"); i++ {
 				mark(u.files[i].Path)
 			}
 		}
 	}
-	// A name that comes or goes changes its inode's stamp, and a new inode needs all its names.
+	// Adding or removing a hard link changes the stamp of its inode, and a new inode needs all its hard links
+	// recreated.
 	for _, files := range [][]tree.File{u.old, u.files} {
 		for i := range files {
 			if f := &files[i]; f.Kind == tree.Hardlink && dirty[f.Path] {
@@ -67,7 +69,7 @@ func (u *update) plan() plan {
 	return p
 }
 
-// space estimates how many bytes the plan, the content and the new index take on disk.
+// space estimates how many bytes of disk space the plan, the file content and the new index need.
 func (u *update) space(p plan) int64 {
 	need := int64(len(p.put)) * 4096
 	for i := range u.files {
@@ -89,11 +91,12 @@ func (u *update) space(p plan) int64 {
 	return need
 }
 
-// apply carries out a plan in dir, with content in between, and returns the new index.
-// The tree is then on disk. With syncAll, that includes files which the plan does not name.
-// local has the stamps that u.old had in dir.
+// apply performs the planned file changes in the directory dir and returns the replica's new file index. It
+// removes files, calls the function content to write file data, and then creates or updates the entries. When
+// apply returns, the changes are synced to disk. If syncAll is true, the unchanged files are synced too.
+// local holds the change-detection stamps that the old files had in dir.
 func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, syncAll bool, content func() error) (index, error) {
-	for from, to := range u.renamed { // before their old names are removed
+	for from, to := range u.renamed { // rename files before their old names are removed
 		r.step()
 		if err := dir.Rename(from, to); err != nil {
 			return index{}, err
@@ -111,12 +114,14 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, sy
 	if err := r.put(dir, u, p.put); err != nil {
 		return index{}, err
 	}
-	syncAll = syncAll || len(p.put) > fewFiles
+	syncAll = syncAll || len(p.put) > maxIndividualSyncs
 	x := index{files: u.files, warnings: u.skipped.List(), local: make([]tree.Stamp, len(u.files))}
 	for i, old, put := 0, 0, p.put; i < len(u.files); i++ {
 		f := &u.files[i]
 		if len(put) == 0 || put[0] != i {
-			for u.old[old].Path != f.Path { // what is not put was there before
+			// A file that is neither created nor updated must also exist in the old tree, so this search
+			// always finds it.
+			for u.old[old].Path != f.Path {
 				old++
 			}
 			x.local[i] = local[old]
@@ -139,7 +144,7 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, sy
 	return x, nil
 }
 
-// put puts the files at the given positions, in the order that Dir.Put asks for.
+// put creates or updates the files at the given positions, in the order that Dir.Put requires.
 func (r *Replica) put(dir *tree.Dir, u *update, positions []int) error {
 	var regular, others, directories []int
 	for _, i := range positions {
@@ -162,11 +167,12 @@ func (r *Replica) put(dir *tree.Dir, u *update, positions []int) error {
 		}
 		return nil
 	}
-	// Regular files exist already and do not depend on each other, so many are shared out.
+	// Regular files already exist and do not depend on each other, so large numbers of them are processed in
+	// parallel.
 	var group errgroup.Group
 	group.SetLimit(4)
-	for ; len(regular) > fewFiles; regular = regular[fewFiles:] {
-		part := regular[:fewFiles]
+	for ; len(regular) > maxIndividualSyncs; regular = regular[maxIndividualSyncs:] {
+		part := regular[:maxIndividualSyncs]
 		group.Go(func() error {
 			own, err := tree.Open(r.path(dataName))
 			if err != nil {
@@ -182,16 +188,30 @@ func (r *Replica) put(dir *tree.Dir, u *update, positions []int) error {
 	return each(dir, slices.Concat(regular, others, directories))
 }
 
-// putFile puts one file of the new tree, and goes on without some extended attributes if it may.
+// putFile creates or updates one file of the new tree. If skipping is allowed, extended attributes that
+// cannot be stored only cause a warning.
 func (u *update) putFile(dir *tree.Dir, f *tree.File) error {
 	err := dir.Put(&f.Entry)
 	if !u.maySkip || !errors.Is(err, tree.ErrXattrsNotStored) {
 		return err
 	}
 	u.skipped.Add(f.Path, "is not copied completely: "+errors.Unwrap(err).Error())
-	// No file has an attribute without a name. So every later round sends the entry again, and
-	// a move cannot take it for complete.
+	// Record a fake extended attribute with an empty name, which no real file has. Every later replication
+	// round then sends the file's entry again, and a volume move cannot mistake the file for completely
+	// copied.
 	f.Xattrs = []tree.Xattr{{}}
 	f.Stamp = tree.Stamp{}
 	return nil
+}
+
+// Prepare checks in advance whether Commit would fail, as far as that can be known, and returns how many
+// bytes of disk space Commit needs. It is used for replicas that must be committed together or not at all.
+func (r *Replica) Prepare() (need int64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.received == nil {
+		return 0, nil // an initial transfer is written directly to the tree
+	}
+	p := r.received.plan()
+	return r.received.space(p), r.prepare(r.received, p)
 }

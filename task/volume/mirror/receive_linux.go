@@ -12,9 +12,9 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// WriteIndex begins a round: it writes the request for Send, and discards what was received
-// but not committed. It calls stat for each file, and reads only those that an interrupted
-// first copy has left, or that were modified (see ErrModified).
+// WriteIndex starts a replication round. It writes the replica's index, which Send needs as input, and
+// discards data that was received but not committed. It calls stat on every file, but only reads the files
+// that an interrupted initial transfer left behind or that were modified (see ErrModified).
 func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -31,14 +31,14 @@ func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
 
 // ReceiveOptions are the options of Receive.
 type ReceiveOptions struct {
-	// Progress, if set, gets Stats.Sent so far. It is called often, and must be quick.
+	// Progress, if set, is called with the current value of Stats.Sent. It is called often and must return quickly.
 	Progress func(received int64)
 }
 
-// Receive reads the answer to the last WriteIndex, which may still be running, and returns
-// when it is on disk. The tree and version of the copy stay as they are until Commit. Only
-// a copy without a version has the content of its files written at once.
-// ctx does not interrupt a read that blocks.
+// Receive reads the sender's response to the last WriteIndex call, which may still be running. It returns
+// when the response is on disk. The tree and the version of the replica do not change until Commit, except
+// that a replica without a version has its file content written immediately. Canceling ctx does not interrupt
+// a blocked read.
 func (r *Replica) Receive(ctx context.Context, stream io.Reader, o ReceiveOptions) (Stats, error) {
 	u, err := r.receive(ctx, stream, o)
 	if err != nil {
@@ -48,7 +48,8 @@ func (r *Replica) Receive(ctx context.Context, stream io.Reader, o ReceiveOption
 }
 
 func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOptions) (*update, error) {
-	// The answer begins after the whole index, so WriteIndex has had the lock by then.
+	// The response only starts after the sender has read the whole index, so WriteIndex has acquired the lock
+	// by then.
 	var head bytes.Buffer
 	tee := &struct{ io.Writer }{&head}
 	frames, err := newFrameReader(io.TeeReader(stream, tee))
@@ -58,8 +59,8 @@ func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOption
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.offered == 0 || frames.base != r.offered {
-		_, err := frames.next() // the sender says why, if it could not read the index
-		return nil, errors.Join(errors.New("the answer does not belong to the copy's last index"), err)
+		_, err := frames.next() // if the sender could not read the index, this frame has its error
+		return nil, errors.Join(errors.New("the response does not match the latest index of the volume replica"), err)
 	}
 	r.offered = 0
 	if r.index.version == "" {
@@ -84,9 +85,10 @@ func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOption
 	return u, nil
 }
 
-// receiveDirectly writes to a tree that has no version to protect.
+// receiveDirectly writes the received data straight into the tree, without a journal. It is used when the
+// replica has no committed version to protect.
 func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o ReceiveOptions) (*update, error) {
-	defer r.setIndex(index{}) // it describes the tree no longer
+	defer r.setIndex(index{}) // the old index no longer describes the tree
 	if err := os.MkdirAll(r.path(dataName), 0o700); err != nil {
 		return nil, err
 	}
@@ -110,15 +112,18 @@ func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o Re
 	return u, nil
 }
 
-// direct is an answer whose content was written to the tree, without a journal.
+// direct is a received update whose file content was written straight into the tree, without a journal.
 type direct struct {
 	update *update
 	plan   plan
-	local  []tree.Stamp // the stamps that update.old had in the tree
-	result *index       // set when the plan has been applied
+	// local holds the stamps (inode, size and timestamps, used to detect changes) that the replica's files
+	// had before the update.
+	local  []tree.Stamp
+	result *index // set when the plan has been applied
 }
 
-// finishDirect applies the plan of d, unless that is done already.
+// finishDirect applies the remaining changes of an update whose file content was written straight into the
+// replica, unless they have already been applied.
 func (r *Replica) finishDirect(d *direct) error {
 	if d.result != nil {
 		return nil
@@ -128,7 +133,7 @@ func (r *Replica) finishDirect(d *direct) error {
 		return err
 	}
 	defer dir.Close()
-	syncAll := len(d.update.old) > 0 // what an interrupted copy has left may not be on disk yet
+	syncAll := len(d.update.old) > 0 // files left by an interrupted transfer may not be synced to disk yet
 	x, err := r.apply(dir, d.update, d.plan, d.local, syncAll, func() error { return nil })
 	if err == nil {
 		d.result = &x

@@ -13,8 +13,8 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// renaming returns a copy at version "old" of a source whose files have been renamed since, and how
-// much data has to travel.
+// renaming returns a replica at version "old" of a source whose files have since been renamed, and how much
+// data must be transferred.
 func renaming(t *testing.T, dir string) (p *pair, trees map[string][]string, travels int64) {
 	must(t, os.RemoveAll(dir))
 	p = newPair(t, t.TempDir(), dir)
@@ -25,7 +25,7 @@ func renaming(t *testing.T, dir string) (p *pair, trees map[string][]string, tra
 		p.write(name, content[name])
 	}
 	must(t, os.Link(at("linked"), at("z")))
-	// The inodes are known only once the clock of files has ticked.
+	// The inodes are only recorded once the file timestamp clock has ticked.
 	for begin := time.Now(); ; {
 		p.sync("old")
 		if !slices.ContainsFunc(p.index.files, func(f tree.File) bool { return f.Kind == tree.Regular && f.Stamp.Inode == 0 }) {
@@ -55,7 +55,7 @@ func TestRenamedFilesDoNotTravel(t *testing.T) {
 	if sent := p.sync("new"); sent != want {
 		t.Fatalf("sent %d bytes, want %d", sent, want)
 	}
-	// A copy without a version renames its files at once.
+	// A replica without a version renames its files immediately.
 	p, _, want = renaming(t, t.TempDir())
 	must(t, os.Chmod(p.data+"/wal", 0o700))
 	if sent := p.sync("new"); sent != want {
@@ -105,7 +105,7 @@ func TestImpossibleRenames(t *testing.T) {
 		{"reused", "wal/new", "cannot be renamed"},
 		{"wal/same", "wal/cut", "cannot be renamed"},
 		{"reused", "../new", "not a path within"},
-		{"reused", "new", "does not last"},
+		{"reused", "new", "is undone by a later change"},
 	} {
 		var answer bytes.Buffer
 		must(t, p.WriteIndex(t.Context(), new(bytes.Buffer)))

@@ -12,43 +12,43 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"shoal/internal/atomicfile"
+	"shoal/cluster/lib/atomicfile"
 	"shoal/task/volume/tree"
 )
 
-// The names in a copy's folder.
+// These are the names of the entries in a replica's directory.
 const (
-	dataName    = "data"    // the tree
+	dataName    = "data"    // the replicated tree
 	indexName   = "index"   // exists only while the tree has a version
-	journalName = "journal" // an answer, as it arrived
+	journalName = "journal" // the sender's response, exactly as received
 	commitName  = "commit"  // exists while the journal must be applied
 )
 
-// Replica is a copy of a directory. A round is WriteIndex, Receive and Commit, on the same
-// Replica. It holds no open files, and a folder must have only one Replica at a time.
+// Replica is a copy of a directory. A replication round consists of WriteIndex, Receive and Commit on the
+// same Replica. A Replica holds no open files. Only one Replica may use a directory at a time.
 type Replica struct {
 	dir   string
 	state atomic.Pointer[State]
-	step  func() // called before each change on disk, where tests crash
+	step  func() // called before each change on disk, so that tests can simulate a crash
 
 	mu       sync.Mutex
 	index    index
 	offered  uint64  // the checksum of the index that WriteIndex wrote
-	received *update // by Receive into the journal
-	direct   *direct // by Receive into the tree
-	failed   error   // of a commit that has begun, and that only Open can finish
+	received *update // the update that Receive wrote to the journal
+	direct   *direct // the update that Receive wrote straight into the tree
+	failed   error   // the error of a partly applied commit, which only Open can finish
 }
 
-// State describes a copy.
+// State describes the content of a replica.
 type State struct {
-	Version string // of the last commit; empty if the tree is not whole
+	Version string // the version of the last commit; empty if the tree is incomplete
 	Files   int
 	Bytes   int64
 }
 
-// Open opens the copy in the folder dir, which it creates if needed. The tree is dir/data,
-// once something was received. Open finishes a commit that was interrupted; if that fails,
-// the tree is not whole until a later Open succeeds, or Release gives up its version.
+// Open opens the replica in the directory dir, which it creates if needed. Once data has been received, the
+// tree is in dir/data. Open finishes an interrupted commit. If that fails, the tree is incomplete until a
+// later Open succeeds or Release discards its version.
 func Open(dir string) (*Replica, error) { return open(dir, func() {}) }
 
 func open(dir string, step func()) (*Replica, error) {
@@ -61,7 +61,8 @@ func open(dir string, step func()) (*Replica, error) {
 		r.index, err = readIndex(saved)
 		saved.Close()
 	}
-	// A damaged index costs only the version, but one that cannot be read now may be whole.
+	// A corrupt index only means that the version is lost. An index that cannot be read right now may be
+	// intact, so return the error.
 	if _, ok := errors.AsType[*fs.PathError](err); ok && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -73,7 +74,9 @@ func open(dir string, step func()) (*Replica, error) {
 		return nil, err
 	}
 	if len(r.index.local) == 0 || len(r.index.local) != len(r.index.files) || !r.index.local[0].Matches(root) {
-		r.setIndex(index{}) // a rename changes the stamp, too
+		// Discard the replica's index. Renaming the data directory also changes the stamp (change-detection
+		// metadata) of its root.
+		r.setIndex(index{})
 		return r, Release(dir)
 	}
 	r.setIndex(r.index)
@@ -92,10 +95,10 @@ func (r *Replica) rootStamp() (tree.Stamp, error) {
 	return dir.Stamp(tree.Root)
 }
 
-// State returns what the copy has. It does not wait for other calls.
+// State returns the version and size of the replica. It does not block while other methods run.
 func (r *Replica) State() State { return *r.state.Load() }
 
-// Warnings says what the last Commit could not store. See SendOptions.SkipUnsupported.
+// Warnings lists what the last Commit could not store. See SendOptions.SkipUnsupported.
 func (r *Replica) Warnings() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +114,7 @@ func (r *Replica) setIndex(x index) {
 	r.state.Store(&s)
 }
 
-// save gives the tree a version. The tree must be on disk.
+// save writes the index, which gives the tree a version. The tree must already be synced to disk.
 func (r *Replica) save(x index, version string) error {
 	r.step()
 	x.version = version
@@ -125,15 +128,15 @@ func (r *Replica) save(x index, version string) error {
 	return err
 }
 
-// Release makes the folder dir forget its version, and leaves dir/data alone if it exists.
-// A Replica of dir must not be used afterwards.
+// Release discards the version of the replica in dir, and leaves dir/data unchanged if it exists. A Replica
+// of dir must not be used afterwards.
 //
-// To turn a copy into a volume: Open, Check, rename dir/data, sync the new parent
-// directory, and Release. After a crash before the rename, the copy is as it was; after
-// the rename, Open finds an empty copy, with or without Release.
+// To turn a replica into a volume: call Open and Check, rename dir/data, sync the new parent directory, and
+// call Release. After a crash before the rename, the replica is unchanged. After a crash that follows the
+// rename, Open finds an empty replica, whether or not Release was called.
 func Release(dir string) error { return remove(dir, indexName, commitName, journalName) }
 
-// remove removes files in the given order, and what atomicfile has left in a crash.
+// remove removes files in the given order, and then any temporary files that atomicfile left behind in a crash.
 func remove(dir string, names ...string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -146,7 +149,7 @@ func remove(dir string, names ...string) error {
 	}
 	for _, name := range names {
 		err := os.Remove(filepath.Join(dir, name))
-		if err == nil && name != journalName { // a journal alone means nothing
+		if err == nil && name != journalName { // no sync is needed for the journal, which is ignored without a commit file
 			err = atomicfile.SyncDir(dir)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -156,11 +159,11 @@ func remove(dir string, names ...string) error {
 	return nil
 }
 
-// Adopt makes a copy of the given version from the tree at dir/data, to which nothing
-// writes any more. It reads all data.
+// Adopt turns the tree at dir/data into a replica with the given version. Nothing may write to the tree any
+// more. Adopt reads all the data.
 //
-// The order is: Open or Release dir, rename the tree to dir/data, Adopt. After a crash in
-// between, Open finds a copy without a version, and Adopt can be repeated.
+// The order of steps is: call Open or Release on dir, rename the tree to dir/data, and call Adopt. After a
+// crash between these steps, Open finds a replica without a version, and Adopt can be called again.
 func Adopt(ctx context.Context, dir, version string) (*Replica, error) {
 	r := &Replica{dir: dir, step: func() {}}
 	if err := checkVersion(version); err != nil {
@@ -185,4 +188,31 @@ func checkVersion(version string) error {
 		return fmt.Errorf("the version of a copy must have 1 to %d bytes, not %d", maxVersion, len(version))
 	}
 	return nil
+}
+
+// Size is the number of entries below the root of a tree, and the sum of their sizes.
+type Size struct{ Files, Bytes int64 }
+
+// Sizes returns the size of the replica before the last Receive, and the size that it would have after
+// Commit. If no update is waiting for Commit, both are the current size.
+//
+// The caller may decide not to commit. A replica with a version then stays complete, and the next round
+// starts as usual. A replica without a version keeps the files that the source has removed, but Receive has
+// already overwritten the files that the source has changed.
+func (r *Replica) Sizes() (now, next Size) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := r.received
+	if r.direct != nil {
+		u = r.direct.update
+	}
+	if u == nil {
+		state := r.State()
+		now = Size{Files: int64(state.Files), Bytes: state.Bytes}
+		return now, now
+	}
+	files, bytes := size(u.old)
+	now = Size{Files: int64(files), Bytes: bytes}
+	next = Size{Files: int64(u.stats.Files), Bytes: u.stats.Bytes}
+	return now, next
 }

@@ -9,32 +9,33 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// Stats describes one transfer. Both sides get the same numbers.
+// Stats describes one transfer. The sender and the receiver get the same numbers.
 type Stats struct {
-	Files int           // entries of all kinds in the tree, without its root
-	Bytes int64         // the sum of their sizes, with holes
-	Sent  int64         // bytes of file data that traveled
+	Files int           // the number of entries of all kinds in the tree, excluding its root
+	Bytes int64         // the total size of the entries, including holes in sparse files
+	Sent  int64         // the bytes of file data that were transferred
 	Pause time.Duration // how long the source's writers were paused
-	// Warnings say what SendOptions.SkipUnsupported has left out. Only the sender gets them.
+	// Warnings lists what was skipped because of SendOptions.SkipUnsupported. It is only set for the sender.
 	Warnings []string
 }
 
-// SendOptions are the options of Send. For Pause, Busy and SpoolDir, see tree.Options.
+// SendOptions are the options for sending a directory's changes to a replica. Pause, Busy and SpoolDir
+// control how a directory that is in use is read; see tree.Options.
 type SendOptions struct {
 	Pause    tree.PauseFunc
 	Busy     bool
 	SpoolDir string
-	// SkipUnsupported copies the rest of a tree that has entries beyond the limits, or extended
-	// attributes that the receiver cannot store: see Stats.Warnings and Replica.Warnings. Otherwise
-	// the round fails. It must not be set for a move.
+	// SkipUnsupported skips entries that exceed the limits and extended attributes that the receiver cannot
+	// store, and copies the rest of the tree. See Stats.Warnings and Replica.Warnings. Without this option,
+	// the round fails. It must not be set for a volume move.
 	SkipUnsupported bool
-	// Progress, if set, gets Stats.Sent so far. It is called often, and must be quick.
+	// Progress, if set, is called with the current value of Stats.Sent. It is called often and must return quickly.
 	Progress func(sent int64)
 }
 
-// Send reads the index of a copy, and writes to w what makes that copy equal to dir at one
-// point in time. If it fails, it also tries to tell the receiver why. It writes nothing
-// during the pause. ctx does not interrupt a read or write that blocks.
+// Send reads the index of a replica, and writes to w the changes that make the replica equal to a
+// point-in-time snapshot of dir. If Send fails, it also tries to send the error to the receiver. It writes
+// nothing while the writers of dir are paused. Canceling ctx does not interrupt a blocked read or write.
 func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendOptions) (Stats, error) {
 	known, err := readIndex(index)
 	s := sender{w: newFrameWriter(w, known.sum), progress: o.Progress}
@@ -45,7 +46,7 @@ func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendO
 	}
 	if err != nil {
 		s.w.frame(frameError, fmt.Appendf(nil, "%.8000s", err))
-		_ = s.w.Flush() // the first error says more
+		_ = s.w.Flush() // the first error is more informative
 		return s.stats, err
 	}
 	return s.stats, s.w.Flush()
@@ -75,7 +76,7 @@ func (s *sender) send(ctx context.Context, replica index, dir string, o SendOpti
 	}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
-			if err := s.w.Flush(); err != nil { // do not pause for a receiver that is gone
+			if err := s.w.Flush(); err != nil { // do not pause the writers if the receiver has disconnected
 				return nil, err
 			}
 			return o.Pause(ctx)
@@ -111,7 +112,7 @@ func (s *sender) send(ctx context.Context, replica index, dir string, o SendOpti
 	return nil
 }
 
-// store sends the changes of one file's content.
+// store sends the changed parts of one file's content.
 func (s *sender) store(ctx context.Context, c *tree.Content) ([]tree.Extent, error) {
 	if c.From != "" {
 		s.w.frame(frameRename, tree.AppendString(tree.AppendString(s.w.body, c.From), c.Path))
@@ -138,10 +139,11 @@ func (s *sender) store(ctx context.Context, c *tree.Content) ([]tree.Extent, err
 	})
 }
 
-// blockReader cuts data into blocks.
+// blockReader splits file data into blocks.
 type blockReader struct{ buf []byte }
 
-// read returns the blocks of c.Changed, and passes them to emit, at most maxData at a time.
+// read reads the ranges in c.Changed and returns their blocks. It also passes the blocks and their data to
+// emit, at most maxData bytes at a time.
 func (b *blockReader) read(ctx context.Context, c *tree.Content, emit func([]tree.Extent, []byte) error) ([]tree.Extent, error) {
 	if b.buf == nil {
 		b.buf = make([]byte, maxData)

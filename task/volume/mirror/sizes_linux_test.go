@@ -47,7 +47,7 @@ func TestSizesBeforeCommit(t *testing.T) {
 	p.hasSizes(Size{}, Size{})
 }
 
-// A replica that was modified has no version, but it may have the last copy of the data.
+// A replica that was modified has no version, but it may be the last copy of the data.
 func TestReplicaWithoutVersionKeepsFilesUntilCommit(t *testing.T) {
 	p := newPair(t, t.TempDir(), t.TempDir())
 	p.write("db", []byte("12345"))

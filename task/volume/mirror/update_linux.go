@@ -9,20 +9,23 @@ import (
 	"shoal/task/volume/tree"
 )
 
-// update is what an answer means for a copy.
+// update holds the changes that the sender's response makes to a replica.
 type update struct {
-	old     []tree.File
-	files   []tree.File              // the new tree
-	written map[string][]tree.Extent // the content of files that the answer wrote to, also of removed ones
-	changed []string                 // paths that are new, removed, or have other metadata
-	renamed map[string]string        // new names by the old ones; the new ones are in written, too
-	linked  map[string]bool          // the old files with further names, once there is a rename
+	old   []tree.File
+	files []tree.File // the new tree
+	// the extents of the files that the response wrote to, including files that were later removed
+	written map[string][]tree.Extent
+	changed []string          // paths that are new, were removed, or have changed metadata
+	renamed map[string]string // maps old names to new names; the new names are also in written
+	linked  map[string]bool   // the old files that have hard links; set at the first rename
 	stats   Stats
-	maySkip bool          // see SendOptions.SkipUnsupported
-	skipped tree.Warnings // by applying the update
+	// maySkip is true if extended attributes that the replica cannot store are skipped instead of causing an
+	// error; see SendOptions.SkipUnsupported.
+	maySkip bool
+	skipped tree.Warnings // what was skipped while applying the update
 }
 
-// readUpdate reads and checks an answer, and passes the content of files on to w.
+// readUpdate reads and validates the sender's response, and passes file content on to w.
 func readUpdate(ctx context.Context, r *frameReader, old []tree.File, w *fileWriter, progress func(int64)) (u *update, err error) {
 	defer func() { err = errors.Join(err, w.close()) }()
 	u = &update{old: old, files: make([]tree.File, 0, len(old)), written: map[string][]tree.Extent{}}
@@ -70,7 +73,7 @@ func readUpdate(ctx context.Context, r *frameReader, old []tree.File, w *fileWri
 	return u, u.finish(r)
 }
 
-// content returns the extents that a path has at this point of the answer.
+// content returns the extents that a file has after the part of the response that has been read so far.
 func (u *update) content(path string) ([]tree.Extent, bool) {
 	if extents, ok := u.written[path]; ok {
 		return extents, true
@@ -142,9 +145,9 @@ func within(r tree.Range, size int64) error {
 	return nil
 }
 
-// finish reads a frameEnd, and checks the new tree as a whole.
+// finish reads a frameEnd, and validates the complete new tree.
 func (u *update) finish(r *frameReader) error {
-	for path, extents := range u.written { // content can change while the entry does not
+	for path, extents := range u.written { // a file's content can change even if its entry does not
 		if f := find(u.files, path); f != nil && f.Kind == tree.Regular {
 			f.Extents = extents
 		}
@@ -157,7 +160,43 @@ func (u *update) finish(r *frameReader) error {
 		return err
 	}
 	if len(u.files) == 0 || sum != digest(u.files) {
-		return errors.New("the changes do not lead to the tree that the sender has")
+		return errors.New("applying the changes did not produce the same files as on the sending node")
+	}
+	return nil
+}
+
+// readRename reads a frameRename, and returns the kind of the next frame. It is safe to repeat the rename
+// when the journal is replayed, because the old name is not in the new tree, and the new name is not in the
+// old tree.
+func (u *update) readRename(r *frameReader, w *fileWriter) (byte, error) {
+	from, to := r.Path(), r.Path()
+	if r.Err != nil {
+		return 0, r.Err
+	}
+	if u.renamed == nil {
+		u.renamed, u.linked = map[string]string{}, tree.LinkTargets(u.old)
+	}
+	f := find(u.old, from)
+	_, taken := u.written[to]
+	if f == nil || f.Kind != tree.Regular || u.linked[from] || u.renamed[from] != "" ||
+		taken || find(u.old, to) != nil || tree.Parent(from) != tree.Parent(to) {
+		return 0, fmt.Errorf("%q cannot be renamed to %q", from, to)
+	}
+	u.renamed[from], u.written[to] = to, f.Extents
+	if err := w.rename(from, to); err != nil {
+		return 0, err
+	}
+	return r.next()
+}
+
+// checkRenames returns an error unless each renamed file is in the new tree under its new name, and nothing
+// has its old name.
+func (u *update) checkRenames() error {
+	for from, to := range u.renamed {
+		_, written := u.written[from]
+		if f := find(u.files, to); written || find(u.files, from) != nil || f == nil || f.Kind != tree.Regular {
+			return fmt.Errorf("the rename of %q to %q is undone by a later change", from, to)
+		}
 	}
 	return nil
 }

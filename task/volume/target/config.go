@@ -9,33 +9,33 @@ import (
 	"path"
 	"strings"
 
-	"shoal/internal/api"
-	"shoal/internal/secret"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
-// Config says where a target is, and how to log in. It is the only source of credentials: the
-// daemon's environment, files and cloud role are not those of the user who names a target.
+// Config holds the location of a backup target and its credentials. It is the only source of credentials,
+// because the daemon's environment, files and cloud role do not belong to the user who specifies the target.
 type Config struct {
-	// URL is /directory, ssh://user@host:port/path (or sftp://), user@host:path, or
-	// s3://bucket/prefix. In ssh://, a path that begins with /~/ is in the user's home.
+	// URL is /directory, ssh://user@host:port/path (or sftp://), user@host:path, or s3://bucket/prefix. In an
+	// ssh:// URL, a path that begins with /~/ is relative to the user's home directory.
 	URL string
 
 	SSHKey     secret.Bytes // private key in PEM form, without a passphrase
-	SSHHostKey string       // in the form of authorized_keys; if empty, the first key is accepted
+	SSHHostKey string       // in authorized_keys format; if empty, the first key that the host presents is accepted
 
-	S3Endpoint     string           // such as https://s3.example.com:9000; if empty, that of AWS in S3Region
+	S3Endpoint     string           // such as https://s3.example.com:9000; if empty, the AWS endpoint for S3Region
 	S3Region       string           // if empty, us-east-1
-	S3Addressing   api.S3Addressing // if empty, it depends on the endpoint
+	S3Addressing   api.S3Addressing // if empty, the addressing style depends on the endpoint
 	S3AccessKey    string
 	S3SecretKey    secret.Value
 	S3SessionToken secret.Value
-	CA             []byte // certificates in PEM form that replace the system's roots for S3Endpoint
+	CA             []byte // PEM certificates that replace the system's root CAs for S3Endpoint
 }
 
-// Kind is a kind of target.
+// Kind is a kind of backup target.
 type Kind string
 
-// The kinds of targets.
+// These are the kinds of backup targets.
 const (
 	Directory Kind = "directory"
 	SSH       Kind = "ssh"
@@ -45,8 +45,8 @@ const (
 // Location is a parsed Config.URL.
 type Location struct {
 	Kind Kind
-	User string // of SSH
-	Host string // host:port of SSH, the bucket of S3
+	User string // the SSH user
+	Host string // host:port for SSH, the bucket name for S3
 	Path string
 }
 
@@ -56,7 +56,7 @@ var (
 	errCredentials = errors.New("the target's URL contains credentials or parameters: give them separately")
 )
 
-// Parse parses the URL of a target. A URL that it accepts contains no secrets.
+// Parse parses the URL of a backup target. It rejects URLs that contain secrets.
 func Parse(text string) (Location, error) {
 	if strings.HasPrefix(text, "/") {
 		return Location{Kind: Directory, Path: path.Clean(text)}, nil
@@ -68,7 +68,7 @@ func Parse(text string) (Location, error) {
 	if err != nil {
 		return Location{}, errForm
 	}
-	// A password with a slash ends the host early, and leaves its "@" in the path.
+	// If a password contains a slash, url.Parse ends the host at that slash, and the "@" ends up in the path.
 	_, hasPassword := u.User.Password()
 	if hasPassword || strings.ContainsAny(text, "?#") || u.User == nil && strings.Contains(u.Path, "@") || u.Scheme == "s3" && u.User != nil {
 		return Location{}, errCredentials
@@ -99,14 +99,14 @@ func parseSCP(text string) (Location, error) {
 }
 
 func sshLocation(user, host, port, dir string) Location {
-	// SFTP knows no "~", but resolves relative paths in the home directory.
+	// SFTP does not expand "~", but it resolves relative paths against the home directory.
 	if first, rest, _ := strings.Cut(strings.TrimPrefix(dir, "/"), "/"); first == "~" {
 		dir = rest
 	}
 	return Location{Kind: SSH, User: user, Host: net.JoinHostPort(host, port), Path: path.Clean(dir)}
 }
 
-// Validate finds the mistakes that show without a connection.
+// Validate returns the configuration errors that can be detected without connecting to the target.
 func (c Config) Validate() error {
 	_, err := c.backend(stallTimeout)
 	return err
@@ -129,4 +129,20 @@ func (c Config) backend(dialer stallDialer) (b backend, err error) {
 		return nil, fmt.Errorf("target %s: %w", c.URL, err)
 	}
 	return b, nil
+}
+
+// ConfigOf converts a backup target from the API into a Config.
+func ConfigOf(t api.BackupTarget) Config {
+	return Config{
+		URL:            t.URL,
+		SSHKey:         secret.NewBytes([]byte(t.SSHKey.Reveal())),
+		SSHHostKey:     t.SSHHostKey,
+		S3Endpoint:     t.S3Endpoint,
+		S3Region:       t.S3Region,
+		S3Addressing:   t.S3Addressing,
+		S3AccessKey:    t.S3AccessKey,
+		S3SecretKey:    t.S3SecretKey,
+		S3SessionToken: t.S3Token,
+		CA:             []byte(t.Certificates),
+	}
 }

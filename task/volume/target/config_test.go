@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 )
 
 func TestParse(t *testing.T) {
@@ -45,7 +45,7 @@ func TestValidate(t *testing.T) {
 		`addressing "dns"`:     {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), S3Addressing: "dns"},
 		"::1 is an IP address": {URL: "s3://b", S3AccessKey: "a", S3SecretKey: secret.New("b"), S3Endpoint: "[::1]:9000", S3Addressing: "virtual"},
 		"no SSH key":           {URL: "u@host:b"},
-		"no private key":       {URL: "u@host:b", SSHKey: secret.NewBytes([]byte("hunter2"))},
+		"not a private key":    {URL: "u@host:b", SSHKey: secret.NewBytes([]byte("hunter2"))},
 	} {
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("want %q: %v", want, err)

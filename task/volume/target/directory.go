@@ -11,12 +11,12 @@ import (
 
 var errNoDirectory = errors.New("the directory does not exist: create or mount it")
 
-// directory is a target on this node. It keeps the directory open, so that neither symbolic links
-// in it nor an unmount lead writes to another place.
+// directory is a backup target in a local directory. It keeps the directory open, so that neither symbolic
+// links nor an unmount can redirect writes to another place.
 type directory struct {
 	files
 	path string
-	root atomic.Pointer[os.Root] // an abandoned open may set it at any time
+	root atomic.Pointer[os.Root] // atomic, because an abandoned open call may set it at any time
 }
 
 func (d *directory) open(context.Context) error {

@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// OpenWithStall is Open with another timeout for stalls, and almost no backoff.
+// OpenWithStall is like Open, but with a custom timeout for stalled transfers and almost no retry backoff.
 func OpenWithStall(ctx context.Context, c Config, stall time.Duration) (*Target, error) {
 	return open(ctx, c, stallDialer(stall), retryPolicy{firstBackoff: time.Millisecond})
 }
 
-// ProxyOf returns the host of the proxy that requests to an S3 target would use. It sends none.
+// ProxyOf returns the host of the HTTP proxy that requests to an S3 backup target would use. It does not send
+// any request.
 func ProxyOf(t *testing.T, c Config) string {
 	t.Helper()
 	b, err := c.backend(stallTimeout)

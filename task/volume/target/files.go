@@ -11,7 +11,7 @@ import (
 	"path"
 )
 
-// fileSystem is what a local directory and one on an SSH host have in common.
+// fileSystem is the common interface of a local directory and a directory on an SSH host.
 type fileSystem interface {
 	Stat(name string) (fs.FileInfo, error)
 	Rename(from, to string) error
@@ -30,7 +30,7 @@ type file interface {
 	Sync() error
 }
 
-// files keeps each object in a file.
+// files is a backend that stores each object in a file.
 type files struct{ fileSystem }
 
 func (s files) put(ctx context.Context, name string, data []byte) error {
@@ -57,13 +57,13 @@ func (s files) put(ctx context.Context, name string, data []byte) error {
 		err = s.Rename(temp, name)
 	}
 	if err != nil {
-		_ = s.Remove(temp) // if it stays, List shows it
+		_ = s.Remove(temp) // if the temporary file remains, List shows it
 		return err
 	}
 	return s.syncDir(dir)
 }
 
-// mkdirAll creates a folder and its parents durably, but never the target's own directory.
+// mkdirAll creates a directory and its parents and syncs them to disk. It never creates the target's root directory.
 func (s files) mkdirAll(dir string) error {
 	if _, err := s.Stat(dir); dir == "." || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -72,7 +72,7 @@ func (s files) mkdirAll(dir string) error {
 		return err
 	}
 	if err := s.mkdir(dir); err != nil {
-		// Another call may have created it, and SFTP has no error that says so.
+		// A concurrent call may have created the directory, and SFTP has no specific error for that case.
 		if _, statErr := s.Stat(dir); statErr != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (s files) list(_ context.Context, folder string) ([]Object, error) {
 func (s files) delete(_ context.Context, name string) error {
 	err := s.Remove(name)
 	if err == nil {
-		// Callers rely on the order of removals, also after a power failure.
+		// Sync the directory, because callers rely on the order of removals even after a power failure.
 		err = s.syncDir(path.Dir(name))
 	}
 	if errors.Is(err, fs.ErrNotExist) {

@@ -11,8 +11,8 @@ import (
 
 const stallTimeout = stallDialer(time.Minute)
 
-// stallDialer makes connections that fail once no byte moved in either direction for that long.
-// Idle connections end the same way, and the next call makes a new one.
+// stallDialer dials connections that fail when no data has moved in either direction for the given duration.
+// Idle connections are closed in the same way, and the next call dials a new connection.
 type stallDialer time.Duration
 
 func (d stallDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -29,7 +29,7 @@ type stallConn struct {
 }
 
 func (c stallConn) Read(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.timeout)) // fails only if Read does, too
+	_ = c.SetDeadline(time.Now().Add(c.timeout)) // if this fails, Read fails too
 	return c.Conn.Read(p)
 }
 
@@ -40,8 +40,9 @@ func (c stallConn) Write(p []byte) (int, error) {
 
 type limitKey struct{}
 
-// WithLimit returns a context whose calls together transfer at most perSecond bytes; 0 is no limit.
-// The limit applies within objects, so that a large one does not fill the link for seconds.
+// WithLimit returns a context that limits all calls that use it to a total of perSecond bytes per second. 0
+// means no limit. The limit also applies within an object, so that a large object does not saturate the
+// network link for seconds.
 func WithLimit(ctx context.Context, perSecond int64) context.Context {
 	if perSecond <= 0 {
 		return ctx
@@ -49,7 +50,8 @@ func WithLimit(ctx context.Context, perSecond int64) context.Context {
 	return context.WithValue(ctx, limitKey{}, rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond/10+1, 1<<20))))
 }
 
-// limitedTime returns how long the limit may delay size bytes, while other calls share it.
+// limitedTime returns how long the bandwidth limit may delay a transfer of size bytes while other calls share
+// the limit.
 func limitedTime(ctx context.Context, size int64) time.Duration {
 	const sharers = 8
 	if l, ok := ctx.Value(limitKey{}).(*rate.Limiter); ok {
@@ -58,7 +60,7 @@ func limitedTime(ctx context.Context, size int64) time.Duration {
 	return 0
 }
 
-// limited reads within the limit of its context, and until that ends.
+// limited is a reader that obeys the bandwidth limit of its context, and fails once the context is canceled.
 type limited struct {
 	ctx context.Context
 	r   io.Reader

@@ -16,8 +16,8 @@ import (
 	"shoal/task/volume/target"
 )
 
-// link forwards connections. After budget bytes it silently drops all data of the current
-// connection, and also that of later ones if it is to stay down.
+// link is a TCP proxy that simulates a stalled network. After forwarding budget bytes, it silently drops all
+// data on the current connection. If staysDown is set, it also drops the data of later connections.
 type link struct {
 	budget    atomic.Int64
 	staysDown atomic.Bool

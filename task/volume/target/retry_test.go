@@ -20,8 +20,8 @@ func throttled(retryAfter string) error {
 	})
 }
 
-// callDuringOutage makes a call whose attempts fail until an outage is over, in simulated time. It
-// returns when each attempt began.
+// callDuringOutage makes a call to a backup target in simulated time, and fails every attempt until the
+// outage is over. It returns the start time of each attempt.
 func callDuringOutage(t *testing.T, verb string, outage time.Duration, failure error) (attempts []time.Duration, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()

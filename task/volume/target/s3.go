@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// maxListPage bounds a page of a listing, which has 1,000 names of at most 1 KiB.
+// maxListPage limits the size of one page of an S3 listing, which has 1,000 names of at most 1 KiB each.
 const maxListPage = 8 << 20
 
 func (s *s3) open(ctx context.Context) error {
@@ -41,7 +41,7 @@ func (s *s3) get(ctx context.Context, name string, offset, length int64) ([]byte
 	}
 	defer resp.Body.Close()
 	if offset > 0 && resp.Header.Get("Content-Range") == "" {
-		return nil, errors.New("the server ignores ranges: check proxies in front of it")
+		return nil, errors.New("the server ignores HTTP range requests: check the proxies in front of it")
 	}
 	var data []byte
 	if resp.ContentLength >= 0 {
@@ -75,7 +75,7 @@ func (s *s3) list(ctx context.Context, folder string) (objects []Object, _ error
 			return nil, err
 		}
 		for _, c := range page.Contents {
-			// Consoles create a folder as an empty object with the folder's name.
+			// S3 web consoles create a folder as an empty object with the folder's name. Skip that object.
 			if name := strings.TrimPrefix(c.Key, prefix); name != "" {
 				objects = append(objects, Object{Name: name, Size: c.Size, Modified: c.LastModified})
 			}

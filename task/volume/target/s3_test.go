@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/task/volume/target"
 )
 

@@ -8,20 +8,20 @@ import (
 	"net/http"
 	"time"
 
-	"shoal/internal/retryafter"
+	"shoal/cluster/lib/retryafter"
 )
 
-// s3Error is a response that reports a failure.
+// s3Error is an error response from an S3 server.
 type s3Error struct {
 	Code, Message string
-	Region        string // of the bucket, if it is another than the configured one
+	Region        string // the bucket's region, if it differs from the configured region
 
 	status     int
 	retryAfter time.Duration
 	temporary  bool // the request was signed with temporary credentials
 }
 
-// failure returns the error for a response that reports no success.
+// failure returns the error for an unsuccessful S3 response.
 func (s *s3) failure(resp *http.Response) error {
 	e := &s3Error{
 		Region:     resp.Header.Get("X-Amz-Bucket-Region"),
@@ -29,7 +29,8 @@ func (s *s3) failure(resp *http.Response) error {
 		retryAfter: retryafter.Delay(resp.Header, time.Now()),
 		temporary:  s.credentials.SessionToken != "",
 	}
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(e) // without a body, the status remains
+	// if the response has no body, the error still has the HTTP status
+	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(e)
 	if e.Region == s.region {
 		e.Region = ""
 	}
@@ -67,7 +68,7 @@ func (e *s3Error) Error() string {
 		}
 		return "the server refuses the credentials (" + e.Code + "): check the access key and the secret key"
 	case "RequestTimeTooSkewed":
-		return "the server refuses this node's time: set the clock"
+		return "the server rejects the request because this node's clock is wrong: set the clock"
 	case "SecondLevelDomainForbidden", "PathStyleDomainForbidden", "VirtualHostDomainRequired", "InvalidPathAccess":
 		return "the server requires the bucket in the host name (" + e.Code + "): add --s3-addressing virtual"
 	case "ObjectLockedByBucketPolicy", "RetentionPolicyNotMet", "FileImmutable":

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/api"
+	"shoal/cluster/api"
 	"shoal/internal/test/backupservers"
 	"shoal/task/volume/target"
 )
@@ -48,7 +48,7 @@ func TestObjectLock(t *testing.T) {
 	useLikeABackup(t, open(t, backupservers.LockedS3(t)))
 }
 
-// setProxy replaces all proxy settings of the environment.
+// setProxy clears all HTTP proxy environment variables and then sets the given variable.
 func setProxy(t *testing.T, variable, value string) {
 	for _, name := range []string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"} {
 		t.Setenv(name, "")
@@ -59,7 +59,7 @@ func setProxy(t *testing.T, variable, value string) {
 
 func TestVirtualHostedAddressing(t *testing.T) {
 	c := backupservers.VirtualHostedS3(t)
-	// The server is its own proxy, so that no host name is ever resolved.
+	// Use the test server itself as the HTTP proxy, so that no host name has to be resolved.
 	setProxy(t, "HTTP_PROXY", c.S3Endpoint)
 	c.S3Endpoint = "http://s3.example.test"
 	refused(t, c, "add --s3-addressing virtual")
@@ -67,8 +67,8 @@ func TestVirtualHostedAddressing(t *testing.T) {
 	useLikeABackup(t, open(t, c))
 }
 
-// startTunnel starts a proxy that connects clients with the right password to one address, whichever
-// host they ask for.
+// startTunnel starts an HTTP CONNECT proxy that requires the given credentials. It connects every client to
+// the same address, regardless of the host that the client requests.
 func startTunnel(t *testing.T, address, credentials string) string {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Proxy-Authorization") != "Basic "+base64.StdEncoding.EncodeToString([]byte(credentials)) {
@@ -106,7 +106,7 @@ func TestHTTPSProxy(t *testing.T) {
 	front := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(plain))
 	t.Cleanup(front.Close)
 	proxy := startTunnel(t, front.Listener.Addr().String(), "user:right")
-	// The name is in the test certificate. It is only sent to the proxy, which ignores it.
+	// The test certificate is valid for this host name. The name is only sent to the test proxy, which ignores it.
 	c.S3Endpoint = "https://example.com"
 	c.CA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw})
 

@@ -9,8 +9,8 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// sftpFS is a directory in an SFTP session. Replacing a file atomically and syncing it are
-// extensions of OpenSSH, which it uses where the host has them.
+// sftpFS is a directory in an SFTP session. Atomic file replacement and fsync are OpenSSH extensions, which
+// sftpFS uses if the host supports them.
 type sftpFS struct {
 	client     *sftp.Client
 	root       string
@@ -45,7 +45,7 @@ func (s *sftpFS) syncDir(name string) error {
 		err = errors.Join(f.Sync(), f.Close())
 	}
 	if errors.As(err, new(*sftp.StatusError)) || errors.Is(err, fs.ErrPermission) {
-		return nil // only some hosts open a directory like a file
+		return nil // only some hosts allow opening a directory like a file
 	}
 	return err
 }

@@ -14,16 +14,16 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// ErrHostKey means that an SSH host has another key than the known one.
+// ErrHostKey means that the key of an SSH host differs from the known host key.
 var ErrHostKey = errors.New("the host's key has changed")
 
-// sshHost is a target that is reached by SFTP. All calls share one connection.
+// sshHost is a backup target that is accessed over SFTP. All calls share one connection.
 type sshHost struct {
 	at     Location
 	signer ssh.Signer
 	dialer stallDialer
 
-	closed   context.Context // ends all connections, also one that is being made
+	closed   context.Context // canceling it closes all connections, including one that is being established
 	closeAll context.CancelFunc
 
 	mu      sync.Mutex
@@ -40,7 +40,7 @@ func newSSH(c Config, at Location, dialer stallDialer) (_ *sshHost, err error) {
 	case errors.As(err, new(*ssh.PassphraseMissingError)):
 		return nil, errors.New("the SSH key has a passphrase: give a key without one")
 	case err != nil:
-		return nil, fmt.Errorf("the SSH key is no private key in PEM form: %w", err)
+		return nil, fmt.Errorf("the SSH key is not a private key in PEM format: %w", err)
 	}
 	if c.SSHHostKey != "" {
 		if s.hostKey, _, _, _, err = ssh.ParseAuthorizedKey([]byte(c.SSHHostKey)); err != nil {
@@ -57,7 +57,7 @@ func (s *sshHost) authorizedKey() string {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(s.hostKey)))
 }
 
-// connect returns the current session, or a new one if that has ended.
+// connect returns the current SFTP session, or opens a new session if there is none.
 func (s *sshHost) connect(ctx context.Context) (*sftpFS, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +85,9 @@ func (s *sshHost) connect(ctx context.Context) (*sftpFS, error) {
 
 func (s *sshHost) login(conn net.Conn) (*sftp.Client, error) {
 	config := &ssh.ClientConfig{User: s.at.User, Auth: []ssh.AuthMethod{ssh.PublicKeys(s.signer)}}
-	known := s.hostKey // the callback runs again when the connection renews its keys
+	// Remember the SSH host key across calls, because the host key callback runs again when the connection is
+	// rekeyed.
+	known := s.hostKey
 	config.HostKeyCallback = func(_ string, _ net.Addr, key ssh.PublicKey) error {
 		if known == nil {
 			known = key
@@ -94,7 +96,7 @@ func (s *sshHost) login(conn net.Conn) (*sftp.Client, error) {
 		}
 		return nil
 	}
-	// A host has a key of each type, and must show the known one.
+	// A host has one key of each type, so request the type of the known key.
 	switch {
 	case known == nil:
 		config.HostKeyAlgorithms = []string{
@@ -109,10 +111,10 @@ func (s *sshHost) login(conn net.Conn) (*sftp.Client, error) {
 	var mismatch *ssh.AlgorithmNegotiationError
 	switch {
 	case errors.Is(err, ErrHostKey):
-		return nil, errors.Unwrap(err) // without "handshake failed"
+		return nil, errors.Unwrap(err) // drop the "handshake failed" prefix
 	case errors.As(err, &mismatch) && mismatch.What == "host key" && s.hostKey != nil:
 		return nil, fmt.Errorf("%w, it has none of type %s: if that is expected, give the new host key", ErrHostKey, s.hostKey.Type())
-	case err != nil && strings.Contains(err.Error(), "unable to authenticate"): // the library has no type for it
+	case err != nil && strings.Contains(err.Error(), "unable to authenticate"): // the library has no error type for this case
 		return nil, fmt.Errorf("the host refuses key %s: add it to the authorized_keys of %s", ssh.FingerprintSHA256(s.signer.PublicKey()), s.at.User)
 	case err != nil:
 		return nil, transient{err}
@@ -125,7 +127,7 @@ func (s *sshHost) login(conn net.Conn) (*sftp.Client, error) {
 	return client, nil
 }
 
-// with runs op in a session, and ends that if op fails without an answer of the host.
+// with runs op in an SFTP session, and closes the session if op fails without a response from the host.
 func (s *sshHost) with(ctx context.Context, op func(files) error) error {
 	session, err := s.connect(ctx)
 	if err != nil {
@@ -135,7 +137,7 @@ func (s *sshHost) with(ctx context.Context, op func(files) error) error {
 	var status *sftp.StatusError
 	switch {
 	case errors.As(err, &status) && status.FxCode() == sftp.ErrSSHFxFailure:
-		return fmt.Errorf("%w: check whether the host's disk is full or read-only", err) // SFTP does not say
+		return fmt.Errorf("%w: check whether the host's disk is full or read-only", err) // SFTP does not report the cause
 	case err == nil, status != nil, ctx.Err() != nil, errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):
 		return err
 	}

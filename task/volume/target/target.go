@@ -1,5 +1,5 @@
-// Package target stores objects where backups go: in a directory, on an SSH host, or in S3.
-// Every call ends, also if the link is cut, and is repeated after failures that may pass.
+// Package target stores objects in a backup target: a local directory, an SSH host, or an S3 bucket. Every
+// call eventually returns, even if the network connection is cut, and is retried after temporary failures.
 package target
 
 import (
@@ -11,22 +11,22 @@ import (
 )
 
 const (
-	// callTimeout ends a call to a server that keeps the connection alive but never answers.
+	// callTimeout aborts a call to a server that keeps the connection alive but never responds.
 	callTimeout = 30 * time.Minute
 	// cancelTimeout is how long a canceled call may take to clean up.
 	cancelTimeout = 2 * time.Second
-	// verbOpen names the first call to a target.
+	// verbOpen is the operation name of the first call to a target.
 	verbOpen = "open"
 )
 
 // Object is an entry of a folder.
 type Object struct {
-	Name     string // without the folder; that of a subfolder ends with "/"
+	Name     string // the name without the folder; the name of a subfolder ends with "/"
 	Size     int64
-	Modified time.Time // by the target's clock
+	Modified time.Time // according to the target's clock
 }
 
-// backend makes one attempt at each operation of Target.
+// backend implements the operations of Target without retries.
 type backend interface {
 	open(ctx context.Context) error
 	put(ctx context.Context, name string, data []byte) error
@@ -36,15 +36,15 @@ type backend interface {
 	close() error
 }
 
-// Target is an open target. It is safe for concurrent use. Names are relative paths with slashes.
+// Target is an open backup target. It is safe for concurrent use. Object names are slash-separated relative paths.
 type Target struct {
 	url     string
 	backend backend
 	retries retryPolicy
 }
 
-// Open connects to a target, and checks that its directory or bucket exists. It creates neither,
-// so that a mistyped path or a missing mount does not fill another disk.
+// Open connects to a backup target, and checks that its directory or bucket exists. Open never creates the
+// directory or bucket, so that a mistyped path or a missing mount does not fill up the wrong disk.
 func Open(ctx context.Context, c Config) (*Target, error) {
 	return open(ctx, c, stallTimeout, defaultRetries())
 }
@@ -72,9 +72,9 @@ func (t *Target) HostKey() string {
 // Close closes the target's connections.
 func (t *Target) Close() error { return t.backend.close() }
 
-// Put creates or replaces an object atomically, and returns once it is on disk. An interrupted Put
-// may leave an object whose name begins with a dot in the same folder. Put may still read data after
-// it returned, so the caller must not change it.
+// Put creates or replaces an object atomically, and returns once the object is on disk. An interrupted Put
+// may leave a temporary object, whose name begins with a dot, in the same folder. Put may still read data
+// after it has returned, so the caller must not modify data.
 func (t *Target) Put(ctx context.Context, name string, data []byte) error {
 	_, err := call(ctx, t, "write", name, int64(len(data)), func(ctx context.Context) (any, error) {
 		return nil, t.backend.put(ctx, name, data)
@@ -82,8 +82,8 @@ func (t *Target) Put(ctx context.Context, name string, data []byte) error {
 	return err
 }
 
-// Get returns length bytes of an object from offset, or fewer if it ends before. The error for a
-// missing object is fs.ErrNotExist.
+// Get returns length bytes of an object starting at offset, or fewer if the object is shorter. It returns
+// fs.ErrNotExist if the object does not exist.
 func (t *Target) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	return call(ctx, t, "read", name, length, func(ctx context.Context) ([]byte, error) {
 		if offset < 0 || length <= 0 {
@@ -93,7 +93,7 @@ func (t *Target) Get(ctx context.Context, name string, offset, length int64) ([]
 	})
 }
 
-// List returns the entries of a folder in any order. A missing folder has none.
+// List returns the entries of a folder in no particular order. A missing folder is treated as empty.
 func (t *Target) List(ctx context.Context, folder string) ([]Object, error) {
 	return call(ctx, t, "list", folder, 0, func(ctx context.Context) ([]Object, error) {
 		return t.backend.list(ctx, folder)
@@ -108,7 +108,7 @@ func (t *Target) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// call runs an operation that transfers up to size bytes, and repeats it after transient errors.
+// call runs an operation that transfers up to size bytes, and retries it after transient errors.
 func call[T any](ctx context.Context, t *Target, verb, name string, size int64, op func(context.Context) (T, error)) (result T, err error) {
 	if !fs.ValidPath(name) {
 		return result, fmt.Errorf("target %s: invalid object name %q", t.url, name)
@@ -143,8 +143,8 @@ func call[T any](ctx context.Context, t *Target, verb, name string, size int64, 
 	return result, fmt.Errorf("target %s: %w", t.url, err)
 }
 
-// attempt runs op, and abandons it soon after ctx ends: nothing interrupts a system call on a
-// network file system whose server is unreachable.
+// attempt runs op, and stops waiting for it shortly after ctx is canceled. This is needed because a system
+// call on a network file system cannot be interrupted while the server is unreachable.
 func attempt[T any](ctx context.Context, op func(context.Context) (T, error)) (T, error) {
 	var result, none T
 	done := make(chan error, 1)

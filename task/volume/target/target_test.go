@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/secret"
+	"shoal/cluster/lib/secret"
 	"shoal/internal/test/backupservers"
 	"shoal/task/volume/target"
 )
@@ -107,7 +107,8 @@ func TestLimit(t *testing.T) {
 		ctx, start := target.WithLimit(t.Context(), 1<<20), time.Now()
 		check(t, s.Put(ctx, "a", random(200<<10)))
 		_, err := s.Get(ctx, "a", 0, 1<<20)
-		if took := time.Since(start); err != nil || took < 280*time.Millisecond { // the first 100 ms are a burst
+		// The rate limiter allows an initial burst of 100 ms worth of data.
+		if took := time.Since(start); err != nil || took < 280*time.Millisecond {
 			t.Errorf("400 KiB at 1 MiB/s took %s: %v", took, err)
 		}
 	})
@@ -129,7 +130,7 @@ func TestSSHLogin(t *testing.T) {
 	if got := open(t, c).HostKey(); got != server.HostKeys[0] {
 		t.Errorf("first host key: %s", got)
 	}
-	c.SSHHostKey = server.HostKeys[1] // not of the preferred type
+	c.SSHHostKey = server.HostKeys[1] // This SSH host key is valid, but not of the preferred key type.
 	open(t, c)
 	c.SSHHostKey = other.HostKeys[0]
 	if err := refused(t, c, "SHA256:"); !errors.Is(err, target.ErrHostKey) {

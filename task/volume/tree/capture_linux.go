@@ -13,34 +13,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PauseFunc stops all writers of a directory until resume is called. An error of resume
-// means that the pause did not hold.
+// PauseFunc pauses all processes that write to a directory, until resume is called. If resume returns an
+// error, the writers did not stay paused the whole time.
 type PauseFunc func(ctx context.Context) (resume func() error, err error)
 
-// Options say what a capture starts from, and where it puts data.
+// Options configures which earlier state a capture starts from, and where it stores data.
 type Options struct {
-	// Known is the result of an earlier capture, whose data is still stored. Files whose
-	// stamps match are not read. It must be in order, and is not modified.
+	// Known is the result of an earlier snapshot whose data is still stored. Files whose inode, size and
+	// timestamps are unchanged are not read again. The list must be sorted by path, and is not modified.
 	Known []File
-	// Store stores c.Changed, and returns sorted extents that cover exactly those ranges,
-	// with the hashes of the bytes that it read. It is called for each regular file that
-	// is new or may have changed: one call at a time, never during the pause, and again
-	// if the file changes again. c is valid until it returns.
+	// Store stores the ranges in c.Changed, and returns sorted extents that cover exactly these ranges, with
+	// the hashes of the bytes that it read. It is called for each regular file that is new or may have
+	// changed, and again if the file changes again. Calls are never concurrent, and never happen while the
+	// writers are paused. c is only valid until Store returns.
 	Store func(ctx context.Context, c *Content) ([]Extent, error)
-	// Pause is called exactly once, unless the capture fails before. Nil means that
-	// nothing writes to the directory, unless Busy is set.
+	// Pause is called exactly once, unless the capture fails earlier. If Pause is nil and Busy is not set,
+	// nothing may write to the directory.
 	Pause PauseFunc
-	// Busy, without Pause, reads a directory while it is written. The result is a valid tree,
-	// but not that of one point in time.
+	// Busy, when Pause is nil, allows reading a directory while it is being written. The result is a valid
+	// tree, but not a snapshot of a single point in time.
 	Busy bool
-	// Renames lets a file start from what is stored under its former name; see Content.From. It has
-	// no effect with Pause or Busy, where a later pass could find that name in use again.
+	// Renames lets a renamed file reuse the data that is stored under its old name. See Content.From. It has
+	// no effect with Pause or Busy, because a later pass could find the old name in use again.
 	Renames bool
-	// SpoolDir takes the last changes. Reflinks need it on the directory's mount.
+	// SpoolDir is the directory that temporarily holds the changes read during the pause. For reflinks to
+	// work, it must be on the same mount as the captured directory.
 	SpoolDir string
-	// SkipUnsupported leaves out entries and extended attributes that are beyond the limits, and
-	// names them in Snapshot.Warnings. Otherwise the capture fails with ErrUnsupported. It must
-	// not be set if the directory is going to be replaced by the copy.
+	// SkipUnsupported skips entries and extended attributes that exceed the limits, and lists them in
+	// Snapshot.Warnings. Without this option, the capture fails with ErrUnsupported. It must not be set if
+	// the copy is going to replace the directory.
 	SkipUnsupported bool
 	Limits          Limits
 }
@@ -48,21 +49,21 @@ type Options struct {
 // Snapshot is a directory at one point in time.
 type Snapshot struct {
 	Files []File        // in the order of ComparePaths
-	Pause time.Duration // from the return of Pause to the return of resume
-	// Warnings say what Options.SkipUnsupported has left out.
+	Pause time.Duration // the time from the return of Pause to the return of resume
+	// Warnings lists what was skipped because of Options.SkipUnsupported.
 	Warnings []string
 }
 
-// Another live pass follows one that stored more than smallPass, and at most half as much
-// as the one before. A file counts as fileCost more than its data.
+// A live pass (one without a pause) is followed by another if it stored more than smallPass bytes, and at
+// most half as much as the pass before it. Each file counts as its data plus fileCost bytes.
 const (
 	smallPass = 16 << 20
 	fileCost  = 16 << 10
 )
 
-var errWritten = errors.New("it changed while nothing should write to it")
+var errWritten = errors.New("the file changed although all writers were paused")
 
-// Capture reads dir as it is at one point in time: during the pause.
+// Capture takes a snapshot of dir as it is at a single point in time, which is while its writers are paused.
 func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 	d, err := Open(dir)
 	if err != nil {
@@ -94,8 +95,8 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 	}
 }
 
-// withoutOrphans removes the files whose directory, and the hard links whose first name, vanished
-// during a live pass.
+// withoutOrphans removes the files whose parent directory disappeared during a live pass, and the hard links
+// whose target disappeared.
 func withoutOrphans(files []File) []File {
 	kept := files[:0]
 	has := func(path string, is func(Kind) bool) bool {
@@ -113,18 +114,20 @@ func withoutOrphans(files []File) []File {
 
 type capture struct {
 	Options
-	dir      *Dir
-	files    []File    // the result of the last pass
-	reliable bool      // see hasReliableStamps
+	dir   *Dir
+	files []File // the result of the last pass
+	// reliable is true if the file system updates a file's timestamps even for writes through a memory
+	// mapping. See hasReliableStamps.
+	reliable bool
 	live     bool      // writers are running
-	stored   int64     // in this pass
-	skipped  *Warnings // in this pass
+	stored   int64     // the bytes stored in the current pass
+	skipped  *Warnings // what was skipped in the current pass
 }
 
-// contentFunc gives a regular file its extents, at once or after the pass.
+// contentFunc sets the extents of a regular file, either immediately or after the pass.
 type contentFunc func(context.Context, *File, *Content) error
 
-// finish makes the pass in the pause, and then stores what it found.
+// finish runs the final pass while the writers are paused, and stores the changes after they have resumed.
 func (c *capture) finish(ctx context.Context, s *spool) (Snapshot, error) {
 	resume, err := c.Pause(ctx)
 	if err != nil {
@@ -145,7 +148,7 @@ func (c *capture) finish(ctx context.Context, s *spool) (Snapshot, error) {
 		return c.dir.fail("capture", f.Path, s.copy(ctx, content))
 	})
 	if resumeErr := resume(); resumeErr != nil {
-		err = errors.Join(fmt.Errorf("the pause of the writers of %s did not hold: %w", c.dir.path, resumeErr), err)
+		err = errors.Join(fmt.Errorf("the containers that write to %s did not stay paused: %w", c.dir.path, resumeErr), err)
 	}
 	pause := time.Since(start)
 	for ; err == nil && len(later) > 0; later = later[1:] {
@@ -157,7 +160,8 @@ func (c *capture) finish(ctx context.Context, s *spool) (Snapshot, error) {
 	return Snapshot{Files: c.files, Pause: pause, Warnings: c.skipped.List()}, nil
 }
 
-// pass brings c.files up to date. It reads the files whose stamps do not match.
+// pass scans the directory once and brings the file list c.files up to date. It reads only the files whose
+// inode, size or timestamps have changed.
 func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	c.skipped = new(Warnings)
 	found, err := c.dir.walk(ctx, c.Limits, c.skipped)
@@ -169,11 +173,11 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	}
 	var former map[string]*File
 	if c.Renames && c.Pause == nil && !c.Busy {
-		former = formerNames(c.files, found)
+		former = detectRenames(c.files, found)
 	}
 	known, n := c.files, 0
 	for i := range found {
-		f := &found[n] // files that vanish are left out
+		f := &found[n] // files that disappear during the pass are left out
 		*f = found[i]
 		for len(known) > 0 && ComparePaths(known[0].Path, f.Path) < 0 {
 			known = known[1:]
@@ -206,7 +210,7 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	return c.checkSkipped()
 }
 
-// checkSkipped returns an error if the pass has left something out, and must not.
+// checkSkipped returns an error if the pass has skipped an entry although skipping is not allowed.
 func (c *capture) checkSkipped() error {
 	skipped := c.skipped.List()
 	if c.SkipUnsupported || len(skipped) == 0 {
@@ -215,15 +219,16 @@ func (c *capture) checkSkipped() error {
 	return fmt.Errorf("%w from %s: %s; remove or change it, and try again", ErrUnsupported, c.dir.path, skipped[0])
 }
 
-// read completes a file of a walk. It returns errWritten if the file is gone, or changes
-// although no writer should run.
+// read fills in the metadata and content of a file that the directory walk has found. It returns errWritten
+// if the file is gone, or if it changes although no writer should be running.
 func (c *capture) read(ctx context.Context, f *File, known []Extent, take contentFunc) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	// All that makes a stamp trustworthy must precede the reads that it stands for.
+	// All checks that decide whether a file's size and timestamps can be trusted to reveal later changes must
+	// happen before the file is read.
 	now := fileTime()
-	h, err := c.dir.pin(f.Path)
+	h, err := c.dir.openHandle(f.Path)
 	if isGone(err) {
 		return errWritten
 	} else if err != nil {
@@ -253,7 +258,8 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		c.skipped.Add(f.Path, "has more extended attributes than can be copied: the limits are 512 KiB in all and 64 KiB of names")
 	}
 	*f = h.File
-	// An incomplete entry gets no stamp, so that every later capture notices what is missing.
+	// If not all of a file's extended attributes could be read, its version (stamp) is not recorded. Every
+	// later snapshot then reads the file again and notices the missing attributes.
 	trusted := c.reliable && idle > 0 && complete
 	if content != nil {
 		trusted = trusted && (hasNoWriter(fd) || c.live && idle > directWriteTime && exposeWriters(fd))
@@ -268,7 +274,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		f.Stamp = Stamp{}
 	}
 	var st unix.Statx_t
-	if !c.live && (statx(h.fd, "", &st) != nil || describe(f.Path, &st).Stamp != walked) {
+	if !c.live && (statx(h.fd, "", &st) != nil || fileFromStatx(f.Path, &st).Stamp != walked) {
 		return errWritten
 	}
 	return nil

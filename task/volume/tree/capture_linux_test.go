@@ -14,10 +14,10 @@ import (
 
 var must = treetest.Must
 
-// memory stores chunks by their hashes, as a backup does.
+// memory is an in-memory store that keeps chunks by their hashes, as a backup does.
 type memory struct {
 	chunks map[Hash][]byte
-	paths  []string // of all calls of store
+	paths  []string // paths records the file path of each call to store.
 	bytes  int
 }
 
@@ -65,7 +65,7 @@ func (m *memory) restore(t treetest.T, dir string, files []File) {
 	}
 }
 
-// pauseWith returns a pause that runs before at its start, and after at its end.
+// pauseWith returns a PauseFunc that calls before when the pause begins, and calls after when the pause ends.
 func pauseWith(before, after func()) PauseFunc {
 	return func(context.Context) (func() error, error) {
 		before()

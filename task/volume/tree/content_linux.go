@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readSize is small enough for data to stay in the processor's cache until it is hashed.
+// readSize is the number of bytes read from a file at once. It is small enough for the data to stay in the
+// CPU cache until the data is hashed.
 const readSize = 256 << 10
 
 var buffers sync.Pool
@@ -24,23 +25,24 @@ func getBuffer(size int64) *[]byte {
 	return new(make([]byte, max(size, readSize)))
 }
 
-// Content is the part of a regular file that a capture has to store.
+// Content describes the data of a regular file that a capture (a snapshot of a directory) has to store.
 type Content struct {
 	Path    string
-	From    string // the former name of a renamed file, under which Known is stored
+	From    string // previous path of a renamed file; the Known extents are stored under that path
 	Size    int64
-	Known   []Extent // what is stored for this path so far; must not be modified
-	Kept    []Extent // those of Known that the file still has; must not be modified
-	Changed []Range  // the data that Kept does not cover
+	Known   []Extent // extents already stored for this path; must not be modified
+	Kept    []Extent // extents of Known that are unchanged in the file; must not be modified
+	Changed []Range  // data ranges of the file that the Kept extents do not cover
 
-	data    []Range // the file without its holes
+	data    []Range // ranges of the file that hold data, excluding sparse holes
 	source  *os.File
-	base    int64   // where the file begins in source
-	spooled []int64 // if only Changed is in source: where each range begins
+	base    int64   // offset in source at which the file's data begins
+	spooled []int64 // offset of each Changed range in source, if source holds only those ranges
 }
 
-// Open returns the data of Changed[i]. It always has the whole length: if the file has
-// shrunk meanwhile, zeros follow, and a later pass corrects that.
+// Open returns a reader for the data of the range Changed[i]. The reader always returns the full length of
+// the range. If the file has shrunk in the meantime, the data is padded with zeros, and a later pass corrects
+// the result.
 func (c *Content) Open(i int) io.Reader {
 	at := c.base + c.Changed[i].Offset
 	if c.spooled != nil {
@@ -49,7 +51,7 @@ func (c *Content) Open(i int) io.Reader {
 	return io.NewSectionReader(padded{c.source}, at, c.Changed[i].Length)
 }
 
-// padded reads zeros after the end of a file.
+// padded is a file reader that returns zeros for reads past the end of the file.
 type padded struct{ file *os.File }
 
 func (p padded) ReadAt(b []byte, offset int64) (int, error) {
@@ -64,7 +66,7 @@ func (p padded) ReadAt(b []byte, offset int64) (int, error) {
 // dataRanges returns the parts of the first size bytes of a file that are not holes.
 func dataRanges(fd int, size int64) ([]Range, error) {
 	if hole, err := unix.Seek(fd, 0, unix.SEEK_HOLE); err == nil && size > 0 && hole >= size {
-		return []Range{{0, size}}, nil // most files have none, which takes only one call
+		return []Range{{0, size}}, nil // Most files have no holes, and one system call is enough to detect that.
 	}
 	var data []Range
 	for end := int64(0); end < size; {
@@ -77,22 +79,23 @@ func dataRanges(fd int, size int64) ([]Range, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		if end > start { // or a hole was punched between the two calls
+		if end > start { // The range is empty if a hole was punched between the two seek calls.
 			data = append(data, Range{start, min(end, size) - start})
 		}
 	}
 	return data, nil
 }
 
-// compare sets Kept and Changed by hashing the known extents in source.
+// compare hashes the file's current data at each known extent. It sets Kept to the unchanged extents and
+// Changed to the remaining data ranges.
 func (c *Content) compare(ctx context.Context) error {
 	kept := Within(c.Known, c.data)
-	// The last extent ended only because the file did. If it were kept, a growing file
-	// would gain a short extent with every capture.
+	// If the file has grown, do not keep its last known extent, which was cut short by the old end of the
+	// file. Otherwise a growing file would gain one short extent with every capture.
 	if n := len(kept); n > 0 && kept[n-1] == c.Known[len(c.Known)-1] && kept[n-1].End() < c.data[len(c.data)-1].End() {
 		kept = kept[:n-1]
 	}
-	var batches [][]Extent // of neighbors, to be read at once
+	var batches [][]Extent // groups of nearby extents; each group is read with one call
 	for rest := kept; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].End()-rest[0].Offset <= readSize {
@@ -100,7 +103,7 @@ func (c *Content) compare(ctx context.Context) error {
 		}
 		batches, rest = append(batches, rest[:n]), rest[n:]
 	}
-	// A worker takes 8 MiB in a row, so that the disk still reads sequentially.
+	// Each goroutine takes 8 MiB of consecutive batches, so that disk reads stay sequential.
 	const run = 32
 	var group errgroup.Group
 	var taken atomic.Int64
@@ -122,7 +125,7 @@ func (c *Content) compare(ctx context.Context) error {
 	return err
 }
 
-// clearChanged zeroes the extents of a batch whose data has another hash now.
+// clearChanged sets an extent in batch to the zero value if the file's data no longer matches the extent's hash.
 func (c *Content) clearChanged(batch []Extent) error {
 	start, end := batch[0].Offset, batch[len(batch)-1].End()
 	buf := getBuffer(end - start)

@@ -11,17 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dir is an open tree. It resolves paths one name at a time and follows no symlink, so
-// no path leads out of it. It is not safe for concurrent use.
+// Dir is an open directory tree. Dir resolves paths one component at a time and never follows symlinks, so no
+// path can escape from the tree. It is not safe for concurrent use.
 type Dir struct {
 	path string
-	// The directories of the last path stay open, as the next one probably shares them.
-	// fds[0] is the root, and fds[i+1] is names[i] in fds[i].
+	// The directories of the most recently resolved path stay open, because the next path probably shares
+	// them. fds[0] is the root directory, and fds[i+1] is the subdirectory names[i] of fds[i].
 	fds   []int
 	names []string
 }
 
-// Open opens the tree at path, which must exist.
+// Open opens the directory tree at path, which must exist.
 func Open(path string) (*Dir, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -30,21 +30,21 @@ func Open(path string) (*Dir, error) {
 	return &Dir{path: path, fds: []int{fd}}, nil
 }
 
-// Close closes the tree.
+// Close closes the file descriptors of the directory tree.
 func (d *Dir) Close() error {
-	d.leave(0)
+	d.closeDirsBelow(0)
 	return unix.Close(d.fds[0])
 }
 
-// leave closes the directories that are deeper than depth.
-func (d *Dir) leave(depth int) {
+// closeDirsBelow closes the cached directory descriptors that are more than depth levels below the root.
+func (d *Dir) closeDirsBelow(depth int) {
 	for _, fd := range d.fds[depth+1:] {
 		unix.Close(fd)
 	}
 	d.fds, d.names = d.fds[:depth+1], d.names[:depth]
 }
 
-// fail adds the operation and the file to an error, if there is one.
+// fail wraps err with the name of the operation and the file's path. It returns nil if err is nil.
 func (d *Dir) fail(op, path string, err error) error {
 	if err == nil {
 		return nil
@@ -52,8 +52,9 @@ func (d *Dir) fail(op, path string, err error) error {
 	return &fs.PathError{Op: op, Path: filepath.Join(d.path, shorten(path)), Err: err}
 }
 
-// parent returns the directory that has path, valid until the next call, and the name in
-// it. With create, it makes missing directories, and replaces what is in their way.
+// parent returns a descriptor of the directory that contains path, and the last component of path. The
+// descriptor is valid until the next call. If create is true, parent creates missing directories and replaces
+// any file that has the name of a needed directory.
 func (d *Dir) parent(path string, create bool) (fd int, name string, err error) {
 	if err := CheckPath(path); err != nil {
 		return -1, "", err
@@ -63,7 +64,7 @@ func (d *Dir) parent(path string, create bool) (fd int, name string, err error) 
 		if path = rest; more && depth < len(d.names) && d.names[depth] == name {
 			continue
 		}
-		d.leave(depth)
+		d.closeDirsBelow(depth)
 		if !more {
 			return d.fds[depth], name, nil
 		}
@@ -80,7 +81,7 @@ func (d *Dir) parent(path string, create bool) (fd int, name string, err error) 
 	}
 }
 
-// openDir opens a directory of the same mount, or fails with EXDEV.
+// openDir opens a subdirectory of parent. It fails with EXDEV if the subdirectory is a mount point.
 func openDir(parent int, name string) (int, error) {
 	fd, err := unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil || name == Root {
@@ -88,7 +89,7 @@ func openDir(parent int, name string) (int, error) {
 	}
 	var st, above unix.Statx_t
 	if err = statx(fd, "", &st); err == nil && st.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT == 0 {
-		// Before Linux 5.8, only the device tells mounts apart.
+		// Before Linux 5.8, a mount point can only be detected by comparing device numbers.
 		if err = statx(parent, "", &above); err == nil && (st.Dev_major != above.Dev_major || st.Dev_minor != above.Dev_minor) {
 			err = unix.EXDEV
 		}
@@ -103,15 +104,16 @@ func openDir(parent int, name string) (int, error) {
 	return fd, nil
 }
 
-// handle refers to a file without opening it (O_PATH). That has no effect on fifos and
-// devices, and the file stays the same one whatever happens to its name.
+// handle is an O_PATH descriptor, which refers to a file without opening the file for I/O. Creating a handle
+// has no side effects on FIFOs and devices. The handle keeps referring to the same file even if the file is
+// renamed or replaced.
 type handle struct {
 	fd int
 	File
 }
 
-// pin returns a handle of path, with what stat says of it. The caller closes it.
-func (d *Dir) pin(path string) (handle, error) {
+// openHandle returns an O_PATH handle for path, together with the file's stat metadata. The caller must close the handle.
+func (d *Dir) openHandle(path string) (handle, error) {
 	parent, name, err := d.parent(path, false)
 	if err != nil {
 		return handle{}, err
@@ -125,16 +127,16 @@ func (d *Dir) pin(path string) (handle, error) {
 		unix.Close(fd)
 		return handle{}, err
 	}
-	return handle{fd, describe(path, &st)}, nil
+	return handle{fd, fileFromStatx(path, &st)}, nil
 }
 
 func (h *handle) close() { unix.Close(h.fd) }
 
-// proc names the file for system calls that refuse handles. If the file is a symlink,
-// they reach the link, and not its target.
+// proc returns the file's path under /proc/self/fd, for system calls that do not accept O_PATH descriptors.
+// If the file is a symlink, those system calls act on the link itself, not on its target.
 func (h *handle) proc() string { return "/proc/self/fd/" + strconv.Itoa(h.fd) }
 
-var errKind = errors.New("another kind of file is in its place")
+var errKind = errors.New("a file of a different type exists at this path")
 
 // open opens a regular file.
 func (h *handle) open(flags int) (int, error) {
@@ -142,13 +144,13 @@ func (h *handle) open(flags int) (int, error) {
 		return -1, errKind
 	}
 	fd, err := unix.Open(h.proc(), flags|unix.O_CLOEXEC|unix.O_NOATIME, 0)
-	if err == unix.EPERM { // O_NOATIME is for the owner and root
+	if err == unix.EPERM { // Only the file's owner and root may use O_NOATIME.
 		return unix.Open(h.proc(), flags|unix.O_CLOEXEC, 0)
 	}
 	return fd, err
 }
 
-// isGone reports whether an error means that a path no longer leads to what it did.
+// isGone reports whether err means that the file at a path was removed or was replaced by another type of file.
 func isGone(err error) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, errKind)
 }
@@ -159,19 +161,19 @@ func statx(fd int, name string, st *unix.Statx_t) error {
 
 func isMount(st *unix.Statx_t) bool { return st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 }
 
-// formats has the kernel's type bits for each kind.
-var formats = [...]uint32{
+// fileTypeBits maps each Kind to the kernel's file type bits (S_IFMT).
+var fileTypeBits = [...]uint32{
 	Directory: unix.S_IFDIR, Regular: unix.S_IFREG, Symlink: unix.S_IFLNK, Fifo: unix.S_IFIFO,
 	Socket: unix.S_IFSOCK, CharDevice: unix.S_IFCHR, BlockDevice: unix.S_IFBLK,
 }
 
-// describe converts the result of stat.
-func describe(path string, st *unix.Statx_t) File {
+// fileFromStatx converts the result of statx to a File.
+func fileFromStatx(path string, st *unix.Statx_t) File {
 	f := File{
 		Entry: Entry{Path: path, Mode: uint32(st.Mode) & 0o7777, UID: st.Uid, GID: st.Gid, Mtime: nanoseconds(st.Mtime)},
 		Stamp: Stamp{st.Ino, int64(st.Size), nanoseconds(st.Mtime), nanoseconds(st.Ctime)},
 	}
-	for kind, format := range formats {
+	for kind, format := range fileTypeBits {
 		if format == uint32(st.Mode)&unix.S_IFMT {
 			f.Kind = Kind(kind)
 		}
@@ -185,7 +187,8 @@ func describe(path string, st *unix.Statx_t) File {
 	return f
 }
 
-// nanoseconds limits a time to the years 1678 to 2262, which 64 bits can hold.
+// nanoseconds converts a timestamp to Unix nanoseconds. It clamps the timestamp to the years 1678 to 2262,
+// the range that fits in 64 bits.
 func nanoseconds(t unix.StatxTimestamp) int64 {
 	const limit = math.MaxInt64/1_000_000_000 - 1
 	return min(max(t.Sec, -limit), limit)*1e9 + int64(t.Nsec)

@@ -8,22 +8,22 @@ import (
 	"math"
 )
 
-// Limits of extended attributes. The first two are the kernel's.
+// Size limits for extended attributes. The limits for a name and for a value are those of the Linux kernel.
 const (
 	maxXattrName  = 255
 	maxXattrValue = 64 << 10
-	maxXattrs     = 512 << 10 // all names and values of one file
+	maxXattrs     = 512 << 10 // total size of all attribute names and values of one file
 )
 
-// MaxEntry is more than the encoding of any entry that Capture returns.
+// MaxEntry is an upper bound, in bytes, on the encoded size of any entry that Capture returns.
 const MaxEntry = 1 << 20
 
-// AppendString appends s with its length.
+// AppendString appends s to b, prefixed with the length of s.
 func AppendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// AppendEntry appends the encoding of e: about 25 bytes and the path.
+// AppendEntry appends the binary encoding of e to b. The encoding takes about 25 bytes plus the length of the path.
 func AppendEntry(b []byte, e *Entry) []byte {
 	b = AppendString(AppendString(b, e.Path), e.Target)
 	for _, n := range [...]uint64{uint64(e.Kind), uint64(e.Mode), uint64(e.UID), uint64(e.GID), uint64(e.Mtime), uint64(e.Size), e.Device, uint64(len(e.Xattrs))} {
@@ -43,7 +43,7 @@ func AppendStamp(b []byte, s Stamp) []byte {
 	return b
 }
 
-// AppendExtents appends the encoding of sorted extents: about 20 bytes for each.
+// AppendExtents appends the binary encoding of sorted extents to b. Each extent takes about 20 bytes.
 func AppendExtents(b []byte, extents []Extent) []byte {
 	b = binary.AppendUvarint(b, uint64(len(extents)))
 	var end int64
@@ -55,12 +55,12 @@ func AppendExtents(b []byte, extents []Extent) []byte {
 	return b
 }
 
-// Decoder reads what the Append functions wrote. It allocates in proportion to its input,
-// and its results do not refer to that input. After an error, the results mean nothing:
-// check Err before using them.
+// Decoder decodes the data that the Append functions wrote. Its memory use is proportional to the size of the
+// input, and the decoded values do not share memory with the input. After an error the decoded values are
+// invalid, so check Err before using them.
 type Decoder struct {
-	Rest []byte // not read yet
-	Err  error  // the first error
+	Rest []byte // input that has not been decoded yet
+	Err  error  // first error that occurred while decoding
 }
 
 var errShort = errors.New("a record ends too early")
@@ -71,7 +71,7 @@ func (d *Decoder) fail(err error) {
 	}
 }
 
-// Uint reads a number of binary.AppendUvarint, which must not be above limit.
+// Uint decodes a number that binary.AppendUvarint wrote. A number greater than limit is an error.
 func (d *Decoder) Uint(field string, limit uint64) uint64 {
 	n, size := binary.Uvarint(d.Rest)
 	switch {
@@ -86,7 +86,7 @@ func (d *Decoder) Uint(field string, limit uint64) uint64 {
 	return 0
 }
 
-// Size reads a size or an offset. The sum of two cannot overflow.
+// Size decodes a file size or offset. The value is limited so that adding two such values cannot overflow.
 func (d *Decoder) Size(field string) int64 { return int64(d.Uint(field, maxSize)) }
 
 func (d *Decoder) time() int64 { return int64(d.Uint("time", math.MaxUint64)) }
@@ -105,14 +105,14 @@ func (d *Decoder) String(field string, limit uint64) string {
 	return string(d.take(d.Uint(field, limit)))
 }
 
-// Path reads a string that CheckPath accepts.
+// Path decodes a path and validates it with CheckPath.
 func (d *Decoder) Path() string {
 	path := d.String("a path's length", MaxPath)
 	d.fail(CheckPath(path))
 	return path
 }
 
-// Entry reads an entry.
+// Entry decodes an Entry that AppendEntry wrote.
 func (d *Decoder) Entry() Entry {
 	e := Entry{
 		Path:   d.Path(),
@@ -140,12 +140,12 @@ func (d *Decoder) Entry() Entry {
 	return e
 }
 
-// Stamp reads a stamp.
+// Stamp decodes a Stamp that AppendStamp wrote.
 func (d *Decoder) Stamp() Stamp {
 	return Stamp{d.Uint("inode", math.MaxUint64), d.Size("size"), d.time(), d.time()}
 }
 
-// Extents reads sorted extents.
+// Extents decodes the sorted extents that AppendExtents wrote.
 func (d *Decoder) Extents() []Extent {
 	extents := make([]Extent, d.Uint("number of extents", uint64(len(d.Rest)/len(Hash{}))))
 	var end int64

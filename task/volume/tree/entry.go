@@ -1,8 +1,8 @@
-// Package tree reads and writes the directory of a volume with all its metadata, and
-// captures one point in time of a directory that is in use.
+// Package tree reads and writes a volume's directory with all file metadata. It also captures point-in-time
+// snapshots of a directory that is in use.
 //
-// It trusts neither the directory, which a container may change at any moment, nor the
-// entries that it is asked to write. See ../mirror/DESIGN.md.
+// The package does not trust the directory, which a container may change at any moment. It also does not
+// trust the entries that callers ask it to write. See ../mirror/DESIGN.md.
 package tree
 
 import (
@@ -13,58 +13,63 @@ import (
 	"strings"
 )
 
-// Root is the path of a tree's top directory.
+// Root is the path of the top-level directory of a directory tree.
 const Root = "."
 
-// Kind is the type of an entry. The values are stored and sent.
+// Kind is the file type of an Entry. The numeric values are stored on disk and sent over the network, so they
+// must not change.
 type Kind uint8
 
-// The kinds of entries.
+// The file types that an Entry can have.
 const (
 	Directory Kind = iota + 1
 	Regular
 	Symlink
-	Hardlink // a further name of an earlier entry; it has only Path and Target
+	Hardlink // additional name for an earlier entry; only Path and Target are set
 	Fifo
 	Socket
 	CharDevice
 	BlockDevice
 )
 
-// Entry is a name in a tree, with the metadata that a copy keeps.
+// Entry describes one file or directory in a directory tree, with the metadata that is preserved when the
+// tree is copied.
 type Entry struct {
-	Path     string // relative, with slashes; not necessarily UTF-8
+	Path     string // relative, slash-separated path; not necessarily valid UTF-8
 	Kind     Kind
 	Mode     uint32 // permissions, with the setuid, setgid and sticky bits
 	UID, GID uint32
 	Mtime    int64   // nanoseconds since 1970
-	Size     int64   // of a regular file
-	Device   uint64  // of a device node
-	Target   string  // what a symlink says; the path of a hard link's first name
-	Xattrs   []Xattr // sorted by name
+	Size     int64   // size in bytes, for regular files only
+	Device   uint64  // device number, for device nodes only
+	Target   string  // target of a symlink; for a hard link, the first path of the linked file
+	Xattrs   []Xattr // extended attributes, sorted by name
 }
 
-// Xattr is an extended attribute. ACLs and file capabilities are such attributes.
+// Xattr is an extended attribute of a file. ACLs and file capabilities are stored as extended attributes.
 type Xattr struct {
 	Name  string
 	Value []byte
 }
 
-// Stamp identifies a state of a file without reading it. The zero value matches nothing.
+// Stamp identifies a version of a file by its inode, size and timestamps, so that changes can be detected
+// without reading the file. The zero Stamp does not match any stamp.
 type Stamp struct {
 	Inode              uint64
 	Size, Mtime, Ctime int64
 }
 
-// Matches reports whether both stamps are of the same state.
+// Matches reports whether both stamps describe the same version of a file.
 func (s Stamp) Matches(other Stamp) bool { return s == other && s != Stamp{} }
 
-// File is an entry with what is known of its content.
+// File is an Entry together with the information needed to detect changes to the file's content.
 type File struct {
 	Entry
-	// Stamp is zero after a capture if the file could change without changing its stamp.
+	// Stamp identifies the version of the file. A capture sets Stamp to zero if the file's content could
+	// change without a change to its size or timestamps.
 	Stamp Stamp
-	// Extents are sorted and do not overlap. The rest of the file is holes.
+	// Extents are the hashed data ranges of the file. They are sorted and do not overlap. All other parts of
+	// the file are sparse holes.
 	Extents []Extent
 }
 
@@ -75,7 +80,7 @@ func (e *Entry) Equal(o *Entry) bool {
 		slices.EqualFunc(e.Xattrs, o.Xattrs, func(a, b Xattr) bool { return a.Name == b.Name && bytes.Equal(a.Value, b.Value) })
 }
 
-// CheckPath returns an error unless path is Root or the plain form of a path below it.
+// CheckPath returns an error unless path is Root or a clean relative path below the root directory.
 func CheckPath(path string) error {
 	if len(path) > MaxPath {
 		return fmt.Errorf("path %.60q... is longer than %d bytes", path, MaxPath)
@@ -94,7 +99,7 @@ func CheckPath(path string) error {
 	return nil
 }
 
-// Parent returns the path of the directory that has path. Root is its own parent.
+// Parent returns the path of the directory that contains path. The parent of Root is Root.
 func Parent(path string) string {
 	if i := strings.LastIndexByte(path, '/'); i >= 0 {
 		return path[:i]
@@ -102,8 +107,8 @@ func Parent(path string) string {
 	return Root
 }
 
-// ComparePaths defines the order of a tree: the names of a directory by their bytes, and
-// each directory directly before its content.
+// ComparePaths defines the sort order of paths in a directory tree. Names within a directory are sorted
+// bytewise, and each directory comes directly before its contents.
 func ComparePaths(a, b string) int {
 	switch {
 	case a == b:

@@ -7,28 +7,28 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// MaxExtent is the greatest length of an extent, which must fit into memory.
+// MaxExtent is the maximum length of an extent in bytes. The limit exists because an extent must fit in memory.
 const MaxExtent = 64 << 20
 
-// Hash is the XXH3-128 of some data. It detects changes and damage, but not forgery.
+// Hash is an XXH3-128 hash of data. It detects changes and corruption, but not deliberate tampering.
 type Hash [16]byte
 
 // Sum returns the hash of data.
 func Sum(data []byte) Hash { return xxh3.Hash128(data).Bytes() }
 
-// Range is a part of a file.
+// Range is a byte range in a file.
 type Range struct{ Offset, Length int64 }
 
-// End returns the offset after the range.
+// End returns the offset of the first byte after the range.
 func (r Range) End() int64 { return r.Offset + r.Length }
 
-// Extent is a range whose data is known.
+// Extent is a byte range in a file together with the hash of the data in that range.
 type Extent struct {
 	Range
 	Hash Hash
 }
 
-// Merge returns the extents of both lists in order. It may reuse a.
+// Merge returns the extents of both lists, sorted by offset. The result may reuse the memory of a.
 func Merge(a, b []Extent) []Extent {
 	if len(a) == 0 {
 		return b
@@ -38,7 +38,7 @@ func Merge(a, b []Extent) []Extent {
 	return a
 }
 
-// Ranges returns what sorted extents cover, with neighbors joined.
+// Ranges returns the byte ranges that the sorted extents cover. Adjacent extents are joined into one range.
 func Ranges(extents []Extent) []Range {
 	var all []Range
 	for _, e := range extents {
@@ -51,7 +51,8 @@ func Ranges(extents []Extent) []Range {
 	return all
 }
 
-// Subtract returns the parts of a that are not in b. Both are sorted and free of overlaps.
+// Subtract returns the parts of the ranges in a that the ranges in b do not cover. Each list must be sorted
+// and must have no overlapping ranges.
 func Subtract(a, b []Range) []Range {
 	var rest []Range
 	for _, r := range a {
@@ -61,7 +62,7 @@ func Subtract(a, b []Range) []Range {
 				rest = append(rest, Range{at, b[0].Offset - at})
 			}
 			if at = max(at, b[0].End()); at > r.End() {
-				break // b[0] may reach into the next range
+				break // Keep b[0], because it may also overlap the next range of a.
 			}
 		}
 		if at < r.End() {
@@ -71,7 +72,7 @@ func Subtract(a, b []Range) []Range {
 	return rest
 }
 
-// Within returns a new list of the extents that lie wholly in one of the ranges.
+// Within returns a new slice with the extents that lie entirely inside one of the given ranges.
 func Within(extents []Extent, ranges []Range) []Extent {
 	inside := make([]Extent, 0, len(extents))
 	for _, e := range extents {

@@ -13,8 +13,8 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestRaces swaps a directory and a file with symlinks to the outside and with a fifo,
-// while the tree is read and written.
+// TestRaces keeps swapping a directory and a file with a FIFO and with symlinks that point outside the tree,
+// while the tree is being read and written. Nothing outside the tree may be affected.
 func TestRaces(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(outside+"/x", []byte("secret"), 0o600), os.Mkdir(dir+"/d", 0o755), os.WriteFile(dir+"/d/x", []byte("1"), 0o600))
@@ -43,7 +43,7 @@ func TestRaces(t *testing.T) {
 	d, err := Open(dir)
 	must(t, err)
 	defer d.Close()
-	for range 2000 { // these may fail, but must stay inside
+	for range 2000 { // These operations may fail, but must never touch files outside the tree.
 		for _, path := range []string{"d/x", "f"} {
 			if f, err := d.Update(path); err == nil {
 				must(t, f.Truncate(0), f.Close())
@@ -70,7 +70,7 @@ func TestWritesStayInside(t *testing.T) {
 		{Path: "../002/x", Kind: Fifo},
 	} {
 		must(t, d.Put(&Entry{Path: "link", Kind: Symlink, Target: outside, UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}), d.Remove("link/x"))
-		_ = d.Put(&e) // it may fail, or replace the link
+		_ = d.Put(&e) // Put may either fail or replace the symlink, but must not follow the symlink.
 		treetest.Same(t, outside, want)
 	}
 }

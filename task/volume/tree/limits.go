@@ -9,34 +9,36 @@ import (
 	"sync"
 )
 
-// Linux limits neither the length of a path nor the depth of a tree. Here, each entry has its
-// whole path, so memory grows with their product, and each level takes a file descriptor.
+// Linux limits neither the total length of a path nor the depth of a directory tree, but this package needs
+// limits. Each entry stores its full path, so memory use grows with path length times depth. Each directory
+// level also uses one file descriptor.
 const (
-	// MaxPath is the longest path in a tree, in bytes.
+	// MaxPath is the maximum length of a path in a directory tree, in bytes.
 	MaxPath = 32<<10 - 1
-	// MaxDepth is the largest number of names in a path.
+	// MaxDepth is the maximum number of components in a path.
 	MaxDepth = 2048
-	// MaxSymlink is the longest target of a symlink. That is a limit of Linux.
+	// MaxSymlink is the maximum length of a symlink target in bytes. Linux imposes this limit.
 	MaxSymlink = 4095
-	// maxSize is the largest size or offset. The sum of two cannot overflow.
+	// maxSize is the maximum file size or offset. Adding two such values cannot overflow an int64.
 	maxSize = math.MaxInt64 / 2
 )
 
-// maxWarnings is how many entries the warnings of one operation name.
+// maxWarnings is the maximum number of files that one operation lists individually in its warnings.
 const maxWarnings = 10
 
-// ErrUnsupported means that a tree has an entry beyond the limits. See Options.SkipUnsupported.
+// ErrUnsupported means that a directory tree contains a file that exceeds the limits on path length, depth or
+// size. See Options.SkipUnsupported.
 var ErrUnsupported = errors.New("not all files can be copied")
 
-// Limits are lower limits for a reader that needs them. Zero means no further limit.
+// Limits holds stricter limits on path and file name length, for callers that need them. A zero field adds no limit.
 type Limits struct {
-	Path int // bytes of a path
-	Name int // bytes of one name
-	// Reason is added to the message about a path that only these limits exclude.
+	Path int // maximum length of a path, in bytes
+	Name int // maximum length of one path component, in bytes
+	// Reason explains the Path limit. It is appended to the message about a path that exceeds Path but not MaxPath.
 	Reason string
 }
 
-// check returns why an entry cannot be part of a tree, or "" if it can.
+// check returns a description of the limit that a file exceeds, or "" if the file is within all limits.
 func (l Limits) check(path, name string, depth int, size uint64) string {
 	switch {
 	case len(path) > MaxPath:
@@ -53,15 +55,15 @@ func (l Limits) check(path, name string, depth int, size uint64) string {
 	return ""
 }
 
-// Warnings collects messages about single entries, from several goroutines. It keeps only a few
-// messages, and counts the others.
+// Warnings collects warning messages about individual files and is safe for concurrent use. It keeps only the
+// first few messages and counts the rest.
 type Warnings struct {
 	mu    sync.Mutex
 	texts []string
 	more  int
 }
 
-// Add adds a message that begins with the path.
+// Add records a warning about a file. The warning consists of the file's path followed by message.
 func (w *Warnings) Add(path, message string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +74,7 @@ func (w *Warnings) Add(path, message string) {
 	w.texts = append(w.texts, strconv.Quote(shorten(path))+" "+message)
 }
 
-// List returns the messages, or nil.
+// List returns the collected warnings, or nil if there are none.
 func (w *Warnings) List() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -83,7 +85,7 @@ func (w *Warnings) List() []string {
 	return texts
 }
 
-// shorten leaves out the middle of a path that would fill a message.
+// shorten replaces the middle of a very long path with "...", to keep messages readable.
 func shorten(path string) string {
 	const head, tail = 240, 60
 	if len(path) <= head+tail {

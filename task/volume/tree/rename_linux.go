@@ -6,12 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// formerNames finds the files of a walk that probably were known under another name, and returns
-// these by the new one. Inodes are reused, so the content must still be compared.
+// detectRenames detects files in found that were probably renamed from a file in known. It returns a map from
+// the new path to the known file. Inode numbers are reused, so the caller must still compare the content.
 //
-// Only the simplest renames count: of a regular file with one name, within its directory, from a name that
-// is gone to one that is new. These can be applied in any order, and twice.
-func formerNames(known, found []File) map[string]*File {
+// Only the simplest renames are detected: a regular file without hard links is renamed within its directory,
+// the old name no longer exists, and the new name did not exist before. Such renames can be applied in any
+// order and can safely be repeated.
+func detectRenames(known, found []File) map[string]*File {
 	has := func(files []File, path string) bool {
 		_, ok := slices.BinarySearchFunc(files, path, func(f File, path string) int { return ComparePaths(f.Path, path) })
 		return ok
@@ -34,7 +35,7 @@ func formerNames(known, found []File) map[string]*File {
 	return former
 }
 
-// LinkTargets returns the paths of the files that have further names.
+// LinkTargets returns the set of paths that the hard links in files point to.
 func LinkTargets(files []File) map[string]bool {
 	targets := map[string]bool{}
 	for i := range files {
@@ -45,8 +46,8 @@ func LinkTargets(files []File) map[string]bool {
 	return targets
 }
 
-// Rename gives a file another name in its directory. It does nothing if the file does not exist,
-// so it can be repeated.
+// Rename renames a file within its directory. It does nothing if the file does not exist, so the call can
+// safely be repeated.
 func (d *Dir) Rename(from, to string) error {
 	if Parent(from) != Parent(to) {
 		return d.fail("rename", from, unix.EXDEV)

@@ -11,12 +11,13 @@ import (
 )
 
 const (
-	minClone   = 1 << 20  // a smaller file is compared sooner than it is flushed and cloned
-	cloneAlign = 64 << 10 // a multiple of the block size of file systems with reflinks
+	minClone   = 1 << 20  // For smaller files, comparing the data is faster than flushing and cloning the file.
+	cloneAlign = 64 << 10 // a multiple of the block size of the file systems that support reflinks
 )
 
-// spool keeps what changed until the pause is over. It is one file without a name, so
-// it needs one descriptor for any number of files, and a crash leaves nothing behind.
+// spool is temporary storage that holds changed file data until the containers that use the volume are
+// unpaused. The spool is a single unnamed file, so it needs only one file descriptor for any number of files,
+// and a crash leaves nothing on disk.
 type spool struct {
 	file *os.File
 	end  int64
@@ -25,16 +26,17 @@ type spool struct {
 func newSpool(dir string) (*spool, error) {
 	dir = cmp.Or(dir, os.TempDir())
 	f, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
-	if err != nil { // not every file system has O_TMPFILE
+	if err != nil { // Not every file system supports O_TMPFILE.
 		if f, err = os.CreateTemp(dir, "spool"); err != nil {
 			return nil, fmt.Errorf("create a spool file: %w", err)
 		}
-		_ = os.Remove(f.Name()) // the file works just as well with a name
+		_ = os.Remove(f.Name()) // The spool file still works if it cannot be unlinked.
 	}
 	return &spool{file: f}, nil
 }
 
-// clone moves c to a reflink of its file, and reports whether the file system can do that.
+// clone makes a reflink (copy-on-write clone) of c's file in the spool file, and makes c read from the clone.
+// It returns false if the file is too small or the file system cannot clone it.
 func (s *spool) clone(c *Content) bool {
 	at := (s.end + cloneAlign - 1) / cloneAlign * cloneAlign
 	if c.Size < minClone || unix.IoctlFileCloneRange(int(s.file.Fd()), &unix.FileCloneRange{Src_fd: int64(c.source.Fd()), Dest_offset: uint64(at)}) != nil {
@@ -44,7 +46,7 @@ func (s *spool) clone(c *Content) bool {
 	return true
 }
 
-// copy moves c to a copy of its changed ranges.
+// copy copies the changed ranges of c's file into the spool file, and makes c read from the copy.
 func (s *spool) copy(ctx context.Context, c *Content) error {
 	buf := getBuffer(readSize)
 	defer buffers.Put(buf)

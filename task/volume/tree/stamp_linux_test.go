@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// awaitTick returns once a change of dir/name would get another time. It skips the test
-// on file systems whose stamps are never trusted.
+// awaitTick waits until modifying the file dir/name would give it a different timestamp. It skips the test on
+// file systems whose timestamps are not trusted for change detection.
 func awaitTick(t *testing.T, dir, name string) Stamp {
 	d, err := Open(dir)
 	must(t, err)
@@ -39,7 +39,7 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 	}
 }
 
-// mapDirty maps a new file, closes it, and writes to its page.
+// mapDirty creates a file, maps it into memory, closes the file, and then writes to the mapped page.
 func mapDirty(t *testing.T, path string) []byte {
 	f, err := os.Create(path)
 	must(t, err, f.Truncate(4096))

@@ -11,26 +11,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// workers returns how many goroutines share a job. The service needs processors, too.
+// workers returns the number of goroutines to use for parallel file operations. The number is capped to leave
+// CPUs for the service that uses the volume.
 func workers() int { return min(runtime.GOMAXPROCS(0), 8) }
 
-// node is a file that a walk has found.
+// node is a file or directory that was found while walking a directory tree.
 type node struct {
 	File
-	device   uint64 // of its file system: subvolumes of btrfs repeat inode numbers
-	linked   bool   // it has further names
+	device   uint64 // device number of the file system; btrfs subvolumes reuse the same inode numbers
+	linked   bool   // the file has more than one hard link
 	children []node
 }
 
-// Walk lists the tree in the order of ComparePaths. It only calls stat, so the files lack
-// Xattrs, Extents and the Target of symlinks: Capture adds those. A directory on which
-// something is mounted is listed as empty, and a mounted file is left out. So are entries
-// beyond the limits of a tree, which only Capture reports.
+// Walk lists all files of the directory tree, sorted by ComparePaths. It only calls stat, so the results have
+// no Xattrs, no Extents and no symlink Target; Capture adds those fields. A directory that is a mount point
+// is listed as empty, and a file that is a mount point is omitted. Files that exceed the limits on path
+// length, depth or size are also omitted, and only Capture reports them.
 func (d *Dir) Walk(ctx context.Context) ([]File, error) {
 	return d.walk(ctx, Limits{}, new(Warnings))
 }
 
-// walker is what the goroutines of one walk share.
+// walker holds the state shared by the goroutines that walk one directory tree.
 type walker struct {
 	*Dir
 	group   *errgroup.Group
@@ -39,12 +40,12 @@ type walker struct {
 }
 
 func (d *Dir) walk(ctx context.Context, limits Limits, skipped *Warnings) ([]File, error) {
-	d.leave(0) // open directories may have been renamed since they were used
+	d.closeDirsBelow(0) // The cached open directories may have been renamed since they were last used.
 	var st unix.Statx_t
 	if err := statx(d.fds[0], "", &st); err != nil {
 		return nil, d.fail("stat", Root, err)
 	}
-	root := node{File: describe(Root, &st)}
+	root := node{File: fileFromStatx(Root, &st)}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(workers())
 	group.Go(func() error {
@@ -61,8 +62,8 @@ func (d *Dir) walk(ctx context.Context, limits Limits, skipped *Warnings) ([]Fil
 	return root.flatten(make([]File, 0, root.count()), map[[2]uint64]string{}), nil
 }
 
-// list fills in what is below dir, and closes fd. Idle workers take subdirectories.
-// depth is the number of names in the paths of the directory's entries.
+// list recursively adds the contents of the directory fd to dir, and closes fd. Subdirectories are handed to
+// idle goroutines, if there are any. depth is the number of path components of the directory's entries.
 func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir *node) error {
 	f := os.NewFile(uintptr(fd), dir.Path)
 	defer f.Close()
@@ -71,7 +72,8 @@ func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir
 		return w.fail("list", dir.Path, errors.Unwrap(err))
 	}
 	slices.Sort(names)
-	dir.children = make([]node, 0, len(names)) // never grows: workers point into it
+	// The slice must never be reallocated, because other goroutines hold pointers into it.
+	dir.children = make([]node, 0, len(names))
 	var st unix.Statx_t
 	for _, name := range names {
 		path := prefix + name
@@ -89,7 +91,7 @@ func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir
 			w.skipped.Add(path, "is not copied: "+reason)
 			continue
 		}
-		dir.children = append(dir.children, node{File: describe(path, &st), device: unix.Mkdev(st.Dev_major, st.Dev_minor), linked: st.Nlink > 1 && !isDir})
+		dir.children = append(dir.children, node{File: fileFromStatx(path, &st), device: unix.Mkdev(st.Dev_major, st.Dev_minor), linked: st.Nlink > 1 && !isDir})
 		if !isDir {
 			continue
 		}
@@ -117,7 +119,8 @@ func (n *node) count() int {
 	return sum
 }
 
-// flatten appends n and what is below it. All names of an inode but the first become hard links.
+// flatten appends n and all its descendants to files. If several paths share an inode, every path after the
+// first becomes a Hardlink entry.
 func (n *node) flatten(files []File, first map[[2]uint64]string) []File {
 	if n.linked {
 		inode := [2]uint64{n.device, n.Stamp.Inode}

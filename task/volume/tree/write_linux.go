@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Create makes an empty regular file, and the directories above it. It replaces whatever
-// is in the way. Until Put, only the caller's user has access to them.
+// Create creates an empty regular file and any missing parent directories. It replaces existing files that
+// conflict with the path. Until Put sets their metadata, only the current user can access the new file and
+// directories.
 func (d *Dir) Create(path string) (*os.File, error) {
 	var fd int
 	err := d.make(path, func(parent int, name string) (err error) {
@@ -26,7 +27,7 @@ func (d *Dir) Create(path string) (*os.File, error) {
 
 // Update opens an existing regular file for writing.
 func (d *Dir) Update(path string) (*os.File, error) {
-	h, err := d.pin(path)
+	h, err := d.openHandle(path)
 	if err != nil {
 		return nil, d.fail("open", path, err)
 	}
@@ -38,12 +39,12 @@ func (d *Dir) Update(path string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), filepath.Join(d.path, path)), nil
 }
 
-// Put makes the file at e.Path what e says. A regular file must exist, and gets its size
-// and metadata. Anything else is created like a file of Create, but an existing directory
-// keeps its content.
+// Put makes the file at e.Path match the entry e. A regular file must already exist, and Put sets its size
+// and metadata. Put creates any other type of file, with parent directories, in the same way as Create. An
+// existing directory keeps its contents.
 //
-// Put a hard link after its target, and a directory after its content, which would change
-// the directory's time.
+// Call Put for a hard link after the link's target. Call Put for a directory after its contents, because
+// writing the contents changes the directory's modification time.
 func (d *Dir) Put(e *Entry) error {
 	if e.Kind == Hardlink {
 		return d.fail("link", e.Path, d.link(e))
@@ -53,7 +54,7 @@ func (d *Dir) Put(e *Entry) error {
 			return d.fail("create", e.Path, err)
 		}
 	}
-	h, err := d.pin(e.Path)
+	h, err := d.openHandle(e.Path)
 	if err != nil {
 		return d.fail("open", e.Path, err)
 	}
@@ -61,17 +62,17 @@ func (d *Dir) Put(e *Entry) error {
 	return d.fail("set the metadata of", e.Path, h.setMetadata(e))
 }
 
-// Stamp returns the stamp that a file has now.
+// Stamp returns the current Stamp (inode, size and timestamps) of the file at path.
 func (d *Dir) Stamp(path string) (Stamp, error) {
 	var st unix.Statx_t
 	parent, name, err := d.parent(path, false)
 	if err == nil {
 		err = statx(parent, name, &st)
 	}
-	return describe(path, &st).Stamp, d.fail("stat", path, err)
+	return fileFromStatx(path, &st).Stamp, d.fail("stat", path, err)
 }
 
-// Remove removes a file, or a directory with its content. It need not exist.
+// Remove removes a file, or a directory with all its contents. A path that does not exist is not an error.
 func (d *Dir) Remove(path string) error {
 	parent, name, err := d.parent(path, false)
 	if err == nil {
@@ -83,10 +84,10 @@ func (d *Dir) Remove(path string) error {
 	return d.fail("remove", path, err)
 }
 
-// Sync writes a regular file or a directory to disk. Other kinds cannot be opened for
-// that: their directory takes them along.
+// Sync flushes a regular file or a directory to disk. Other file types cannot be opened for fsync, so Sync
+// flushes their parent directory instead.
 func (d *Dir) Sync(path string) error {
-	h, err := d.pin(path)
+	h, err := d.openHandle(path)
 	if err != nil {
 		return d.fail("open", path, err)
 	}
@@ -101,7 +102,7 @@ func (d *Dir) Sync(path string) error {
 	return d.fail("sync", path, err)
 }
 
-// SyncAll writes the whole file system to disk, with the data of everyone else on it.
+// SyncAll flushes the whole file system to disk, including data that other processes wrote to it.
 func (d *Dir) SyncAll() error { return d.fail("sync", Root, unix.Syncfs(d.fds[0])) }
 
 func (d *Dir) make(path string, create func(parent int, name string) error) error {
@@ -112,7 +113,7 @@ func (d *Dir) make(path string, create func(parent int, name string) error) erro
 	return replace(parent, name, func() error { return create(parent, name) })
 }
 
-// replace calls create, and again if it had to remove something of that name.
+// replace calls create. If a file with that name already exists, replace removes the file and calls create again.
 func replace(parent int, name string, create func() error) error {
 	if err := create(); err != unix.EEXIST {
 		return err
@@ -134,14 +135,14 @@ func makeNode(parent int, name string, e *Entry) error {
 	case Symlink:
 		return unix.Symlinkat(e.Target, parent, name)
 	case Fifo, Socket, CharDevice, BlockDevice:
-		return unix.Mknodat(parent, name, formats[e.Kind]|0o600, int(e.Device))
+		return unix.Mknodat(parent, name, fileTypeBits[e.Kind]|0o600, int(e.Device))
 	}
 	return unix.EINVAL
 }
 
 func (d *Dir) link(e *Entry) error {
 	from, target, err := d.parent(e.Target, false)
-	if err == nil { // resolving the link's own path may close the directory
+	if err == nil { // Duplicate the descriptor of the target's directory, because resolving the link's path may close it.
 		from, err = unix.FcntlInt(uintptr(from), unix.F_DUPFD_CLOEXEC, 0)
 	}
 	if err != nil {
@@ -151,8 +152,9 @@ func (d *Dir) link(e *Entry) error {
 	return d.make(e.Path, func(parent int, name string) error { return unix.Linkat(from, target, parent, name, 0) })
 }
 
-// setMetadata keeps an order: a new size or owner clears capabilities and the setuid bit,
-// and an ACL changes the mode.
+// setMetadata applies the size, owner, extended attributes, mode and modification time of e to the file. The
+// order matters: changing the size or owner clears file capabilities and the setuid bit, and setting an ACL
+// changes the mode.
 func (h *handle) setMetadata(e *Entry) error {
 	if h.Kind != e.Kind {
 		return errKind
@@ -175,8 +177,8 @@ func (h *handle) setMetadata(e *Entry) error {
 }
 
 func (h *handle) setModeAndTime(e *Entry) error {
-	// Linux accepts handles for the mode since 6.6, and for times since 5.8. The path through /proc
-	// is slower.
+	// Linux accepts O_PATH descriptors for setting the mode since 6.6, and for setting timestamps since 5.8.
+	// Older kernels need the slower fallback through /proc.
 	if h.Kind != Symlink && unix.Fchmodat(h.fd, "", e.Mode, unix.AT_EMPTY_PATH) != nil {
 		if err := unix.Chmod(h.proc(), e.Mode); err != nil {
 			return err

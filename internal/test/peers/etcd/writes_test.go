@@ -1,4 +1,4 @@
-// Package etcd measures etcd.
+// Package etcd benchmarks etcd for comparison with shoal.
 package etcd
 
 import (
@@ -16,18 +16,18 @@ import (
 	"peers"
 )
 
-// BenchmarkWrites creates small values in etcd, a member on its own with its log on disk. The
-// writers are in its process, as those of shoal's benchmark are.
+// BenchmarkWrites writes small values to a single etcd member that keeps its log on disk. The writers run in
+// the same process as etcd, as they do in the corresponding shoal benchmark.
 func BenchmarkWrites(b *testing.B) {
 	for _, writers := range []int{1, 16, 128} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
 			c := embed.NewConfig()
-			c.Dir, c.LogLevel = b.TempDir(), "panic" // each end would be logged as an error
+			c.Dir, c.LogLevel = b.TempDir(), "panic" // etcd would otherwise log errors at every shutdown.
 			own := url.URL{Scheme: "unix", Host: "peer", Path: ""}
 			c.ListenPeerUrls, c.ListenClientUrls = []url.URL{own}, []url.URL{{Scheme: "unix", Host: "client"}}
 			c.AdvertisePeerUrls, c.AdvertiseClientUrls = c.ListenPeerUrls, c.ListenClientUrls
 			c.InitialCluster = c.InitialClusterFromName(c.Name)
-			b.Chdir(c.Dir) // where the sockets are
+			b.Chdir(c.Dir) // The Unix sockets are created in the working directory.
 			e, err := embed.StartEtcd(c)
 			if err != nil {
 				b.Fatal(err)

@@ -1,4 +1,4 @@
-// Package swarmkit measures Docker Swarm.
+// Package swarmkit benchmarks Docker Swarm for comparison with shoal.
 package swarmkit
 
 import (
@@ -15,8 +15,8 @@ import (
 	"peers"
 )
 
-// BenchmarkPlacement is that of Docker Swarm's scheduler (manager/scheduler): it places tasks
-// that exist, and writes them into its store in memory.
+// BenchmarkPlacement measures Docker Swarm's scheduler (manager/scheduler), which assigns existing tasks to
+// nodes and writes the assignments to its in-memory store.
 func BenchmarkPlacement(b *testing.B) {
 	for _, size := range []struct{ nodes, tasks int }{{1000, 1000}, {1000, 10_000}, {1000, 100_000}, {100_000, 1000}} {
 		b.Run(fmt.Sprintf("nodes=%d/tasks=%d", size.nodes, size.tasks), func(b *testing.B) {
@@ -30,7 +30,7 @@ func BenchmarkPlacement(b *testing.B) {
 	}
 }
 
-// place returns the processor time from the creation of the tasks until all have a node.
+// place returns the CPU time from the creation of the tasks until every task is assigned to a node.
 func place(b *testing.B, nodes, tasks int) time.Duration {
 	s := store.NewMemoryStore(nil)
 	defer s.Close()

@@ -9,19 +9,18 @@ import (
 	"time"
 )
 
-// askTime is the timeout of a request from inside a container. It is short, as
-// many tests expect no answer.
+// askTime is the timeout of a request from inside a container. It is short because many tests expect no response.
 const askTime = 3 * time.Second
 
-// waitTime is the same for a server that has to start first.
+// waitTime is the timeout of a request to a server that has to start first.
 const waitTime = 2 * time.Minute
 
-// Get writes a server's report to out, as JSON.
+// Get fetches a server's report and writes it to out as JSON.
 func Get(ctx context.Context, out io.Writer, url string) error {
 	return getWithin(ctx, askTime, out, url)
 }
 
-// Wait is like Get, for a server that has to start first.
+// Wait is like Get, but has a longer timeout for a server that has to start first.
 func Wait(ctx context.Context, out io.Writer, url string) error {
 	return getWithin(ctx, waitTime, out, url)
 }

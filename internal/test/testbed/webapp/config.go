@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Config is the server's behavior. Environment variables set all of it, so that
+// Config defines the behavior of the test server. All of it is set through environment variables, so that
 // `service create --env` and `service update --env-add` can change it.
 type Config struct {
 	Port     int // TCP (HTTP) and UDP (echo)
@@ -15,12 +15,15 @@ type Config struct {
 	Version  string
 
 	Slow         time.Duration // delay of every answer
+	IPv4Only     bool          // listen on 0.0.0.0 instead of both IP versions
 	StartDelay   time.Duration // delay before the server listens
 	StopDelay    time.Duration // after SIGTERM, keep serving this long, then drain
 	CrashAfter   time.Duration // exit with 1 after this time; 0 for never
 	HealthyAfter time.Duration // /health returns 503 until this time has passed
 	Sick         bool          // /health returns 503 until /health/ok is requested
-	IgnoreTerm   bool          // only SIGKILL ends it
+	IgnoreTerm   bool          // ignore SIGTERM, so that only SIGKILL stops the server
+	// Status is the HTTP status with which the server answers instead of a report (STATUS), or 0.
+	Status int
 }
 
 // FromEnv reads the configuration from the environment; getenv is usually
@@ -32,6 +35,7 @@ func FromEnv(getenv func(string) string, hostname string) (Config, error) {
 		Hostname:   hostname,
 		Version:    getenv("VERSION"),
 		Sick:       getenv("HEALTH") == "fail",
+		IPv4Only:   getenv("IPV4_ONLY") != "",
 		IgnoreTerm: getenv("IGNORE_TERM") != "",
 	}
 	if cfg.Task == "" {
@@ -43,6 +47,13 @@ func FromEnv(getenv func(string) string, hostname string) (Config, error) {
 			return Config{}, fmt.Errorf("PORT: %w", err)
 		}
 		cfg.Port = int(n)
+	}
+	if s := getenv("STATUS"); s != "" {
+		n, err := strconv.Atoi(s)
+		if err != nil {
+			return Config{}, fmt.Errorf("STATUS: %w", err)
+		}
+		cfg.Status = n
 	}
 	for key, into := range map[string]*time.Duration{
 		"SLOW":          &cfg.Slow,

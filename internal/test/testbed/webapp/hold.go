@@ -8,15 +8,15 @@ import (
 	"syscall"
 )
 
-// What Hold writes to its log, each followed by the task.
+// These are the events that Hold writes to its log, each followed by the task's name.
 const (
 	HoldLocked    = "locked"
 	HoldRefused   = "refused"   // another process has the lock
-	HoldSignalled = "signalled" // it got SIGTERM
+	HoldSignalled = "signalled" // the process received SIGTERM
 )
 
-// Hold locks the file "lock" in a directory until it is killed, and appends what happens to the
-// file "log" there.
+// Hold locks the file "lock" in a directory until the process is killed, and appends its events to the file
+// "log" in the same directory.
 func Hold(dir, task string) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)

@@ -16,18 +16,22 @@ import (
 // ErrCrashed is returned by Run after CRASH_AFTER.
 var ErrCrashed = errors.New("crashed, as CRASH_AFTER asked")
 
-// Run serves until ctx ends, then answers the requests in flight and returns
-// nil. It calls ready with the address once the server listens.
+// Run serves until ctx is canceled, then finishes the requests in flight and returns nil. It calls ready with
+// the address once the server is listening.
 func (a *App) Run(ctx context.Context, ready func(addr net.Addr)) error {
 	if !pause(ctx, a.cfg.StartDelay) {
 		return nil
 	}
-	listener, err := net.Listen("tcp", ":"+strconv.Itoa(a.cfg.Port))
+	family := ""
+	if a.cfg.IPv4Only {
+		family = "4"
+	}
+	listener, err := net.Listen("tcp"+family, ":"+strconv.Itoa(a.cfg.Port))
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
 	defer listener.Close()
-	udp, err := net.ListenPacket("udp", ":"+strconv.Itoa(a.cfg.Port))
+	udp, err := net.ListenPacket("udp"+family, ":"+strconv.Itoa(a.cfg.Port))
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
@@ -52,7 +56,7 @@ func (a *App) Run(ctx context.Context, ready func(addr net.Addr)) error {
 			return errors.Join(ErrCrashed, server.Close(), udp.Close())
 		}
 		<-gctx.Done()
-		// gctx has ended, so only the delay counts.
+		// gctx is already canceled, so ignore it and wait for the full delay.
 		pause(context.WithoutCancel(gctx), a.cfg.StopDelay)
 		// Server.Shutdown would close connections whose first request has not
 		// arrived yet; these must be answered. There is no deadline: the task's

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Header lengths without options.
+// These are the lengths of the IP and UDP headers without options.
 const (
 	ipHeader  = 20
 	udpHeader = 8

@@ -25,20 +25,20 @@ import (
 //	spoof FROM TO:PORT TEXT  UDP with a false source address; no answer is read
 type Question []string
 
-// Reply is the result of a question.
+// Reply is the result of a Question.
 type Reply struct {
-	Report          // of get and ask
-	Names  []string `json:"names,omitempty"` // of name and addr; sorted
+	Report          // set for get and ask
+	Names  []string `json:"names,omitempty"` // set for name and addr; sorted
 	Error  string   `json:"error,omitempty"`
 }
 
 const (
-	talkTime = 2 * time.Second // timeout of a question
-	talkers  = 8               // concurrent questions
+	talkTime = 2 * time.Second // the timeout of one Question
+	talkers  = 8               // how many Questions are sent concurrently
 )
 
-// Talk reads a list of questions, sends them all, and writes the list of replies.
-// It exists because a command in a container costs far more than a question.
+// Talk reads a list of requests (Questions), sends them all, and writes the list of replies. Requests are
+// batched because running a command in a container costs far more than a request.
 func Talk(ctx context.Context, in io.Reader, out io.Writer) error {
 	var questions []Question
 	if err := json.NewDecoder(in).Decode(&questions); err != nil {
@@ -95,7 +95,7 @@ func (q Question) put(ctx context.Context, r *Reply) (err error) {
 	return json.Unmarshal(answer.Bytes(), &r.Report)
 }
 
-// addresses returns those of a name in one family, "ip4" or "ip6".
+// addresses resolves a name to its IP addresses in one family, "ip4" or "ip6".
 func addresses(ctx context.Context, family, name string) (out []string, err error) {
 	found, err := net.DefaultResolver.LookupNetIP(ctx, family, name)
 	for _, a := range found {

@@ -31,8 +31,7 @@ type Report struct {
 	Headers  map[string]string `json:"headers,omitempty"`
 	Env      map[string]string `json:"env,omitempty"`
 	Body     string            `json:"body,omitempty"` // UDP only: the datagram's content
-	// Heard lists the last datagrams' contents, latest last. Only /heard sets
-	// it.
+	// Heard lists the contents of the most recent datagrams, oldest first. It is only set in the response to /heard.
 	Heard []string `json:"heard,omitempty"`
 }
 
@@ -93,6 +92,10 @@ func (a *App) Handler() http.Handler {
 
 func (a *App) report(w http.ResponseWriter, r *http.Request) {
 	if !pause(r.Context(), a.cfg.Slow) {
+		return
+	}
+	if a.cfg.Status != 0 {
+		w.WriteHeader(a.cfg.Status)
 		return
 	}
 	rep := a.identity()
@@ -225,7 +228,7 @@ func number(r *http.Request, key string, otherwise int) int {
 	return otherwise
 }
 
-// pause waits for d, and reports whether ctx was still active then.
+// pause waits for d, and reports whether ctx is still active afterwards.
 func pause(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

@@ -102,7 +102,7 @@ func TestCrashAfter(t *testing.T) {
 	if got := <-code; got != 1 {
 		t.Errorf("exit code %d, want 1", got)
 	}
-	// Here, unlike in a real process, exit returns, and so does Run.
+	// In this test, unlike in a real process, the exit function returns, so Run returns too.
 	if err := <-done; !errors.Is(err, ErrCrashed) {
 		t.Errorf("ended with %v", err)
 	}
@@ -131,7 +131,7 @@ func TestStopAnswersWhatIsInFlight(t *testing.T) {
 	}
 	seen(1)
 	stop()
-	seen(50) // still served after the stop
+	seen(50) // the stream is still served after the stop
 	select {
 	case err := <-done:
 		t.Fatalf("ended with a request in flight: %v", err)
@@ -143,8 +143,8 @@ func TestStopAnswersWhatIsInFlight(t *testing.T) {
 	}
 }
 
-// TestStopAnswersNewConnections: a request that is sent after the stop is
-// answered if its connection was open before.
+// TestStopAnswersNewConnections checks that a request that is sent after the server was told to stop is
+// answered if its connection was opened earlier.
 func TestStopAnswersNewConnections(t *testing.T) {
 	addr, stop, done := serve(t, Config{Task: "web.1"}, nil)
 	conn, err := net.Dial("tcp", addr)
@@ -161,7 +161,7 @@ func TestStopAnswersNewConnections(t *testing.T) {
 	}
 	other.Body.Close()
 	stop()
-	for { // until the port is closed
+	for { // wait until the port is closed
 		late, err := net.Dial("tcp", addr)
 		if err != nil {
 			break
@@ -180,8 +180,7 @@ func TestStopAnswersNewConnections(t *testing.T) {
 }
 
 func TestUDPEcho(t *testing.T) {
-	// TCP and UDP use the same port, so that the TCP address is the UDP one
-	// too.
+	// The server uses the same port for TCP and UDP, so its TCP address is also its UDP address.
 	addr, _, _ := serve(t, Config{Port: freePort(t), Task: "web.1"}, nil)
 	conn, err := net.Dial("udp", addr)
 	if err != nil {

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LongPath returns the path of a file below the given number of directories with names of 200 bytes.
+// LongPath returns a file path that is nested in the given number of directories, each with a name of 200 bytes.
 func LongPath(levels int, name string) string {
 	return strings.Repeat(strings.Repeat("n", 200)+"/", levels) + name
 }
 
-// WriteLong writes a file and the directories above it. Its path may have any length.
+// WriteLong writes a file and creates its parent directories. The path may have any length.
 func WriteLong(t T, dir, name, content string) {
 	t.Helper()
 	root, err := os.OpenRoot(dir)
@@ -23,7 +23,7 @@ func WriteLong(t T, dir, name, content string) {
 	Must(t, root.MkdirAll(path.Dir(name), 0o755), root.WriteFile(name, []byte(content), 0o644))
 }
 
-// HasLong ends the test unless a file has the given content. Its path may have any length.
+// HasLong fails the test unless a file has the given content. The path may have any length.
 func HasLong(t T, dir, name, want string) {
 	t.Helper()
 	root, err := os.OpenRoot(dir)

@@ -1,5 +1,5 @@
-// Package treetest makes and compares directory trees for tests. It does not use package
-// tree, so that a mistake there cannot hide itself. It needs root.
+// Package treetest creates and compares directory trees for tests. It does not use package tree, so that a
+// bug in package tree cannot affect both sides of a comparison. It needs root.
 package treetest
 
 import (
@@ -19,13 +19,13 @@ import (
 	"pgregory.net/rapid"
 )
 
-// T is what testing.T and rapid.T share.
+// T is the set of methods that testing.T and rapid.T have in common.
 type T interface {
 	Helper()
 	Fatal(...any)
 }
 
-// Must ends the test if there is an error.
+// Must fails the test immediately if any of the errors is not nil.
 func Must(t T, errs ...error) {
 	t.Helper()
 	for _, err := range errs {
@@ -35,14 +35,14 @@ func Must(t T, errs ...error) {
 	}
 }
 
-// NeedRoot skips the test for other users.
+// NeedRoot skips the test unless it runs as root.
 func NeedRoot(t testing.TB) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
 }
 
-// Tmpfs returns a new file system of a size such as "8m".
+// Tmpfs mounts a new tmpfs with a size such as "8m" for the duration of the test, and returns its path.
 func Tmpfs(t testing.TB, size string) string {
 	NeedRoot(t)
 	dir := t.TempDir()
@@ -51,7 +51,7 @@ func Tmpfs(t testing.TB, size string) string {
 	return dir
 }
 
-// XFS returns a new file system with reflinks.
+// XFS mounts a new XFS file system that supports reflinks, and returns its path.
 func XFS(t *testing.T) string {
 	if _, err := exec.LookPath("mkfs.xfs"); err != nil {
 		t.Skip("needs xfsprogs")
@@ -68,14 +68,15 @@ func XFS(t *testing.T) string {
 	return dir
 }
 
-// Bytes returns n bytes that depend only on the seed.
+// Bytes returns n pseudo-random bytes that depend only on the seed.
 func Bytes(seed byte, n int) []byte {
 	b := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b) // never fails
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b) // Reading from this random generator never fails.
 	return b
 }
 
-// Describe returns a line for each file below dir, with all that a copy must keep.
+// Describe returns one line for each file below dir, with all the metadata and a hash of the content that a
+// copy must preserve.
 func Describe(t T, dir string) []string {
 	t.Helper()
 	var lines []string
@@ -89,7 +90,7 @@ func Describe(t T, dir string) []string {
 		if _, ok := first[st.Ino]; !ok {
 			first[st.Ino] = name
 		}
-		target, _ := os.Readlink(path) // empty for other kinds
+		target, _ := os.Readlink(path) // The target is empty for files that are not symlinks.
 		line := fmt.Sprintf("%q is %q %o %d:%d %d dev=%d %q", name, first[st.Ino], st.Mode, st.Uid, st.Gid, st.Mtim.Nano(), st.Rdev, target)
 		if info.Mode().IsRegular() {
 			data, err := os.ReadFile(path)
@@ -109,7 +110,7 @@ func Describe(t T, dir string) []string {
 	return lines
 }
 
-// Same ends the test unless dir is what Describe once returned.
+// Same fails the test unless dir still matches a description that Describe returned earlier.
 func Same(t T, dir string, want []string) {
 	t.Helper()
 	if got := Describe(t, dir); !slices.Equal(got, want) {
@@ -118,14 +119,14 @@ func Same(t T, dir string, want []string) {
 }
 
 const (
-	// acl lets the owner and user 7 read and write.
+	// acl is an encoded POSIX ACL that gives read and write access to the owner and to the user with UID 7.
 	acl = "\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x02\x00\x06\x00\x07\x00\x00\x00\x04\x00\x00\x00\xff\xff\xff\xff\x10\x00\x06\x00\xff\xff\xff\xff\x20\x00\x00\x00\xff\xff\xff\xff"
-	// capability is cap_net_bind_service=ep.
+	// capability is the encoded file capability cap_net_bind_service=ep.
 	capability = "\x01\x00\x00\x02\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 )
 
-// Mutate makes a few random changes below dir. There are few names, so that changes meet.
-// Changes that are impossible, such as a hard link to a directory, fail unnoticed.
+// Mutate makes a few random changes to the files below dir. It uses only a few file names, so that changes
+// often affect the same files. Impossible changes, such as a hard link to a directory, fail silently.
 func Mutate(t *rapid.T, dir string) {
 	number := func(limit int) int { return rapid.IntRange(0, limit).Draw(t, "number") }
 	path := func() string {

@@ -1,5 +1,5 @@
-// Command shots takes pictures of the console's pages: shots ADDRESS OUT PATH[@dark][@phone]... The address
-// is the one that "shoal ui" prints. It also lists what keeps people from using a page.
+// Command shots takes screenshots of the web console's pages and lists their accessibility problems. Usage:
+// shots ADDRESS OUT PATH[@dark][@phone]... ADDRESS is the URL that "shoal ui" prints.
 package main
 
 import (

@@ -14,8 +14,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// victim returns the host to crash: the last, as the demo controls the cluster
-// from the first. It returns false if there is only one host.
+// victim returns the host that the demo crashes. That is the last host, because the demo controls the cluster
+// from the first host. The second result is false if there is only one host.
 func (s *story) victim() (*testbed.Host, bool) {
 	n := len(s.bed.Hosts())
 	return s.bed.Host(n - 1), n > 1
@@ -112,8 +112,7 @@ func (s *story) settled(ctx context.Context) error {
 	})
 }
 
-// elsewhere waits until every task of the service runs, none of them on the
-// given host.
+// elsewhere waits until all tasks of the service are running and no task is on the given host.
 func (s *story) elsewhere(ctx context.Context, lost *testbed.Host) error {
 	return s.ask(ctx, func(api *client.Client) error {
 		node, _, err := api.NodeInspectWithRaw(ctx, lost.Name)
@@ -136,9 +135,8 @@ func (s *story) elsewhere(ctx context.Context, lost *testbed.Host) error {
 	})
 }
 
-// count returns how many tasks the managers want to run, and how many
-// containers the engines run. It first waits until the containers are those of
-// the tasks.
+// count returns how many tasks the managers want to run, and how many containers the engines run. It first
+// waits until the running containers match the tasks.
 func (s *story) count(ctx context.Context) (tasks, containers int, err error) {
 	err = s.ask(ctx, func(api *client.Client) error {
 		wanted, err := s.wanted(ctx, api)
@@ -169,7 +167,7 @@ func (s *story) wanted(ctx context.Context, api *client.Client) ([]swarm.Task, e
 	})
 }
 
-// ask repeats a query to the first host until question returns nil.
+// ask calls question with an API client for the first host, and retries until question returns nil.
 func (s *story) ask(ctx context.Context, question func(*client.Client) error) error {
 	api, err := s.first().API()
 	if err != nil {

@@ -18,18 +18,18 @@ const (
 	answerTime = 2 * time.Second
 )
 
-// load sends requests to several hosts in turn, from outside and at a constant
-// rate: a slow response does not delay other requests.
+// load sends HTTP requests from the external client to several hosts in turn. The rate is constant, so a slow
+// response does not delay other requests.
 type load struct {
 	client *http.Client
 	stop   context.CancelFunc
-	done   chan struct{} // closed when no more requests start
+	done   chan struct{} // done is closed when no more requests will be started.
 	pages  sync.WaitGroup
 
 	mu         sync.Mutex
 	asked      int
 	unanswered int
-	slowest    time.Duration // only of those that were answered
+	slowest    time.Duration // The longest response time among the requests that were answered.
 }
 
 func (s *story) startLoad(ctx context.Context, hosts []*testbed.Host) *load {

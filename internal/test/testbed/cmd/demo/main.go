@@ -1,5 +1,5 @@
-// Command demo demonstrates shoal on several hosts: it creates a bed, runs a
-// service on it, causes failures, and leaves the bed running to explore.
+// Command demo demonstrates shoal on several hosts. It creates a testbed, runs a service on it, injects
+// failures, and leaves the testbed running for the user to explore.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// bedName is the bed that `make demo-down` removes.
+// bedName is the name of the demo's testbed, which `make demo-down` removes.
 const bedName = "demo"
 
 func main() {

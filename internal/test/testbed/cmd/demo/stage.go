@@ -13,12 +13,12 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// stage prints the demonstration: explanations, and commands as if typed at a
-// prompt, with their own output.
+// stage prints the output of the demo: explanations, commands as if they were typed at a prompt, and the
+// output of these commands.
 type stage struct {
 	out   io.Writer
 	color bool
-	pause time.Duration // time to read; 0 if the output is no terminal
+	pause time.Duration // How long to pause so that the viewer can read. It is 0 if the output is not a terminal.
 	step  int
 }
 
@@ -90,8 +90,7 @@ func quote(arg string) string {
 	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 }
 
-// run prints a command and runs it on this terminal, so that it can display its
-// progress.
+// run prints a command and runs it attached to the current terminal, so that the command can display its progress.
 func (s *stage) run(ctx context.Context, h *testbed.Host, argv ...string) error {
 	s.prompt(h.Name, argv...)
 	return s.perform(ctx, h, argv...)

@@ -17,12 +17,12 @@ const (
 	port  = "8080"
 	// settle is the timeout of each wait for an expected change.
 	settle = 60 * time.Second
-	// voters is the number of managers: three tolerate the loss of any one, two
+	// voters is the number of managers in the demo. Three managers tolerate the loss of one manager, but two
 	// would not.
 	voters = 3
 )
 
-// story is the demonstration, with a method for each chapter.
+// story runs the demo, with one method for each chapter.
 type story struct {
 	*stage
 	bed   *testbed.Bed

@@ -21,7 +21,8 @@ type container struct {
 	name string // service.slot.task ID
 }
 
-// slot returns the part of the name that a replacement shares, such as web.1.
+// slot returns the service name and slot number from a container's name, such as web.1. A replacement
+// container has the same prefix.
 func (c container) slot() string {
 	service, rest, _ := strings.Cut(c.name, ".")
 	slot, _, _ := strings.Cut(rest, ".")

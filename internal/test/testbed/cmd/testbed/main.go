@@ -1,4 +1,4 @@
-// Command testbed creates and removes test beds by hand.
+// Command testbed creates and removes testbeds for manual testing.
 package main
 
 import (
@@ -28,7 +28,8 @@ func main() {
 	os.Exit(report(os.Stderr, err))
 }
 
-// exitCode is the result of a command that "testbed exec" ran. That command has printed its own error.
+// exitCode is an error that carries the exit code of a command run by "testbed exec". That command has
+// already printed its own error message.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprintf("exit status %d", int(c)) }
@@ -99,7 +100,8 @@ func app() *cli.App {
 	}
 }
 
-// action is a method expression of Host, hence the order of its parameters.
+// action is an operation on a testbed host. It is a method expression of Host, which is why the host
+// parameter comes before the context.
 type action func(*testbed.Host, context.Context) error
 
 // control returns a command that performs one of several actions on a host.
@@ -146,7 +148,7 @@ func checkCheckout(ctx context.Context) error {
 }
 
 func up(c *cli.Context) error {
-	// Check before anything is created, so that a mistake leaves no half-made bed.
+	// Validate before creating anything, so that a mistake does not leave a partially created testbed.
 	if c.Bool("images") {
 		if err := checkCheckout(c.Context); err != nil {
 			return err
@@ -158,7 +160,7 @@ func up(c *cli.Context) error {
 		}
 	}
 	config := zap.NewDevelopmentConfig()
-	config.Level.SetLevel(zap.InfoLevel) // debug messages are for failed tests
+	config.Level.SetLevel(zap.InfoLevel) // Debug messages are only useful for diagnosing failed tests.
 	log, err := config.Build()
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ func TestUpOutsideCheckout(t *testing.T) {
 		"--images":                "not in a checkout of shoal",
 		"--images=false --daemon": "cannot find the shoal binary",
 	} {
-		// The number of hosts is invalid, so that no bed is created if a check is missing.
+		// Pass an invalid number of hosts, so that no testbed is created even if the check under test is missing.
 		err := app().RunContext(t.Context(), strings.Fields("testbed up --hosts 0 "+flags))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("up %s: got %v, want %q", flags, err, want)
@@ -24,7 +24,8 @@ func TestUpOutsideCheckout(t *testing.T) {
 	}
 }
 
-// TestReport checks that only the commands of "testbed exec" fail without a message.
+// TestReport checks that every failure prints an error message, except for a command run by "testbed exec",
+// which prints its own message.
 func TestReport(t *testing.T) {
 	var out strings.Builder
 	if code := report(&out, exitCode(3)); code != 3 || out.Len() > 0 {

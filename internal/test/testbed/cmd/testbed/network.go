@@ -120,7 +120,7 @@ func slowCommand() *cli.Command {
 			if err := host.Slow(testbed.Link{Delay: c.Duration("delay"), Loss: c.Float64("loss"), Seed: c.Uint64("seed")}); err != nil {
 				return err
 			}
-			if host.Wait(c.Context) == nil { // the bed is down
+			if host.Wait(c.Context) == nil { // The testbed has been removed.
 				return nil
 			}
 			return host.Slow(testbed.Link{})

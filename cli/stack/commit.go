@@ -1,0 +1,106 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/compose/encrypted"
+	"shoal/service/deploy"
+	"shoal/service/gitcontext"
+)
+
+// defaultComposeFiles lists the default names of Compose files, in search order.
+var defaultComposeFiles = []string{"compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "stack.yaml", "stack.yml", "docker-stack.yml"}
+
+// DeployCommit deploys one commit of a stack that is deployed from a git repository (GitOps). The process
+// must be sandboxed to the commit's files, and its working directory must be their root directory. The result
+// began is true if the commit has passed all checks, which means that the cluster may have been changed.
+func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began bool, err error) {
+	out := &printer{cli: cli}
+	root, err := os.Getwd()
+	if err != nil {
+		return false, err
+	}
+	build := deploy.BuildOptions{ReadFiles: true, All: job.Build, FetchGit: gitcontext.Through("/" + gitcontext.Socket)}
+	for _, u := range job.Unfetched {
+		if u.Tolerated {
+			build.MayBeUnfetched = append(build.MayBeUnfetched, filepath.Join(root, u.Path))
+		}
+	}
+	run := func() error {
+		files, err := commitFiles(cli, job)
+		if err != nil {
+			return reportEarlyFailure(ctx, cli, job.Stack, err)
+		}
+		stack, err := files.load(ctx, job.Stack)
+		if err != nil {
+			return reportEarlyFailure(ctx, cli, job.Stack, err)
+		}
+		return out.result(out.deployer().Deploy(ctx, stack, deploy.Options{
+			Prune:        job.Prune,
+			ResolveImage: deploy.ResolveMode(job.ResolveImage),
+			Build:        build,
+			Timeout:      job.ConvergeWithin(),
+			NoGitWarning: true,
+			Unattended:   true,
+			Decrypted:    cli.Decrypted,
+		}))
+	}
+	if job.Keys.IsZero() {
+		err = run()
+	} else {
+		err = withRedaction(cli, job.Stack, true, run)
+	}
+	return out.began, err
+}
+
+// commitFiles changes the working directory to the directory that contains a git commit's Compose files, and
+// returns these files. Variables in the files are not filled in from the environment of this process. The
+// commit's files do not exist on the cluster's nodes.
+func commitFiles(cli *command.CLI, job api.GitJob) (*stackFiles, error) {
+	if err := os.Chdir(job.Path); err != nil {
+		return nil, fmt.Errorf("--path %s: the commit has no such directory", job.Path)
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	names := splitFiles(withoutEmpty(job.Files))
+	if len(names) == 0 && !job.Compose { // With Compose's semantics, compose.Discover finds the files.
+		i := slices.IndexFunc(defaultComposeFiles, func(name string) bool { _, err := os.Stat(name); return err == nil })
+		if i < 0 {
+			return nil, fmt.Errorf("directory %s has no %s: specify the Compose file with --compose-file, or another directory with --path",
+				job.Path, api.OrList(defaultComposeFiles...))
+		}
+		names = []string{defaultComposeFiles[i]}
+	}
+	f := &stackFiles{cli: cli, source: job.Source(job.Commit), input: compose.Input{
+		Semantics: semanticsOf(job.Compose),
+		Files:     names,
+		Dir:       dir,
+		Stdin:     cli.In,
+		EnvFiles:  withoutEmpty(job.EnvFiles),
+		Profiles:  withoutEmpty(job.Profiles),
+		Remote:    true,
+		KeysFlag:  "--age-secret",
+		Decrypted: cli.Decrypted,
+	}}
+	if i := slices.IndexFunc(names, isArtifact); i >= 0 {
+		return nil, errNoArtifacts(names[i])
+	}
+	if !job.Keys.IsZero() {
+		f.input.Keys = &encrypted.Keys{}
+		_ = f.input.Keys.Add("the stack's age keys", job.Keys) // A parse error is reported later if no key can decrypt a file.
+	}
+	return f, f.setVariablesFrom(nil, withoutEmpty(job.Env), withoutEmpty(job.Set), false)
+}
+
+func withoutEmpty(list []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(text string) bool { return text == "" })
+}

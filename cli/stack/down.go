@@ -1,0 +1,300 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/volume"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+// DownCommand returns the "shoal down" command.
+func DownCommand() command.Spec {
+	return command.Spec{
+		Name: "down", Usage: "Remove the services, networks, secrets and configs of the Compose project in this folder",
+		Arity: command.None, Run: hidingDecrypted(runDown, never),
+		Flags: projectFlags(
+			flags.Bool("remove-orphans", "", "Accepted as in docker compose: all services of the project are always removed"),
+			flags.Bool("volumes", "v", "Also delete the project's volumes and their data; external volumes, mounted directories and backups are kept"),
+		),
+	}
+}
+
+func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
+	files, err := findProject(ctx, cli, in)
+	if files == nil {
+		return err
+	}
+	// The name is enough for removing a stack. Only --volumes needs the Compose files, which say what is external.
+	hasFiles := err == nil
+	if !hasFiles && (files.input.Discovery.Name == "" || in.Bool("volumes") && !errors.Is(err, compose.ErrNoComposeFile)) {
+		return err
+	}
+	claim := claimOf(files.input.Discovery, in)
+	claim.removes = true
+	if in.Bool("volumes") {
+		// A name in a file is copied together with the folder, so it is not enough for deleting another folder's data.
+		claim.named = in.Changed("project-name")
+		claim.deletesData = true
+	}
+	if err := requireManager(ctx, cli); err != nil {
+		return err
+	}
+	if err := claim.check(ctx, cli); err != nil {
+		return err
+	}
+	volumes, err := findVolumes(ctx, cli, claim.stack)
+	if err != nil {
+		return err
+	}
+	if in.Bool("volumes") && hasFiles {
+		if err := volumes.addFiles(ctx, files.input); err != nil {
+			return fmt.Errorf("%w\nNothing was removed, because --volumes needs the Compose files to tell which volumes are external", err)
+		}
+	}
+	if err := removeProject(ctx, cli, in, claim.stack); err != nil {
+		return err
+	}
+	switch {
+	case in.Changed("preview"):
+		return nil // The leader deletes the volumes of a preview environment.
+	case in.Bool("volumes"):
+		return volumes.remove(ctx, cli, in.Bool("quiet"))
+	case len(volumes.all) > 0 && !in.Bool("quiet"):
+		// The services are gone now, so a later "down --volumes" knows only the volumes that the Compose files use.
+		clear(volumes.own)
+		usable := !hasFiles || volumes.addFiles(ctx, files.input) == nil
+		volumes.printKept(cli, usable)
+	}
+	return nil
+}
+
+// removeProject removes a stack, and waits until its tasks have stopped.
+func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stack string) error {
+	timeout := waitTimeout(in)
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	deployer := newPrinter(cli, in).deployer()
+	show := deployer.OnEvent
+	var failures []deploy.Event
+	deployer.OnEvent = func(e deploy.Event) {
+		if _, failed := e.(deploy.RemovalFailed); failed {
+			failures = append(failures, e)
+		} else if !in.Bool("quiet") {
+			show(e)
+		}
+	}
+	err := deployer.Remove(ctx, stack)
+	switch {
+	case errors.Is(err, deploy.ErrNothingFound):
+		fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+		err = deployer.WaitRemoved(ctx, stack) // The tasks of an interrupted removal may still be stopping.
+	case err == nil:
+		err = deployer.WaitRemoved(ctx, stack)
+	case errors.Is(err, deploy.ErrNotAllRemoved) && servicesGone(ctx, cli, stack):
+		// Tasks with a long stop_grace_period keep their networks in use for longer than Remove waits.
+		if err = deployer.WaitRemoved(ctx, stack); err == nil {
+			failures = nil
+			err = deployer.Remove(ctx, stack)
+		}
+	}
+	for _, e := range failures {
+		show(e)
+	}
+	switch {
+	case err == nil || errors.Is(err, deploy.ErrNothingFound):
+		return nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return command.ExitError{Code: command.ExitTimedOut, Msg: fmt.Sprintf("stack %s is not removed after %s: run the command again", stack, timeout)}
+	}
+	return err
+}
+
+func servicesGone(ctx context.Context, cli *command.CLI, stack string) bool {
+	services, err := stackServices(ctx, cli, stack)
+	return err == nil && len(services) == 0
+}
+
+// stackVolumes returns the volumes that have the label of a stack.
+func stackVolumes(ctx context.Context, cli *command.CLI, stack string) ([]api.VolumeStatus, error) {
+	all, err := cli.Cluster().Volumes(ctx, endpoint.VolumeParams{})
+	return slices.DeleteFunc(all, func(v api.VolumeStatus) bool { return v.Stack != stack }), err
+}
+
+// projectVolumes decides which volumes "shoal down --volumes" deletes. The stack's label is not enough, because a
+// volume keeps that label after it has been declared external or removed from the Compose files.
+type projectVolumes struct {
+	stack string
+	all   []api.VolumeStatus // the volumes with the stack's label, before the services are removed
+	// own holds the names of the project's volumes: those of the Compose files, or without files those of the running
+	// services. external holds the names that either of the two uses as external volumes.
+	own, external map[string]bool
+	services      map[string]bool // the names of the stack's services
+	hasFiles      bool
+	defined       []string // the names of the services that the Compose files define
+	// listErr is the reason why the user may not list volumes. It does not stop the removal of the services.
+	listErr error
+}
+
+func findVolumes(ctx context.Context, cli *command.CLI, stack string) (*projectVolumes, error) {
+	v := &projectVolumes{stack: stack, own: map[string]bool{}, external: map[string]bool{}, services: map[string]bool{}}
+	v.all, v.listErr = stackVolumes(ctx, cli, stack)
+	if v.listErr != nil && !errdefs.IsPermissionDenied(v.listErr) {
+		return nil, v.listErr
+	}
+	services, err := stackServices(ctx, cli, stack)
+	for _, s := range services {
+		v.addMounts(s.Spec)
+		v.services[s.Spec.Name] = true
+		// The name of a volume can differ from the source of its mount, which may be a template.
+		for _, status := range v.all {
+			if slices.Contains(status.Services, s.Spec.Name) {
+				v.own[status.Name] = true
+			}
+		}
+	}
+	return v, err
+}
+
+func (v *projectVolumes) addMounts(spec swarm.ServiceSpec) {
+	if spec.TaskTemplate.ContainerSpec == nil {
+		return
+	}
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		switch {
+		case m.Type != mount.TypeVolume:
+		case m.VolumeOptions != nil && m.VolumeOptions.Labels[api.StackLabel] == v.stack:
+			v.own[m.Source] = true
+		default:
+			v.external[m.Source] = true
+		}
+	}
+}
+
+// addFiles limits the project's volumes to those that the Compose files declare or mount. Other files may have deployed
+// more services to the stack, and "shoal down -f test.yaml --volumes" must not delete their data.
+func (v *projectVolumes) addFiles(ctx context.Context, input compose.Input) error {
+	input.Name = v.stack
+	project, err := compose.Load(ctx, input)
+	if err != nil {
+		return err
+	}
+	v.hasFiles = true
+	clear(v.own)
+	own, external := project.VolumeNames(v.stack)
+	for _, name := range own {
+		v.own[name] = true
+	}
+	for _, name := range external {
+		v.external[name] = true
+	}
+	// The mounts add the volumes that have no declaration. If the conversion fails, these volumes are kept.
+	if stack, err := project.Stack(v.stack); err == nil {
+		v.defined = stack.Unselected
+		for _, s := range stack.Services {
+			v.defined = append(v.defined, s.Spec.Name)
+			v.addMounts(s.Spec)
+			for _, m := range api.VolumeMounts("", &s.Spec, 1) {
+				if v.own[m.Source] {
+					v.own[m.Name] = true // The source may be a template.
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// printKept lists the volumes that remain, and says how each is deleted. flagWorks is false if --volumes would fail.
+func (v *projectVolumes) printKept(cli *command.CLI, flagWorks bool) {
+	fmt.Fprintln(cli.Out, "Kept these volumes and their data:")
+	for _, status := range v.all {
+		// Without the user's other flags, such as --project-name, the command would delete the data of another stack.
+		how := "to delete it, add --volumes to the same command"
+		if why := v.whyKept(status); !flagWorks {
+			how = removalAdvice(status)
+		} else if why != "" {
+			how = "--volumes keeps it, because " + why
+		}
+		fmt.Fprintf(cli.Out, "  %s: %s\n", status.Name, how)
+	}
+}
+
+func removalAdvice(status api.VolumeStatus) string {
+	return fmt.Sprintf("to delete it, run \"shoal volume rm %s\"", status.Name)
+}
+
+// owns reports whether the project uses a volume. The Compose files do not name the volumes of an image's VOLUME
+// instructions, and have a single template for the volumes of all slots.
+func (v *projectVolumes) owns(status api.VolumeStatus) bool {
+	if compose.IsImageVolume(status.Labels) {
+		return !v.hasFiles || slices.ContainsFunc(v.defined, func(service string) bool {
+			return strings.HasPrefix(status.Name, service+"-") && (len(status.Services) == 0 || slices.Contains(status.Services, service))
+		})
+	}
+	if v.own[status.Name] {
+		return true
+	}
+	for source := range v.own {
+		if compose.IsSlotVolume(source, status.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// whyKept returns the reason why a volume is not deleted, or "".
+func (v *projectVolumes) whyKept(status api.VolumeStatus) string {
+	others := slices.DeleteFunc(slices.Clone(status.Services), func(name string) bool { return v.services[name] })
+	advice := "; " + removalAdvice(status)
+	switch {
+	case v.external[status.Name]:
+		return "it is external"
+	case len(others) > 0:
+		return "it is in use by " + strings.Join(others, ", ")
+	case !v.owns(status) && v.hasFiles:
+		return "the Compose files do not use it" + advice
+	case !v.owns(status):
+		return "no service mounts it, and there is no Compose file that declares it" + advice
+	case status.Node == "" && status.PerNode:
+		return fmt.Sprintf("it has no home node; to delete it, run \"docker volume rm %s\" on each node", status.Name)
+	case status.State == string(api.VolumeShared):
+		return "its driver manages the data"
+	case status.Labels[api.ProjectPathLabel] != "":
+		// Users of Docker Compose keep data in a directory such as ./data so that it survives "down --volumes".
+		return "it holds the data of the directory " + status.Labels[api.ProjectPathLabel] + advice
+	}
+	return ""
+}
+
+// remove deletes the project's own volumes. The cluster refuses this for a volume that another service mounts.
+func (v *projectVolumes) remove(ctx context.Context, cli *command.CLI, quiet bool) error {
+	failed := v.listErr
+	for _, status := range v.all {
+		if why := v.whyKept(status); why != "" {
+			warn(cli, fmt.Sprintf("volume %s is kept: %s", status.Name, why))
+			continue
+		}
+		if !quiet {
+			fmt.Fprintf(cli.Out, "Removing volume %s\n", status.Name)
+		}
+		if err := volume.Remove(ctx, cli, status.Name, endpoint.RemoveVolumeParams{}); !errdefs.IsNotFound(err) {
+			failed = errors.Join(failed, err)
+		}
+	}
+	return failed
+}

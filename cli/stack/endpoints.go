@@ -1,0 +1,137 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/service/deploy"
+)
+
+// printEndpoints prints where the services of a stack can be reached. The deployment has succeeded by then, so a
+// failed request is only a warning.
+func printEndpoints(ctx context.Context, cli *command.CLI, stack string) error {
+	services, err := stackServices(ctx, cli, stack)
+	if err != nil {
+		warn(cli, "cannot list the ports of the services: "+cli.Explain(err))
+		return nil
+	}
+	// A limited token may not be allowed to read the routes or the node's IP address.
+	routes, _ := cli.Cluster().HTTPRoutes(ctx)
+	info, _ := cli.Client.Info(ctx)
+	checked := map[string]deploy.Ports{}
+	for _, s := range services {
+		if len(s.Endpoint.Ports) == 0 {
+			continue
+		}
+		if ports, err := deploy.CheckPorts(ctx, cli.Cluster(), s.ID); err == nil {
+			checked[s.Spec.Name] = ports
+		}
+	}
+	return endpointsPage(stack, services, routes, checked, cmp.Or(info.Swarm.NodeAddr, "NODE")).Flush(cli.Out)
+}
+
+// endpointsPage lists the routes and published ports of services. checked has the state of the ports by service name, as
+// far as it is known. node is the IP address of one node.
+func endpointsPage(stack string, services []swarm.Service, routes []api.HTTPRoute, checked map[string]deploy.Ports, node string) *format.Page {
+	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
+	var lines, closed []string
+	for _, s := range services {
+		name := strings.TrimPrefix(s.Spec.Name, stack+"_")
+		var places []string
+		for _, r := range routes {
+			if r.Service == s.Spec.Name && r.Rule != "" {
+				places = append(places, routeURLs(r)...)
+			}
+		}
+		for _, port := range s.Endpoint.Ports {
+			if why := whyClosed(s, port, checked); why != "" {
+				closed = append(closed, name+": "+why)
+				continue
+			}
+			places = append(places, portAddresses(port, api.HostIPsOf(s.Spec.Labels), node)...)
+		}
+		for _, place := range slices.Compact(places) {
+			lines = append(lines, name+": "+place)
+		}
+	}
+	var page format.Page
+	switch {
+	case len(lines) > 0:
+		page.Line("Stack %s is up, and can be reached at:", stack)
+	case len(closed) > 0:
+		page.Line("Stack %s is up.", stack)
+	default:
+		page.Line("Stack %s is up. It has no published ports and no routes.", stack)
+	}
+	for _, line := range lines {
+		page.Line("  %s", line)
+	}
+	if len(closed) > 0 {
+		page.Line("Warning: these published ports do not accept connections:")
+	}
+	for _, line := range slices.Compact(closed) {
+		page.Line("  %s", line)
+	}
+	return &page
+}
+
+// whyClosed returns why a published port does not accept connections, or "" if that is not known to be so.
+func whyClosed(s swarm.Service, p swarm.PortConfig, checked map[string]deploy.Ports) string {
+	ports, known := checked[s.Spec.Name]
+	switch {
+	case known && ports.Running == 0 && s.Spec.Labels[api.AutoscaleLabel] == "": // A connection wakes a sleeping service.
+		return fmt.Sprintf("no task is running for port %d", cmp.Or(p.PublishedPort, p.TargetPort))
+	case p.Protocol == swarm.PortConfigProtocolTCP:
+		return ports.Closed[p.TargetPort]
+	}
+	return ""
+}
+
+// simpleRule matches a routing rule that stands for one URL.
+var simpleRule = regexp.MustCompile("^Host\\(`([^`]+)`\\)(?: *&& *Path(?:Prefix)?\\(`([^`]+)`\\))?$")
+
+// routeURLs returns the URLs of a route, or its rule if the rule is more than a list of URLs.
+func routeURLs(r api.HTTPRoute) (urls []string) {
+	scheme := "http://"
+	if r.HTTPS {
+		scheme = "https://"
+	}
+	for part := range strings.SplitSeq(r.Rule, "||") {
+		match := simpleRule.FindStringSubmatch(strings.TrimSpace(part))
+		if match == nil {
+			return []string{"requests that match " + r.Rule}
+		}
+		urls = append(urls, scheme+match[1]+match[2])
+	}
+	return urls
+}
+
+// portAddresses describes where a published port can be reached.
+func portAddresses(p swarm.PortConfig, hostIPs api.HostIPs, node string) (places []string) {
+	target := fmt.Sprintf(" -> %d/%s", p.TargetPort, cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP))
+	published := strconv.Itoa(int(p.PublishedPort))
+	if p.PublishedPort == 0 {
+		return []string{"a random port" + target + ", on the nodes that run its tasks"}
+	}
+	for _, addr := range hostIPs.Of(string(p.Protocol), uint16(p.PublishedPort)) {
+		places = append(places, net.JoinHostPort(addr.String(), published)+target+", on the nodes that have this IP address")
+	}
+	switch {
+	case len(places) > 0:
+		return places
+	case p.PublishMode == swarm.PortConfigPublishModeHost:
+		return []string{"port " + published + target + ", on the nodes that run its tasks"}
+	}
+	return []string{net.JoinHostPort(node, published) + target + ", and on every other node"}
+}

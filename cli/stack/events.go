@@ -1,0 +1,127 @@
+package stack
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+
+	"shoal/cli/command"
+	"shoal/cli/progress"
+	"shoal/cluster/api"
+	"shoal/service/deploy"
+)
+
+// printer shows the events of a deployment.
+type printer struct {
+	cli *command.CLI
+	// quiet hides progress and the output of successful builds. detach hides only the progress of tasks.
+	quiet, detach bool
+
+	// display shows the progress of tasks. It is reset to nil when a line of text is printed, and created
+	// again for the next progress update.
+	display *progress.Display
+	build   tail
+	// began is set once the stack has passed all checks, and the command changes the cluster.
+	began bool
+	err   error // the first error of the display
+}
+
+func newPrinter(cli *command.CLI, in command.Input) *printer {
+	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach")}
+}
+
+// deployer returns an object that deploys stacks (Deployer) and that sends its deployment events to this
+// printer for display.
+func (p *printer) deployer() deploy.Deployer {
+	return deploy.Deployer{Cluster: p.cli.Cluster(), OnEvent: p.show, Explain: p.cli.Explain}
+}
+
+func (p *printer) show(event deploy.Event) {
+	switch e := event.(type) {
+	case deploy.Progress:
+		p.showProgress(e)
+	case deploy.Warning:
+		warn(p.cli, e.Text)
+		p.display = nil // Restart the progress display below the warning.
+	case deploy.RemovalFailed:
+		p.printLine(p.cli.Err, e)
+	case deploy.Waiting, deploy.Detached, deploy.Released:
+		if !p.quiet {
+			p.printLine(p.cli.Out, e)
+		}
+	case deploy.BuildOutput:
+		if p.quiet {
+			p.build.add(e.Text)
+		} else {
+			fmt.Fprint(p.cli.Err, e.Text)
+		}
+	case deploy.BuildEnded:
+		if e.Err != nil {
+			_, _ = p.cli.Err.Write(p.build)
+		}
+		p.build = nil
+	case deploy.Applying:
+		p.began = true
+		p.printLine(p.cli.Out, e)
+	default:
+		p.printLine(p.cli.Out, e)
+	}
+}
+
+// warn prints warnings with a mark, which sets them apart from errors and from the progress of a deployment.
+func warn(cli *command.CLI, warnings ...string) {
+	for _, text := range warnings {
+		if text != "" {
+			fmt.Fprintln(cli.Err, "Warning: "+text)
+		}
+	}
+}
+
+func (p *printer) printLine(to io.Writer, e deploy.Event) {
+	if text := e.String(); text != "" {
+		fmt.Fprintln(to, text)
+		p.display = nil // Restart the progress display below the lines that were just printed.
+	}
+}
+
+func (p *printer) showProgress(e deploy.Progress) {
+	if p.quiet || p.detach || p.err != nil {
+		return
+	}
+	if p.display == nil {
+		p.display = progress.NewDisplay(p.cli.Out)
+	}
+	if err := p.display.Show(e.Frame); err != nil {
+		p.err = fmt.Errorf("show progress: %w", err)
+	}
+}
+
+// result returns the error of a deployment or rollback, with the exit code.
+func (p *printer) result(err error) error {
+	rollout, ok := errors.AsType[*deploy.RolloutError](err)
+	if !ok {
+		return cmp.Or(err, p.err)
+	}
+	code := command.ExitFailed
+	switch rollout.Result {
+	case api.ReleaseRolledBack:
+		code = command.ExitRolledBack
+	case api.ReleaseUnplaceable:
+		code = command.ExitUnplaceable
+	case api.ReleaseTimedOut:
+		code = command.ExitTimedOut
+	}
+	return command.ExitError{Code: code, Msg: rollout.Error()}
+}
+
+// keptOutput is the number of bytes from the end of the build output that are shown if a --quiet build fails.
+const keptOutput = 64 << 10
+
+// tail is a writer that keeps only the last keptOutput bytes written to it.
+type tail []byte
+
+func (t *tail) add(text string) {
+	all := append(*t, text...)
+	*t = all[max(0, len(all)-keptOutput):]
+}

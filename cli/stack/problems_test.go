@@ -1,0 +1,44 @@
+package stack
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+func TestListShowsProblems(t *testing.T) {
+	down := []api.ServiceProblem{{Service: "a", State: api.ServiceDown}, {Service: "b", State: api.ServiceUpdatePaused}, {Service: "c", State: api.ServiceDown}}
+	fromGit := func(stack string, problems []api.ServiceProblem) api.GitStatus {
+		deployed := &api.GitDeployment{Commit: "c0ffee", State: api.GitDeployed}
+		return api.GitStatus{GitStack: api.GitStack{GitSpec: api.GitSpec{Stack: stack}, Last: deployed, Live: deployed}, Problems: problems}
+	}
+	plain := swarm.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: map[string]string{api.StackLabel: "plain"}}}}
+	stacks := table([]swarm.Service{plain}, []api.GitStatus{fromGit("good", nil), fromGit("git", down), fromGit("older", nil)}, nil)
+	addProblems(stacks, map[string][]api.ServiceProblem{"plain": down, "git": down, "older": down})
+	for _, row := range stacks.Rows {
+		want := "down: a, c; update paused: b"
+		if row["Name"] == "good" {
+			want = inSync
+		}
+		if row["Status"] != want {
+			t.Errorf("stack %s: got %q, want %q", row["Name"], row["Status"], want)
+		}
+	}
+}
+
+func TestFailedRunOfAScheduledJobIsNoProblem(t *testing.T) {
+	var overviews []api.ServiceOverview
+	for _, name := range []string{"nightly", "migrate"} {
+		overviews = append(overviews, api.ServiceOverview{
+			ID: name, Name: name, Stack: "shop", Mode: "replicated job", Condition: api.Failing, Task: name + ".1",
+		})
+	}
+	nightly := swarm.Service{ID: "nightly"}
+	nightly.Spec.Labels = map[string]string{api.ScheduleLabel: "@daily"}
+	got := problemsOf(overviews, []swarm.Service{nightly, {ID: "migrate"}})["shop"]
+	if len(got) != 1 || got[0].Service != "migrate" {
+		t.Errorf("got %+v, want only the job without a schedule", got)
+	}
+}

@@ -1,0 +1,203 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+// UpCommand returns the "shoal up" command.
+func UpCommand() command.Spec {
+	return command.Spec{
+		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
+		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
+		Flags: projectFlags(
+			flags.Bool("build", "", "Accepted as in docker compose: changed images are always built"),
+			flags.Bool("detach", "d", "Accepted as in docker compose: services always run in the background"),
+			flags.Bool("wait", "", "Accepted as in docker compose: the command always waits for the services"),
+			flags.Bool("dry-run", "", `Show what would change, as "stack plan" does, and change nothing`),
+			flags.Bool("force-recreate", "", "Replace the tasks of the selected services even if nothing has changed"),
+			flags.Text("format", "", `Format the output of --dry-run: "json" or a Go template`),
+			flags.Uint("if-index", "Deploy only if the stack and the nodes are unchanged since --dry-run printed this index"),
+			flags.Bool("no-build", "", "Do not build images; services keep the image that was last built for them"),
+			flags.Bool("no-cache", "", "Do not use cache when building images"),
+			flags.Bool("no-deps", "", "Do not deploy the services that the named services depend on"),
+			flags.Bool("prune", "", "Same as --remove-orphans").Hide(),
+			flags.Var("pull", "", "string", `When to look for newer images and base images in the registry ("always", "missing", "never")`,
+				flags.OneOf([]string{"always", "missing", "never"})).WithDefault(`"missing"`),
+			flags.Bool("remove-orphans", "", "Remove the project's services that the Compose files do not define"),
+			retryImagesFlag(),
+			flags.Many("scale", "", "list", "Set the number of replicas of a service: SERVICE=NUMBER", parseScale),
+			ttlFlag(),
+			flags.Bool("with-registry-auth", "", `Store your "docker login" credentials with all services, or with none if false`).
+				WithDefault("only for images that the cluster cannot pull otherwise"),
+		),
+	}
+}
+
+// scale is a parsed value of --scale.
+type scale struct {
+	service  string
+	replicas int
+}
+
+func parseScale(text string) (scale, error) {
+	service, number, _ := strings.Cut(text, "=")
+	replicas, err := strconv.ParseUint(number, 10, 31)
+	if service == "" || err != nil {
+		return scale{}, errors.New("must be SERVICE=NUMBER, such as web=3")
+	}
+	return scale{service: service, replicas: int(replicas)}, nil
+}
+
+func selectionOf(in command.Input) compose.Selection {
+	selection := compose.Selection{Services: in.Args, NoDeps: in.Bool("no-deps"), Scale: map[string]int{}}
+	for _, s := range flags.Get[[]scale](in.Set, "scale") {
+		selection.Scale[s.service] = s.replicas
+	}
+	return selection
+}
+
+func checkUpFlags(in command.Input) error {
+	switch {
+	case in.Bool("no-build") && (in.Bool("build") || in.Bool("no-cache")):
+		return errors.New("--no-build cannot be used with --build or --no-cache")
+	case in.Changed("format") && !in.Bool("dry-run"):
+		return errors.New("--format needs --dry-run")
+	}
+	return nil
+}
+
+func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := checkUpFlags(in); err != nil {
+		return err
+	}
+	files, err := findProject(ctx, cli, in)
+	if files == nil || files.input.Discovery.Name == "" {
+		return err
+	}
+	project := files.input.Discovery
+	claim := claimOf(project, in)
+	files.input.Selection = selectionOf(in)
+	var stack *compose.Stack
+	var options deploy.Options
+	if err == nil {
+		options, err = upOptions(files, in)
+	}
+	if err == nil {
+		stack, err = files.load(ctx, claim.stack)
+	}
+	if err != nil {
+		return reportUpFailure(ctx, cli, in, claim, err)
+	}
+	stack.Origin = claim.origin // An OCI artifact needs one, too, or the next "shoal up" would refuse its stack.
+	if err := requireManager(ctx, cli); err != nil {
+		return err
+	}
+	if err := claim.check(ctx, cli); err != nil {
+		return err // The refusal is not recorded, because the stack's history belongs to the other project.
+	}
+	if err := adaptToRunning(ctx, cli, in, project, stack, options.Prune); err != nil {
+		return reportUpFailure(ctx, cli, in, claim, err)
+	}
+	options.RegistryAuth = projectRegistryAuth(cli, in, stack)
+	if in.Bool("dry-run") {
+		return showPlan(ctx, cli, in, stack, options, upPlanPage)
+	}
+	out := &printer{cli: cli, quiet: in.Bool("quiet")}
+	if !out.quiet {
+		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
+	}
+	if err := out.result(out.deployer().Deploy(ctx, stack, options)); err != nil {
+		return err
+	}
+	if out.quiet || ctx.Err() != nil {
+		return nil
+	}
+	return printEndpoints(ctx, cli, stack.Name)
+}
+
+// reportUpFailure records in the stack's history that "shoal up" has failed before it changed anything, so that
+// "shoal up || shoal stack rollback" does not undo the previous release. It leaves the history of other projects alone.
+func reportUpFailure(ctx context.Context, cli *command.CLI, in command.Input, claim projectClaim, err error) error {
+	if in.Bool("dry-run") || !claim.named && !claim.isRecorded(ctx, cli) {
+		return err
+	}
+	return reportEarlyFailure(ctx, cli, claim.stack, err)
+}
+
+// upOptions converts the flags of "shoal up" to deployment options.
+func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err error) {
+	project := files.input.Discovery
+	options = deploy.Options{
+		Prune: in.Bool("remove-orphans") || in.Bool("prune"),
+		// Like docker compose up, do not upgrade a running service only because its tag has moved in the registry.
+		ResolveImage: deploy.ResolveChanged,
+		RetryImages:  in.Bool("retry-images"),
+		// A stack that comes from an OCI artifact could name any of the user's directories as its build context.
+		Build:     deploy.BuildOptions{ReadFiles: files.source == "", All: true, Never: in.Bool("no-build"), NoCache: in.Bool("no-cache")},
+		Timeout:   waitTimeout(in),
+		Decrypted: files.cli.Decrypted,
+	}
+	switch in.Text("pull") {
+	case "always":
+		options.ResolveImage = deploy.ResolveAlways
+		options.Build.Pull = true
+	case "never":
+		options.ResolveImage = deploy.ResolveNever
+	}
+	if in.Changed("if-index") {
+		options.IfIndex = new(flags.Get[uint64](in.Set, "if-index"))
+	}
+	if !in.AnyChanged("remove-orphans", "prune") {
+		if options.Prune, err = project.Switch("COMPOSE_REMOVE_ORPHANS"); err != nil {
+			return options, err
+		}
+	}
+	options.Preview, err = previewOf(in, project.Name)
+	return options, err
+}
+
+// adaptToRunning applies the flags whose effect depends on the services that the stack has in the cluster, and warns
+// about the services that the Compose files do not define.
+func adaptToRunning(ctx context.Context, cli *command.CLI, in command.Input, project *compose.Discovery, stack *compose.Stack, prune bool) error {
+	ignoreOrphans, err := project.Switch("COMPOSE_IGNORE_ORPHANS")
+	if err != nil {
+		return err
+	}
+	services, err := stackServices(ctx, cli, stack.Name)
+	if err != nil {
+		return err
+	}
+	running := map[string]swarm.ServiceSpec{}
+	var orphans []string
+	for _, s := range services {
+		running[s.Spec.Name] = s.Spec
+		if !stack.Defines(s.Spec.Name) {
+			orphans = append(orphans, s.Spec.Name)
+		}
+	}
+	if len(orphans) > 0 && !prune && !ignoreOrphans {
+		slices.Sort(orphans)
+		warn(cli, "these services are not in the Compose files, and keep running: "+strings.Join(orphans, ", ")+"; add --remove-orphans to remove them")
+	}
+	for i := range stack.Services {
+		s := &stack.Services[i]
+		had, exists := running[s.Spec.Name]
+		named := slices.ContainsFunc(in.Args, func(arg string) bool { return stack.KeyOf(arg) == s.Key })
+		if in.Bool("force-recreate") && exists && (len(in.Args) == 0 || named) {
+			s.Spec.TaskTemplate.ForceUpdate = had.TaskTemplate.ForceUpdate + 1
+		}
+	}
+	return nil
+}

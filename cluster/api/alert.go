@@ -1,0 +1,128 @@
+package api
+
+import (
+	"time"
+
+	"shoal/cluster/lib/secret"
+)
+
+// FeatureAlerts means that the daemon supports alert receivers. A manager without this feature cannot read
+// Receiver objects.
+const FeatureAlerts Feature = "alerts"
+
+// Receiver is a destination to which the cluster sends alerts, such as a chat channel or an email address.
+type Receiver struct {
+	Meta
+	ReceiverSpec
+	// Open lists the unresolved alerts that have been reported to this alert receiver.
+	Open []Alert `json:",omitempty"`
+	// Queue holds the messages that the receiver has not accepted yet, oldest first. QueuedAt is when the
+	// last message was queued. A heartbeat receiver has no queue, and its QueuedAt is written before each
+	// ping to prove that the cluster has a quorum.
+	Queue    []AlertMessage `json:",omitempty"`
+	QueuedAt time.Time      `json:",omitzero"`
+	SentAt   time.Time      `json:",omitzero"`
+	Problem  string         `json:",omitempty"` // why the receiver has not accepted the first message in the queue
+	// ProblemIsPublic is set if Problem contains no text from the receiver's response, and is therefore safe
+	// to show. Earlier releases store such text in Problem, and drop this field.
+	ProblemIsPublic bool `json:",omitempty"`
+	// Refused maps each email address that the mail server rejected in the last attempt to the server's reply codes.
+	Refused map[string]string `json:",omitempty"`
+}
+
+// Kind implements Object.
+func (*Receiver) Kind() Kind { return KindReceiver }
+
+// ReceiverSpec is the user's configuration of an alert receiver. URL and Secret are never shown after they
+// are stored.
+type ReceiverSpec struct {
+	Name   string
+	Type   ReceiverType
+	URL    secret.Value
+	Secret secret.Value `json:",omitzero"`  // a token, a password, or the key that signs webhook requests
+	To     []string     `json:",omitempty"` // the email addresses or the Matrix room ID to send to
+	From   string       `json:",omitempty"`
+	// Title is the name that alert messages use for the cluster.
+	Title string `json:",omitempty"`
+	// Every is the interval between the pings of a heartbeat receiver.
+	Every time.Duration `json:",omitempty"`
+}
+
+// ReceiverType is the protocol or service through which an alert receiver is notified.
+type ReceiverType string
+
+// These are the supported types of alert receivers.
+const (
+	ReceiverSlack   ReceiverType = "slack"
+	ReceiverMatrix  ReceiverType = "matrix"
+	ReceiverNtfy    ReceiverType = "ntfy"
+	ReceiverEmail   ReceiverType = "email"
+	ReceiverWebhook ReceiverType = "webhook"
+
+	ReceiverDiscord ReceiverType = "discord"
+	ReceiverTeams   ReceiverType = "teams"
+	// ReceiverHeartbeat is an external monitoring service. It gets periodic pings instead of alerts.
+	ReceiverHeartbeat ReceiverType = "heartbeat"
+)
+
+// NeedsDataSafety reports whether this type of alert receiver (Discord, Teams or heartbeat) requires managers
+// that are new enough to report the capability FeatureDataSafety. Older managers would treat the receiver as
+// a generic webhook.
+func (t ReceiverType) NeedsDataSafety() bool {
+	return t == ReceiverDiscord || t == ReceiverTeams || t == ReceiverHeartbeat
+}
+
+// ReceiverRequest is a request to add an alert receiver.
+type ReceiverRequest struct {
+	ReceiverSpec
+	NoTest bool `json:",omitempty"` // if true, the receiver is added without first sending it a test message
+}
+
+// ReceiverSummary describes an alert receiver without its secrets.
+type ReceiverSummary struct {
+	Name    string
+	Type    ReceiverType
+	Host    string
+	To      []string  `json:",omitempty"`
+	Open    int       // the number of unresolved alerts
+	Waiting int       // the number of queued messages
+	SentAt  time.Time `json:",omitzero"`
+	Problem string    `json:",omitempty"`
+	// Partial is set if the delivery error in Problem affects only some recipients, and the other recipients
+	// still get the alert messages.
+	Partial bool          `json:",omitempty"`
+	Every   time.Duration `json:",omitempty"` // the ping interval of a heartbeat receiver
+}
+
+// Alert describes one problem in the cluster.
+type Alert struct {
+	// Kind is the type of the problem, such as "crash-loop". Name is the name of the affected object, such as
+	// a service.
+	Kind, Name string
+	// Occasion distinguishes consecutive alerts with the same kind and name, such as two failed updates of
+	// one service.
+	Occasion string `json:",omitempty"`
+	Summary  string
+	Reason   string `json:",omitempty"`
+	Command  string `json:",omitempty"` // a shoal command that shows more details about the problem
+	Since    time.Time
+}
+
+// AlertMessage tells a receiver which alerts have started firing or were resolved. It is also the request
+// body of a webhook.
+type AlertMessage struct {
+	// ID identifies the message, and stays the same when delivery is retried.
+	ID       string
+	At       time.Time
+	Firing   []Alert `json:",omitempty"`
+	Resolved []Alert `json:",omitempty"`
+	// MoreFiring and MoreResolved count the alerts that are omitted from Firing and Resolved. Lost counts the
+	// earlier messages that were dropped while the receiver was not accepting messages.
+	MoreFiring   int  `json:",omitempty"`
+	MoreResolved int  `json:",omitempty"`
+	Lost         int  `json:",omitempty"`
+	Test         bool `json:",omitempty"`
+	// Done lists the email recipients that have received this message or were rejected permanently, while the
+	// message is still queued for other recipients.
+	Done []string `json:",omitempty"`
+}

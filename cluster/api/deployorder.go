@@ -1,0 +1,31 @@
+package api
+
+import "maps"
+
+// Deployments of one stack may overlap, and the one that began last must win. So a client first asks the leader for a
+// deployment number, and sends that number with all further requests. A deployment takes over the stack when it reports
+// ReleaseDeploying. From then on, the leader refuses the requests of deployments with lower numbers.
+
+// DeploymentHeader is the HTTP header that has the stack and the number of a deployment, in the form STACK=NUMBER.
+// Release fffd74c ignores the header.
+const DeploymentHeader = "Shoal-Deployment"
+
+// A client reports one of these results to get a deployment number, which is the field Number of the response. No stored
+// release has these results, and release fffd74c refuses them.
+const (
+	// ReleasePreparing announces a deployment or rollback that has yet to be built and checked.
+	ReleasePreparing ReleaseResult = "preparing"
+	// ReleaseRemoving announces the removal of a stack, which takes over the stack immediately.
+	ReleaseRemoving ReleaseResult = "removing"
+)
+
+// WithoutBookkeeping returns the labels of a service without those that only record how the service was deployed. A
+// change of these labels is not an update of the service, and not a release of its stack. It does not modify labels.
+func WithoutBookkeeping(labels map[string]string) map[string]string {
+	if _, ok := labels[BuildInputsLabel]; !ok {
+		return labels
+	}
+	labels = maps.Clone(labels)
+	delete(labels, BuildInputsLabel)
+	return labels
+}

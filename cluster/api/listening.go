@@ -1,0 +1,122 @@
+package api
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// ExposedPort is a placeholder for the only TCP port that a task's image exposes. The actual port number is
+// unknown until the task's container exists.
+const ExposedPort uint16 = 0
+
+// Listening is the result of a node's probe of the TCP ports through which clients reach a task. A port that
+// the node cannot reach is in neither Open nor Closed.
+type Listening struct {
+	Open   []uint16 `json:",omitempty"` // Open lists the ports that accept connections.
+	Closed []uint16 `json:",omitempty"` // Closed lists the ports that refuse connections.
+	// IPv4Only are the targets of published ports, TCP or UDP, on which the task listens with IPv4 only,
+	// although it has an IPv6 address.
+	IPv4Only []SocketPort `json:",omitempty"`
+	// Route is the result for the ports of the service's routes. Unlike Open and Closed, it follows changes of
+	// the service's labels, and also exists for a task with a health check. Nodes of release fffd74c report none.
+	Route *RouteProbe `json:",omitempty"`
+}
+
+// SocketPort is a port inside a container.
+type SocketPort struct {
+	Protocol string // tcp or udp
+	Number   uint16
+}
+
+// NotListening is the prefix of a note in an Explanation about a port on which no task listens. Clients that
+// wait for a service show the note when the wait ends.
+const NotListening = "no task listens on port "
+
+// Equal reports whether two probe results are the same.
+func (l *Listening) Equal(o *Listening) bool {
+	if l == nil || o == nil {
+		return l == o
+	}
+	return slices.Equal(l.Open, o.Open) && slices.Equal(l.Closed, o.Closed) && slices.Equal(l.IPv4Only, o.IPv4Only) && l.Route.Equal(o.Route)
+}
+
+// MissingPorts returns the ports on which a task must accept connections and does not.
+func (t *Task) MissingPorts() (missing []uint16) {
+	if t.Listening == nil {
+		return nil
+	}
+	for _, p := range t.MustListen {
+		if p == ExposedPort {
+			p = t.Exposed
+		}
+		route := t.Listening.Route
+		if slices.Contains(t.Listening.Closed, p) || route != nil && route.Overdue && slices.Contains(route.Closed, p) {
+			missing = append(missing, p)
+		}
+	}
+	return missing
+}
+
+// ClientPorts returns the TCP ports through which clients reach a service's tasks: the targets of its
+// published ports and the ports of its reverse proxy routes. A service that can scale to zero has at least
+// the port that its image exposes, because a client waits for the service's first task.
+func ClientPorts(spec *swarm.ServiceSpec) (ports []uint16) {
+	add := func(p uint16) {
+		if !slices.Contains(ports, p) {
+			ports = append(ports, p)
+		}
+	}
+	if spec.EndpointSpec != nil {
+		for _, p := range spec.EndpointSpec.Ports {
+			if (p.Protocol == swarm.PortConfigProtocolTCP || p.Protocol == "") && p.TargetPort != 0 {
+				add(uint16(p.TargetPort))
+			}
+		}
+	}
+	for _, p := range routedPorts(spec) {
+		add(p)
+	}
+	if len(ports) == 0 && canScaleToZero(spec.Labels) {
+		add(ExposedPort)
+	}
+	return ports
+}
+
+// routedPorts returns the ports of a service's HTTP routes.
+func routedPorts(spec *swarm.ServiceSpec) []uint16 {
+	if !OnIngress(spec.Labels) {
+		return nil
+	}
+	if named := HTTPPorts(spec.Labels); len(named) > 0 {
+		return named
+	}
+	return []uint16{ExposedPort}
+}
+
+// FormerPorts returns the container ports that had the same purpose before a service update as the given port
+// has after the update. These are the same port number, the old targets of the same published port, and the
+// old ports of the reverse proxy routes if the given port serves a route.
+func FormerPorts(port uint16, now, before *swarm.ServiceSpec) []uint16 {
+	former := []uint16{port}
+	if before == nil {
+		return former
+	}
+	if slices.Contains(routedPorts(now), port) {
+		former = append(former, routedPorts(before)...)
+	}
+	if now.EndpointSpec == nil || before.EndpointSpec == nil {
+		return former
+	}
+	for _, p := range now.EndpointSpec.Ports {
+		if uint16(p.TargetPort) != port || p.PublishedPort == 0 {
+			continue
+		}
+		for _, was := range before.EndpointSpec.Ports {
+			if was.PublishedPort == p.PublishedPort && was.Protocol == p.Protocol {
+				former = append(former, uint16(was.TargetPort))
+			}
+		}
+	}
+	return former
+}

@@ -1,0 +1,119 @@
+package api
+
+import (
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// Release records one deployment of a stack, or changes that were made to the stack by other means.
+type Release struct {
+	ID     string
+	Number uint64 // Number counts the releases of a stack, starting at 1.
+	Time   time.Time
+	Who    string `json:",omitempty"`
+	// Source names the commit or artifact that the stack files came from. It is empty if the files came from
+	// a user's local disk.
+	Source string `json:",omitempty"`
+	// Outside is true if the cluster detected changes that were not made by "stack deploy" or "stack rollback".
+	Outside bool `json:",omitempty"`
+	// RollbackTo is the number of the release that a rollback returned to.
+	RollbackTo uint64 `json:",omitempty"`
+	// Changes lists the differences from the previous release, omitting values that may be secret.
+	Changes []string `json:",omitempty"`
+	Result  ReleaseResult
+	Problem string `json:",omitempty"`
+	// Confirmed is true if a later deployment changed nothing and found the stack running.
+	Confirmed bool `json:",omitempty"`
+}
+
+// Worked reports whether the stack is known to have run successfully with this release.
+func (r *Release) Worked() bool { return r.Result == ReleaseSucceeded || r.Confirmed }
+
+// ReleaseResult is the outcome of a stack deployment.
+type ReleaseResult string
+
+// The results of a deployment.
+const (
+	ReleaseDeploying   ReleaseResult = "deploying"
+	ReleaseSucceeded   ReleaseResult = "succeeded"
+	ReleaseFailed      ReleaseResult = "failed"
+	ReleaseRolledBack  ReleaseResult = "rolled back" // The cluster rolled back the update of a service.
+	ReleaseUnplaceable ReleaseResult = "tasks without a node"
+	ReleaseTimedOut    ReleaseResult = "timed out"
+	ReleaseUnfinished  ReleaseResult = "unfinished" // The client stopped before the deployment finished.
+	// No client is waiting for the deployment, so the leader sets the final result.
+	ReleaseConverging ReleaseResult = "converging"
+)
+
+// Deployment is the report that a client sends about a stack deployment, once before the first change and
+// once after the last change.
+type Deployment struct {
+	ID         string // ID is chosen by the client.
+	Source     string `json:",omitempty"`
+	RollbackTo uint64 `json:",omitempty"`
+	// Result is ReleaseDeploying when the deployment starts.
+	Result  ReleaseResult
+	Problem string `json:",omitempty"`
+	// After holds the dependencies of the services in the stack files, keyed by service name.
+	After map[string][]Dependency `json:",omitempty"`
+	// Origin is the folder that the stack is deployed from. If it is zero, the stack keeps its recorded origin.
+	Origin Origin `json:",omitzero"`
+}
+
+// Dependency is an entry of a service's depends_on list in a Compose file.
+type Dependency struct {
+	Service   string // Service is the dependency's full service name in the cluster.
+	Condition string
+	Optional  bool `json:",omitempty"`
+}
+
+// Rollback lists the changes needed to roll a stack back to an earlier release.
+type Rollback struct {
+	To Release
+	// Networks lists the networks that were removed after that release and must be created again.
+	Networks []network.CreateRequest `json:",omitempty"`
+	// Files lists the secrets and configs that are reverted to an earlier version.
+	Files []ReleasedFile `json:",omitempty"`
+	// Remove lists the names of services that do not exist in the target release, or that have a different
+	// mode in it.
+	Remove   []string `json:",omitempty"`
+	Services []RollbackService
+}
+
+// RollbackService describes a service as it will be after a stack rollback.
+type RollbackService struct {
+	Spec    swarm.ServiceSpec
+	After   []Dependency `json:",omitempty"`
+	Changes bool         // Changes is true if the rollback changes the service.
+}
+
+// ReleasedFile identifies the version of a secret or config that a release uses.
+type ReleasedFile struct {
+	Kind    Kind
+	Name    string
+	ID      string
+	Version uint64
+}
+
+// RollbackStep is a request to roll one object of a stack back to a release.
+type RollbackStep struct {
+	To   uint64
+	Kind Kind // Kind is the kind of the object: service, secret or config.
+	Name string
+}
+
+// ReleasePrefix is the name prefix of the configs in which managers store stack releases; see package
+// releases. The prefix starts with acme/ because managers of all versions hide such configs from clients.
+const ReleasePrefix = "acme/releases/"
+
+// IsRelease reports whether the file is an internal config that stores a stack release.
+func (f *File) IsRelease() bool {
+	return f.Of == KindConfig && strings.HasPrefix(f.Spec.Name, ReleasePrefix)
+}
+
+// ReleaseRefused is the result that a client reports for a deployment that failed before it started. No
+// stored release has this result.
+const ReleaseRefused ReleaseResult = "refused"

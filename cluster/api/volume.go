@@ -1,0 +1,286 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Volume is a named Docker volume that has a home node (primary): the one node on which the volume of this
+// name holds the data. Tasks that mount the volume run on that node. Other volumes are not tracked in the
+// store, and each node has its own independent volume, as in Swarm.
+type Volume struct {
+	Meta
+	Name string
+	// Labels are the Docker volume's labels, which include its settings; see ReadVolumeSettings. SpecLabels
+	// are the labels that the services' specs most recently gave the volume. Specs affect Labels only when
+	// SpecLabels changes, because users may also set Labels directly.
+	Labels     map[string]string `json:",omitempty"`
+	SpecLabels map[string]string `json:",omitempty"`
+	// Services lists the IDs of the services that mount the volume. Tasks of any other service wait until
+	// their service is added to the list.
+	Services []string    `json:",omitempty"`
+	State    VolumeState `json:",omitempty"`
+	// Problem explains why the volume is stuck in its current state or in the current phase of its operation.
+	Problem string `json:",omitempty"`
+	// Home is the ID of the node that has the volume's data. It is empty until a home node is chosen, and in
+	// that case the first task's node becomes the home node.
+	Home string `json:",omitempty"`
+	// Created is true once the volume exists in Docker Engine on its home node. From then on, a missing
+	// volume is an error.
+	Created bool `json:",omitempty"`
+	// Data identifies the generation of the data that the home node should have. Identified is true once the
+	// home node has stored that identity.
+	Data       DataIdentity `json:",omitzero"`
+	Identified bool         `json:",omitempty"`
+	// Lost explains why the home node no longer has the volume's data. It is empty if the data is present.
+	Lost string `json:",omitempty"`
+	// RepairedAt is when the volume's lost data last became available again, which clears the Lost field.
+	// Tasks that failed before that time are restarted without waiting for their restart backoff.
+	RepairedAt time.Time `json:",omitzero"`
+	// Prunable is true if "docker volume prune" would remove the volume once no container uses it, according
+	// to the latest report from the volume's home node (primary).
+	Prunable bool `json:",omitempty"`
+	// Unverified is true while this record may be out of date, for example after the cluster was restored
+	// from a backup. No task starts and no data is deleted until the nodes have reported which data they
+	// have.
+	Unverified bool `json:",omitempty"`
+	// Conflict lists conflicting versions of the volume's data. Tasks do not run until a user chooses one of
+	// the versions.
+	Conflict []FoundData `json:",omitempty"`
+	// Purge is true if a user asked for the volume to be removed. In that case, the data is not moved to the trash.
+	Purge bool `json:",omitempty"`
+	// Fresh is true from the end of a move, failover or restore until a task runs with the new data.
+	Fresh bool `json:",omitempty"`
+	// Notice describes where the data came from, if a failover or restore reverted the volume to older data.
+	Notice       string       `json:",omitempty"`
+	FailedOverAt time.Time    `json:",omitzero"`  // FailedOverAt is when a volume replica was last promoted.
+	Bytes        uint64       `json:",omitempty"` // Bytes is the volume's size at the time of the last replication or backup.
+	Copies       []VolumeCopy `json:",omitempty"`
+	Former       []FormerHome `json:",omitempty"`
+	// HostPath is the host directory or device that holds the data of a volume that is treated as shared
+	// storage (state VolumeShared) but actually has separate data on each node; see VolumeHostPath.
+	HostPath string `json:",omitempty"`
+	// Operation is the operation in progress. Outcome is the result of the previous operation.
+	Operation *VolumeOperation `json:",omitempty"`
+	Outcome   *VolumeOutcome   `json:",omitempty"`
+	// Backup is the backup record for the default target. It is nil if the volume has never been backed up.
+	Backup *VolumeBackup `json:",omitempty"`
+	// OtherBackups holds the backup records for additional targets.
+	OtherBackups []VolumeBackup `json:",omitempty"`
+}
+
+// Kind implements Object.
+func (*Volume) Kind() Kind { return KindVolume }
+
+// Settings returns the settings parsed from the volume's labels.
+func (v *Volume) Settings() VolumeSettings {
+	s, _ := ReadVolumeSettings(v.Labels) // An unknown or invalid label leaves its setting at the default.
+	return s
+}
+
+// CopyOn returns the volume replica that the given node has or is assigned to receive.
+func (v *Volume) CopyOn(nodeID string) (VolumeCopy, bool) {
+	i := slices.IndexFunc(v.Copies, func(c VolumeCopy) bool { return c.NodeID == nodeID })
+	if i < 0 {
+		return VolumeCopy{}, false
+	}
+	return v.Copies[i], true
+}
+
+// These are some of the reasons why a volume's home node (primary) no longer has the volume's data. They are
+// stored in Volume.Lost.
+const (
+	VolumeRemoved    = "it was removed from the engine"
+	VolumeRecreated  = "it was removed from the engine, and an empty volume of the same name was created"
+	VolumeUnmounted  = "the disk that was mounted on its directory is not mounted"
+	VolumeHidden     = "the disk that was missing is mounted again, and hides newer data (a running task may have written to that disk since)"
+	VolumeEmptied    = "the volume's directory was emptied (if that is normal for this volume, give it the label " + ShrinkLabel + "=true)"
+	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
+)
+
+// VolumeGoneMarker is a substring of every message returned by VolumeMissing, including the messages of
+// release fffd74c.
+const VolumeGoneMarker = " is gone from its home "
+
+// VolumeMissing returns the message that reports that a volume's home node has lost the data, including the reason.
+func VolumeMissing(name, node, why string) string {
+	return "volume " + name + VolumeGoneMarker + node + ": " + why
+}
+
+// VolumeState says whether tasks can use a volume.
+type VolumeState string
+
+// The states of a volume.
+const (
+	VolumeReady    VolumeState = ""
+	VolumeLocating VolumeState = "locating" // The leader is asking the nodes which of them has the volume's data.
+	VolumeShared   VolumeState = "shared"   // The volume's driver stores the data externally, so the volume needs no home node.
+	VolumeRemoving VolumeState = "removing"
+)
+
+// VolumeCopy is a volume replica: a copy of a volume on a node other than its home node.
+type VolumeCopy struct {
+	NodeID string
+	// At is the point in time of the home node's data that the replica contains. It is zero until the first
+	// transfer completes.
+	At time.Time `json:",omitzero"`
+	// TriedAt is when the last transfer ended. Problem is the error if that transfer failed.
+	TriedAt time.Time `json:",omitzero"`
+	Problem string    `json:",omitempty"`
+	// Failures counts consecutive failed transfers, excluding failures caused by an unreachable node.
+	Failures int `json:",omitempty"`
+	// Warning describes what the last completed transfer skipped.
+	Warning string `json:",omitempty"`
+	// Shrunk is true if the replica's node rejected the last transfer because the volume has become empty or
+	// much smaller.
+	Shrunk bool `json:",omitempty"`
+	// Frozen becomes true when a transfer is first rejected because this volume, or a volume replicated
+	// together with it, has shrunk. It stays true until a transfer succeeds. A frozen replica may be weeks
+	// old, regardless of the error of the most recent transfer.
+	Frozen bool `json:",omitempty"`
+	// OnDisk is true if a disk is mounted on the volume's directory on the replica's node. Such a replica
+	// cannot be promoted.
+	OnDisk bool `json:",omitempty"`
+	// Unwanted is true if the volume replica should be deleted.
+	Unwanted bool `json:",omitempty"`
+}
+
+// AwaitsConfirmation reports whether the volume replica rejects transfers because this volume, or another
+// volume replicated together with it, has shrunk.
+func (c VolumeCopy) AwaitsConfirmation() bool { return strings.Contains(c.Problem, ShrunkMarker) }
+
+// FormerHome is a node that used to be a volume's home node and whose data is no longer in use.
+type FormerHome struct {
+	NodeID string
+	Until  time.Time
+	// Moved is true if the new home node has all of this node's data. Otherwise, this node's data is never
+	// deleted, and is set aside in another volume instead.
+	Moved bool `json:",omitempty"`
+	// Aside is the name of the Docker volume that now holds the old data. It is empty until the node has set
+	// the data aside.
+	Aside string `json:",omitempty"`
+}
+
+// AsideName returns the name of the Docker volume in which a node sets aside the data that a volume had until
+// the given time.
+func AsideName(volume string, until time.Time) string {
+	return volume + asideInfix + until.UTC().Format(asideTimeFormat)
+}
+
+const asideInfix, asideTimeFormat = ".until-", "20060102-150405"
+
+// ParseAsideName is the inverse of AsideName; ok is false for any other name.
+func ParseAsideName(name string) (volume string, until time.Time, ok bool) {
+	i := strings.LastIndex(name, asideInfix)
+	if i < 0 {
+		return "", time.Time{}, false
+	}
+	until, err := time.Parse(asideTimeFormat, name[i+len(asideInfix):])
+	return name[:i], until, err == nil
+}
+
+// VolumeOperation is a long-running operation on a volume, such as a move or a backup. It continues after a
+// leader change. Volumes that move together share the same operation.
+type VolumeOperation struct {
+	ID    string
+	Kind  OperationKind
+	Phase OperationPhase
+	Since time.Time // Since is when the current phase started.
+	// From and To are the IDs of the volume's home node before and after the operation.
+	From  string `json:",omitempty"`
+	To    string `json:",omitempty"`
+	Limit uint64 `json:",omitempty"` // Limit is the maximum transfer rate in bytes per second. 0 means no limit.
+	// Data is the data identity that the volume will have once its data has been transferred.
+	Data DataIdentity `json:",omitzero"`
+	// Undelete is the name of the Docker volume from which a restore takes its data, instead of from a backup.
+	Undelete string `json:",omitempty"`
+	// Notice is the message about the origin of the data that is copied to Volume.Notice when the operation
+	// finishes. Sent is the number of bytes transferred in earlier phases.
+	Notice string `json:",omitempty"`
+	Sent   uint64 `json:",omitempty"`
+	// Backup is the destination of a backup or the source of a restore. Source and Snapshot select what to
+	// restore: Source is the name that the volume had when it was backed up, and Snapshot is one of its
+	// backups, or empty for the latest backup.
+	Backup   *BackupPlan `json:",omitempty"`
+	Source   string      `json:",omitempty"`
+	Snapshot string      `json:",omitempty"`
+	TakeOver bool        `json:",omitempty"` // TakeOver allows using a backup target that belongs to another cluster.
+	// Scheduled is true for a backup that was started by the volume's backup schedule.
+	Scheduled bool `json:",omitempty"`
+	// ConfirmPrune is true for a backup with which the user confirms that the volume is meant to have less
+	// data or different data than before.
+	ConfirmPrune bool `json:",omitempty"`
+	// Partial is true for a restore that is allowed to skip damaged files.
+	Partial bool `json:",omitempty"`
+}
+
+// OperationKind is the type of a volume operation.
+type OperationKind string
+
+// The kinds of operations.
+const (
+	OperationMove     OperationKind = "move"
+	OperationFailover OperationKind = "failover"
+	OperationBackup   OperationKind = "backup"
+	OperationRestore  OperationKind = "restore"
+)
+
+// OperationPhase is the current phase of a volume operation.
+type OperationPhase string
+
+// These are the phases of a volume move. A restore skips the preparing phase, a failover has only the
+// arriving phase, and a backup has only the copying phase.
+const (
+	PhaseCopying   OperationPhase = "copying"   // The data is copied while the tasks keep running.
+	PhasePreparing OperationPhase = "preparing" // Replacement tasks are prepared on the new home node.
+	PhaseStopping  OperationPhase = "stopping"  // The old tasks stop, and the remaining changes are copied.
+	// The home node has changed, and the replica on the new home node is being turned into the volume.
+	PhaseArriving OperationPhase = "arriving"
+)
+
+// VolumeOutcome is the result of a finished volume operation.
+type VolumeOutcome struct {
+	ID     string
+	Kind   OperationKind
+	At     time.Time
+	Failed bool `json:",omitempty"`
+	Text   string
+}
+
+// DataNotice is the prefix of the warning for a task that started with an older version of its volume's data.
+const DataNotice = "started with earlier data: "
+
+// TaskVolume describes a volume that a task mounts and that has a home node (primary).
+type TaskVolume struct {
+	Name string
+	// Expected is true if the volume must already exist on the node. The task then does not start with a new,
+	// empty volume.
+	Expected bool `json:",omitempty"`
+	// Arriving is true if the volume's data arrives on the node after the task's container has been created.
+	Arriving bool `json:",omitempty"`
+	// Notice describes where the volume's data came from, if a failover or restore reverted the volume to older data.
+	Notice string `json:",omitempty"`
+	// Data identifies the generation of the volume's data that the node should have. Identified is true once
+	// the node has stored that identity. Both are copied from Volume.
+	Data       DataIdentity `json:",omitzero"`
+	Identified bool         `json:",omitempty"`
+	// MayShrink is true if the volume is allowed to become empty after it has held data; see ShrinkLabel.
+	MayShrink bool `json:",omitempty"`
+	// Valued is true if the volume has volume replicas or backups. Such a volume must not be emptied, even by
+	// its own task.
+	Valued bool `json:",omitempty"`
+	// OneWriter is true if the task must not start while the task that it replaces may still be writing to
+	// the volume.
+	OneWriter bool `json:",omitempty"`
+}
+
+// OneWriterPrefix is the prefix of the error message of a task that is waiting for the previous writer of its
+// volume to stop.
+const OneWriterPrefix = "one writer: "
+
+// WaitsForWriter returns the error message of a task that is waiting for another task to stop writing to a volume.
+func WaitsForWriter(volume, taskID string) string {
+	return fmt.Sprintf("%swaits until task %.12s has stopped writing volume %s", OneWriterPrefix, taskID, volume)
+}

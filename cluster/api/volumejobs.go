@@ -1,0 +1,185 @@
+package api
+
+import "time"
+
+// FeatureVolumes means that the daemon supports volumes with a home node (primary). A manager without this
+// feature cannot read Volume objects.
+const FeatureVolumes Feature = "volumes"
+
+// VolumeFacts describes the state of a volume in one node's container engine.
+type VolumeFacts struct {
+	Exists  bool   `json:",omitempty"`
+	HasData bool   `json:",omitempty"` // true if the volume is not empty
+	Driver  string `json:",omitempty"` // the volume driver; set only if DriverKeepsData returns true for the volume
+	// HostPath is set together with Driver if the driver stores the data at a path on the node; see VolumeHostPath.
+	HostPath string `json:",omitempty"`
+	// Labels holds the labels of the volume in the container engine.
+	Labels map[string]string `json:",omitempty"`
+	// Others lists the names of running standalone containers (not tasks) that mount the volume.
+	Others []string `json:",omitempty"`
+	Bytes  *uint64  `json:",omitempty"` // the volume's size; nil if it could not be measured in time
+	// Data is the identity of the volume's data, which is stored on the node next to the data.
+	Data DataIdentity `json:",omitzero"`
+	// Prunable is set if "docker volume prune" would remove the volume once no container uses it.
+	Prunable bool `json:",omitempty"`
+	// Lost is the reason why the volume has lost its data. If Lost is set, Exists and HasData are false.
+	Lost string `json:",omitempty"`
+	// Mounted is set if a disk is mounted on the volume's directory. The directory then cannot be swapped for
+	// a directory with other data.
+	Mounted bool `json:",omitempty"`
+	// Replica is set if the node has a replica of the volume.
+	Replica *ReplicaFacts `json:",omitempty"`
+}
+
+// NodeVolumes is a node's response to a query about volumes.
+type NodeVolumes struct {
+	Volumes map[string]VolumeFacts `json:",omitempty"` // the queried volumes that exist on the node, by name
+	Free    uint64                 // free bytes on the file system that holds the container engine's volumes
+	// Owners identifies how the container engine maps container users to host users, so that nodes with
+	// different mappings can be distinguished.
+	Owners string `json:",omitempty"`
+	// Trash and Aside are set only in a full inventory, which is the response to a query that names no
+	// volumes. Aside lists the volumes whose data was set aside under another name; see AsideName.
+	Trash []TrashEntry `json:",omitempty"`
+	Aside []string     `json:",omitempty"`
+}
+
+// VolumeAnswers holds the responses to a volume query, keyed by the IDs of the nodes that responded.
+type VolumeAnswers map[string]NodeVolumes
+
+// Of returns the state of one volume on each node that responded, keyed by node ID.
+func (a VolumeAnswers) Of(name string) map[string]VolumeFacts {
+	out := make(map[string]VolumeFacts, len(a))
+	for nodeID, n := range a {
+		out[nodeID] = n.Volumes[name]
+	}
+	return out
+}
+
+// VolumeJob is an operation on volumes that the leader asks a node to perform. Every job can safely be repeated.
+type VolumeJob struct {
+	Kind    JobKind
+	Volumes []JobVolume
+	// Version identifies the version of the data that the job sends, restores or activates as the volume. If
+	// Version is empty, a job that sends a volume replica assigns a new version, and a job that activates
+	// data accepts any version.
+	Version string `json:",omitempty"`
+	// To and ToAddr are the ID and address of the node that receives the volume replica.
+	To     string `json:",omitempty"`
+	ToAddr string `json:",omitempty"`
+	Limit  uint64 `json:",omitempty"`
+	Pause  bool   `json:",omitempty"` // if true, containers are paused while the last changes are read
+	Final  bool   `json:",omitempty"` // if true, no container may be using the volumes
+	// Guarded is set for a transfer that must not overwrite a volume replica if the source has much less data
+	// than the replica.
+	Guarded bool `json:",omitempty"`
+	// SkipUnsupported lets a transfer skip files that it cannot copy, with a warning. It must not be set when
+	// a volume is moved.
+	SkipUnsupported bool `json:",omitempty"`
+	// BeginsGeneration applies to a job that turns a former home node's volume into a volume replica
+	// (JobKeepAsCopy). It is set if the current generation of the volume's data started from exactly the data
+	// on that node.
+	BeginsGeneration bool `json:",omitempty"`
+	// Until is the timestamp in the name under which the job sets data aside; see AsideName.
+	Until time.Time `json:",omitzero"`
+	// Restored is set if the data that becomes the volume was restored from a backup instead of replicated.
+	Restored bool `json:",omitempty"`
+	// Undelete is the name of the Docker volume that holds deleted data to recover. The job restores the
+	// volume from that data instead of from a backup.
+	Undelete string `json:",omitempty"`
+	// Purge deletes data immediately instead of moving it to the trash. Reason says why data is moved to the trash.
+	Purge  bool   `json:",omitempty"`
+	Reason string `json:",omitempty"`
+
+	Backup    *BackupPlan `json:",omitempty"`
+	ClusterID string      `json:",omitempty"`
+	Source    string      `json:",omitempty"` // the name that the volume had when it was backed up
+	Snapshot  string      `json:",omitempty"`
+	TakeOver  bool        `json:",omitempty"`
+	// ConfirmPrune confirms that the volume is meant to have less data or different data than in earlier
+	// backups. Partial allows a restore to skip damaged files.
+	ConfirmPrune bool `json:",omitempty"`
+	Partial      bool `json:",omitempty"`
+	// Remove lists the IDs of the backups to remove. RemoveLast allows the removal even if no complete backup
+	// would remain.
+	Remove     []string `json:",omitempty"`
+	RemoveLast bool     `json:",omitempty"`
+}
+
+// JobVolume is a volume that a VolumeJob operates on.
+type JobVolume struct {
+	Name   string
+	Labels map[string]string `json:",omitempty"`
+	// Data is the identity that the volume's data has, or that this job assigns to it. A node refuses to hand
+	// over a volume if it does not have the data with this identity.
+	Data DataIdentity `json:",omitzero"`
+}
+
+// JobKind is the type of operation that a VolumeJob performs.
+type JobKind string
+
+// These are the kinds of volume jobs.
+const (
+	JobSend         JobKind = "send"          // update the volume replica on another node
+	JobActivate     JobKind = "activate"      // turn a volume replica or restored data into the live volume
+	JobDropCopy     JobKind = "drop-copy"     // delete a volume replica or restored data
+	JobKeepAsCopy   JobKind = "keep"          // turn the live volume into a volume replica
+	JobSetAside     JobKind = "set-aside"     // keep the volume's data under another name
+	JobDelete       JobKind = "delete"        // delete the volume
+	JobBackup       JobKind = "backup"        // back up the volume to a backup target
+	JobRestore      JobKind = "restore"       // restore a backup next to the volume, without replacing the volume yet
+	JobListBackup   JobKind = "list-backup"   // list the volume's backups at a backup target
+	JobRemoveBackup JobKind = "remove-backup" // remove backups from a backup target
+	JobIdentify     JobKind = "identify"      // store the identity of the volume's data
+)
+
+// ShrunkMarker is a substring of the error for a transfer that was refused because a volume has shrunk. In
+// the error it follows the word "volume" and the volume's name.
+const ShrunkMarker = " has shrunk from "
+
+// CopyPermission is a node's request to the leader to confirm that another node, From, may write to the
+// requesting node's replica of a volume.
+type CopyPermission struct{ Volume, From string }
+
+// JobResult is the result of a VolumeJob.
+type JobResult struct {
+	Bytes map[string]uint64 `json:",omitempty"` // the size of each volume
+	Sent  uint64            `json:",omitempty"`
+	// Age is how long ago the job last read the data that it sent or backed up. It is a duration instead of a
+	// time because the clocks of nodes may differ.
+	Age    time.Duration `json:",omitempty"`
+	Paused time.Duration `json:",omitempty"`
+	// Data is the identity of the volume's data after JobIdentify.
+	Data DataIdentity `json:",omitzero"`
+	// Aside lists the volumes whose data was set aside under another name.
+	Aside     []string         `json:",omitempty"`
+	Snapshots []VolumeSnapshot `json:",omitempty"` // the backups that the job saved, restored or listed
+	// Warnings describes what a backup or transfer skipped, even though it finished successfully.
+	Warnings []string `json:",omitempty"`
+	// SSHHostKey is the SSH host key of the backup target. Later connections to the target must see the same key.
+	SSHHostKey string `json:",omitempty"`
+	// Repository is set by a job that changed the backups at a backup target. Nodes that run older releases
+	// do not set it.
+	Repository *RepositoryReport `json:",omitempty"`
+	// Missing says what a partial restore could not restore.
+	Missing string `json:",omitempty"`
+	// NothingToUndelete is set if the data named in VolumeJob.Undelete no longer exists. The volume is then
+	// unchanged.
+	NothingToUndelete bool `json:",omitempty"`
+}
+
+// RepositoryReport describes what a job found and changed in the repository at a backup target.
+type RepositoryReport struct {
+	ID      string
+	Storage BackupStorage `json:",omitempty"`
+	// Spelling is the index in BackupPlan.Spellings of the passphrase that opened the repository.
+	Spelling int `json:",omitempty"`
+	// Pruned is set if all backups and data that were due for removal have been removed. Otherwise
+	// PruneProblem says why the removal failed.
+	Pruned       bool     `json:",omitempty"`
+	PruneProblem string   `json:",omitempty"`
+	Shrunk       string   `json:",omitempty"` // set while a backup is much smaller than earlier backups
+	Removed      []string `json:",omitempty"` // the IDs of the removed backups
+	Freed        uint64   `json:",omitempty"` // the number of bytes that were freed
+	Incomplete   bool     `json:",omitempty"` // true if the last backup skipped some files
+}

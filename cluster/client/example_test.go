@@ -1,0 +1,21 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+)
+
+func Example() {
+	c := client.NewUnix("/run/shoal.sock")
+	volumes, err := c.Volumes(context.Background(), endpoint.VolumeParams{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, v := range volumes {
+		fmt.Println(v.Name, v.Node, v.State)
+	}
+}

@@ -1,0 +1,234 @@
+package endpoint
+
+import (
+	"net/http"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+)
+
+// The endpoints for deploying stacks.
+var (
+	PlanBuild = declare[None, api.BuildQuestion, api.BuildPlan](Spec{
+		Name:    "PlanBuild",
+		Summary: "reports whether an image must be built, and for which platforms",
+		Method:  http.MethodPost,
+		Path:    "/shoal/builds/plan",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	Build = declare[None, Stream, Stream](Spec{
+		Name:          "Build",
+		Summary:       "builds an image on a node; both bodies are streams of frames",
+		Method:        http.MethodPost,
+		Path:          "/shoal/builds",
+		Rights:        May(access.Update, access.Services),
+		RunsOn:        LeaderDuplex,
+		RequestMedia:  MediaBuild,
+		ResponseMedia: MediaBuild,
+	})
+	StackIndex = declare[None, None, Index](Spec{
+		Name:    "StackIndex",
+		Summary: "returns a hash that changes whenever a plan of the stack may change",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	Releases = declare[None, None, []api.Release](Spec{
+		Name:    "Releases",
+		Summary: "lists the releases of a stack",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/releases",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	RecordRelease = declare[None, api.Deployment, api.Release](Spec{
+		Name:    "RecordRelease",
+		Summary: "records the start or the end of a deployment; at the end, the stack becomes a release",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/releases",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+	ForgetStack = declare[None, None, Forgotten](Spec{
+		Name:    "ForgetStack",
+		Summary: "removes the releases of a stack without services, and the rest of a preview environment",
+		Method:  http.MethodDelete,
+		Path:    "/shoal/stacks/{name}/releases",
+		Rights:  May(access.Remove, access.Services),
+		RunsOn:  Leader,
+	})
+	StackOrigin = declare[None, None, api.Origin](Spec{
+		Name:    "StackOrigin",
+		Summary: "returns the folder that a stack was last deployed from; all fields are empty if that is not known",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/origin",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	PlanStackRollback = declare[StackRollbackParams, None, api.Rollback](Spec{
+		Name:    "PlanStackRollback",
+		Summary: "returns the steps that roll a stack back to a release",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/rollback",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	RollBackStack = declare[None, api.RollbackStep, swarm.ServiceCreateResponse](Spec{
+		Name:    "RollBackStack",
+		Summary: "applies one step of the rollback of a stack",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/rollback",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+	StackPreviews = declare[None, None, []api.StackPreview](Spec{
+		Name:    "StackPreviews",
+		Summary: "lists the preview environments",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stack-previews",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	BeginStackPreview = declare[None, api.StackPreviewRequest, api.StackPreview](Spec{
+		Name:    "BeginStackPreview",
+		Summary: "creates or renews a preview environment",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stack-previews",
+		Rights:  May(access.Create, access.Services),
+		RunsOn:  Leader,
+	})
+	GitStacks = declare[None, None, []api.GitStatus](Spec{
+		Name:    "GitStacks",
+		Summary: "lists the stacks that are deployed from git",
+		Method:  http.MethodGet,
+		Path:    "/shoal/git-stacks",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	SetGitStack = declare[None, api.GitSpec, api.GitStatus](Spec{
+		Name:    "SetGitStack",
+		Summary: "deploys a stack from a git repository, now and after each new commit",
+		Method:  http.MethodPost,
+		Path:    "/shoal/git-stacks",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+	GitStack = declare[None, None, api.GitStatus](Spec{
+		Name:    "GitStack",
+		Summary: "returns the state of a stack that is deployed from git",
+		Method:  http.MethodGet,
+		Path:    "/shoal/git-stacks/{stack}",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	RemoveGitStack = declare[None, None, None](Spec{
+		Name:    "RemoveGitStack",
+		Summary: "stops deploying a stack from git, and leaves the stack as it is",
+		Method:  http.MethodDelete,
+		Path:    "/shoal/git-stacks/{stack}",
+		Rights:  May(access.Remove, access.Services),
+		RunsOn:  Leader,
+	})
+	DryRunServices = declare[None, []api.PreviewRequest, []api.Preview](Spec{
+		Name:    "DryRunServices",
+		Summary: "reports what creating or updating services would do, without changing anything",
+		Method:  http.MethodPost,
+		Path:    "/shoal/preview",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	DryRunObjects = declare[None, api.NewObjects, []api.Refusal](Spec{
+		Name:    "DryRunObjects",
+		Summary: "reports which new networks, secrets and configs would be refused, without changing anything",
+		Method:  http.MethodPost,
+		Path:    "/shoal/objects/preview",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	ImageVolumes = declare[ImageVolumesParams, None, ImageVolumePaths](Spec{
+		Name:    "ImageVolumes",
+		Summary: "returns the paths of the VOLUME instructions of an image",
+		Method:  http.MethodGet,
+		Path:    "/shoal/image-volumes",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	RebuiltImage = declare[RebuiltImageParams, None, RebuiltImageInfo](Spec{
+		Name:    "RebuiltImage",
+		Summary: "looks for an image on the nodes instead of in a registry",
+		Method:  http.MethodGet,
+		Path:    "/shoal/rebuilt-image",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+)
+
+// MediaBuild is the media type of the streams of Build.
+const MediaBuild = "application/vnd.shoal.build"
+
+// Index is the response body of the StackIndex API endpoint.
+type Index struct {
+	Index uint64
+}
+
+// Forgotten is the response body of the ForgetStack API endpoint.
+type Forgotten struct {
+	// Preview reports whether the stack was a preview environment.
+	Preview bool
+}
+
+// StackRollbackParams are the parameters of PlanStackRollback.
+type StackRollbackParams struct {
+	// To is the number of the stack release to roll back to. If To is empty, the target is the last working
+	// release that differs from the current stack.
+	To string `query:"to"`
+}
+
+// ImageVolumesParams are the parameters of ImageVolumes.
+type ImageVolumesParams struct {
+	// Image is the name of the image.
+	Image string `query:"image"`
+	// Registry makes the leader ask the image's registry before it asks the nodes.
+	Registry bool `query:"registry"`
+	// RegistryAuth has credentials for the registry of the image, encoded as in the Docker API.
+	RegistryAuth string `header:"X-Registry-Auth"`
+}
+
+// ImageVolumePaths is the response of the ImageVolumes endpoint.
+type ImageVolumePaths struct {
+	// Known is false if neither the registry nor a node has described the image.
+	Known bool
+	// Paths are the paths in the container, sorted.
+	Paths []string `json:",omitempty"`
+}
+
+// RebuiltImageParams are the parameters of RebuiltImage.
+type RebuiltImageParams struct {
+	// Image is the name of the image.
+	Image string `query:"image"`
+	// Nodes requests the list of nodes that have the image, instead of the image's ID.
+	Nodes bool `query:"nodes"`
+}
+
+// RebuiltImageInfo is the response of the RebuiltImage endpoint, which looks for an image on the nodes
+// instead of in a registry. Without the query parameter "nodes", the response has the same format as the
+// response of Docker's /distribution endpoint.
+type RebuiltImageInfo struct {
+	Descriptor *ImageDescriptor `json:",omitempty"`
+	Platforms  []string         `json:",omitzero"`
+	// Known is false if no node has answered whether it has the image. The field is set only if the request
+	// has the query parameter "nodes".
+	Known *bool `json:",omitempty"`
+	// Nodes lists the names of the nodes that have the image. The field is set only if the request has the
+	// query parameter "nodes".
+	Nodes *[]string `json:",omitempty"`
+}
+
+// ImageDescriptor identifies an image on the nodes.
+type ImageDescriptor struct {
+	Digest string `json:"digest"`
+}

@@ -1,0 +1,44 @@
+// Package build returns the version and commit that this program was built from.
+package build
+
+import (
+	"cmp"
+	"runtime/debug"
+)
+
+// Info describes the build of this program. Values that are uncertain stay empty, because a wrong commit is
+// worse than no commit.
+type Info struct {
+	Version string
+	Commit  string // the abbreviated commit hash
+	Time    string // the commit time in RFC 3339 format, used instead of the build time so that builds are reproducible
+}
+
+// Of returns the build information that the linker set. Missing values are filled in from the information
+// that the go command embedded.
+func Of(version, commit, time string) Info {
+	noted, _ := debug.ReadBuildInfo()
+	return Info{version, commit, time}.with(noted)
+}
+
+// with fills in the version control information that the go command embedded. There is no such information in
+// a build with -buildvcs=false or outside of a repository.
+func (i Info) with(noted *debug.BuildInfo) Info {
+	i.Version = cmp.Or(i.Version, "dev")
+	if i.Commit != "" || noted == nil {
+		return i
+	}
+	said := map[string]string{}
+	for _, s := range noted.Settings {
+		said[s.Key] = s.Value
+	}
+	// Use the commit only if the working tree was unmodified, because a modified tree differs from the
+	// commit. A source archive that was unpacked inside another repository also counts as modified.
+	if said["vcs.modified"] == "false" {
+		i.Commit, i.Time = short(said["vcs.revision"]), said["vcs.time"]
+	}
+	return i
+}
+
+// short abbreviates a commit hash to 7 characters, as Docker does.
+func short(commit string) string { return commit[:min(len(commit), 7)] }

@@ -1,0 +1,47 @@
+package store
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"shoal/cluster/api"
+)
+
+func TestEveryKindIsDescribed(t *testing.T) {
+	view := reflect.ValueOf(newView()).Elem()
+	tables := 0
+	for field, table := range view.Fields() {
+		if table.Kind() != reflect.Struct {
+			continue
+		}
+		tables++
+		if table.FieldByName("rows").IsNil() {
+			t.Errorf("View.%s has no entry in kinds", field.Name)
+		}
+	}
+	if tables != len(kinds) || len(kinds) > reflect.TypeFor[kindSet]().Bits() {
+		t.Errorf("a view has %d tables for %d kinds, and a kindSet must have a bit for each", tables, len(kinds))
+	}
+
+	// Release 51ccca4 has these kinds. Its managers cannot read any other.
+	oldest := strings.Fields("cluster node service revision task network secret config piece registry guest " +
+		"token role quota policy verdict audit audit-block audit-delivery")
+	// Snapshots have the kinds in this order.
+	released := append(slices.Clone(oldest), "volume", "receiver", "stack-preview", "git-stack", "hook")
+	for i, k := range kinds {
+		if first, _ := kindIndex(k.Name); first != i {
+			t.Errorf("kind %s is listed twice", k.Name)
+		}
+		if i < len(released) && string(k.Name) != released[i] {
+			t.Errorf("kind %s has the place of %s: new kinds go last", k.Name, released[i])
+		}
+		if _, isFile := k.New().(*api.File); !isFile && k.New().Kind() != k.Name {
+			t.Errorf("the table of kind %s has objects of kind %s", k.Name, k.New().Kind())
+		}
+		if !slices.Contains(oldest, string(k.Name)) && (!slices.Contains(api.Features(), k.Requires) || k.Plural == "") {
+			t.Errorf("kind %s does not say which feature a manager needs to read it", k.Name)
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+	"go.uber.org/zap"
+
+	"shoal/service/manage"
+)
+
+// An action is the change to the cluster that a button in the web console makes. It runs the same code as the
+// equivalent CLI command, which users can copy.
+type action struct {
+	needs string // The permission that the action requires, in the format of rights.May.
+	label string
+	// command is the equivalent CLI command. Its placeholders, such as {service}, name the fields that the
+	// submitted form must have.
+	command string
+	run     actionFunc
+	ask     string // The warning to confirm before the action runs, or "" if another button can undo the action.
+}
+
+var actions = map[string]action{
+	"scale":    {"update service", "Scale", "service scale {service}={replicas}", scaleService, ""},
+	"restart":  {"update service", "Restart", "service restart {service}", changeState(manage.Client.Restart), ""},
+	"rollback": {"update service", "Roll back", "service rollback {service}", rollBack, ""},
+	"return":   {"update service", "Roll back to this revision", "service rollback --to {revision} {service}", rollBackTo, ""},
+	"stop":     {"update service", "Stop", "service stop {service}", changeState(manage.Client.Stop), ""},
+	"start":    {"update service", "Start", "service start {service}", changeState(manage.Client.Start), ""},
+	"run":      {"update service", "Run now", "service run {service}", runJob, ""},
+	"promote":  {"update service", "Promote", "service update --promote {service}", promoteCanary, ""},
+	"abort":    {"update service", "Abort", "service update --abort {service}", abortCanary, ""},
+	"remove": {
+		"remove service", "Remove", "service rm {service}", removeService,
+		"Removing the service cannot be undone: its revisions are deleted too. Volumes are kept.",
+	},
+	"drain":    {"update node", "Drain", "node update --availability drain {node}", drainNode, ""},
+	"activate": {"update node", "Activate", "node update --availability active {node}", activateNode, ""},
+	"manager":  {"update node", "Promote to manager", "node promote {node}", setRole(swarm.NodeRoleManager), ""},
+	"worker": {
+		"update node", "Demote to worker", "node demote {node}", setRole(swarm.NodeRoleWorker),
+		"The node will no longer keep a copy of the cluster state, and cannot serve this console. Make sure that enough managers remain.",
+	},
+	"forget": {
+		"remove node", "Remove from the swarm", "node rm {node}", removeNode,
+		"Tasks assigned to this node move to other nodes.",
+	},
+}
+
+// button is an action together with the values for its placeholders. HTML templates render it as a button.
+type button struct {
+	action
+	Name   string
+	Values map[string]string
+}
+
+// Label returns the text of the button.
+func (b button) Label() string { return b.label }
+
+// Ask returns the warning that the user must confirm before the action runs, or "" if there is no warning.
+func (b button) Ask() string { return b.ask }
+
+// Allowed reports whether the user has the permission that the button's action requires.
+func (b button) Allowed(r rights) bool { return r.May(b.needs) }
+
+// Command returns the button's command line with the known values filled in. The remaining placeholders are
+// left for the browser to fill in.
+func (b button) Command() string { return "shoal " + fill(b.command, b.Values, shellWord) }
+
+var placeholder = regexp.MustCompile(`\{[a-z]+\}`)
+
+func fill(command string, values map[string]string, quote func(string) string) string {
+	return placeholder.ReplaceAllStringFunc(command, func(p string) string {
+		if v, ok := values[p[1:len(p)-1]]; ok {
+			return quote(v)
+		}
+		return p
+	})
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=-]+$`)
+
+// shellWord quotes a value for a shell.
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// check returns an error if the form does not have a value for each placeholder of the command.
+func (a action) check(form url.Values) error {
+	for _, p := range placeholder.FindAllString(a.command, -1) {
+		if field := p[1 : len(p)-1]; form.Get(field) == "" {
+			return errdefs.ErrInvalidArgument.WithMessage(field + " is missing")
+		}
+	}
+	return nil
+}
+
+// maxForm limits the size of a form that a browser submits. It allows for a stack file with its configs.
+const maxForm = 4 << 20
+
+// result is the outcome of an action, with the text that its command would print.
+type result struct {
+	OK   bool   `json:"ok"`
+	Text string `json:"text"`
+	Back string `json:"-"`
+}
+
+// act handles a form submitted by a button in the web console, and runs the button's action.
+func (s *console) act(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	done := result{Back: r.Referer()}
+	a, ok := actions[r.PathValue("action")]
+	err := r.ParseForm()
+	switch {
+	case !ok:
+		err = errNoPage
+	case err == nil:
+		err = a.check(r.PostForm)
+	}
+	if err != nil {
+		done.Text = err.Error()
+	} else {
+		done = s.start(r, a)
+		done.Back = r.Referer()
+	}
+	if strings.Contains(r.Header.Get("Accept"), "application/json") {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(done) // The error is ignored because the browser may have disconnected.
+		return
+	}
+	s.page(page{template: "done", title: "Result", load: func(*visit) (any, error) { return done, nil }}).ServeHTTP(w, r)
+}
+
+const (
+	// commandTimeout is the timeout for a command. It is long because promoting a canary replaces the tasks one
+	// at a time.
+	commandTimeout = time.Hour
+	// commandOutputWait is how long a browser request waits for the output of a command.
+	commandOutputWait = 5 * time.Second
+)
+
+// start runs a command that continues in the background if the browser disconnects or the command takes long,
+// so that its work is not left half done. Each API request of the command is checked against the permissions
+// that the user has at that moment.
+func (s *console) start(r *http.Request, a action) result {
+	v, err := s.visit(r)
+	if err != nil {
+		return result{Text: err.Error()}
+	}
+	o := &operation{form: r.PostForm}
+	o.Client = manage.Client{Docker: v.conn, Cluster: v.cluster, OnWarning: o.print}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), commandTimeout)
+	done := make(chan result, 1)
+	go func() {
+		defer cancel()
+		defer v.conn.Close()
+		err := s.recovering(a.command, func() error { return a.run(ctx, o) })
+		if err != nil {
+			o.print(err.Error())
+		}
+		done <- result{OK: err == nil, Text: o.output.String()}
+	}()
+	select {
+	case r := <-done:
+		return r
+	case <-time.After(commandOutputWait):
+		return result{OK: true, Text: "This operation takes a while and continues in the background. The page shows its progress."}
+	}
+}
+
+// recovering calls f and converts a panic into an error. The console's actions run in the background, outside
+// of the HTTP request that starts them, so a panic would otherwise crash the daemon.
+func (s *console) recovering(command string, f func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			s.log.Error("console command panicked", zap.String("command", command), zap.Any("panic", p), zap.ByteString("stack", debug.Stack()))
+			err = errors.New("the command failed: see the daemon's log")
+		}
+	}()
+	return f()
+}

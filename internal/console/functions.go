@@ -1,0 +1,93 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"net"
+	"strings"
+	"time"
+
+	"shoal/cluster/api"
+)
+
+// functions returns the functions that the HTML templates can call.
+func (s *console) functions() template.FuncMap {
+	return template.FuncMap{
+		"action":      actionWords,
+		"addresses":   addressesOf,
+		"allows":      allows,
+		"bytes":       func(n uint64) string { return size(float64(n)) },
+		"close":       s.mark.close,
+		"date":        func(t time.Time) string { return t.UTC().Format("2 Jan 2006") },
+		"differences": readableDifferences,
+		"do":          do,
+		"image":       withoutDigest,
+		"brief":       withoutRegistry,
+		"joined":      strings.Join,
+		"open":        s.mark.open,
+		"plural":      plural,
+		"seen":        s.mark.seen,
+		"short":       short,
+		"tabs":        tabs,
+		"when":        when,
+	}
+}
+
+// do returns the button for an action. The arguments are the action's name followed by key-value pairs.
+func do(name string, pairs ...any) (button, error) {
+	a, ok := actions[name]
+	if !ok || len(pairs)%2 != 0 {
+		return button{}, fmt.Errorf("unknown action %q, or odd number of key-value arguments (%d)", name, len(pairs))
+	}
+	b := button{action: a, Name: name, Values: map[string]string{}}
+	for i := 0; i < len(pairs); i += 2 {
+		b.Values[fmt.Sprint(pairs[i])] = fmt.Sprint(pairs[i+1])
+	}
+	return b, nil
+}
+
+// when returns an HTML time element. The browser displays it in the user's time zone as a relative time, such
+// as "5 minutes ago".
+func when(t time.Time) template.HTML {
+	if t.IsZero() {
+		return ""
+	}
+	utc := t.UTC()
+	return template.HTML(fmt.Sprintf(`<time datetime="%s">%s</time>`, utc.Format(time.RFC3339), utc.Format("2006-01-02 15:04 UTC"))) //nolint:gosec // digits
+}
+
+func plural(n any, one, many string) string {
+	if fmt.Sprint(n) == "1" {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
+}
+
+// address is a URL or published port at which a service can be reached. URL is empty if a browser cannot open
+// the address.
+type address struct{ URL, Text string }
+
+// addressesOf returns the URLs of a service's reverse proxy routes, and the service's published ports on the
+// given host.
+func addressesOf(s api.ServiceOverview, host string) (out []address) {
+	for _, url := range s.Addresses {
+		_, name, _ := strings.Cut(url, "://")
+		out = append(out, address{url, name})
+	}
+	for _, p := range s.Ports {
+		out = append(out, address{portLink(host, p), ":" + strings.TrimSuffix(p, "/tcp")})
+	}
+	return out
+}
+
+// portLink returns the URL for a published port such as 8080/tcp. It returns "" if a browser cannot open the port.
+func portLink(host, port string) string {
+	number, protocol, _ := strings.Cut(port, "/")
+	if protocol != "tcp" || host == "" {
+		return ""
+	}
+	if number == "443" {
+		return "https://" + host
+	}
+	return "http://" + net.JoinHostPort(host, number)
+}

@@ -1,0 +1,135 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/service/health"
+	"shoal/service/manage"
+)
+
+// operation is one execution of an action that a user started in the web console. It runs with that user's
+// permissions.
+type operation struct {
+	manage.Client
+	form   url.Values
+	output capturedOutput
+}
+
+// actionFunc performs an action that a user started in the web console. It prints the same output as the
+// equivalent CLI command with --detach, because the web page already shows the progress.
+type actionFunc func(ctx context.Context, o *operation) error
+
+func (o *operation) service() string   { return o.form.Get("service") }
+func (o *operation) node() string      { return o.form.Get("node") }
+func (o *operation) print(line string) { o.output.addLine(line) }
+
+// report prints the given line if err is nil, meaning that the action succeeded. It returns err unchanged.
+func (o *operation) report(line string, err error) error {
+	if err == nil {
+		o.print(line)
+	}
+	return err
+}
+
+func scaleService(ctx context.Context, o *operation) error {
+	n, err := manage.ParseReplicas(o.form.Get("replicas"))
+	if err == nil {
+		_, err = o.Scale(ctx, o.service(), n)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.service(), err)
+	}
+	o.print(fmt.Sprintf("%s scaled to %d", o.service(), n))
+	return nil
+}
+
+// changeState returns the action that starts, stops or restarts a service.
+func changeState(change func(manage.Client, context.Context, string) (id, nothing string, err error)) actionFunc {
+	return func(ctx context.Context, o *operation) error {
+		_, nothing, err := change(o.Client, ctx, o.service())
+		switch {
+		case err != nil:
+			return fmt.Errorf("%s: %w", o.service(), err)
+		case nothing != "":
+			o.print(o.service() + " " + nothing)
+		default:
+			o.print(o.service())
+		}
+		return nil
+	}
+}
+
+func rollBack(ctx context.Context, o *operation) error {
+	_, err := o.RollBack(ctx, o.service())
+	return o.report(o.service(), err)
+}
+
+func rollBackTo(ctx context.Context, o *operation) error {
+	_, err := o.RollBackTo(ctx, o.service(), o.form.Get("revision"))
+	return o.report(o.service(), err)
+}
+
+func runJob(ctx context.Context, o *operation) error {
+	if _, err := o.RunJob(ctx, o.service()); err != nil {
+		return fmt.Errorf("%s: %w", o.service(), err)
+	}
+	o.print(o.service())
+	return nil
+}
+
+// promoteCanary updates a service to the version that its canary runs. It always waits for the update to
+// finish, because the canary must keep running until the service has converged.
+func promoteCanary(ctx context.Context, o *operation) error {
+	return o.report(o.PromoteCanary(ctx, o.service(), func(id, name string) error {
+		return o.Wait(ctx, id, name, health.NewWatch(name), manage.WaitOptions{})
+	}))
+}
+
+func abortCanary(ctx context.Context, o *operation) error {
+	return o.report(o.AbortCanary(ctx, o.service()))
+}
+
+func removeService(ctx context.Context, o *operation) error {
+	return o.report(o.service(), o.Docker.ServiceRemove(ctx, o.service()))
+}
+
+func drainNode(ctx context.Context, o *operation) error {
+	node, _, err := o.CheckDrain(ctx, o.node())
+	if err != nil {
+		return err
+	}
+	// Drain the node even if its volumes cannot be listed. The leader may run a release that cannot list
+	// volumes, or the user may not have permission to list them.
+	if volumes, err := o.VolumesOn(ctx, node.ID); err == nil {
+		if pinned := manage.PinnedServices(node.Description.Hostname, volumes); pinned != "" {
+			o.print(pinned + manage.PinnedServicesWait)
+		}
+	}
+	return o.setAvailability(ctx, swarm.NodeAvailabilityDrain)
+}
+
+func activateNode(ctx context.Context, o *operation) error {
+	return o.setAvailability(ctx, swarm.NodeAvailabilityActive)
+}
+
+func (o *operation) setAvailability(ctx context.Context, availability swarm.NodeAvailability) error {
+	_, err := o.ChangeNode(ctx, o.node(), func(n *swarm.NodeSpec) (bool, error) {
+		n.Availability = availability
+		return true, nil
+	})
+	return o.report(o.node(), err)
+}
+
+func setRole(role swarm.NodeRole) actionFunc {
+	return func(ctx context.Context, o *operation) error {
+		return o.report(o.SetRole(ctx, o.node(), role))
+	}
+}
+
+func removeNode(ctx context.Context, o *operation) error {
+	return o.report(o.node(), o.Docker.NodeRemove(ctx, o.node(), swarm.NodeRemoveOptions{}))
+}

@@ -1,0 +1,59 @@
+package console
+
+import "slices"
+
+// pages returns all console pages, keyed by URL pattern.
+func (s *console) pages() map[string]page {
+	return map[string]page{
+		"/{$}":                  {template: "overview", title: "Overview", load: overview},
+		"/services/{name}":      {template: "service", title: "Service", section: "overview", load: service},
+		"/nodes":                {template: "nodes", title: "Nodes", load: nodes},
+		"/nodes/{name}":         {template: "node", title: "Node", section: "nodes", load: node},
+		"/join":                 {template: "join", title: "Add a node", section: "nodes", load: join},
+		"/networks":             {template: "networks", title: "Networks", load: networks},
+		"/routes":               {template: "routes", title: "Routes", load: httpRoutes},
+		"/files":                {template: "files", title: "Secrets and configs", load: files},
+		"/configs/{name}":       {template: "config", title: "Config", section: "files", load: config},
+		"/access":               {template: "access", title: "Access", load: access},
+		"/access/log":           {template: "log", title: "Audit log", section: "access", load: audit},
+		"/deploy":               {template: "deploy", title: "Deploy", load: draftOf},
+		"/services/{name}/file": {template: "deploy", title: "Stack file", section: "overview", load: draftOf},
+		"/deploy/{name}":        {template: "deployment", title: "Deployment", section: "deploy", load: s.deployment},
+		"/logs":                 {template: "logs", title: "Logs", load: logs},
+		"/tasks/{id}/shell":     {template: "shell", title: "Shell", section: "overview", load: shell},
+	}
+}
+
+// tab is an entry in the console's navigation bar.
+type tab struct {
+	section, Path, Label string
+	// needs is the permission required to see the tab, in the form that rights.May accepts. It is empty if no
+	// permission is required.
+	needs   string
+	Current bool
+}
+
+// tabs returns the navigation entries for a page, omitting the entries that the user lacks permission for. If
+// a section has several entries, only the first permitted entry is returned.
+func tabs(on pageTemplateData) (out []tab) {
+	for _, t := range []tab{
+		{"overview", "./", "Services", "read service", false},
+		{"logs", "logs", "Logs", "read service", false},
+		{"deploy", "deploy", "Deploy", "create service", false},
+		{"nodes", "nodes", "Nodes", "read node", false},
+		{"networks", "networks", "Networks", "read network", false},
+		{"routes", "routes", "Routes", "read service", false},
+		{"files", "files", "Secrets and configs", "read secret", false},
+		{"files", "files", "Secrets and configs", "read config", false},
+		{"access", "access", "Access", "read token", false},
+		{"access", "access", "Access", "read quota", false},
+		{"access", "access/log", "Access", "read audit", false},
+	} {
+		known := slices.ContainsFunc(out, func(o tab) bool { return o.section == t.section })
+		if !known && (t.needs == "" || on.Rights.May(t.needs)) {
+			t.Current = t.section == on.Section
+			out = append(out, t)
+		}
+	}
+	return out
+}

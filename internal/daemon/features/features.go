@@ -1,0 +1,83 @@
+// Package features lists the daemon's feature modules, such as volumes, builds and alerts. To register a new
+// module, add one line to the function All.
+package features
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/acme"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
+	"shoal/service/admission"
+	"shoal/service/alert"
+	"shoal/service/auditapi"
+	"shoal/service/buildapi"
+	"shoal/service/clusterapi"
+	"shoal/service/feature"
+	"shoal/service/fileapi"
+	"shoal/service/floatingip"
+	"shoal/service/gitapi"
+	"shoal/service/hookapi"
+	"shoal/service/imagecopies"
+	"shoal/service/networkapi"
+	"shoal/service/policy/facts"
+	"shoal/service/releaseapi"
+	"shoal/service/routeapi"
+	"shoal/service/serviceapi"
+	"shoal/service/volumeapi"
+	"shoal/service/volumes"
+)
+
+// Parts holds the manager components, such as the volume controller and the certificate manager, that the
+// background jobs of feature modules need in addition to the object that implements the cluster API
+// (Control).
+type Parts struct {
+	NodeID       string
+	Volumes      *volumes.Controller
+	ImageCopies  *imagecopies.Controller
+	Domains      *routeapi.Hosts
+	Certificates *acme.Manager
+	AuditKeeper  *audit.Keeper
+	AuditSender  *audit.Sender
+	Git          gitapi.Leader
+	// Links asks nodes which IP addresses are already in use on their local networks.
+	Links floatingip.Links
+	// Disks returns the file systems of the nodes that answer, by node ID.
+	Disks func(context.Context) map[string]api.FileSystem
+	// Partitioned reports whether so many nodes have stopped responding that the likely cause is the leader's
+	// own network connection.
+	Partitioned func() bool
+	Log         *zap.Logger
+}
+
+// All returns all of the daemon's feature modules, such as volumes, builds and alerts. It only passes the
+// given manager components to the modules, and does not call those components.
+func All(p Parts) feature.List {
+	p.Git.Registries = newRegistries
+	return feature.List{
+		clusterapi.Feature(p.Partitioned),
+		clusterapi.AccessFeature(),
+		clusterapi.FloatingIPFeature(p.Links, p.NodeID, p.Log),
+		auditapi.Feature(p.AuditKeeper, p.AuditSender),
+		serviceapi.Feature(newRegistries),
+		networkapi.Feature(),
+		routeapi.Feature(p.Domains, p.Certificates),
+		fileapi.Feature(),
+		volumeapi.Feature(p.Volumes),
+		admission.Feature(),
+		buildapi.Feature(),
+		imagecopies.Feature(p.ImageCopies),
+		releaseapi.Feature(),
+		gitapi.Feature(p.Git),
+		hookapi.Feature(newRegistries),
+		alert.Feature(p.Disks),
+	}
+}
+
+// Endpoints returns the API endpoint handlers of all feature modules. The handlers can be created without a
+// manager's components.
+func Endpoints() []feature.Handler { return All(Parts{}).Endpoints() }
+
+func newRegistries() serviceapi.Registries { return facts.New() }

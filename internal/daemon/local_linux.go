@@ -1,0 +1,128 @@
+package daemon
+
+import (
+	"path/filepath"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/cluster/rpc"
+	"shoal/cluster/session"
+	"shoal/internal/membership"
+	"shoal/internal/nodenet"
+	"shoal/network/dns"
+	"shoal/network/floating"
+	"shoal/network/inuse"
+	"shoal/network/overlay"
+	"shoal/network/plugin"
+	"shoal/network/underlay"
+	"shoal/network/wireguard"
+	"shoal/task"
+	"shoal/task/docker"
+	"shoal/task/imagegc"
+	"shoal/task/images"
+	"shoal/task/lease"
+	"shoal/task/usage"
+	"shoal/task/volume"
+)
+
+// local contains the components that work without contact to other nodes: tasks and networks.
+type local struct {
+	attachments *plugin.Attachments
+	plugin      *plugin.Plugin
+	wireguard   *wireguard.Device // nil if this node does not support cluster networks
+	underlay    *underlay.Device
+	nodenet     *nodenet.Network
+	net         network
+	nameServer  nameServer
+	mesh        *mesh
+	engine      *docker.Executor
+	inUse       *inuse.Watcher
+	floating    *floating.Holder
+	worker      *task.Worker
+	leases      lease.Host
+	usage       *usage.Sampler
+	images      *imagegc.Collector    // runs only if the node can contact the managers
+	state       func() *api.NodeState // returns the last desired state from the managers; nil before the first state arrives
+	session     sessionState
+	log         *zap.Logger
+}
+
+// newLocal constructs the components that run this node's tasks and networks. The parameters for contacting
+// the leader (ask) and for downloading images from other nodes (fetcher) are nil on a manager that is locked
+// by autolock.
+func (h *host) newLocal(
+	id membership.Identity, state func() *api.NodeState, ask rpc.Target, fetcher *images.Fetcher, outbox *session.Outbox,
+) *local {
+	l := &local{
+		mesh:       h.mesh,
+		engine:     h.engine,
+		net:        noNetwork{},
+		nameServer: noNameServer{},
+		leases:     leaseHost(h.cfg.DataDir),
+		usage:      h.newUsage(state),
+		images:     h.newImageGC(state, ask),
+		state:      state,
+		log:        h.log,
+	}
+	l.session.starts = h.metrics.Sessions
+	h.addNetworks(l, id, ask)
+	h.addWorker(l, fetcher, outbox)
+	return l
+}
+
+// addNetworks constructs the overlay, DNS, the network driver and the floating IPs.
+func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
+	dir := filepath.Join(h.cfg.DataDir, "network")
+	l.attachments = plugin.NewAttachments(plugin.AttachmentsConfig{
+		State:        l.state,
+		Ask:          ask,
+		Names:        h.engine.NamesAt,
+		FailedStarts: h.engine.FailedStarts,
+		Start:        h.engine.Start,
+		Log:          h.log,
+	})
+	var keys *wireguard.NodeKeys
+	if h.mesh.networkless == "" {
+		l.wireguard = newWireGuard()
+		keys = wireguard.NewNodeKeys(l.wireguard, h.log)
+		l.net = overlay.New(h.log.Named("overlay"),
+			overlay.WithBridges(h.engine.Bridges), overlay.WithFirewalld(), overlay.WithEncryption(l.wireguard, keys))
+		l.nameServer = dns.New(dir, h.log.Named("dns"))
+	}
+	h.addUnderlay(l, id, keys)
+	l.plugin = plugin.New(plugin.Config{
+		StateDir:  dir,
+		Addresses: l.attachments,
+		Ports:     containerPorts{h.mesh, h.engine, l.state},
+		Closed:    l.net.Closed,
+		Log:       h.log.Named("plugin"),
+	})
+	l.inUse = inuse.New(h.engine.Ranges, h.log)
+	l.floating = floating.New(floating.Config{
+		NodeID:   id.NodeID,
+		Hostname: hostname(),
+		Command:  h.cfg.AddressCommand,
+		Log:      h.log.Named("address"),
+	})
+}
+
+// addWorker constructs the worker, which runs the tasks. It needs the network driver.
+func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outbox) {
+	executor := task.Executor(h.engine)
+	if fetcher != nil {
+		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
+	}
+	executor = volume.NewExecutor(executor, h.engine)
+	l.worker = task.New(task.Config{
+		Executor:     startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
+		Report:       reportTo(l.usage.Report, outbox.Report),
+		StateDir:     workerDir(h.cfg.DataDir),
+		Booted:       booted(time.Now()),
+		RestoreFiles: h.engine.RestoreFiles,
+		Leases:       lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
+		Log:          h.log,
+	})
+	l.worker.Online(false) // The node is offline until a session with the leader starts.
+}

@@ -1,0 +1,48 @@
+package daemon
+
+import (
+	"net/http"
+	"slices"
+
+	"shoal/cluster/rpc"
+	"shoal/internal/doctor/collect"
+	"shoal/internal/httpapi"
+	"shoal/internal/membership"
+	"shoal/internal/nodenet"
+	"shoal/task/images"
+	"shoal/task/volume"
+)
+
+// endpoints returns all HTTP endpoints that a manager serves to other nodes. The parameter common lists the
+// endpoints that workers also serve.
+func (m *manager) endpoints(common []rpc.Endpoint, api, console http.Handler) []rpc.Endpoint {
+	own := []rpc.Endpoint{
+		rpc.SessionStream.Handle(m.sessions),
+		rpc.SessionAnswerStream.Handle(m.sessions),
+		rpc.IdentityCall.Handle(m.sessions.AnswerIdentity),
+		membership.JoinCall.HandleScreened(m.AnswerJoin, m.ScreenJoin),
+		membership.TokenCall.Handle(m.AnswerToken),
+		membership.RenewCall.Handle(m.AnswerRenew),
+		membership.ExpiredCall.Handle(m.AnswerExpired),
+		membership.LeaveCall.HandleFromNode(m.AnswerLeave),
+		nodenet.RegisterCall.HandleFromNode(m.answerRegister),
+		imageSourcesCall.HandleFromNode(m.answerImageSources),
+		imageTurnCall.HandleFromNode(m.nodes.ImageTurn),
+		imagePermitCall.Handle(m.answerImagePermit),
+		membership.ProgressCall.Handle(m.AnswerProgress),
+		membership.LockCall.Handle(m.AnswerLock),
+	}
+	mounts := []rpc.Endpoint{
+		rpc.ForwardedAPI.Handle(httpapi.Forwarded(api)),
+		consoleMount.Handle(console),
+	}
+	return slices.Concat(own, m.features().NodeCalls(m.control), common, mounts)
+}
+
+// workerEndpoints returns all HTTP endpoints of a worker's port.
+func workerEndpoints(
+	prober *collect.Prober, epoch membership.FollowedEpoch, managers *rpc.Managers, own *images.Source, data *volume.Agent,
+) []rpc.Endpoint {
+	epochCalls := []rpc.Endpoint{membership.EpochCall.Handle(epoch.AnswerEpoch(managers))}
+	return slices.Concat(prober.Calls(), epochCalls, own.Calls(), data.Calls())
+}

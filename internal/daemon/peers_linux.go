@@ -1,0 +1,82 @@
+package daemon
+
+import (
+	"net/netip"
+
+	"github.com/docker/docker/api/types/swarm"
+	"go.uber.org/zap"
+
+	"shoal/cluster"
+	"shoal/cluster/api"
+	"shoal/cluster/gossip"
+	"shoal/cluster/rpc"
+	"shoal/cluster/store"
+	"shoal/internal/membership"
+	"shoal/internal/metrics"
+)
+
+// peers contains this node's knowledge of the other nodes, and its connections to them.
+type peers struct {
+	managers *rpc.Managers
+	hosts    *gossip.Gossip
+	store    *store.Store // state of the cluster; nil on a worker
+	node     *cluster.Node
+	client   *rpc.Client
+}
+
+func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState, figures *metrics.Metrics, log *zap.Logger) *peers {
+	id := plan.Record.Get()
+	p := &peers{managers: rpc.NewManagers(id.Managers).For(id.Addrs())}
+	if plan.Role() == swarm.NodeRoleManager {
+		p.store = store.New()
+	}
+	var reach cluster.Reach
+	// Do not translate node addresses between IPv4 and IPv6 if the nodes are connected by a WireGuard
+	// network. The translation (rpc.Reach) would replace a node's external IPv6 address with its address
+	// inside that network.
+	if !id.Underlay.On() {
+		reach = rpc.Reach(p.store, state, p.managers)
+	}
+	advertise, _ := netip.ParseAddrPort(id.AdvertiseAddr) // The address was validated when the identity was loaded.
+	p.hosts = gossip.New(gossip.Config{
+		NodeID:    id.NodeID,
+		ClusterID: id.ClusterID,
+		KeyFile:   gossip.KeyFile{DataDir: dataDir, Key: plan.KeyStore.DataKey()},
+		Advertise: func() netip.AddrPort { return advertise },
+		Peers:     func() []gossip.Peer { return gossip.PeersOf(state(), p.managers.List()) },
+		Admit:     func(nodeID string) bool { return state().Knows(nodeID) },
+		Reach:     reach,
+		Underlay:  id.Underlay.On(),
+		Logger:    log,
+	})
+	conf := cluster.NodeConfig{
+		DataDir:     dataDir,
+		Credentials: plan.Credentials,
+		ListenAddr:  id.ListenAddr,
+		Start:       plan.Start,
+		After:       id.Epoch,
+		Reach:       reach,
+		Links:       p.hosts.Link,
+		Resolve:     rpc.Resolver(p.hosts, p.store, p.managers),
+		Logger:      log,
+	}
+	if p.store != nil {
+		conf.Key = plan.KeyStore.DataKey()
+		conf.Machine = p.store
+		conf.Nodes = p.store
+	}
+	p.node = cluster.NewNode(conf)
+	if p.store != nil {
+		p.store.Connect(timedProposer{p.node.Raft, figures.Commit})
+	}
+	p.client = rpc.NewClient(rpc.ClientConfig{
+		Self:     swarm.Peer{NodeID: id.NodeID, Addr: id.AdvertiseAddr},
+		Cluster:  p.node,
+		Managers: p.managers,
+		Hosts:    p.hosts,
+		Resolve:  conf.Resolve,
+		Reach:    p.hosts,
+		Links:    p.hosts.Link,
+	})
+	return p
+}

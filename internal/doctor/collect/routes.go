@@ -1,0 +1,23 @@
+package collect
+
+import (
+	"cmp"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/internal/doctor"
+	"shoal/service/health"
+	"shoal/service/routeapi"
+)
+
+// failingRoutes returns the services whose routes do not serve, sorted by name.
+func failingRoutes(v *store.View) (all []doctor.FailingRoute) {
+	for s := range v.Services.All() {
+		if verdict := health.OfRoutes(routeapi.Health(v, s).Status()); verdict.Condition == api.Failing {
+			all = append(all, doctor.FailingRoute{Service: s.Spec.Name, Why: verdict.Why})
+		}
+	}
+	slices.SortFunc(all, func(a, b doctor.FailingRoute) int { return cmp.Compare(a.Service, b.Service) })
+	return all
+}

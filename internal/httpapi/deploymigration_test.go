@@ -1,0 +1,128 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/deploy"
+)
+
+// addJobTask stores a task for the current run of the job "migrate".
+func (s shop) addJobTask(state swarm.TaskState) {
+	job := s.service("migrate")
+	s.must(s.node.store.Update(s.t.Context(), func(tx *store.Tx) error {
+		return tx.Put(&api.Task{
+			Meta: api.Meta{ID: api.NewID()}, ServiceID: job.ID, Revision: job.Revision, Iteration: new(job.JobStatus.JobIteration.Index),
+			DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: state, Timestamp: time.Now()},
+		})
+	}))
+}
+
+func TestDeploymentRetriesOnlyFailedJobs(t *testing.T) {
+	const file = `services: {migrate: {image: "app:1", deploy: {mode: replicated-job}}}`
+	for name, c := range map[string]struct {
+		// The job gets these tasks before the plan is made, and between the plan and the first write.
+		before, meanwhile swarm.TaskState
+		retried           bool
+	}{
+		"failed":                   {swarm.TaskStateFailed, "", true},
+		"completed":                {swarm.TaskStateComplete, "", false},
+		"has not started":          {swarm.TaskStatePending, "", false},
+		"fails after the plan":     {swarm.TaskStatePending, swarm.TaskStateFailed, true},
+		"restarts after the plan":  {swarm.TaskStateFailed, swarm.TaskStateStarting, false},
+		"completes after the plan": {swarm.TaskStateFailed, swarm.TaskStateComplete, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, options := newShop(t), deploy.Options{Detach: true}
+			s.must(s.deploy(file, options, nil))
+			s.addJobTask(c.before)
+			run := s.service("migrate").JobStatus.JobIteration
+			s.must(s.deploy(file, options, func(e deploy.Event) {
+				applying, ok := e.(deploy.Applying)
+				if !ok {
+					return
+				}
+				if applying.Plan.Empty() == (c.before == swarm.TaskStateFailed) {
+					t.Errorf("the plan is %+v", applying.Plan.Changes)
+				}
+				if c.meanwhile != "" {
+					s.addJobTask(c.meanwhile)
+				}
+			}))
+			if retried := s.service("migrate").JobStatus.JobIteration != run; retried != c.retried {
+				t.Errorf("the job has a new run: %v", retried)
+			}
+		})
+	}
+}
+
+func TestPruneWaitsForCommand(t *testing.T) {
+	const web = `web: {image: "app:%d", deploy: {labels: {shoal.before: migrate}}}`
+	for name, c := range map[string]struct {
+		// settings are those of the service that is pruned, and of the service that is added.
+		settings string
+		stays    bool
+	}{
+		"nothing in common": {"user: app", true},
+		"same port":         {`ports: ["8080:80"]`, false},
+		"same volume":       {`volumes: ["data:/data"]`, false},
+		"same alias":        {"networks: {default: {aliases: [db]}}", false},
+	} {
+		for _, detach := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", detach=", detach), func(t *testing.T) {
+				s := newShop(t)
+				file := func(version int, other string) string {
+					return fmt.Sprintf("{volumes: {data: {}}, services: {"+web+", %s: {image: 'other:1', %s}}}", version, other, c.settings)
+				}
+				succeed := func() {
+					s.edit("web", func(n *api.Service) {
+						n.Hold = nil
+						n.ClearUpdate()
+					})
+				}
+				s.must(s.deploy(file(1, "old"), deploy.Options{}, once[deploy.Progress](succeed)))
+
+				options, warned := deploy.Options{Prune: true, Detach: detach}, false
+				fail := once[deploy.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) })
+				err := s.deploy(file(2, "new"), options, func(e deploy.Event) {
+					fail(e)
+					warning, _ := e.(deploy.Warning)
+					warned = warned || strings.Contains(warning.Text, "shop_old")
+				})
+				if stays := s.service("old") != nil; stays != c.stays || warned != c.stays {
+					t.Fatalf("the pruned service exists: %v, with a warning: %v, and the error %v", stays, warned, err)
+				}
+				if !c.stays {
+					return
+				}
+				if _, ok := errors.AsType[*deploy.RolloutError](err); !ok {
+					t.Errorf("the deployment ended with %v", err)
+				}
+				s.must(s.deploy(file(3, "new"), options, once[deploy.Progress](succeed)))
+				s.wantImages("new=other:1 web=app:3")
+			})
+		}
+	}
+}
+
+func TestPruneWaitsForJob(t *testing.T) {
+	s := newShop(t)
+	s.must(s.deploy(`services: {web: {image: "app:1"}, old: {image: "other:1"}}`, deploy.Options{}, nil))
+	const file = `
+services:
+  migrate: {image: "app:2", deploy: {mode: replicated-job}}
+  web: {image: "app:2", depends_on: {migrate: {condition: service_completed_successfully}}}
+`
+	s.must(s.deploy(file, deploy.Options{Prune: true}, once[deploy.Progress](func() {
+		s.wantImages("migrate=app:2 old=other:1 web=app:1")
+		s.addJobTask(swarm.TaskStateComplete)
+	})))
+	s.wantImages("migrate=app:2 web=app:2")
+}

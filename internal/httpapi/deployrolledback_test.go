@@ -1,0 +1,169 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/client"
+	"shoal/cluster/lib/registryauth"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+// movingTag is a cluster whose engine resolves every tag to the image that was pushed last. Images are numbered.
+type movingTag struct {
+	*harness
+	test   *testing.T
+	pushed atomic.Int32
+}
+
+// expiredLogin is a value of movingTag.pushed with which the registry refuses requests.
+const expiredLogin = -1
+
+func numberedDigest(n int32) string { return fmt.Sprintf("sha256:%064d", n) }
+
+// newMovingTag returns a cluster with the service shop_web, which runs image 1 of app:latest.
+func newMovingTag(t *testing.T) *movingTag {
+	m := &movingTag{test: t}
+	engine := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/networks"):
+			fmt.Fprint(w, "[]")
+		case !strings.Contains(r.URL.Path, "/distribution/"):
+			fmt.Fprint(w, "{}")
+		case m.pushed.Load() == expiredLogin:
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, `{"message":"denied: Your authorization token has expired. Reauthenticate and try again."}`)
+		default:
+			fmt.Fprintf(w, `{"Descriptor":{"digest":%q}}`, numberedDigest(m.pushed.Load()))
+		}
+	})
+	m.harness = newHarness(t, engine.host)
+	m.found()
+	m.pushed.Store(1)
+	if _, err := m.deploy("image: app", deploy.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// deploy deploys a stack whose only service has the given fields, and returns the warnings.
+func (m *movingTag) deploy(fields string, options deploy.Options) (warnings string, err error) {
+	ctx := m.test.Context()
+	file := strings.NewReader("services: {web: {" + fields + "}}")
+	project, err := compose.Load(ctx, compose.Input{Name: "shop", Files: []string{"-"}, Stdin: file, Dir: m.test.TempDir()})
+	if err != nil {
+		return "", err
+	}
+	stack, err := project.Stack("shop")
+	if err != nil {
+		return "", err
+	}
+	deployer := deploy.Deployer{Cluster: client.NewUnix(m.socket), OnEvent: func(e deploy.Event) {
+		if w, ok := e.(deploy.Warning); ok {
+			warnings += w.Text + "\n"
+		}
+	}}
+	options.Detach = true
+	err = deployer.Deploy(ctx, stack, options)
+	return warnings, err
+}
+
+// failWith deploys image 2, and rolls the service back.
+func (m *movingTag) failWith(fields string) {
+	m.test.Helper()
+	m.pushed.Store(2)
+	if _, err := m.deploy(fields, deploy.Options{}); err != nil {
+		m.test.Fatal(err)
+	}
+	m.checkRuns(2)
+	s := get[swarm.Service](m.harness, "/services/shop_web")
+	path := fmt.Sprintf("/services/shop_web/update?rollback=previous&version=%d", s.Version.Index)
+	if status, _, body := m.call("POST", path, "{}"); status != http.StatusOK {
+		m.test.Fatalf("rollback: %d %s", status, body)
+	}
+	m.checkRuns(1)
+}
+
+func (m *movingTag) checkRuns(n int32) {
+	m.test.Helper()
+	image := get[swarm.Service](m.harness, "/services/shop_web").Spec.TaskTemplate.ContainerSpec.Image
+	if !strings.HasSuffix(image, numberedDigest(n)) {
+		m.test.Fatalf("the service has image %s, want number %d", image, n)
+	}
+}
+
+func TestDeploymentOfARolledBackImage(t *testing.T) {
+	const (
+		same, otherTag = "image: app", "image: 'app:2'"
+		withA, withB   = "image: app, environment: [A=1]", "image: app, environment: [B=1]"
+	)
+	byHand, fromGit, forced := deploy.Options{}, deploy.Options{Unattended: true}, deploy.Options{RetryImages: true}
+	for name, test := range map[string]struct {
+		failed, next string
+		options      deploy.Options
+		want         string
+	}{
+		"same file":                   {same, same, byHand, "kept"},
+		"same file, forced":           {same, same, forced, "retried"},
+		"forced, as by shoal up":      {same, same, deploy.Options{RetryImages: true, ResolveImage: deploy.ResolveChanged}, "retried"},
+		"more replicas":               {same, same + ", deploy: {replicas: 2}", byHand, "kept"},
+		"changed service":             {same, withA, byHand, "retried"},
+		"other tag":                   {otherTag, otherTag, byHand, "retried"},
+		"failed settings":             {withA, withA, byHand, "retried"},
+		"failed settings, forced":     {withA, withA, forced, "retried"},
+		"commit":                      {same, same, fromGit, "kept"},
+		"commit with changed service": {same, withA, fromGit, "kept"},
+		"commit with other tag":       {otherTag, otherTag, fromGit, "refused"},
+		"commit with failed settings": {withA, withA, fromGit, "refused"},
+		"commit corrects settings":    {withA, withB, fromGit, "retried"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMovingTag(t)
+			m.failWith(test.failed)
+			warnings, err := m.deploy(test.next, test.options)
+			warned := strings.Contains(warnings, numberedDigest(2))
+			refused := err != nil && strings.Contains(err.Error(), numberedDigest(2))
+			if warned != (test.want == "kept") || refused != (test.want == "refused") || err != nil && !refused {
+				t.Fatalf("the image should be %s: warnings %q, error %v", test.want, warnings, err)
+			}
+			if test.want == "retried" {
+				m.checkRuns(2)
+			} else {
+				m.checkRuns(1)
+			}
+		})
+	}
+}
+
+func TestImageStaysRolledBackUntilANewOneIsPushed(t *testing.T) {
+	m := newMovingTag(t)
+	m.failWith("image: app")
+	commit := func(value string) {
+		if _, err := m.deploy("image: app, environment: [A="+value+"]", deploy.Options{Unattended: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, value := range []string{"1", "2", "2"} {
+		commit(value)
+		m.checkRuns(1)
+	}
+	m.pushed.Store(3)
+	commit("2")
+	m.checkRuns(3)
+}
+
+func TestDeploymentWarnsOfAnExpiredLogin(t *testing.T) {
+	m := newMovingTag(t)
+	m.pushed.Store(expiredLogin)
+	if warnings, err := m.deploy("image: app", deploy.Options{}); err != nil || !strings.Contains(warnings, registryauth.ExpiredLogin) {
+		t.Errorf("warnings %q, error %v", warnings, err)
+	}
+	m.checkRuns(1)
+}

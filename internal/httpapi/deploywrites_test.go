@@ -1,0 +1,196 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"go.uber.org/zap"
+
+	shoalcli "shoal/cli"
+)
+
+var updateWrites = flag.Bool("update-writes", false, "record the requests of deployments in testdata/deploywrites.txt")
+
+// write is a request that may change the cluster.
+type write struct{ method, path, query, body string }
+
+// writeRecorder serves the API on its own socket, and records the requests that may change the cluster.
+type writeRecorder struct {
+	socket string
+
+	mu     sync.Mutex
+	writes []write
+}
+
+var apiVersionPrefix = regexp.MustCompile(`^/v1\.\d+`)
+
+// recordWrites starts a cluster and a writeRecorder. Both stop when the test ends.
+func recordWrites(t *testing.T) (*harness, *writeRecorder) {
+	t.Helper()
+	// The engine has no networks of its own, and no images.
+	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch apiVersionPrefix.ReplaceAllString(r.URL.Path, "") {
+		case "/networks":
+			fmt.Fprint(w, "[]")
+		case "/info", "/_ping":
+			fmt.Fprint(w, "{}")
+		default:
+			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprint(w, `{"message":"not found"}`)
+		}
+	}))
+	t.Cleanup(engine.Close)
+	h := newHarness(t, "tcp://"+engine.Listener.Addr().String())
+	h.found()
+	recorder := &writeRecorder{socket: h.socket + "2"}
+	listener, err := net.Listen("unix", recorder.socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		recorder.record(r)
+		h.handler.ServeHTTP(w, r)
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = Serve(ctx, listener, handler, zap.NewNop()) })
+	t.Cleanup(func() {
+		cancel()
+		serving.Wait()
+	})
+	return h, recorder
+}
+
+func (w *writeRecorder) record(r *http.Request) {
+	dryRun := strings.HasSuffix(r.URL.Path, "/preview") || r.URL.Query().Has("dryRun")
+	if r.Method == http.MethodGet || r.Method == http.MethodHead || dryRun {
+		return
+	}
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	path := apiVersionPrefix.ReplaceAllString(r.URL.Path, "")
+	query := strings.ReplaceAll(r.URL.RawQuery, "=true", "=1") // The API reads both the same way.
+	w.writes = append(w.writes, write{r.Method, path, query, strings.TrimSpace(string(body))})
+}
+
+// take returns the writes since the last call.
+func (w *writeRecorder) take() []write {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	writes := w.writes
+	w.writes = nil
+	return writes
+}
+
+const recordedStack = `
+services:
+  app:
+    image: app:${TAG:-1}
+    networks: [back]
+    secrets: [key]
+    configs: [site]
+    depends_on: [db]
+  db:
+    image: db:1
+    networks: [back]
+    ports: ["8080:80"]
+networks:
+  back: {}
+secrets:
+  key: {file: key.txt}
+configs:
+  site: {file: site.txt}
+`
+
+// TestDeploymentWrites checks that deployments make the recorded writes in the recorded order, and print the recorded output.
+func TestDeploymentWrites(t *testing.T) {
+	golden, err := filepath.Abs("testdata/deploywrites.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, recorder := recordWrites(t)
+	t.Chdir(t.TempDir())
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("DOCKER_CONFIG", t.TempDir())
+	t.Setenv("DOCKER_HOST", noEngine)
+
+	const deploy = "stack deploy --detach --quiet --resolve-image never -c stack.yml"
+	const more = `{services: {cache: {image: "cache:1", networks: [front]}}, networks: {front: {}}}`
+	const portMoves = `{services: {db: {ports: !reset []}, admin: {image: "admin:1", networks: [back], ports: ["8080:80"]}}}`
+	var log strings.Builder
+	for _, step := range []struct {
+		name, command string
+		files         map[string]string
+	}{
+		{"first deployment", deploy + " shop", map[string]string{"stack.yml": recordedStack, "key.txt": "k1", "site.txt": "s1"}},
+		{"unchanged", deploy + " shop", nil},
+		{"unchanged, with credentials", deploy + " --with-registry-auth shop", nil},
+		{"changed image", deploy + " --env TAG=2 shop", nil},
+		{"changed secret", deploy + " --env TAG=2 shop", map[string]string{"key.txt": "k2"}},
+		{"changed config", deploy + " --env TAG=2 shop", map[string]string{"site.txt": "s2"}},
+		{"new network and service", deploy + " -c more.yml shop", map[string]string{"more.yml": more}},
+		{"changed network", deploy + " -c more.yml shop", map[string]string{"more.yml": "networks: {back: {enable_ipv6: true, internal: true}}"}},
+		{"prune, and a port moves", deploy + " -c more.yml --prune shop", map[string]string{"more.yml": portMoves}},
+		{"rollback", "stack rollback --detach --quiet --to 1 shop", nil},
+		{"preview", deploy + " --preview pr-1 shop", nil},
+		{"removal", "stack rm shop", nil},
+	} {
+		for name, text := range step.files {
+			if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var out bytes.Buffer
+		args := append([]string{"shoal", "--host", "unix://" + recorder.socket}, strings.Fields(step.command)...)
+		code := shoalcli.App{Build: testBuild}.Run(t.Context(), args, strings.NewReader(""), &out, &out)
+		fmt.Fprintf(&log, "# %s: exit code %d\n%s", step.name, code, out.String())
+		for _, w := range recorder.take() {
+			fmt.Fprintln(&log, strings.TrimSpace(fmt.Sprintf("> %s %s?%s %s", w.method, w.path, w.query, w.body)))
+		}
+	}
+
+	got := withStableIDs(log.String())
+	if *updateWrites {
+		if err := os.WriteFile(golden, []byte(got), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(golden)
+	if err != nil {
+		t.Fatal(err)
+	}
+	gotLines, wantLines := strings.Split(got+"(end)", "\n"), strings.Split(string(want)+"(end)", "\n")
+	for i := range min(len(gotLines), len(wantLines)) {
+		if gotLines[i] != wantLines[i] {
+			t.Fatalf("line %d differs; if that is intended, run the test with -update-writes\n got %s\nwant %s", i+1, gotLines[i], wantLines[i])
+		}
+	}
+}
+
+// withStableIDs numbers the random IDs in a text, and removes versions and times.
+func withStableIDs(text string) string {
+	numbers := map[string]int{}
+	text = regexp.MustCompile(`\b[a-z0-9]{25}\b`).ReplaceAllStringFunc(text, func(id string) string {
+		if numbers[id] == 0 {
+			numbers[id] = len(numbers) + 1
+		}
+		return fmt.Sprint("ID", numbers[id])
+	})
+	text = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d \S+`).ReplaceAllString(text, "TIME")
+	return regexp.MustCompile(`version=\d+`).ReplaceAllString(text, "version=N")
+}

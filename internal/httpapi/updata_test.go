@@ -1,0 +1,63 @@
+package httpapi
+
+import (
+	"testing"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+func mountingProject(mount string) string {
+	return "services: {web: {image: 'app:1', volumes: ['" + mount + "'], " + idle + "}}\nvolumes: {named: {}}"
+}
+
+func TestSwarmSemanticsKeepTheMountsOfUp(t *testing.T) {
+	for name, mount := range map[string]string{"data": "./data:/srv", "files": "./conf:/srv", "anonymous": "/srv"} {
+		t.Run(name, func(t *testing.T) {
+			u := newProjectUser(t, map[string]string{
+				"shop/compose.yaml": mountingProject(mount),
+				"shop/conf/a":       "a",
+				"shop/named.yaml":   mountingProject("named:/srv"),
+				"shop/none.yaml":    idleProject,
+			})
+			const up, deploy = "up --pull never --wait-timeout 60", "stack deploy --detach --resolve-image never shop -c "
+			u.run("shop", up, 0)
+			u.run("shop", deploy+"compose.yaml", 1, "--compose", "shoal service rm shop_web")
+			u.run("shop", deploy+"none.yaml", 1, "shoal service rm shop_web")
+			u.run("shop", "stack plan --resolve-image never shop -c compose.yaml", 1, "shoal service rm shop_web")
+			u.run("shop", deploy+"compose.yaml --compose", 0)
+			u.run("shop", deploy+"named.yaml", 0)
+
+			u.run("shop", up+" -p shop", 0)
+			u.run("shop", "service rm shop_web", 0)
+			u.run("shop", deploy+"none.yaml", 0)
+		})
+	}
+}
+
+func TestDownSaysHowEachVolumeIsDeleted(t *testing.T) {
+	u := newProjectUser(t, map[string]string{
+		"shop/compose.yaml": "services: {web: {image: 'app:1', volumes: ['./data:/a', 'db:/b']}}\nvolumes: {db: {}}",
+	})
+	for name, path := range map[string]string{"shop_db": "", "shop_data-c2bbd0": "./data"} {
+		volume := &api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: name, Labels: map[string]string{api.StackLabel: "shop", api.ProjectPathLabel: path}}
+		if err := u.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(volume) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	u.run("shop", "down -p shop", 0, "shop_db: to delete it, add --volumes", "shoal volume rm shop_data-c2bbd0", "!shoal volume rm shop_db")
+	u.run("", "down -p shop", 0, "shoal volume rm shop_db", "!add --volumes")
+}
+
+func TestUpInAFolderWithData(t *testing.T) {
+	const file = `services:
+  web: {image: "app:1", depends_on: [db]}
+  db: {image: "db:1", container_name: db, volumes: ["./pgdata:/var/lib/db"], deploy: {update_config: {monitor: 1ms}}}
+`
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": file, "shop/pgdata/PG_VERSION": "17"})
+	const up, prepare = "up --pull never --wait-timeout 60", " --no-deps --scale db=0 db"
+	u.run("shop", up, 1, "./pgdata/PG_VERSION", "shoal up"+prepare, "shoal run --like shop_db")
+	u.write("shop/compose.yaml", file+"x-shoal-paths: {./pgdata: volume}")
+	u.run("shop", up+prepare, 0, "shop_pgdata-", "!shop_web")
+	u.run("shop", up+" --scale db=2", 1, "container_name")
+}

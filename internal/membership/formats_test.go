@@ -1,0 +1,16 @@
+package membership
+
+import (
+	"testing"
+
+	"shoal/internal/test/golden"
+	"shoal/service/clusterapi"
+)
+
+func TestFormats(t *testing.T) {
+	golden.Check(t, map[string]any{
+		"node.json":    new(Identity),
+		"join-request": new(clusterapi.JoinRequest),
+		"credentials":  new(clusterapi.NodeCredentials),
+	})
+}

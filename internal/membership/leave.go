@@ -1,0 +1,143 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"go.uber.org/zap"
+
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/rpc"
+	"shoal/internal/nodenet"
+	"shoal/service/clusterapi"
+)
+
+func (l *nodeLoop) leave(ctx context.Context, force bool) error {
+	r, _ := l.Current()
+	if r == nil {
+		return errNotIn
+	}
+	if LoadRefusal(l.dir) != nil {
+		// Do not notify the managers. Another machine has this node's identity, and the managers would
+		// conclude that the other machine is leaving.
+		return l.stopAndClean()
+	}
+	p := r.Parts()
+	if p.Manager != nil {
+		refusal := managerLeaveError(p.Manager.Remaining())
+		if !force {
+			return refusal
+		}
+		l.log.Warn("leaving although the cluster refused the demotion", zap.Error(refusal))
+	}
+	if err := p.announceLeave(ctx); err != nil {
+		if !force && p.Manager == nil {
+			l.log.Warn("leaving without notifying the managers; they will see this node as Down", zap.Error(err))
+		} else {
+			l.log.Warn("leaving without notifying the managers", zap.Error(err))
+		}
+	}
+	return l.stopAndClean()
+}
+
+// managerLeaveError returns the error for a manager that tries to leave without --force. It uses Swarm's wording where
+// Swarm has an equivalent message.
+func managerLeaveError(rest clusterapi.RemainingManagers) error {
+	const is = "You are attempting to leave the swarm on a node that is participating as a manager. "
+	switch {
+	case rest.Managers == 0:
+		return errdefs.ErrUnavailable.WithMessage(is + "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ")
+	case !rest.HasQuorum():
+		return errdefs.ErrUnavailable.WithMessage(
+			is + "Without a Raft quorum your swarm will be inaccessible: " + rest.Describe() + ". Use `--force` to suppress this message. ",
+		)
+	}
+	return errdefs.ErrUnavailable.WithMessage(is + "Demote it first, or use `--force` to suppress this message. ")
+}
+
+// stopAndClean stops the cluster member and removes its files and network state. An error lists what could
+// not be removed. The node has left the cluster even if an error is returned.
+func (l *nodeLoop) stopAndClean() error {
+	r := l.stop()
+	l.mu.Lock()
+	l.again, l.newRole = nil, false
+	l.mu.Unlock()
+	if r == nil {
+		return l.wipe()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), startTimeout)
+	defer cancel()
+	return errors.Join(r.Clear(ctx), l.wipe())
+}
+
+// wipe removes the node's data from the data directory. It keeps the lock file, the daemon's log and the
+// reverse proxy's directory, which the daemon has open. The identity file is removed first, so that the node
+// is in no cluster if the daemon crashes partway through.
+func (l *nodeLoop) wipe() error {
+	for _, name := range []string{identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets"} {
+		if err := os.RemoveAll(filepath.Join(l.dir, name)); err != nil {
+			return fmt.Errorf("remove the node's data: %w", err)
+		}
+	}
+	return nil
+}
+
+// announceLeave tells the managers that this node is leaving. A manager retries until the other managers have
+// removed it from raft, as long as they have a quorum. A manager that left without being removed would still
+// count toward the quorum, so in a cluster of two managers the remaining manager could not make any changes.
+func (p *Parts) announceLeave(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if p.Locked != nil {
+		return errdefs.ErrUnavailable.WithMessage("this manager is locked and cannot contact the other managers")
+	}
+	if err := p.Outside.Problem(); errors.Is(err, nodenet.ErrRemoved) {
+		return err // This node was removed from the WireGuard network, so no other node accepts its packets.
+	}
+	if p.Manager == nil {
+		return LeaveCall.Tell(ctx, p.Client.ToLeader, rpc.None{})
+	}
+	if p.Manager.others() == 0 || p.Manager.Replaced() != nil {
+		// Either there is no other manager to notify, or this manager was replaced and one of the current
+		// managers may have its node ID.
+		return nil
+	}
+	for began := time.Now(); ; {
+		err := p.leaveRaft(ctx)
+		if err == nil || ctx.Err() != nil || errdefs.IsPermissionDenied(err) {
+			return err
+		}
+		if time.Since(began) > quorumGracePeriod && !p.Manager.Remaining().HasQuorum() {
+			return err
+		}
+		if !notify.Sleep(ctx, leavePause) {
+			return err
+		}
+	}
+}
+
+// leaveRaft asks the leader to remove this manager from raft. If this manager is the leader, it first
+// transfers leadership, because a leader cannot remove itself and still respond to the request.
+func (p *Parts) leaveRaft(ctx context.Context) error {
+	if p.Manager.Leading() {
+		if err := p.Manager.cfg.Raft.TransferLeadership(ctx, ""); err != nil {
+			return err
+		}
+	}
+	return LeaveCall.Tell(ctx, p.Client.ToLeader, rpc.None{})
+}
+
+const (
+	// leaveTimeout bounds how long a leaving node waits for the managers.
+	leaveTimeout = 20 * time.Second
+	// leavePause is the delay between a manager's attempts to leave the cluster.
+	leavePause = 200 * time.Millisecond
+	// quorumGracePeriod is how long a leaving manager keeps retrying even though the other managers seem to have
+	// no quorum. They may have just come back online.
+	quorumGracePeriod = 3 * time.Second
+)

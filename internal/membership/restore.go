@@ -1,0 +1,182 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster"
+	"shoal/cluster/api"
+	"shoal/cluster/backup"
+	"shoal/cluster/ca"
+	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/seal"
+	"shoal/cluster/store"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+)
+
+// Restore makes this node replace the manager that saved a backup. The node takes over that manager's node
+// ID, which the other nodes of the cluster know, and continues from the backup's state as the only manager.
+// Unless force is set, Restore fails if the original cluster still has a leader.
+func (n *Node) Restore(ctx context.Context, at backup.Addresses, force bool, r io.Reader) (backup.Header, error) {
+	var (
+		from  backup.Header
+		state = store.New()
+	)
+	err := backup.Read(r, func(h backup.Header, r io.Reader) error {
+		from = h
+		return state.Restore(r)
+	})
+	if err != nil {
+		return from, err
+	}
+	return from, n.do(ctx, func(l *nodeLoop) error { return l.restore(ctx, at, force, from, state) })
+}
+
+func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool, from backup.Header, state *store.Store) error {
+	if r, _ := l.Current(); r != nil {
+		return errRestoreInto
+	}
+	var was api.UnderlayPeer
+	var network api.Underlay
+	if n, ok := state.View().Nodes.Get(from.Manager.NodeID); ok && state.View().Cluster() != nil {
+		if was, ok = n.UnderlayPeer(); ok {
+			network = state.View().Cluster().Underlay
+		}
+	}
+	id, err := l.firstAddresses(ctx, network, was.Addr, at.Listen, at.Advertise, at.DataPath)
+	if err != nil {
+		return err
+	}
+	if err := portFree(id.ListenAddr); err != nil {
+		return err
+	}
+	id.NodeID, id.Forced, id.Restored = from.Manager.NodeID, true, true
+	bundle, err := l.certify(ctx, &id, state)
+	if err != nil {
+		return fmt.Errorf("issue a certificate for the restored manager: %w", err)
+	}
+	if !force {
+		if err := checkLost(ctx, id, bundle, state.View()); err != nil {
+			return err
+		}
+	}
+	if err := l.wipe(); err != nil {
+		return err
+	}
+	if err := l.unpack(id, bundle, from.Saved, state.View()); err != nil {
+		return errors.Join(err, l.wipe())
+	}
+	r, err := l.startRestored(state.View().Cluster().Lock)
+	if err != nil {
+		return errors.Join(err, l.wipe())
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := r.await(ctx, "lead", r.Parts().Manager.leads); err != nil {
+		return err
+	}
+	return r.waitForOwnSession(ctx)
+}
+
+var errRestoreInto = errdefs.ErrFailedPrecondition.WithMessage(backup.NotHere)
+
+// Restored files are first written to restoreDir. When they are complete, the directory is renamed to
+// restoredDir, and the files only need to be moved to their final locations.
+const (
+	restoreDir  = "restore"
+	restoredDir = "restored"
+)
+
+// certify issues a certificate for the restored manager and completes its identity. The restored state
+// contains everything that a leader needs to admit a node, so it is used to admit this node.
+func (l *nodeLoop) certify(ctx context.Context, id *Identity, state *store.Store) (ca.Bundle, error) {
+	csr, key, err := ca.NewRequest()
+	if err != nil {
+		return ca.Bundle{}, err
+	}
+	keyID, err := ca.RequestKeyID(csr)
+	if err != nil {
+		return ca.Bundle{}, err
+	}
+	adm, err := clusterapi.Renew(ctx, control.New(control.Config{Store: state, Log: l.log}), id.NodeID, keyID, csr)
+	if err != nil {
+		return ca.Bundle{}, err
+	}
+	id.ClusterID, id.DataPathPort, id.Managers = adm.ClusterID, adm.DataPathPort, nil
+	return ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)}, nil
+}
+
+// unpack creates the manager's files from the cluster state in a backup.
+func (l *nodeLoop) unpack(id Identity, bundle ca.Bundle, saved time.Time, v *store.View) error {
+	dir := filepath.Join(l.dir, restoreDir)
+	plan, err := saveKeyMaterial(dir, id, bundle, v.Cluster().Lock)
+	if err != nil {
+		return err
+	}
+	if err := cluster.Restore(cluster.RaftDir(dir), plan.KeyStore.DataKey(), v.Index, saved, v); err != nil {
+		return err
+	}
+	if err := id.save(dir); err != nil {
+		return err
+	}
+	if err := os.Rename(dir, filepath.Join(l.dir, restoredDir)); err != nil {
+		return err
+	}
+	return finishRestore(l.dir)
+}
+
+// finishRestore moves completely restored files to their final locations, with the identity file last, and
+// removes the files of an incomplete restore. After a crash at any point, the next start therefore finds
+// either no node or a complete node.
+func finishRestore(dataDir string) error {
+	if err := os.RemoveAll(filepath.Join(dataDir, restoreDir)); err != nil {
+		return fmt.Errorf("remove an unfinished restore: %w", err)
+	}
+	from := filepath.Join(dataDir, restoredDir)
+	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := atomicfile.SyncDir(dataDir); err != nil {
+		return fmt.Errorf("finish a restore: %w", err)
+	}
+	for _, name := range []string{"tls", "raft", identityFile} {
+		err := os.Rename(filepath.Join(from, name), filepath.Join(dataDir, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // A missing file was already moved before a crash.
+			return fmt.Errorf("finish a restore: %w", err)
+		}
+	}
+	if err := atomicfile.SyncDir(dataDir); err != nil {
+		return fmt.Errorf("finish a restore: %w", err)
+	}
+	return os.Remove(from)
+}
+
+// startRestored starts the manager after its restored files have been moved into place. If the cluster uses
+// autolock, the data key is already locked, and is unlocked with the unlock key from the restored state.
+func (l *nodeLoop) startRestored(lock api.Lock) (*Running, error) {
+	id, _, err := loadIdentity(l.dir)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := l.openKeys(id)
+	if err == nil && plan.Locked != nil {
+		var key seal.UnlockKey
+		if key, err = seal.ParseUnlockKey(lock.Key.Reveal()); err == nil {
+			plan, err = l.unseal(plan.Locked, &key)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l.resumeAs(id, plan)
+}

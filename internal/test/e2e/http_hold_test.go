@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/test/testbed"
+)
+
+// TestHTTPWaitsForRestart checks that a website with one replica and a volume loses no requests on any node
+// during an update or while its volume is moved. After a crash, requests must wait for the restart. A stopped
+// service must return status 503 immediately.
+func TestHTTPWaitsForRestart(t *testing.T) {
+	t.Parallel()
+	const site = "http://site.test/"
+	bed := swarmOf(t, 1, 1)
+	h1, h2 := bed.Host(0), bed.Host(1)
+	create(t, h1, "--name", "site", "--label", "shoal.http=site.test", "--label", "shoal.http.tls=off",
+		"--mount", "type=volume,src=site_data,dst=/data", "--env", "START_DELAY=500ms", "--update-monitor", "1s", testbed.WebV1)
+
+	var loads []*load
+	for _, h := range bed.Hosts() {
+		if status, text, _ := page(t, browser(t, bed.Client(), h, nil, false), site); status != http.StatusOK || !strings.Contains(text, " 169.254.") {
+			t.Errorf("by %s, the task does not see the router's range: %d %s", h.Name, status, text)
+		}
+		for _, keep := range []bool{false, true} {
+			ctx, stop := context.WithCancel(t.Context())
+			l := &load{stop: stop, seen: map[string]int{}}
+			l.wait.Go(func() { l.run(ctx, browser(t, bed.Client(), h, nil, keep), site) })
+			t.Cleanup(func() { l.end() })
+			loads = append(loads, l)
+		}
+	}
+	target := h2
+	if testbed.Must(t, h2.Docker("ps", "-q")) != "" {
+		target = h1
+	}
+	testbed.Must(t, h1.Shoal("volume", "move", "site_data", target.Name))
+	update(t, h1, "--env-add", "VERSION=v7", "site")
+	for _, l := range loads {
+		testbed.Eventually(t, patience, l.met("v7"))
+		l.unharmed(t)
+	}
+
+	c := browser(t, bed.Client(), h1, nil, true)
+	crashing := strings.TrimSpace(testbed.Must(t, target.EngineDocker("ps", "-q")))
+	if status, text, _ := page(t, c, site+"crash"); status != http.StatusBadGateway {
+		t.Errorf("the request that crashes the task: %d %s", status, text)
+	}
+	// Wait until the container has exited. An exiting process closes its sockets one at a time, so it can
+	// still receive a request until its listener is closed, and the reverse proxy must not retry such a
+	// request.
+	testbed.Must(t, target.EngineDocker("wait", crashing))
+	if status, text, _ := page(t, c, site); status != http.StatusOK {
+		t.Errorf("right after the crash: %d %s", status, text)
+	}
+
+	testbed.Must(t, h1.Shoal("service", "stop", "site"))
+	began := time.Now()
+	if status, text, _ := page(t, c, site); status != http.StatusServiceUnavailable || time.Since(began) > 2*time.Second {
+		t.Errorf("a stopped service, after %s: %d %s", time.Since(began), status, text)
+	}
+}

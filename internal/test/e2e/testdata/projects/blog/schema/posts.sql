@@ -1,0 +1,1 @@
+CREATE TABLE posts (title varchar(100) PRIMARY KEY);

@@ -1,0 +1,3 @@
+- targets: ["exporter:9100"]
+  labels:
+    config: v1

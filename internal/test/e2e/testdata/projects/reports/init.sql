@@ -1,0 +1,3 @@
+CREATE TABLE sales (product text PRIMARY KEY);
+
+CREATE TABLE migration_runs (at timestamptz DEFAULT now());

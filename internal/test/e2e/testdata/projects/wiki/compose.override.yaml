@@ -1,0 +1,4 @@
+services:
+  proxy:
+    ports:
+      - "${PORT:-80}:80"

@@ -1,0 +1,61 @@
+package proxy
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"go.uber.org/zap/zaptest"
+
+	"shoal/cluster/api"
+	"shoal/lb"
+)
+
+// kernelStep is a fake kernel data plane. It calls a function whenever the rules would change.
+type kernelStep func()
+
+func (k kernelStep) Apply(context.Context, lb.Change) error { k(); return nil }
+func (kernelStep) Clear(context.Context) error              { return nil }
+func (kernelStep) Differs() (string, error)                 { return "", nil }
+
+// TestToIPv4 moves a port from the kernel to userspace and back, and turns the PROXY protocol on and off in between.
+func TestToIPv4(t *testing.T) {
+	published, target := free(t), free(t)
+	startTask(t, "127.0.0.2", int(target), echo("task"))
+	m := newMesh(zaptest.NewLogger(t), func(p lb.Port) bool { return p.ProxyProtocol })
+	var openAtKernelStep bool
+	m.WithIPv6(m.BesideIPv6(kernelStep(func() { openAtKernelStep = m.Holds("tcp", published) }))...)
+	runPlane(t, m)
+	for i, step := range []struct{ ipv4Only, header, open, openMeanwhile bool }{
+		{},
+		{ipv4Only: true, open: true, openMeanwhile: true},
+		{ipv4Only: true, header: true, open: true, openMeanwhile: true},
+		{ipv4Only: true, open: true, openMeanwhile: true},
+		{openMeanwhile: true},
+	} {
+		s := state("tcp", published, target, step.header, "127.0.0.2")
+		s.Node.Features = []api.Feature{api.FeatureIPv6}
+		s.Networks["ing"].IPv6 = netip.MustParsePrefix("fd00:1::/96")
+		b := &s.Endpoints["web"].Backends[0]
+		b.Networks[0].Dual = true
+		if step.ipv4Only {
+			b.IPv4Only = []api.SocketPort{{Protocol: "tcp", Number: target}}
+		}
+		if err := m.Set(t.Context(), s); err != nil {
+			t.Fatal(err)
+		}
+		var answer string
+		if c, err := net.Dial("tcp6", fmt.Sprintf("[::1]:%d", published)); err == nil {
+			_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+			answer, _ = bufio.NewReader(c).ReadString('\n')
+			c.Close()
+		}
+		if (answer == "task\n") != step.open || openAtKernelStep != step.openMeanwhile {
+			t.Errorf("step %d, %+v: answer %q, open while the kernel's rules changed: %t", i, step, answer, openAtKernelStep)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package router
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"shoal/cluster/api"
+)
+
+// The proxy counts the responses of the last minute for each route and each task. The leader asks for these
+// counts to find routes that answer mostly with errors, and needs no memory of earlier answers.
+
+const (
+	periodLength = 5 * time.Second
+	periods      = 12
+	// latestPeriods is the number of periods in api.Responses.Latest, including the current one.
+	latestPeriods = 2
+)
+
+// responses is a ring of counters, one set for each period.
+type responses [periods]struct {
+	period                                     atomic.Int64
+	requests, errors, unavailable, regressions atomic.Uint32
+}
+
+func periodOf(at time.Time) int64 { return at.UnixNano() / int64(periodLength) }
+
+// add counts a response. It takes no lock, so it may lose a response at the start of a period.
+func (r *responses) add(at time.Time, status int, regression bool) {
+	period := periodOf(at)
+	c := &r[uint64(period)%periods]
+	if was := c.period.Load(); was != period && c.period.CompareAndSwap(was, period) {
+		c.errors.Store(0)
+		c.unavailable.Store(0)
+		c.regressions.Store(0)
+		c.requests.Store(0)
+	}
+	c.requests.Add(1)
+	if status < http.StatusInternalServerError {
+		return
+	}
+	c.errors.Add(1)
+	if status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout {
+		c.unavailable.Add(1)
+	}
+	if regression {
+		c.regressions.Add(1)
+	}
+}
+
+// addTo adds the counts of the minute before now to sum.
+func (r *responses) addTo(sum *api.Responses, now time.Time) {
+	for i := range r {
+		c := &r[i]
+		add := func(to *api.ResponseCounts) {
+			to.Requests += uint64(c.requests.Load())
+			to.Errors += uint64(c.errors.Load())
+			to.Unavailable += uint64(c.unavailable.Load())
+			to.Regressions += uint64(c.regressions.Load())
+		}
+		age := periodOf(now) - c.period.Load()
+		if age >= 0 && age < periods {
+			add(&sum.Minute)
+		}
+		if age >= 0 && age < latestPeriods {
+			add(&sum.Latest)
+		}
+	}
+}
+
+// servedURLs remembers hashes of some of the requests that the tasks of a route have answered successfully.
+// An error for such a request is a regression, whereas any client can find a URL that has always failed.
+type servedURLs struct {
+	seed   maphash.Seed
+	hashes [128]atomic.Uint64
+}
+
+// record notes the status of a request, and reports whether the request has succeeded before.
+func (s *servedURLs) record(method, uri string, status int) bool {
+	hash := maphash.String(s.seed, uri) + 3*maphash.String(s.seed, method)
+	slot := &s.hashes[hash%uint64(len(s.hashes))]
+	known := slot.Load() == hash
+	if !known && status < http.StatusBadRequest {
+		slot.Store(hash)
+	}
+	return known
+}
+
+// countResponse counts the response of a finished request for its route and its task.
+func (x *exchange) countResponse(at time.Time) {
+	switch {
+	case x.status == 0: // The client has disconnected.
+	case x.backend != nil:
+		regression := x.target.served.record(x.r.Method, x.uri, x.status)
+		x.target.recent.add(at, x.status, regression)
+		x.backend.recent.add(at, x.status, regression)
+	case x.status >= http.StatusInternalServerError:
+		// The proxy's own redirects and refusals are left out, because they say nothing about the tasks.
+		x.target.recent.add(at, x.status, false)
+	}
+}
+
+// traffic answers the leader's question about recent responses.
+func (t *table) traffic(q api.RouteQuestion, now time.Time) []api.RouteTraffic {
+	out := []api.RouteTraffic{}
+	for _, r := range t.Routes() {
+		to := t.targets[r]
+		var sum api.Responses
+		to.recent.addTo(&sum, now)
+		for _, server := range r.Servers() {
+			asked := slices.Contains(q.Services, server.Service)
+			if sum.Minute.Requests == 0 || !asked && sum.Minute.Errors == 0 {
+				continue
+			}
+			one := api.RouteTraffic{Service: server.Service, Route: r.Name, Responses: sum}
+			if asked {
+				one.Tasks = to.pool.responses(now)
+			}
+			out = append(out, one)
+		}
+	}
+	return out
+}
+
+// responses returns the recent responses of the pool's tasks, by task ID.
+func (p *pool) responses(now time.Time) map[string]api.Responses {
+	out := map[string]api.Responses{}
+	for _, b := range p.now.Load().all {
+		var sum api.Responses
+		if b.recent.addTo(&sum, now); sum.Minute.Requests > 0 {
+			out[b.task] = sum
+		}
+	}
+	return out
+}
+
+// Traffic returns the responses that the proxy process has counted in the last minute.
+func (r *Router) Traffic(ctx context.Context, q api.RouteQuestion) ([]api.RouteTraffic, error) {
+	r.mu.Lock()
+	control := r.control
+	r.mu.Unlock()
+	if control == nil {
+		return nil, nil
+	}
+	var out []api.RouteTraffic
+	if err := control.call(ctx, "traffic", q, &out); err != nil {
+		return nil, fmt.Errorf("read the response counters of the reverse proxy: %w", err)
+	}
+	return out, nil
+}

@@ -1,7 +1,0 @@
-package networkapi
-
-// What tests from outside need.
-var (
-	OptionMTU  = optionMTU
-	ScopeSwarm = scopeSwarm
-)

@@ -1,0 +1,44 @@
+package admission
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/control"
+	"shoal/service/feature"
+	"shoal/service/specs"
+)
+
+// handleImageVolumes handles the API request for the VOLUME instructions of an image. An image that neither the
+// registry nor a node can describe is no error here, because creating a service with that image reports the cause.
+func handleImageVolumes(
+	ctx context.Context, c *control.Control, in feature.Query[endpoint.ImageVolumesParams],
+) (endpoint.ImageVolumePaths, error) {
+	image, onlyOnNodes := specs.CutRebuilt(in.Params.Image)
+	if _, err := specs.ParseImage(image); err != nil {
+		return endpoint.ImageVolumePaths{}, control.Invalid("image %q is not a valid image reference: %v", image, err)
+	}
+	if in.Params.Registry && c.Facts != nil && !onlyOnNodes && !api.IsBuilt(image) {
+		ctx, cancel := context.WithTimeout(c.LimitImage(ctx, image), registryTime)
+		defer cancel()
+		if paths, err := c.Facts.Volumes(ctx, image, c.View().RegistryAuths(image, in.Params.RegistryAuth)); err == nil {
+			return endpoint.ImageVolumePaths{Known: true, Paths: paths}, nil
+		}
+	}
+	name, _, _ := strings.Cut(image, "@")
+	v := c.View()
+	var out endpoint.ImageVolumePaths
+	for _, found := range nodeImages(ctx, c, specs.ImageName(name), nil) {
+		// A node of release fffd74c reports no paths for any image.
+		if n, ok := v.Nodes.Get(found.NodeID); ok && found.ID != "" && slices.Contains(n.Features, api.FeatureNamespaces) {
+			out.Known = true
+			out.Paths = append(out.Paths, found.Volumes...)
+		}
+	}
+	slices.Sort(out.Paths)
+	out.Paths = slices.Compact(out.Paths)
+	return out, nil
+}

@@ -1,0 +1,64 @@
+package alert
+
+import (
+	"slices"
+
+	"shoal/cluster/api"
+)
+
+// These alert kinds are separate from kindBackup, so that a long-running backup alert does not hide a new
+// backup problem of another kind.
+const (
+	kindBackupIncomplete = "backup-incomplete"
+	kindBackupPrune      = "backup-prune"
+	kindBackupShrunk     = "backup-shrunk"
+)
+
+// backupConditions returns the alert conditions for a volume's backups. It returns at most one condition of each
+// kind, even if several backup targets are affected.
+func (f facts) backupConditions(v api.VolumeStatus) (all []condition) {
+	for _, b := range v.BackupsInUse(f.now) {
+		add := func(kind, summary, reason string) {
+			all = withTarget(all, alert(kind, v.Name, summary, reason, "volume inspect --pretty "+v.Name), b.Target)
+		}
+		name := "volume " + v.Name
+		if len(v.Backups) > 1 {
+			name += " to " + b.Target
+		}
+		switch {
+		case b.Problem != "":
+			add(kindBackup, "the backup of "+name+" is failing", b.Problem)
+		case b.Overdue(f.now) && b.At.IsZero():
+			add(kindBackup, "the backup of "+name+" is overdue", "all backups of the volume were removed")
+		case b.Overdue(f.now):
+			add(kindBackup, "the backup of "+name+" is overdue", "the last backup was made at "+b.At.UTC().Format(timeFormat))
+		}
+		if b.Incomplete && b.Every > 0 { // For a manual backup without a schedule, the backup command has already shown this warning.
+			add(kindBackupIncomplete, "the backup of "+name+" is incomplete: some files were skipped", b.Warning)
+		}
+		if b.Shrunk != "" {
+			add(kindBackupShrunk, "volume "+v.Name+" may have lost data, so its old backups are kept", b.Shrunk)
+		}
+		if b.PruneProblem != "" {
+			add(kindBackupPrune, "old backups of "+name+" cannot be removed", b.PruneProblem)
+		}
+	}
+	return all
+}
+
+// withTarget adds an alert about one backup target. If another target already has an alert of the same kind,
+// the two alerts are merged, and the alert's Occasion field changes so that receivers are notified again. A
+// target that has been failing for days therefore does not hide a new failure.
+func withTarget(all []condition, a api.Alert, target string) []condition {
+	i := slices.IndexFunc(all, func(c condition) bool { return c.Kind == a.Kind })
+	if i < 0 {
+		return append(all, condition{Alert: a})
+	}
+	joined := &all[i]
+	joined.Occasion += target + ";"
+	joined.Reason += "; " + a.Reason
+	if joined.Summary != a.Summary {
+		joined.Summary += "; " + a.Summary
+	}
+	return all
+}

@@ -1,0 +1,61 @@
+package alert
+
+import (
+	"fmt"
+	"time"
+
+	"shoal/cluster/api"
+)
+
+// kindVolume is the alert kind for volume data that is missing or has diverged between nodes.
+const kindVolume = "volume"
+
+// replicaGrace delays the alert about a missing volume replica. It is longer than the time after which
+// another node takes over a volume replica whose node is down.
+const replicaGrace = 20 * time.Minute
+
+func countAvailable(replicas []api.CopyStatus) (n int) {
+	for _, c := range replicas {
+		if !c.Down {
+			n++
+		}
+	}
+	return n
+}
+
+func (f facts) volumeConditions(v api.VolumeStatus) (all []condition) {
+	inspect := "volume inspect --pretty " + v.Name
+	all = f.backupConditions(v)
+	switch {
+	case v.State == api.VolumeStateConflict:
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "volume "+v.Name+" has conflicting data, and a user must "+
+			"choose which data to keep", v.Problem, inspect)})
+	case v.State == api.VolumeStateMissing && (len(v.Services) > 0 || len(v.Copies) > 0):
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "volume "+v.Name+" has lost its data", v.Problem, inspect)})
+	}
+	for _, c := range v.Copies {
+		if c.Shrunk {
+			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" has shrunk, and is no longer replicated", c.Problem, inspect)})
+			break
+		}
+		if c.Problem != "" {
+			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" cannot be replicated to node "+c.Node, c.Problem, inspect), grace: copyGrace})
+			break
+		}
+	}
+	if has := 1 + countAvailable(v.Copies); v.Node != "" && v.Problem == "" && has < v.WantedCopies {
+		reason := fmt.Sprintf("the volume should be stored on %d nodes, but is available on only %d", v.WantedCopies, has)
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "a replica of volume "+v.Name+" is missing", reason, inspect), grace: replicaGrace})
+	}
+	switch at := v.FailedOverAt; {
+	case v.Operation != nil && v.Problem != "":
+		all = append(all, condition{Alert: alert(kindFailover, v.Name, "the data of volume "+v.Name+" cannot be transferred to node "+
+			v.Node, v.Problem, inspect), grace: nodeGrace})
+	// The failover alert also stays open while a former home node still has volume data that no user has reviewed.
+	case !at.IsZero() && (len(v.Former) > 0 || f.now.Sub(at) < failoverShown):
+		c := condition{Alert: alert(kindFailover, v.Name, "volume "+v.Name+" has failed over to "+v.Node, v.Notice, inspect), happened: at}
+		c.Occasion, c.lingers = at.UTC().Format(time.RFC3339Nano), f.now.Sub(at) >= failoverShown
+		all = append(all, c)
+	}
+	return all
+}

@@ -1,0 +1,109 @@
+package alert
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/store"
+	"shoal/service/control"
+)
+
+const (
+	// checkInterval is how often the cluster is checked for problems. The interval grows if the checks would take
+	// more than 1/checkIntervalFactor (a fiftieth) of the time.
+	checkInterval       = 5 * time.Second
+	checkIntervalFactor = 50
+	// diskEvery is how often the nodes are asked for their disk usage.
+	diskEvery = time.Minute
+)
+
+// Watcher detects problems in the cluster, turns them into alert messages, and delivers the messages.
+type Watcher struct {
+	Control *control.Control
+	// Disks returns the disk usage of the nodes that respond, keyed by node ID.
+	Disks func(context.Context) map[string]api.FileSystem
+	// Send overrides how an alert message is delivered. If it is nil, messages are sent to the real receivers.
+	Send func(context.Context, api.ReceiverSpec, api.AlertMessage) error
+}
+
+// Run detects problems and delivers alerts until ctx is canceled. Only the leader may call it.
+func (w Watcher) Run(ctx context.Context) error {
+	var workers reconcile.Workers[string] // the delivery goroutines by receiver ID; the key "" is the goroutine that runs watch
+	defer workers.Wait()
+	feed := w.Control.Watch(api.KindReceiver)
+	defer feed.Close()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-feed.Ready():
+		}
+		v, _, _ := feed.TakeView()
+		wanted := map[string]func(context.Context){}
+		for r := range v.Receivers.All() {
+			if r.Type == api.ReceiverHeartbeat {
+				wanted[r.ID] = func(ctx context.Context) { w.heartbeat(ctx, r) }
+				continue
+			}
+			wanted[""] = w.watch
+			wanted[r.ID] = func(ctx context.Context) { w.deliver(ctx, r.ID) }
+		}
+		for id, run := range wanted {
+			workers.Start(ctx, id, run)
+		}
+		workers.Retain(func(id string) bool { return wanted[id] != nil })
+	}
+}
+
+// watch periodically checks the cluster for problems and queues alert messages in the store. The same write
+// updates the receiver's list of open alerts, so a new leader never creates the same message again.
+func (w Watcher) watch(ctx context.Context) {
+	c, t := w.Control, newTracker(time.Now())
+	var f facts
+	for asked := (time.Time{}); ; {
+		if time.Since(asked) >= diskEvery {
+			// An empty result is retried at the next check, because a new leader has no node sessions yet.
+			f.disks = w.Disks(ctx)
+			if len(f.disks) > 0 {
+				asked = time.Now()
+			}
+		}
+		f.view, f.now = c.View(), time.Now()
+		if c.Certificates != nil {
+			f.certificates = c.Certificates.Status()
+		}
+		t.observe(conditions(f), f.now)
+		took := time.Since(f.now)
+		f.view = nil // Release the store view, because it would keep old objects in memory.
+		for r := range c.View().Receivers.All() {
+			if r.Type != api.ReceiverHeartbeat {
+				w.update(ctx, r.ID, func(r *api.Receiver) *api.Receiver { return t.queueChanges(r, f.now, api.NewID()) })
+			}
+		}
+		if !notify.Sleep(ctx, max(checkInterval, checkIntervalFactor*took)) {
+			return
+		}
+	}
+}
+
+// update applies the change function to an alert receiver and stores the result, unless the result is nil. It
+// reports whether the store transaction succeeded.
+func (w Watcher) update(ctx context.Context, id string, change func(*api.Receiver) *api.Receiver) bool {
+	err := w.Control.Store.Update(ctx, func(tx *store.Tx) error {
+		if r, ok := tx.Receivers.Get(id); ok {
+			if next := change(r); next != nil {
+				return tx.Put(next)
+			}
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
+		w.Control.Log.Log(store.LogLevel(err), "cannot save the message queue of an alert receiver", zap.Error(err))
+	}
+	return err == nil
+}

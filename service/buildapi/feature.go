@@ -1,0 +1,14 @@
+package buildapi
+
+import (
+	"shoal/cluster/endpoint"
+	"shoal/service/feature"
+)
+
+// Feature returns the part of the daemon that builds images on nodes. It has no handler for endpoint.Build,
+// because that endpoint is a stream, which the API server handles itself.
+func Feature() feature.Feature {
+	return feature.Feature{
+		Endpoints: []feature.Handler{feature.Submit(endpoint.PlanBuild, Plan)},
+	}
+}

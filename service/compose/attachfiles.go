@@ -1,0 +1,316 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"shoal/cluster/api"
+	"shoal/service/compose/projectdir"
+)
+
+// Deployed describes what the cluster already has of a stack.
+type Deployed struct {
+	Services []swarm.ServiceSpec
+	// HasVolume reports whether a volume exists. Volumes remain when their stack is removed. It may be nil.
+	HasVolume func(name string) bool
+}
+
+// MountedPath says what has become of a relative path.
+type MountedPath struct {
+	// Services has the names of the services that mount the path.
+	Services []string
+	// Text is a sentence for the user that begins with the path.
+	Text string
+}
+
+// maxStackFiles limits the compressed size of all project files of a stack.
+const maxStackFiles = 2 * projectdir.MaxPacked
+
+// MountsProjectPaths reports whether the stack needs a call of AttachFiles before it can be deployed.
+func (s *Stack) MountsProjectPaths() bool { return s.converter.Project != nil }
+
+// forAttaching returns what AttachFiles needs of a conversion. The project is copied, as it may be converted again.
+func (c converter) forAttaching(written *types.Project) converter {
+	if len(c.paths) == 0 {
+		return converter{}
+	}
+	c.Project = api.Clone(c.Project)
+	c.model = written
+	return c
+}
+
+// AttachFiles packs the project's files into secrets of the stack. This is not part of the conversion, because a path
+// stays what it is in the cluster, whatever its local content is by now. It changes the specs of the stack's services.
+func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings []string, err error) {
+	if !s.MountsProjectPaths() {
+		return nil, nil, nil
+	}
+	a := attacher{converter: s.converter, out: s, users: map[string][]string{}}
+	s.converter = converter{}
+	for _, service := range s.Services {
+		for name := range a.mountedBy(service.Spec) {
+			a.users[name] = append(a.users[name], service.Spec.Name)
+		}
+	}
+	if err := a.keepKinds(deployed); err != nil {
+		return nil, nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.users)) {
+		text, wrong := a.attach(a.paths[name])
+		if wrong != nil {
+			err = errors.Join(err, a.checker.errorAt(a.paths[name].where, "%v", wrong))
+		}
+		mounted = append(mounted, MountedPath{Services: a.users[name], Text: name + " " + text})
+	}
+	if err == nil && a.packed > maxStackFiles {
+		err = fmt.Errorf("the project files of the stack take more than %d MiB after compression: copy the large ones into an image", maxStackFiles>>20)
+	}
+	return mounted, a.warnings, err
+}
+
+type attacher struct {
+	converter
+	out      *Stack
+	users    map[string][]string // the names of the services that mount each path
+	warnings []string
+	packed   int
+}
+
+func (a *attacher) warnAt(p *projectPath, text string, args ...any) {
+	a.warnings = append(a.warnings, a.checker.errorAt(p.where, text, args...).Error())
+}
+
+// mountedBy returns the project's paths that a service mounts, and how it mounts them.
+func (a *attacher) mountedBy(spec swarm.ServiceSpec) map[string]pathKind {
+	kinds := map[string]pathKind{}
+	for _, m := range api.ProjectMounts(spec.Labels) {
+		kinds[m.Source] = asFiles
+	}
+	for _, m := range copied(spec.TaskTemplate.ContainerSpec).Mounts {
+		for name, p := range a.paths {
+			switch {
+			case dataPath(m) == name:
+				kinds[name] = asVolume
+			case m.Type == mount.TypeBind && m.Source == p.local:
+				kinds[name] = asHost
+			}
+		}
+	}
+	maps.DeleteFunc(kinds, func(name string, _ pathKind) bool { return a.paths[name] == nil })
+	return kinds
+}
+
+// keepKinds makes each path stay a volume or project files if the cluster has it as such.
+func (a *attacher) keepKinds(deployed Deployed) (wrong error) {
+	had := map[string]pathKind{}
+	for _, spec := range deployed.Services {
+		for name, kind := range a.mountedBy(spec) {
+			if had[name] != asVolume {
+				had[name] = kind
+			}
+		}
+	}
+	kept := map[string]pathKind{}
+	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
+		p, was := a.paths[name], had[name]
+		hasVolume := func() bool {
+			return !p.chosen && deployed.HasVolume != nil && p.content != projectdir.File && deployed.HasVolume(p.volume)
+		}
+		if was == "" && (p.kind == asFiles || p.content == projectdir.Unreadable) && hasVolume() {
+			was = asVolume
+		}
+		var localData error
+		if was == "" || was == asHost {
+			localData = a.refuseLocalData(p)
+		}
+		switch {
+		case was == "" && localData != nil:
+			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "%v", localData))
+		case was == "" || was == p.kind:
+		case was == asHost && hasVolume():
+			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "the stack now mounts %s from the nodes' disks, but the volume %s still has "+
+				"the earlier data of %s: add %s to keep the directory, or %s to mount that volume again, without what was written to the directory",
+				p.local, p.volume, name, p.choice(asHost), p.choice(asVolume)))
+		case was == asHost && localData != nil:
+			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "%v\n  - to keep mounting %s from the nodes' disks, add %s",
+				localData, p.local, p.choice(asHost)))
+		case was == asHost && p.kind == asVolume && !p.chosen:
+			// A local directory that is missing or empty says nothing about the directory on the nodes.
+			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "the stack now mounts %s from the nodes' disks, and a volume would start "+
+				"without that data: add %s to keep the directory, or %s to start with an empty volume", p.local, p.choice(asHost), p.choice(asVolume)))
+		case was == asHost && p.written && !p.chosen:
+			a.warnAt(p, "%s is now sent as project files: what containers wrote to %s on the nodes stays there, but is not mounted; "+
+				"add %s to keep mounting it", name, p.local, p.choice(asHost))
+		case was == asHost:
+		case was == asVolume && (p.chosen || p.content == projectdir.File):
+			a.warnAt(p, "%s is no longer a volume: the volume %s keeps its data, but is not mounted", name, p.volume)
+		case p.chosen:
+			a.warnAt(p, "%s is no longer sent as project files: what containers wrote to it stays on the nodes, but is not mounted", name)
+		case was == asVolume:
+			kept[name] = was
+			a.warnAt(p, "%s has files now, but stays the volume %s, which may hold data: add %s to send the files instead",
+				name, p.volume, p.choice(asFiles))
+		default:
+			kept[name] = was
+		}
+	}
+	if wrong != nil || len(kept) == 0 {
+		return wrong
+	}
+	return a.convertAgain(kept)
+}
+
+// convertAgain updates the parts of the services that depend on the kinds of their paths.
+func (a *attacher) convertAgain(kept map[string]pathKind) error {
+	project := *a.Project
+	project.Warnings = nil
+	project.keptKinds = kept
+	again, err := project.Stack(a.stack)
+	if err != nil {
+		return err
+	}
+	// The first conversion has reported all warnings but those that follow from the kept kinds.
+	for _, warning := range project.Warnings {
+		if !slices.Contains(a.Warnings, warning) {
+			a.warnings = append(a.warnings, warning)
+		}
+	}
+	a.converter = again.converter
+	for _, next := range again.Services {
+		i := slices.IndexFunc(a.out.Services, func(s Service) bool { return s.Key == next.Key })
+		if i < 0 {
+			continue
+		}
+		spec := &a.out.Services[i].Spec
+		spec.TaskTemplate.ContainerSpec.Mounts = next.Spec.TaskTemplate.ContainerSpec.Mounts
+		spec.UpdateConfig, spec.RollbackConfig = next.Spec.UpdateConfig, next.Spec.RollbackConfig
+		a.out.Services[i].DefaultOrder = next.DefaultOrder
+		delete(spec.Labels, api.ProjectFilesLabel)
+		if files := next.Spec.Labels[api.ProjectFilesLabel]; files != "" {
+			spec.Labels[api.ProjectFilesLabel] = files
+		}
+	}
+	return nil
+}
+
+// attach checks a path, and packs it if it holds project files. It returns what the user is told about the path.
+func (a *attacher) attach(p *projectPath) (string, error) {
+	switch {
+	case p.kind == asHost:
+		return "is the path " + p.local + " on the nodes", nil
+	case p.kind == asVolume:
+		return a.describeVolume(p)
+	case p.local == "":
+		return "", fmt.Errorf("%s cannot be sent to the nodes, because this stack has no such directory: use a config, or add %s", p.name, p.choice(asVolume))
+	case p.content == projectdir.Missing:
+		return "", fmt.Errorf("%s is mounted as project files, but does not exist: restore it, or add %s", p.name, p.choice(asVolume))
+	case p.content == projectdir.Special:
+		return "", fmt.Errorf("%s is a socket, pipe or device, which cannot be sent to the nodes: add %s if the nodes have it", p.name, p.choice(asHost))
+	}
+	return a.pack(p)
+}
+
+func (a *attacher) describeVolume(p *projectPath) (string, error) {
+	meansFiles := !p.chosen && p.content == projectdir.Missing && (p.name == "." || projectdir.LooksLikeFile(p.name))
+	switch {
+	case p.content == projectdir.File:
+		return "", fmt.Errorf("%s is a file, and only a directory can become a volume: mount its directory", p.name)
+	case meansFiles && p.local == "":
+		return "", fmt.Errorf("%s cannot be sent to the nodes, because this stack has no directory: use a config, or add %s if it holds data",
+			p.name, p.choice(asVolume))
+	case meansFiles:
+		a.warnAt(p, "%s looks like a file, but does not exist: as with Docker Compose, the container gets an empty directory instead", p.name)
+	case p.local == "" && !p.chosen:
+		a.warnAt(p, "%s becomes a volume that starts empty, because this stack has no such directory to send files from", p.name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.users)) {
+		if strings.HasPrefix(name, p.name+"/") && !slices.Equal(a.users[name], a.users[p.name]) {
+			a.warnAt(p, "the volume for %s does not contain %s, which is mounted separately", p.name, name)
+		}
+	}
+	text := "is data, stored in the volume " + p.volume
+	if p.content != projectdir.Missing && p.content != projectdir.Empty {
+		text += "; its local content is not uploaded"
+	}
+	return text, nil
+}
+
+func (a *attacher) pack(p *projectPath) (string, error) {
+	options := projectdir.PackOptions{WithIgnored: p.chosen || p.content == projectdir.Ignored && !p.written}
+	var without []string
+	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
+		other := a.paths[name]
+		if other.kind != asFiles && other.local != "" && projectdir.Contains(p.local, other.local) {
+			options.Without, without = append(options.Without, other.local), append(without, name)
+		}
+	}
+	archive, err := a.projectDir().Pack(p.local, options)
+	if errors.Is(err, projectdir.ErrTooLarge) {
+		return "", fmt.Errorf("%s is %v: copy it into the image, list its large parts in .gitignore, or add %s if it holds data",
+			p.name, err, p.choice(asVolume))
+	}
+	if errors.Is(err, fs.ErrPermission) && p.content != projectdir.File {
+		return "", fmt.Errorf("read %s: %w: add %s if it holds data", p.name, err, p.choice(asVolume))
+	}
+	if err != nil {
+		return "", fmt.Errorf("read %s: %w", p.name, err)
+	}
+	a.addSecrets(p, archive.Parts)
+	if p.name[0] == '~' {
+		a.warnAt(p, "%s is sent to the cluster from your home directory: write an absolute path to mount a directory of the nodes", p.name)
+	}
+	size := units.HumanSize(float64(archive.Bytes))
+	text := fmt.Sprintf("is project files, sent to the nodes (%d files, %s)", archive.Files, size)
+	if archive.Files == 1 {
+		text = fmt.Sprintf("is project files, sent to the nodes (1 file, %s)", size)
+	}
+	text += leftOut("mounted separately", without) + leftOut("ignored by git", archive.Ignored) + leftOut("not regular files", archive.Special)
+	if p.written {
+		text += "; what containers write there stays on their node"
+	}
+	if p.written && p.content != projectdir.File && !p.chosen {
+		text += ": add " + p.choice(asVolume) + " if it holds data"
+	}
+	return text, nil
+}
+
+// namedPaths is the number of left-out paths that a plan names.
+const namedPaths = 5
+
+func leftOut(why string, paths []string) string {
+	if len(paths) == 0 {
+		return ""
+	}
+	text := "; left out, " + why + ": " + strings.Join(paths[:min(len(paths), namedPaths)], ", ")
+	if more := len(paths) - namedPaths; more > 0 {
+		text += " and " + strconv.Itoa(more) + " more"
+	}
+	return text
+}
+
+// addSecrets adds the parts of a path's archive to the stack, and to the services that mount the path.
+func (a *attacher) addSecrets(p *projectPath, parts [][]byte) {
+	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})
+	for i, part := range parts {
+		name := a.pathObjectName(p.name) + "." + strconv.Itoa(i)
+		a.packed += len(part)
+		a.out.Secrets = append(a.out.Secrets, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: part})
+		for _, s := range a.out.Services {
+			if slices.Contains(a.users[p.name], s.Spec.Name) {
+				target := &swarm.SecretReferenceFileTarget{Name: api.ProjectMount{Source: p.name}.PartTarget(i), UID: "0", GID: "0", Mode: 0o400}
+				box := s.Spec.TaskTemplate.ContainerSpec
+				box.Secrets = append(box.Secrets, &swarm.SecretReference{SecretName: name, File: target})
+			}
+		}
+	}
+}

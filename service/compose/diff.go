@@ -1,0 +1,127 @@
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+// Difference describes a change to one field of a service spec. Old or New is "" if the field is not set on
+// that side.
+type Difference struct {
+	Field    string
+	Old, New string
+	tasks    api.Effect
+}
+
+// Replaces reports whether the change requires replacing all running tasks.
+func (d Difference) Replaces() bool { return d.tasks == api.Replaced }
+
+// Moves reports whether the change replaces only those tasks that are no longer allowed on their current nodes.
+func (d Difference) Moves() bool { return d.tasks == api.Moved }
+
+func (d Difference) String() string {
+	// Show only the hash. The rest of the label (the build receipts) is long and of no use to the reader.
+	if d.Field == "Labels."+api.BuildInputsLabel {
+		d.Old, _, _ = strings.Cut(d.Old, " ")
+		d.New, _, _ = strings.Cut(d.New, " ")
+	}
+	switch {
+	case d.Old == "":
+		return fmt.Sprintf("+ %s: %s", d.Field, d.New)
+	case d.New == "":
+		return fmt.Sprintf("- %s: %s", d.Field, d.Old)
+	}
+	return fmt.Sprintf("~ %s: %s > %s", d.Field, d.Old, d.New)
+}
+
+// Differences returns the fields that differ between two service specs after defaults are filled in. An
+// explicit zero counts as different from an unset field, unless both have the same meaning.
+func Differences(old, next swarm.ServiceSpec) []Difference {
+	old, next = effective(old), effective(next)
+	samePorts := reflect.DeepEqual(api.TaskPortsOf(&old), api.TaskPortsOf(&next))
+	before, after := leavesOf(old), leavesOf(next)
+	names := maps.Clone(before)
+	maps.Copy(names, after)
+	var list []Difference
+	for _, field := range slices.Sorted(maps.Keys(names)) {
+		a, hadIt := before[field]
+		b, hasIt := after[field]
+		if a.text == b.text && hadIt == hasIt || (!hadIt || a.idle) && (!hasIt || b.idle) {
+			continue
+		}
+		tasks := api.EffectOf(field)
+		if tasks == api.Published && !samePorts {
+			tasks = api.Replaced
+		}
+		list = append(list, Difference{field, a.text, b.text, tasks})
+	}
+	return list
+}
+
+// leaf is a single scalar value of a service spec. If the idle field is set, as for a plain number that is
+// zero, the value is treated as equal to an unset field when specs are compared.
+type leaf struct {
+	text string
+	idle bool
+}
+
+// leavesOf returns all scalar values of a service spec, keyed by field path.
+func leavesOf(spec swarm.ServiceSpec) map[string]leaf {
+	into := map[string]leaf{}
+	leaves(reflect.ValueOf(spec), "", false, into)
+	return into
+}
+
+// leaves collects the scalar values nested in v. A value behind a pointer, in a list or in a map counts as
+// explicitly set, even if it is zero.
+func leaves(v reflect.Value, path string, said bool, into map[string]leaf) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if !v.IsNil() {
+			leaves(v.Elem(), path, true, into)
+		}
+	case reflect.Struct:
+		if v.NumField() == 0 && said { // An empty struct can be meaningful, such as the mode of a global service.
+			into[path] = leaf{text: "{}"}
+		}
+		for i := range v.NumField() {
+			field := v.Type().Field(i)
+			switch {
+			case field.Anonymous:
+				leaves(v.Field(i), path, false, into)
+			case field.IsExported():
+				leaves(v.Field(i), join(path, field.Name), false, into)
+			}
+		}
+	case reflect.Map:
+		for entry := v.MapRange(); entry.Next(); {
+			leaves(entry.Value(), join(path, entry.Key().String()), true, into)
+		}
+	case reflect.Slice:
+		if data, ok := v.Interface().([]byte); ok {
+			into[path] = leaf{string(data), len(data) == 0}
+			return
+		}
+		for i := range v.Len() {
+			leaves(v.Index(i), path+"["+strconv.Itoa(i)+"]", true, into)
+		}
+	default:
+		text := fmt.Sprint(v.Interface())
+		if mode, ok := v.Interface().(os.FileMode); ok {
+			text = fmt.Sprintf("%#o", uint32(mode))
+		}
+		if text == "" && said {
+			text = `""`
+		}
+		into[path] = leaf{text, !said && v.IsZero()}
+	}
+}

@@ -1,0 +1,73 @@
+package compose
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"shoal/cluster/api"
+)
+
+// hostIPs returns the value of the label that restricts a service's published ports to specific host IP
+// addresses. It returns "" if the ports are published on all IP addresses.
+func (c converter) hostIPs(path string, ports []types.ServicePortConfig) (label string, wrong error) {
+	var (
+		entries api.HostIPs
+		common  []netip.Addr // the host IP address that all ports so far have in common; valid only while the variable "same" is true
+		same    = true
+		chosen  string // the host IP address of a port that has no published port number yet
+	)
+	for i, p := range ports {
+		addr, err := c.hostIP(path, p)
+		wrong = errors.Join(wrong, err)
+		if i == 0 {
+			common = []netip.Addr{addr}
+		}
+		same = same && common[0] == addr
+		first, last, err := publishedRange(p.Published)
+		if err != nil {
+			continue // Skip the invalid port, because the code that converts the service's ports to an endpoint spec reports this error.
+		}
+		if first == 0 && addr.IsValid() {
+			chosen = p.HostIP
+		}
+		for n := first; n <= last && n != 0; n++ {
+			is := api.HostIP{Addr: addr, Port: uint16(n), Protocol: strings.ToLower(p.Protocol)}
+			if c.checker.merged[path+".ports"] { // A port in a later Compose file replaces the same port from an earlier file.
+				entries = slices.DeleteFunc(entries, func(o api.HostIP) bool { return o.Port == is.Port && o.Protocol == is.Protocol })
+			}
+			if addr.IsValid() {
+				entries = append(entries, is)
+			}
+		}
+	}
+	switch {
+	case wrong != nil || len(ports) == 0:
+		return "", wrong
+	case same && common[0].IsValid():
+		return common[0].String(), nil
+	case chosen != "":
+		return "", c.checker.errorAt(path+".ports", "a port on host IP address %s has no published port number, which is "+
+			"required when other ports of the service use a different IP address: set a published port number", chosen)
+	}
+	return entries.String(), nil
+}
+
+// hostIP returns the host IP address that a port is restricted to, or the zero Addr if the port is published
+// on all IP addresses.
+func (c converter) hostIP(path string, p types.ServicePortConfig) (netip.Addr, error) {
+	if p.HostIP == "" {
+		return netip.Addr{}, nil
+	}
+	addr, err := netip.ParseAddr(strings.Trim(p.HostIP, "[]"))
+	switch addr = addr.Unmap(); {
+	case err != nil:
+		return netip.Addr{}, c.checker.errorAt(path+".ports", "host_ip %q of port %d is not a valid IP address", p.HostIP, p.Target)
+	case addr.IsUnspecified():
+		return netip.Addr{}, nil
+	}
+	return addr, nil
+}

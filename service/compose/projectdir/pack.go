@@ -1,0 +1,240 @@
+package projectdir
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	pathpkg "path"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/service/git/placeholder"
+)
+
+// MaxPacked limits the compressed size of an archive. Managers keep the archives of all releases in memory.
+const MaxPacked = 32 << 20
+
+// ErrTooLarge means that a file or directory exceeds a limit of archives.
+var ErrTooLarge = errors.New("too large")
+
+// Archive is a packed file or directory. The same files always give the same archive, whatever their times are.
+type Archive struct {
+	// Parts are gzip streams of at most api.MaxProjectPart bytes. Their concatenation decompresses to a tar archive.
+	Parts [][]byte
+	Files int
+	Bytes int64 // the size of the files
+	// Ignored lists the paths that were left out because git ignores them. Special lists the sockets, devices and
+	// named pipes that were left out. These paths are relative to the packed directory.
+	Ignored, Special []string
+}
+
+// PackOptions select the files of an archive.
+type PackOptions struct {
+	// WithIgnored includes the files that git ignores.
+	WithIgnored bool
+	// Without lists directories whose content is left out.
+	Without []string
+}
+
+// Pack packs a file or directory. It checks the limits before it reads any file.
+func (d Dir) Pack(path string, options PackOptions) (*Archive, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	p := packer{dir: d, options: options, root: path}
+	p.options.WithIgnored = options.WithIgnored || d.Checkout
+	var rules ignoreRules
+	if info.IsDir() && !p.options.WithIgnored {
+		rules, _ = d.rules(path)
+	}
+	if err := p.list(path, info, rules); err != nil {
+		return nil, err
+	}
+	return &p.archive, p.write()
+}
+
+type packer struct {
+	dir     Dir
+	options PackOptions
+	root    string
+	entries []entry
+	archive Archive
+}
+
+type entry struct {
+	path   string
+	header *tar.Header
+}
+
+// list adds a path and everything below it. For a directory, rules are those that apply to its entries.
+func (p *packer) list(path string, info fs.FileInfo, rules ignoreRules) error {
+	header, err := p.header(path, info)
+	if err != nil {
+		return err
+	}
+	p.entries = append(p.entries, entry{path: path, header: header})
+	p.archive.Bytes += header.Size
+	switch {
+	case p.archive.Bytes > api.MaxProjectBytes:
+		return fmt.Errorf("%w: its size is more than %d MiB", ErrTooLarge, api.MaxProjectBytes>>20)
+	case len(p.entries) > api.MaxProjectEntries:
+		return fmt.Errorf("%w: it has more than %d files and directories", ErrTooLarge, api.MaxProjectEntries)
+	case !info.IsDir():
+		p.archive.Files++
+		return nil
+	}
+	children, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
+	for _, child := range children {
+		if err := p.listChild(filepath.Join(path, child.Name()), child, rules); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *packer) listChild(path string, child fs.DirEntry, rules ignoreRules) error {
+	switch {
+	// An excluded directory is not even listed, so that the archive is the same whether or not the directory exists.
+	case child.Name() == ".git" || child.Name() == ".DS_Store" || slices.Contains(p.options.Without, path):
+		return nil
+	case rules.ignores(path, child.IsDir()):
+		p.archive.Ignored = append(p.archive.Ignored, p.relative(path))
+		return nil
+	case child.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
+		p.archive.Special = append(p.archive.Special, p.relative(path))
+		return nil
+	}
+	info, err := child.Info()
+	if err != nil {
+		return err
+	}
+	if info.IsDir() && !p.options.WithIgnored {
+		rules = rules.enter(path)
+	}
+	return p.list(path, info, rules)
+}
+
+func (p *packer) relative(path string) string {
+	below, _ := filepath.Rel(p.root, path) // Rel cannot fail, because path was built from the root.
+	return filepath.ToSlash(below)
+}
+
+// usualOwner owns the files if their real owner means nothing in a container. It is the ID of the first user of a
+// Linux machine, and of the unprivileged user in most images.
+const usualOwner = 1000
+
+func (p *packer) header(path string, info fs.FileInfo) (*tar.Header, error) {
+	h := &tar.Header{Name: pathpkg.Join(api.ProjectArchiveRoot, p.relative(path)), Mode: int64(info.Mode().Perm())}
+	h.Uid, h.Gid = usualOwner, usualOwner
+	if uid, gid, ok := ownerOf(info); ok && !p.dir.Checkout {
+		h.Uid, h.Gid = uid, gid
+	}
+	switch {
+	case runtime.GOOS == "windows": // Windows has no executable bit, and Docker Desktop makes all files executable.
+		h.Mode = 0o755
+	case p.dir.Checkout && h.Mode&0o100 != 0:
+		h.Mode = 0o755
+	case p.dir.Checkout:
+		h.Mode = 0o644
+	}
+	switch {
+	case info.IsDir():
+		h.Typeflag = tar.TypeDir
+	case info.Mode().IsRegular():
+		h.Typeflag, h.Size = tar.TypeReg, info.Size()
+	default:
+		target, err := os.Readlink(path)
+		if err == nil {
+			err = errUnfetched(placeholder.KindOf(target), path)
+		}
+		if err != nil {
+			return nil, err
+		}
+		h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, filepath.ToSlash(target), 0o777
+	}
+	return h, nil
+}
+
+// A part ends after the first file, or block of a large file, that brings it to partSize bytes before compression.
+// A small edit thus rarely moves the ends of the parts, and the cluster stores only the part that changed.
+const (
+	partSize  = 3 << 19
+	blockSize = 1 << 19
+)
+
+func (p *packer) write() error {
+	var plain bytes.Buffer
+	packed := 0
+	endPart := func() error {
+		var part bytes.Buffer
+		z := gzip.NewWriter(&part)
+		if _, err := plain.WriteTo(z); err != nil {
+			return err
+		}
+		if err := z.Close(); err != nil {
+			return err
+		}
+		if packed += part.Len(); packed > MaxPacked {
+			return fmt.Errorf("%w: its compressed size is more than %d MiB", ErrTooLarge, MaxPacked>>20)
+		}
+		p.archive.Parts = append(p.archive.Parts, part.Bytes())
+		return nil
+	}
+	endPartIfFull := func() error {
+		if plain.Len() < partSize {
+			return nil
+		}
+		return endPart()
+	}
+	w := tar.NewWriter(&plain)
+	for _, e := range p.entries {
+		if err := w.WriteHeader(e.header); err != nil {
+			return fmt.Errorf("%s: %w", e.path, err)
+		}
+		if err := copyFile(w, e, endPartIfFull); err != nil {
+			return err
+		}
+		if err := endPartIfFull(); err != nil {
+			return err
+		}
+	}
+	if err := w.Close(); err != nil {
+		return err
+	}
+	return endPart()
+}
+
+func copyFile(w io.Writer, e entry, afterBlock func() error) error {
+	if e.header.Size == 0 {
+		return nil
+	}
+	f, err := os.Open(e.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for left := e.header.Size; left > 0; left -= blockSize {
+		_, err := io.CopyN(w, f, min(left, blockSize))
+		if errors.Is(err, io.EOF) {
+			return fmt.Errorf("%s changed while it was read: try again", e.path)
+		}
+		if err != nil {
+			return err
+		}
+		if err := afterBlock(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

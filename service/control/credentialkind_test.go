@@ -1,0 +1,16 @@
+package control
+
+import (
+	"testing"
+
+	"shoal/cluster/api"
+)
+
+func TestGrantNamesTheKindOfCredential(t *testing.T) {
+	for want, certificate := range map[string]bool{"token bob (role view)": false, "certificate bob (role view)": true} {
+		g, err := grantOfRole(nil, &api.Token{Name: "bob", Role: "view", Certificate: certificate})
+		if err != nil || g.Who != want {
+			t.Errorf("got %+v, %v; want %s", g, err, want)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package control
+
+import (
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service"
+)
+
+// guard makes the final check of a caller's transaction once its changes are known, and writes the audit log.
+// Every request that changes the cluster passes through guard, whatever its endpoint.
+func (c *Control) guard(tx *store.Tx) error {
+	if err := c.Permit(tx); err != nil {
+		return err
+	}
+	return c.audit(tx)
+}
+
+// Permit returns an error if the caller's role or a quota does not allow a transaction.
+func (c *Control) Permit(tx *store.Tx) error {
+	if err := c.authorize(tx); err != nil {
+		return err
+	}
+	return withinQuotas(tx)
+}
+
+// withinQuotas returns an error if a transaction would make a stack exceed its quota.
+func withinQuotas(tx *store.Tx) error {
+	if tx.Quotas.Len() == 0 {
+		return nil
+	}
+	for was, is := range tx.Changed() {
+		s, ok := is.(*api.Service)
+		if !ok {
+			continue
+		}
+		old, _ := was.(*api.Service)
+		if err := service.WithinQuota(tx, old, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}

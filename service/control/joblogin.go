@@ -1,0 +1,35 @@
+package control
+
+import (
+	"net/mail"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+)
+
+// Webhooks and git-deployed stacks keep the permissions of the login that created them, even after its ID
+// token has expired. Human users expect that. A CI job, however, gets a token for only a few minutes
+// precisely so that none of its access remains afterward.
+
+// IsJobLogin reports whether a requester logged in with an ID token that does not describe a person, meaning
+// that the token has no email address, name or groups. CI platforms issue such tokens to their jobs.
+func IsJobLogin(r *api.Requester) bool {
+	if r == nil || access.Means(r.Means) != access.Login || len(r.Groups) > 0 {
+		return false
+	}
+	// A login is named after the token's subject if the token has no other name. Some identity providers use
+	// the email address as both subject and name.
+	_, notEmail := mail.ParseAddress(r.Name)
+	return r.Name == r.ID && notEmail != nil
+}
+
+// MayOutliveLogin returns an error if the caller is a CI job, because a CI job may not create objects that
+// keep its permissions after its login expires. action describes what the job tried to do, and otherwise
+// suggests an alternative. A job with the admin role is exempt, because it could create a token anyway.
+func (c *Control) MayOutliveLogin(action, otherwise string) error {
+	if !IsJobLogin(c.Requester()) || c.rights.Everything() {
+		return nil
+	}
+	return c.MayNot("%s: that would keep the caller's permissions after the login expires, and this is the login of a CI job "+
+		"(its ID token has no email address, name or groups). %s", action, otherwise)
+}

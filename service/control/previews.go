@@ -1,0 +1,102 @@
+package control
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service"
+	"shoal/service/specs"
+)
+
+// This file gives callers the same permissions in a preview environment as in its parent stack, and prevents
+// them from gaining additional permissions through previews.
+
+// withPreviews extends a caller's permissions to the existing preview environments.
+func withPreviews(v *store.View, g *access.Grant) *access.Grant {
+	if g == nil || v.StackPreviews.Len() == 0 {
+		return g
+	}
+	of := map[string]string{}
+	for p := range v.StackPreviews.All() {
+		of[p.Stack] = p.Of
+	}
+	return g.WithPreviews(of)
+}
+
+// MayPreview returns an error if the caller may not create a stack as a preview environment of another stack.
+// The caller gains permissions in the preview, so its name must not belong to another stack or be reserved by
+// a role.
+func (c *Control) MayPreview(v *store.View, of, stack string) error {
+	if !c.rights.MayIn(access.Create, access.Services, api.Stack{Name: stack, PreviewOf: of}) {
+		return c.May(access.Create, access.Services, "", of)
+	}
+	if c.rights.May(access.Create, access.Services, stack) {
+		return nil
+	}
+	if _, ok := v.StackPreviews.One(store.ByName, stack); ok {
+		return nil // the preview was created after the caller's permissions were computed
+	}
+	// Ignore quotas. A quota does not grant permissions, and an administrator may have set one for this very preview.
+	withoutQuotas := v.Only(func(o api.Object) bool { return o.Kind() != api.KindQuota })
+	if other := c.knownStacks(withoutQuotas)[strings.ToLower(stack)]; other != "" {
+		return c.MayNot("make %s a preview of stack %s: it is the name of another stack. Choose another name", other, of)
+	}
+	return nil
+}
+
+// beginsPreview reports whether an object is the record of a preview environment of one of the caller's
+// stacks, or the resource quota that the cluster creates for such a preview environment.
+func (c *Control) beginsPreview(v *store.View, o api.Object) bool {
+	p, ok := o.(*api.StackPreview)
+	if q, isQuota := o.(*api.Quota); isQuota {
+		p, ok = v.StackPreviews.One(store.ByName, q.Stack)
+		ok = ok && q.Equal(p.Limits)
+	}
+	return ok && c.rights.MayIn(access.Create, access.Services, v.Stack(p.Stack))
+}
+
+// onlyInheritsQuota reports whether the only change to a preview environment is that it inherits new limits
+// from its parent stack. Permission for that change is checked on the quota object.
+func onlyInheritsQuota(was, is api.Object) bool {
+	a, ok := was.(*api.StackPreview)
+	b, _ := is.(*api.StackPreview)
+	if !ok || b == nil {
+		return false
+	}
+	same := api.Clone(b)
+	same.Meta, same.Limits = a.Meta, a.Limits
+	return specs.Same(a, same)
+}
+
+// authorizePreview rejects services for a preview environment that was removed after the caller's permissions
+// were computed, because the services would remain without a quota. If the preview was created since then,
+// the caller needs permission to change the stack as a preview.
+func (c *Control) authorizePreview(v *store.View, _, s *api.Service) error {
+	stack := service.StackOf(v, s.Spec.Labels)
+	if !c.rights.KnowsPreview(stack) {
+		now := v.Stack(stack)
+		if now.IsPreview() && !c.rights.MayIn(access.Create, access.Services, now) && !c.rights.MayIn(access.Update, access.Services, now) {
+			return c.MayNot("change service %s: stack %s is a preview of stack %s", s.Spec.Name, stack, now.PreviewOf)
+		}
+		return nil
+	}
+	if p, ok := v.StackPreviews.One(store.ByName, stack); !ok || p.Ending {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("preview %s has expired or was removed: deploy it again with --preview", stack))
+	}
+	return nil
+}
+
+// previewFacts returns the fields of a preview environment that the audit log shows.
+func previewFacts(p *api.StackPreview) []fact {
+	until := ""
+	if !p.Until.IsZero() {
+		until = p.Until.Format(time.RFC3339)
+	}
+	return []fact{{"of", p.Of}, {"until", until}}
+}

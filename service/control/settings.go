@@ -1,0 +1,133 @@
+package control
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/access"
+	"shoal/cluster/acme"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
+	"shoal/cluster/lib/parse"
+	"shoal/cluster/store"
+)
+
+// These cluster labels store cluster settings.
+const (
+	// allowPrivileged allows privileged services, which have root access to their host. They are forbidden by
+	// default, since Swarm does not support them at all.
+	allowPrivileged = api.SettingPrefix + "allow-privileged"
+	// These settings select the ACME certificate authority (CA) that issues certificates for HTTP routes.
+	acmeURL   = api.SettingPrefix + "acme.url"
+	acmeEmail = api.SettingPrefix + "acme.email"
+	acmeRoot  = api.SettingPrefix + "acme.root"
+	// TraefikLabels enables HTTP routes that are defined by Traefik labels on services; see Cluster.TraefikLabels.
+	TraefikLabels = api.SettingPrefix + "traefik-labels"
+	// BackupEvery is the maximum age of the latest backup before "shoal doctor" warns.
+	BackupEvery = api.SettingPrefix + "backup-every"
+)
+
+// ValidateClusterLabels rejects unknown settings of the cluster.
+func ValidateClusterLabels(labels map[string]string) error {
+	known := append(
+		[]string{
+			allowPrivileged,
+			acmeURL,
+			acmeEmail,
+			acmeRoot,
+			TraefikLabels,
+			api.TrustedProxiesLabel,
+			api.OIDCLabel,
+			BackupEvery,
+			api.ImageGCLabel,
+			api.ImageLimitLabel,
+			api.ConsoleLabel,
+			api.AddressesLabel,
+			api.VolumeHomesLabel,
+		},
+		audit.Labels()...)
+	known = append(known, api.DownAfterLabel)
+	for _, label := range slices.Sorted(maps.Keys(labels)) {
+		if strings.HasPrefix(label, api.SettingPrefix) && !slices.Contains(known, label) {
+			return Invalid("label %q: no such swarm setting; the valid settings are %s", label, strings.Join(known, ", "))
+		}
+	}
+	for _, label := range []string{allowPrivileged, TraefikLabels, api.VolumeHomesLabel} {
+		if v, set := labels[label]; set {
+			if _, err := parse.Bool(v); err != nil {
+				return Invalid("label %s=%s: must be true or false", label, v)
+			}
+		}
+	}
+	if v, set := labels[BackupEvery]; set {
+		if d, err := parse.Duration(v); err != nil || d <= 0 {
+			return Invalid("label %s=%s: must be a duration such as 24h", BackupEvery, v)
+		}
+	}
+	if _, err := api.ParseImageGC(labels[api.ImageGCLabel]); err != nil {
+		return Invalid("label %s: %v", api.ImageGCLabel, err)
+	}
+	if err := acmeSettingsOf(labels).Validate(); err != nil {
+		return Invalid("%v", err)
+	}
+	if _, err := access.ParseIssuers(labels[api.OIDCLabel]); err != nil {
+		return Invalid("label %s: %v", api.OIDCLabel, err)
+	}
+	if _, err := audit.ReadSettings(labels); err != nil {
+		return Invalid("%v", err)
+	}
+	if v := labels[api.TrustedProxiesLabel]; v != "" {
+		if _, err := api.ParseSubnets(v); err != nil {
+			return Invalid("label %s=%s: %v", api.TrustedProxiesLabel, v, err)
+		}
+	}
+	if _, err := api.ParseBandwidth(labels[api.ImageLimitLabel]); err != nil {
+		return Invalid("label %s: %v", api.ImageLimitLabel, err)
+	}
+	if _, err := api.ParseDownAfter(labels[api.DownAfterLabel]); err != nil {
+		return Invalid("label %s (--node-down-after): %v", api.DownAfterLabel, err)
+	}
+	if _, err := api.ParseFloatingAddresses(labels[api.AddressesLabel]); err != nil {
+		return Invalid("label %s (--address): %v", api.AddressesLabel, err)
+	}
+	if err := api.CheckConsole(labels[api.ConsoleLabel]); err != nil {
+		return Invalid("label %s=%s (--ui): %v", api.ConsoleLabel, labels[api.ConsoleLabel], err)
+	}
+	return nil
+}
+
+func acmeSettingsOf(labels map[string]string) acme.Settings {
+	return acme.Settings{Directory: labels[acmeURL], Email: labels[acmeEmail], Root: labels[acmeRoot]}
+}
+
+// AcmeSettings returns the settings of the certificate authority (CA) that issues certificates for HTTP routes.
+func AcmeSettings(v *store.View) acme.Settings {
+	if cl := v.Cluster(); cl != nil {
+		return acmeSettingsOf(cl.Spec.Labels)
+	}
+	return acme.Settings{}
+}
+
+// privilegedAllowed reports whether the cluster allows privileged services.
+func privilegedAllowed(v *store.View) bool {
+	cl := v.Cluster()
+	if cl == nil {
+		return false
+	}
+	allowed, err := parse.Bool(cl.Spec.Labels[allowPrivileged])
+	return err == nil && allowed
+}
+
+// MayBePrivileged returns an error unless the cluster allows privileged containers. what names the privileged
+// option in the error message.
+func MayBePrivileged(v *store.View, what string) error {
+	if privilegedAllowed(v) {
+		return nil
+	}
+	return errdefs.ErrPermissionDenied.WithMessage(
+		what + ` is not allowed in this swarm, because it gives the container root access to the host; an administrator may allow it with "shoal swarm update --allow-privileged"`,
+	)
+}

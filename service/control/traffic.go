@@ -1,0 +1,13 @@
+package control
+
+import (
+	"context"
+
+	"shoal/cluster/api"
+)
+
+// TrafficReader asks nodes about the recent responses of their reverse proxies.
+type TrafficReader interface {
+	// RouteTraffic returns the answers by node ID. Nodes that do not respond are left out.
+	RouteTraffic(ctx context.Context, q api.RouteQuestion, nodeIDs []string) map[string][]api.RouteTraffic
+}

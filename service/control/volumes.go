@@ -1,0 +1,79 @@
+package control
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+// VolumeNodes runs volume operations on nodes.
+type VolumeNodes interface {
+	// InspectVolumes queries the given nodes, or all nodes, about volumes, and returns partial results when
+	// ctx is done. If measure is true, the nodes also report the volume sizes that they can measure within a
+	// few seconds.
+	InspectVolumes(ctx context.Context, names []string, measure bool, only ...string) api.VolumeAnswers
+	// RunVolumeJob runs a volume job on a node. An error of kind errdefs.ErrUnavailable means that a node or
+	// Docker engine could not be reached.
+	RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJob, progress func(bytes uint64)) (api.JobResult, error)
+}
+
+type noVolumeNodes struct{}
+
+func (noVolumeNodes) InspectVolumes(context.Context, []string, bool, ...string) api.VolumeAnswers {
+	return nil
+}
+
+func (noVolumeNodes) RunVolumeJob(context.Context, string, api.VolumeJob, func(uint64)) (api.JobResult, error) {
+	return api.JobResult{}, errdefs.ErrUnavailable.WithMessage("no node is connected")
+}
+
+// hasHomes reports whether any volume has a home node, or is about to get one.
+func hasHomes(v *store.View) bool {
+	for s := range v.Services.All() {
+		if len(s.Homes) > 0 {
+			return true
+		}
+	}
+	return v.Volumes.Len() > 0
+}
+
+// hasSeveralSchedules reports whether any volume has more than one backup schedule, which older managers do
+// not support.
+func hasSeveralSchedules(v *store.View) bool {
+	for vol := range v.Volumes.All() {
+		if vol.BackupSchedules() > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// volumeFacts returns the fields of a volume that the audit log shows. The URL of a backup target contains no
+// credentials.
+func volumeFacts(v *store.View, vol *api.Volume) []fact {
+	var home, operation, schedule string
+	if vol.Home != "" {
+		home = NodeName(v, vol.Home)
+	}
+	if op := vol.Operation; op != nil {
+		if operation = string(op.Kind); op.Backup != nil {
+			operation += " " + op.Backup.Target.URL
+		}
+		if op.To != "" {
+			operation += " to " + NodeName(v, op.To)
+		}
+	}
+	for _, b := range vol.Backups() {
+		switch {
+		case b.Plan.Every == 0:
+		case schedule == "":
+			schedule = b.Plan.Every.String()
+		default:
+			schedule += " and " + b.Plan.Every.String() + " to " + b.Plan.Target.URL
+		}
+	}
+	return []fact{{"home", home}, {"state", string(vol.State)}, {"operation", operation}, {"backup every", schedule}}
+}

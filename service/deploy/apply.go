@@ -1,0 +1,320 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/autoscale"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// Apply runs the operations of a plan with the options that the plan was made with, waits until the services have
+// converged, and records the release. It changes nothing if the cluster has changed since the plan was made.
+// It returns the same errors as Deploy.
+//
+// A plan cannot know the image that a build will produce, nor the quota of a new preview environment. For such a
+// plan, Apply first builds the images and creates the preview environment, and then plans again.
+func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
+	if plan.stack == nil {
+		return errors.New("only a plan that Plan or PlanRollback has returned can be applied")
+	}
+	options := plan.options
+	options.IfIndex = &plan.Index
+	if plan.provisional {
+		return d.Deploy(ctx, plan.stack, options)
+	}
+	run, err := d.newDeployment(plan.stack, options)
+	if err != nil {
+		return err
+	}
+	if err := run.begin(ctx); err != nil {
+		return err
+	}
+	if err := run.refusePreview(ctx); err != nil && plan.release == 0 {
+		return d.RecordRefusal(ctx, plan.Stack, err)
+	}
+	if plan.Refused() == nil { // A refused plan must not stop a deployment that is in progress.
+		run.takeNumber(ctx, api.ReleasePreparing)
+	}
+	release := run.beginRelease(ctx)
+	release.report.RollbackTo = plan.release
+	return release.end(ctx, run.apply(ctx, plan))
+}
+
+// applier runs the operations of a plan.
+type applier struct {
+	*deployment
+	// ids maps the names of networks, secrets and configs to their IDs. Objects are added to it as the
+	// deployment creates them.
+	ids objectIDs
+	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
+	release uint64
+}
+
+// apply runs the operations of a plan, and waits for the services.
+func (d *deployment) apply(ctx context.Context, plan *Plan) error {
+	if err := plan.Refused(); err != nil {
+		return err
+	}
+	var removals, postponed []Object
+	var others, services []Operation
+	for _, op := range plan.operations {
+		switch {
+		case op.afterMigrations:
+			postponed = append(postponed, op.Object)
+		case op.Verb == VerbRemove:
+			removals = append(removals, op.Object)
+		case op.Kind == api.KindService:
+			services = append(services, op)
+		default:
+			others = append(others, op)
+		}
+	}
+	ended, err := d.endedTasks(ctx, services)
+	if err != nil {
+		return err
+	}
+	d.warn(plan.warnings...)
+	d.emit(Applying{Plan: plan})
+	if err := d.removeAll(ctx, removals); err != nil {
+		return err
+	}
+	a := &applier{deployment: d, ids: plan.ids.clone(), release: plan.release}
+	for _, op := range others {
+		if err := a.applyObject(ctx, op); err != nil {
+			return err
+		}
+	}
+	w := &waiter{applier: a, pending: waitForCommands(services), ended: ended, announced: map[Waiting]bool{}}
+	w.postponed, w.migrations = postponed, migrations(services)
+	defer w.warnNotRemoved()
+	return w.run(ctx)
+}
+
+// endedTasks returns the IDs of the tasks that had already stopped before the deployment began. Failures of
+// these tasks are not counted as failures of the deployment.
+func (d *deployment) endedTasks(ctx context.Context, services []Operation) (map[string]bool, error) {
+	if !slices.ContainsFunc(services, func(op Operation) bool { return op.ID != "" }) {
+		return nil, nil
+	}
+	tasks, err := d.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(d.stack.Name)})
+	ended := map[string]bool{}
+	for _, t := range tasks {
+		ended[t.ID] = api.Terminal(t.Status.State)
+	}
+	return ended, err
+}
+
+// applyObject performs one step of the deployment plan on a network, secret or config.
+func (a *applier) applyObject(ctx context.Context, op Operation) error {
+	a.warn(op.warnings...)
+	if op.Verb == VerbKeep {
+		return nil
+	}
+	a.emit(Writing{Operation: op})
+	switch op.Verb {
+	case VerbRestore:
+		_, err := a.restore(ctx, op)
+		return err
+	case VerbCreate:
+		if err := a.wrote(a.createObject(ctx, op)); err != nil {
+			return fmt.Errorf("failed to create %s %s: %w", op.Kind, op.Name, err)
+		}
+	default:
+		if err := a.wrote(a.updateObject(ctx, op)); err != nil {
+			return fmt.Errorf("failed to update %s %s: %w", op.Kind, op.Name, err)
+		}
+	}
+	return nil
+}
+
+func (a *applier) createObject(ctx context.Context, op Operation) error {
+	switch op.Kind {
+	case api.KindNetwork:
+		made, err := a.docker.NetworkCreate(ctx, op.Name, op.network.Options)
+		a.ids.networks[op.Name] = made.ID
+		return err
+	case api.KindSecret:
+		made, err := a.docker.SecretCreate(ctx, *op.secret)
+		a.ids.secrets[op.Name] = made.ID
+		return err
+	default:
+		made, err := a.docker.ConfigCreate(ctx, *op.config)
+		a.ids.configs[op.Name] = made.ID
+		return err
+	}
+}
+
+// updateObject enables IPv6 on a network, or updates a secret or config to match the Compose file. New data
+// is stored as a new version of the secret or config, and this deployment then updates the services to use
+// that version. Rolling back a service restores the old version.
+func (a *applier) updateObject(ctx context.Context, op Operation) error {
+	if op.Kind == api.KindNetwork {
+		return a.cluster.EnableIPv6(ctx, op.ID)
+	}
+	made, err := a.replaceFile(ctx, op, endpoint.ReplaceParams{Stay: true})
+	if err != nil || made.ID == op.ID {
+		return err
+	}
+	if op.Kind == api.KindSecret {
+		a.ids.secrets[op.Name] = made.ID
+	} else {
+		a.ids.configs[op.Name] = made.ID
+	}
+	a.emit(FileUpdated{Kind: op.Kind, Name: op.Name, Version: made.Version})
+	return nil
+}
+
+// replaceFile sets the data, labels and template driver of a secret or config to exactly those in the file.
+func (d *deployment) replaceFile(ctx context.Context, op Operation, params endpoint.ReplaceParams) (endpoint.Replacement, error) {
+	var spec swarm.ConfigSpec
+	replace := d.cluster.ReplaceConfig
+	if s := op.secret; s != nil {
+		spec = swarm.ConfigSpec{Annotations: s.Annotations, Data: s.Data, Templating: s.Templating}
+		replace = d.cluster.ReplaceSecret
+	} else {
+		spec = *op.config
+	}
+	if spec.Labels == nil {
+		spec.Labels = map[string]string{}
+	}
+	if spec.Templating == nil {
+		spec.Templating = &swarm.Driver{} // An empty driver removes the current template driver, whereas nil would keep it.
+	}
+	return replace(ctx, op.ID, params, spec)
+}
+
+// applied is the result of creating or updating one service of a stack.
+type applied struct {
+	id      string
+	changed bool
+	before  *swarm.UpdateStatus
+}
+
+// applyService performs one step of the deployment plan on a service.
+func (a *applier) applyService(ctx context.Context, op Operation) (applied, error) {
+	if a.release != 0 {
+		return a.restoreService(ctx, op)
+	}
+	spec, _ := a.ids.insert(op.service.Spec)
+	if op.Verb == VerbCreate {
+		return a.createService(ctx, op, spec)
+	}
+	update := serviceUpdate{applier: a, op: op, spec: spec}
+	err := Retry(func() error { return update.try(ctx) })
+	if errdefs.IsNotFound(err) && isCanary(op.service) && a.IfIndex == nil {
+		op.Verb, op.ID = VerbCreate, "" // The earlier canary was promoted or aborted after the plan was made.
+		return a.createService(ctx, op, spec)
+	}
+	if err != nil {
+		return applied{}, fmt.Errorf("failed to update service %s: %w", spec.Name, err)
+	}
+	return update.result, nil
+}
+
+func (a *applier) createService(ctx context.Context, op Operation, spec swarm.ServiceSpec) (applied, error) {
+	a.emit(Writing{Operation: op})
+	made, err := a.docker.ServiceCreate(ctx, spec, swarm.ServiceCreateOptions{EncodedRegistryAuth: op.auth.Reveal()})
+	if a.wrote(err) != nil {
+		return applied{}, fmt.Errorf("failed to create service %s: %w", spec.Name, err)
+	}
+	a.warn(slices.Concat(op.warnings, made.Warnings)...)
+	return applied{id: made.ID, changed: true}, nil
+}
+
+// serviceUpdate updates a service if the service differs from its definition in the Compose file.
+type serviceUpdate struct {
+	*applier
+	op        Operation
+	spec      swarm.ServiceSpec
+	announced bool
+	result    applied
+}
+
+// try makes one attempt to update a service. It first reads the service again, because the update may have
+// waited minutes for the service's dependencies, and a replica count that the autoscaler or a user has set in
+// the meantime must be preserved.
+func (u *serviceUpdate) try(ctx context.Context) error {
+	now, err := u.cluster.ServiceWithReason(ctx, u.op.ID)
+	if err != nil {
+		return err
+	}
+	planned := autoscale.Keep(u.op.had.Spec, &now.Spec, time.Now()) // Scaling by the autoscaler does not make a plan outdated.
+	if u.IfIndex != nil && len(compose.Differences(planned, now.Spec)) > 0 {
+		return errors.New("the service was changed after the plan was made; run \"shoal stack plan\" again")
+	}
+	next, note := compose.Keep(u.spec, now.Spec)
+	last := health.NewUpdate(now.UpdateStatus, now.Reason)
+	differs := last.BeforeStuck() || last.PreparationFailed() || specsDiffer(now.Spec, next)
+	// A job may have failed or completed since the plan was made. An update without changes starts a new run.
+	if !differs && (u.op.Verb != VerbKeep || u.IfIndex == nil) {
+		if differs, err = u.jobFailed(ctx, now.Service); err != nil {
+			return err
+		}
+	}
+	u.result = applied{id: now.ID, changed: differs, before: now.UpdateStatus}
+	if !differs && last.State == swarm.UpdateStateUpdating {
+		// An earlier deployment started this update, but its result counts as the result of the current deployment.
+		u.result = applied{id: now.ID, changed: true}
+	}
+	if !differs && u.op.auth.Reveal() == "" {
+		if !u.announced {
+			u.announced = true
+			u.emit(ServiceUnchanged{Name: u.op.Name, ID: now.ID})
+		}
+		// A new build receipt saves the next deployment a build. A leader that does not number deployments would treat
+		// it as an update, and run a job again.
+		if u.Number == 0 || len(compose.Differences(now.Spec, next)) == 0 {
+			return nil
+		}
+	}
+	if !u.announced {
+		u.announced = true
+		u.emit(Writing{Operation: u.op})
+		if note != "" {
+			u.warn(u.op.Name + ": " + note)
+		}
+	}
+	options := swarm.ServiceUpdateOptions{EncodedRegistryAuth: u.op.auth.Reveal()}
+	if u.RegistryAuth == nil {
+		// Keep using the credentials stored with the current spec.
+		options.RegistryAuthFrom = swarm.RegistryAuthFromSpec
+	}
+	response, err := u.docker.ServiceUpdate(ctx, now.ID, now.Version, next, options)
+	if u.wrote(err) == nil {
+		u.warn(slices.Concat(response.Warnings, u.op.warnings)...)
+	}
+	return err
+}
+
+// specsDiffer reports whether two specs of a service differ in more than the record of how they were deployed.
+func specsDiffer(had, want swarm.ServiceSpec) bool {
+	had.Labels, want.Labels = api.WithoutBookkeeping(had.Labels), api.WithoutBookkeeping(want.Labels)
+	return len(compose.Differences(had, want)) > 0
+}
+
+// changeTries is the maximum number of attempts for an update that conflicts with other updates, including
+// updates by the managers themselves.
+const changeTries = 10
+
+// Retry calls the given function again if its update failed because another update changed the object first.
+// Each attempt starts from the object's new version.
+func Retry(try func() error) error {
+	var err error
+	for range changeTries {
+		if err = try(); err == nil || !strings.Contains(err.Error(), "update out of sequence") {
+			break
+		}
+	}
+	return err
+}

@@ -1,0 +1,246 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/compose"
+)
+
+// Both deployments and plans are validated before anything is created, because a deployment must not fail halfway.
+
+// check returns an error for each part of the stack that the cluster would reject, with its line number in
+// the stack files.
+func (p *planner) check(ctx context.Context) error {
+	return errors.Join(p.externalNetworks(ctx), p.newObjects(ctx), p.externalFiles(p.result.ids.secrets, p.result.ids.configs))
+}
+
+// externalNetworks checks that the stack's external networks exist. The Docker engine's predefined networks
+// exist on every node.
+func (p *planner) externalNetworks(ctx context.Context) error {
+	var wrong error
+	for _, name := range p.stack.External {
+		if own, ok := api.Predefined(name); ok {
+			p.result.ids.networks[name] = own.ID
+			continue
+		}
+		if !container.NetworkMode(name).IsUserDefined() {
+			continue
+		}
+		found, err := p.docker.NetworkInspect(ctx, name, network.InspectOptions{Scope: "swarm"})
+		switch {
+		case errdefs.IsNotFound(err):
+			wrong = errors.Join(
+				wrong,
+				p.stack.ErrorAt(
+					"network",
+					name,
+					"network %q is declared as external, but could not be found. You need to create a swarm-scoped network before the stack is deployed",
+					name,
+				),
+			)
+		case err != nil:
+			return err
+		case found.Scope != "swarm":
+			wrong = errors.Join(
+				wrong,
+				p.stack.ErrorAt("network", name, "network %q is declared as external, but it is not in the right scope: %q instead of \"swarm\"", name, found.Scope),
+			)
+		}
+		p.result.ids.networks[name] = found.ID
+	}
+	return wrong
+}
+
+// newObjects validates the networks, secrets and configs that the deployment will create, and checks that no
+// network name is already in use outside the stack.
+func (p *planner) newObjects(ctx context.Context) error {
+	var wrong []error
+	for _, n := range p.stack.Networks {
+		switch has, exists := p.findNetwork(n.Name); {
+		case !exists:
+			p.created.Networks = append(p.created.Networks, network.CreateRequest{Name: n.Name, CreateOptions: n.Options})
+		case has.Labels[compose.LabelNamespace] != p.stack.Name:
+			wrong = append(wrong, p.stack.ErrorAt("network", n.Name,
+				"network with name %s already exists, and does not belong to this stack: choose another name, or declare it as external", n.Name))
+		}
+	}
+	questions := []api.NewObjects{{Networks: p.created.Networks}}
+	for _, o := range p.stack.Secrets { // Send one secret per request, because secrets may be large.
+		questions = append(questions, api.NewObjects{Secrets: []swarm.SecretSpec{o}})
+	}
+	for _, o := range p.stack.Configs {
+		questions = append(questions, api.NewObjects{Configs: []swarm.ConfigSpec{o}})
+	}
+	for _, objects := range questions {
+		refused, err := p.cluster.DryRunObjects(ctx, objects)
+		if errdefs.IsNotFound(err) { // A leader that runs an older version of shoal does not have this API endpoint.
+			break
+		}
+		if err != nil {
+			return err
+		}
+		for _, r := range refused {
+			for _, o := range objects.Secrets {
+				r.Reason = explainOlderLeader(r.Reason, o.Labels)
+			}
+			wrong = append(wrong, p.stack.ErrorAt(string(r.Kind), r.Name, "%s %s: %s", r.Kind, r.Name, r.Reason))
+		}
+	}
+	return errors.Join(wrong...)
+}
+
+// externalFiles checks the existence of the secrets and configs that the stack uses but does not create.
+func (p *planner) externalFiles(secrets, configs map[string]string) error {
+	var wrong []error
+	reported := map[string]bool{}
+	need := func(kind, name string, there map[string]string) {
+		if there[name] == "" && !reported[kind+" "+name] && !p.stack.Makes(kind, name) {
+			reported[kind+" "+name] = true
+			wrong = append(wrong, p.stack.ErrorAt(kind, name, "%s %q is declared as external, but could not be found (create it "+
+				"with \"shoal %[1]s create %[2]s FILE\")", kind, name))
+		}
+	}
+	for _, service := range p.stack.Services {
+		box := service.Spec.TaskTemplate.ContainerSpec
+		for _, r := range box.Secrets {
+			need("secret", r.SecretName, secrets)
+		}
+		for _, r := range box.Configs {
+			need("config", r.ConfigName, configs)
+		}
+	}
+	return errors.Join(wrong...)
+}
+
+// serviceCheck is a planned change to one service, which is sent to the cluster for validation in a dry run.
+type serviceCheck struct {
+	request api.PreviewRequest
+	// movesFrom is the service's current mode if the change may move its tasks to other nodes; otherwise nil.
+	movesFrom *swarm.ServiceMode
+}
+
+// dryRun asks the cluster to validate the planned service changes without applying them, and adds the
+// cluster's responses to the deployment plan.
+func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
+	var requests []api.PreviewRequest
+	for _, check := range checks {
+		requests = append(requests, check.request)
+	}
+	previews, err := p.previews(ctx, requests)
+	if err != nil {
+		return err
+	}
+	for i, preview := range previews {
+		request := checks[i].request
+		name := request.Spec.Name
+		if preview.Refused != "" {
+			p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", name, "service %s: %s", name, explainOlderLeader(preview.Refused, nil)))
+		}
+		// A rollback removes a service and creates it again if its mode differs, so a name can have two changes.
+		described := slices.IndexFunc(p.result.Changes, func(c Change) bool {
+			return c.Kind == string(api.KindService) && c.Name == name && (c.Action == Remove) == request.Remove
+		})
+		p.result.Changes[described].addPreview(checks[i], preview)
+	}
+	return p.refuseLostRoutes(ctx)
+}
+
+// addPreview adds the result of the cluster's dry run to a planned change. It corrects the planned action,
+// such as replacing tasks, if the dry run shows a different effect.
+func (c *Change) addPreview(check serviceCheck, preview api.Preview) {
+	switch {
+	case preview.Refused != "":
+	case c.Action == Remove && len(preview.Volumes) == 0:
+		return
+	case c.Action == Unchanged:
+		return // The deployment plan's entry for the changed secret or config already says that the service's tasks are replaced.
+	}
+	c.Preview = &preview
+	if check.movesFrom != nil && c.Action == InPlace && moves(*check.movesFrom, check.request.Spec.Mode, preview) {
+		c.Action = Replace
+	}
+	if preview.Starts != "" && c.Action == Replace {
+		c.Action = InPlace // The service's running tasks are not affected.
+	}
+}
+
+// moves reports whether an update replaces tasks because they can no longer stay on their nodes. Tasks that
+// are only added by scaling do not count.
+func moves(had, want swarm.ServiceMode, p api.Preview) bool {
+	if had.Replicated == nil || want.Replicated == nil {
+		return len(p.Nodes) > 0
+	}
+	return p.Kept < min(api.Replicas(had), api.Replicas(want))
+}
+
+// previews asks the cluster for a dry run of service changes. The dry run assumes that the stack's networks,
+// secrets and configs have already been created.
+func (p *planner) previews(ctx context.Context, wishes []api.PreviewRequest) (previews []api.Preview, err error) {
+	if len(wishes) == 0 {
+		return nil, nil
+	}
+	wishes[0].New = &p.created
+	if err := tooMany(wishes); err != nil {
+		return nil, err
+	}
+	previews, err = p.cluster.DryRunServices(ctx, wishes)
+	// A leader that runs an older release cannot validate services that refer to networks, secrets or configs
+	// that do not exist yet. Remove those references and ask again.
+	if errdefs.IsNotImplemented(err) {
+		for i := range wishes {
+			wishes[i].New, wishes[i].RegistryAuth = nil, secret.Value{}
+			if !wishes[i].Remove {
+				wishes[i].Spec = p.withoutNew(wishes[i].Spec)
+			}
+		}
+		previews, err = p.cluster.DryRunServices(ctx, wishes)
+	}
+	if err == nil && len(previews) != len(wishes) {
+		err = fmt.Errorf("requested a dry run for %d services, but the cluster returned %d results", len(wishes), len(previews))
+	}
+	return previews, err
+}
+
+// tooMany returns an error if there are more service changes than the cluster accepts in one dry run. The
+// changes cannot be split into several requests, because one service may take over a resource that another
+// service releases.
+func tooMany(wishes []api.PreviewRequest) error {
+	const remedy = "deploy some of the services first, with a file that contains only those services, or split the stack into several stacks"
+	if n := len(wishes); n > api.MaxPreviews {
+		return fmt.Errorf("%d services of the stack would change, but at most %d can change at once: %s", n, api.MaxPreviews, remedy)
+	}
+	body, err := json.Marshal(wishes)
+	if err == nil && len(body) > api.MaxBody {
+		err = fmt.Errorf(
+			"the specs of the %d changed services total %.1f MiB, but at most %d MiB can be sent at once: %s",
+			len(wishes),
+			float64(len(body))/(1<<20),
+			api.MaxBody>>20,
+			remedy,
+		)
+	}
+	return err
+}
+
+// withoutNew returns a spec without references to objects that do not exist yet.
+func (p *planner) withoutNew(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	spec = copyOf(spec)
+	task := &spec.TaskTemplate
+	task.ContainerSpec.Secrets = slices.DeleteFunc(task.ContainerSpec.Secrets, func(r *swarm.SecretReference) bool { return r.SecretID == r.SecretName })
+	task.ContainerSpec.Configs = slices.DeleteFunc(task.ContainerSpec.Configs, func(r *swarm.ConfigReference) bool { return r.ConfigID == r.ConfigName })
+	task.Networks = slices.DeleteFunc(slices.Clone(task.Networks), func(a swarm.NetworkAttachmentConfig) bool {
+		return slices.ContainsFunc(p.created.Networks, func(n network.CreateRequest) bool { return n.Name == a.Target })
+	})
+	return spec
+}

@@ -1,0 +1,138 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// The rules in this file apply under compose.ComposeSemantics. They are the part of "docker compose up" that depends
+// on the state of the cluster.
+
+// recreateJobs removes the services that become a job or stop being one, so that the plan creates them again. The
+// cluster cannot change a service's mode, and the mode follows from the depends_on of other services.
+func (p *planner) recreateJobs() (checks []serviceCheck) {
+	if p.stack.Semantics != compose.ComposeSemantics {
+		return nil
+	}
+	for _, s := range p.stack.Services {
+		name := s.Spec.Name
+		if had, exists := p.had[name]; exists && api.Job(had.Spec.Mode) != api.Job(s.Spec.Mode) {
+			checks = append(checks, p.removeService(had))
+			p.result.describe(Object{Kind: api.KindService, Name: name}, Remove, "its mode changes, so it is created again; its volumes are kept")
+			delete(p.had, name)
+		}
+	}
+	return checks
+}
+
+// applyComposeRules completes the spec of a service's operation, and returns notes for the plan.
+func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []string, err error) {
+	if p.stack.Semantics != compose.ComposeSemantics {
+		return nil, nil
+	}
+	notes = slices.Concat(p.adaptBindMounts(ctx, op), p.keepImageVolumes(ctx, op))
+	for _, note := range notes {
+		p.result.warnings = append(p.result.warnings, "service "+op.Name+": "+note)
+	}
+	if op.ID == "" || p.replacesTasks(op, op.service.Spec) {
+		return notes, nil
+	}
+	why, err := p.restartReason(ctx, op)
+	if why == "" {
+		return notes, err
+	}
+	op.service.Spec.TaskTemplate.ForceUpdate = op.had.Spec.TaskTemplate.ForceUpdate + 1
+	return append(notes, "started again: "+why), nil
+}
+
+// replacesTasks reports whether updating an existing service to a spec gives it new tasks.
+func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
+	spec, _ = p.result.ids.insert(spec)
+	spec, _ = compose.Keep(spec, op.had.Spec)
+	return p.usesNewVersion(spec) || slices.ContainsFunc(compose.Differences(op.had.Spec, spec), compose.Difference.Replaces)
+}
+
+// keepImageVolumes mounts named volumes at the VOLUME paths of a service's image, so that their data survives updates.
+// It looks at the image only if the service gets new tasks anyway: a new mount would otherwise replace the tasks, and
+// discard the data that it is meant to keep. Jobs, canaries and preview environments are temporary, and keep nothing.
+// It returns warnings about data that is not kept.
+func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings []string) {
+	spec := op.service.Spec
+	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.asPreview != nil {
+		return nil
+	}
+	kept := compose.KeptImageVolumes(op.had.Spec)
+	unchanged := *op.service
+	unchanged.KeepImageVolumes(kept)
+	image := spec.TaskTemplate.ContainerSpec.Image
+	if strings.HasSuffix(image, plannedTag) || op.ID != "" && !p.replacesTasks(op, unchanged.Spec) {
+		*op.service = unchanged
+		return nil
+	}
+	found, err := p.cluster.ImageVolumes(ctx, endpoint.ImageVolumesParams{
+		Image:        image,
+		Registry:     p.resolveMode(*op.service) != ResolveNever,
+		RegistryAuth: op.auth.Reveal(),
+	})
+	if err != nil || !found.Known { // An older leader does not have the endpoint.
+		*op.service = unchanged
+		if len(kept) > 0 && sameImage(spec, op.had.Spec) {
+			return nil
+		}
+		return []string{"the cluster could not read the VOLUME paths of image " + image + ": data at a path that the Compose file " +
+			"does not list in volumes is lost when a task is replaced"}
+	}
+	op.service.KeepImageVolumes(found.Paths)
+	if op.ID == "" || !sameImage(spec, op.had.Spec) {
+		return nil
+	}
+	for _, path := range compose.KeptImageVolumes(op.service.Spec) {
+		if !compose.MountsPath(&op.had.Spec, path) {
+			warnings = append(warnings, "the VOLUME path "+path+" gets a new volume: data that the current tasks have written there is lost")
+		}
+	}
+	return warnings
+}
+
+// restartReason returns why a service must get new tasks although its spec does not change them, or "".
+func (p *planner) restartReason(ctx context.Context, op Operation) (string, error) {
+	if op.had.Spec.Labels[api.ScheduleLabel] != "" || health.Scheduled(op.had) {
+		return "", nil
+	}
+	for _, d := range op.service.After {
+		name := p.stack.Name + "_" + d.Key
+		replaced := func(c Change) bool { return c.Kind == string(api.KindService) && c.Name == name && c.Action == Replace }
+		if d.Restart && slices.ContainsFunc(p.result.Changes, replaced) {
+			return "its dependency " + name + " is updated", nil
+		}
+	}
+	// Failed jobs have their own rule, which never interrupts a running task: see jobFailed.
+	if api.Job(op.had.Spec.Mode) || !health.MayStayExited(op.had.Spec) {
+		return "", nil
+	}
+	seen, err := Observe(ctx, p.cluster, op.ID)
+	if err != nil {
+		return "", err
+	}
+	return health.NeedsRestart(seen), nil
+}
+
+// resolveMode returns when the registry is asked about the image of a service. Of the deployment's option and the
+// service's pull_policy, "never" takes precedence, and then "always".
+func (p *planner) resolveMode(s compose.Service) ResolveMode {
+	switch {
+	case p.ResolveImage == ResolveNever || s.Pull == compose.PullNever:
+		return ResolveNever
+	case s.Pull == compose.PullAlways:
+		return ResolveAlways
+	}
+	return p.ResolveImage
+}

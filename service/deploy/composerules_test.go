@@ -1,0 +1,100 @@
+package deploy
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/client"
+	"shoal/service/compose"
+)
+
+// cannedLeader maps the end of a request's path to the response. Any other path is not found.
+type cannedLeader map[string]string
+
+func (l cannedLeader) RoundTrip(r *http.Request) (*http.Response, error) {
+	status, body := http.StatusNotFound, `{"message":"page not found"}`
+	for suffix, answer := range l {
+		if strings.HasSuffix(r.URL.Path, suffix) {
+			status, body = http.StatusOK, answer
+		}
+	}
+	header := http.Header{"Content-Type": {"application/json"}}
+	return &http.Response{StatusCode: status, Header: header, Body: io.NopCloser(strings.NewReader(body)), Request: r}, nil
+}
+
+func (l cannedLeader) planner(t *testing.T) *planner {
+	stack := &compose.Stack{Name: "shop", Semantics: compose.ComposeSemantics}
+	d, err := Deployer{Cluster: client.New("http://shoal", l)}.newDeployment(stack, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &planner{deployment: d, result: &Plan{ids: newObjectIDs()}}
+}
+
+func specWith(image string, mounts ...mount.Mount) swarm.ServiceSpec {
+	return swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image, Mounts: mounts}}}
+}
+
+func TestBindSourcesWithOlderLeader(t *testing.T) {
+	engine := func(version string) string { return `[{"Description":{"Engine":{"EngineVersion":"` + version + `"}}}]` }
+	for name, tt := range map[string]struct {
+		leader  cannedLeader
+		creates bool
+	}{
+		"older leader, older engine": {cannedLeader{"/nodes": engine("20.10.24")}, false},
+		"older leader, newer engine": {cannedLeader{"/nodes": engine("26.1.5")}, true},
+		"newer leader, older engine": {cannedLeader{"/nodes": engine("20.10.24"), "/image-volumes": "{}"}, true},
+	} {
+		bind := mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv", BindOptions: &mount.BindOptions{CreateMountpoint: true}}
+		op := Operation{service: &compose.Service{Spec: specWith("web", bind)}}
+		warnings := tt.leader.planner(t).adaptBindMounts(t.Context(), op)
+		if got := createsSource(op.service.Spec.TaskTemplate.ContainerSpec.Mounts[0]); got != tt.creates || (len(warnings) == 0) != tt.creates {
+			t.Errorf("%s: creates the source: %t, warnings %q", name, got, warnings)
+		}
+	}
+}
+
+func TestWarningsAboutImageVolumes(t *testing.T) {
+	known, unknown := cannedLeader{"/image-volumes": `{"Known":true,"Paths":["/data"]}`}, cannedLeader{"/image-volumes": "{}"}
+	withVolume := compose.Service{Spec: specWith("db:1")}
+	withVolume.KeepImageVolumes([]string{"/data"})
+	for name, tt := range map[string]struct {
+		leader cannedLeader
+		image  string
+		had    *swarm.ServiceSpec
+		warns  bool
+	}{
+		"known":                        {known, "db:2", nil, false},
+		"unknown":                      {unknown, "db:2", nil, true},
+		"older leader":                 {cannedLeader{}, "db:2", nil, true},
+		"not built yet":                {unknown, "db" + plannedTag, nil, false},
+		"known only at the update":     {known, "db:2", new(specWith("db:1")), true},
+		"known before":                 {known, "db:2", &withVolume.Spec, false},
+		"known before, and not now":    {unknown, "db:2", &withVolume.Spec, false},
+		"unknown, and no task changes": {unknown, "db:1", new(specWith("db:1")), false},
+	} {
+		op := Operation{service: &compose.Service{Spec: specWith(tt.image)}}
+		if tt.had != nil {
+			op.ID, op.had.Spec = "id", *tt.had
+		}
+		if warnings := tt.leader.planner(t).keepImageVolumes(t.Context(), op); (len(warnings) > 0) != tt.warns {
+			t.Errorf("%s: the warnings are %q", name, warnings)
+		}
+	}
+}
+
+// TestJobsAreNotRestartedLikeServices checks that the plan does not look at the tasks of a job, because jobFailed does.
+func TestJobsAreNotRestartedLikeServices(t *testing.T) {
+	op := Operation{service: &compose.Service{}}
+	op.ID, op.had.Spec = "id", specWith("migrate")
+	op.had.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+	op.had.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	if why, err := (cannedLeader{}).planner(t).restartReason(t.Context(), op); why != "" || err != nil {
+		t.Errorf("%q, %v", why, err)
+	}
+}

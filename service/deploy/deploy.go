@@ -1,0 +1,297 @@
+// Package deploy deploys stacks to a cluster, rolls them back and removes them.
+//
+// Plan compares a stack with the cluster and returns the operations that make the two equal. It changes nothing. Apply
+// runs the operations of a plan and waits until the services have converged. Deploy does both in one call. The package
+// prints nothing: it reports its progress as events.
+//
+// A stack comes from package compose, which reads Compose files.
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+	dockerclient "github.com/docker/docker/client"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/secret/redact"
+	"shoal/service/compose"
+)
+
+// Deployer deploys stacks to one cluster, with the permissions of its API client. It is safe for concurrent use.
+type Deployer struct {
+	// Cluster is the connection to a manager. It is required.
+	Cluster *client.Client
+	// OnEvent is an optional callback that receives the deployment's progress events. It runs on the
+	// goroutine that called the Deployer's method.
+	OnEvent func(Event)
+	// Explain returns the text for an error that becomes part of a warning or of another error. The default is err.Error().
+	Explain func(err error) string
+}
+
+// Options control a deployment. The zero value deploys a stack and waits until its services have converged.
+type Options struct {
+	// Prune removes the stack's services that the Compose file does not contain.
+	Prune bool
+	// ResolveImage says when the registry is asked for the digest of an image. The default is ResolveAlways.
+	ResolveImage ResolveMode
+	// RetryImages deploys images that services were rolled back from. By default, they stay rolled back.
+	RetryImages bool
+	// Unattended is set if no person has started the deployment, as for a commit in git. A changed service then does not
+	// count as a request to try a rolled-back image again.
+	Unattended bool
+	// RegistryAuth returns the X-Registry-Auth header for an image. The cluster stores these credentials with the service.
+	// If it is nil, services keep the credentials that they have.
+	RegistryAuth func(ctx context.Context, image string) (string, error)
+	// Build holds the options for building the images of services that have a build section in the Compose file.
+	Build BuildOptions
+	// Preview, if set, deploys the stack as a preview environment of another stack.
+	Preview *Preview
+
+	// IfIndex, if set, is the Index of an earlier deployment plan, which identifies the cluster state that
+	// the plan was based on. Deploy then fails if that state has changed since the plan was made.
+	IfIndex *uint64
+	// Number is the result of Announce, if the deployment has begun before this call.
+	Number uint64
+	// Detach returns as soon as all services are created or updated. Services still wait for their dependencies, and for
+	// the pre-update commands that they need.
+	Detach bool
+	// Timeout limits the wait for the services. 0 means no limit.
+	Timeout time.Duration
+
+	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
+	NoGitWarning bool
+	// Decrypted holds the decrypted secret values that must be redacted from the stack's release history. It
+	// may be nil.
+	Decrypted *redact.Redactor
+}
+
+// Deploy builds the stack's images, plans the deployment and applies that plan. It records the result in the stack's
+// release history, also if the cluster refuses the stack. It does not modify stack.
+//
+// If services do not converge, the error is a *RolloutError. If ctx ends after all services were created or updated,
+// the cluster continues the deployment, and Deploy returns nil. Deploy fails with a conflict if a deployment of the
+// stack that began later has taken over.
+func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Options) error {
+	run, err := d.newDeployment(stack, options)
+	if err != nil {
+		return err
+	}
+	if err := run.begin(ctx); err != nil {
+		return err
+	}
+	if err := run.announceFiles(ctx); err != nil {
+		return d.RecordRefusal(ctx, stack.Name, err)
+	}
+	if err := run.beginPreview(ctx); err != nil {
+		return d.RecordRefusal(ctx, stack.Name, err)
+	}
+	// A token that is limited to a stack may only announce the deployment of a preview environment once the preview exists.
+	run.takeNumber(ctx, api.ReleasePreparing)
+	// Record the failure of an image build, too. Otherwise a rollback after the failure would undo the previous release.
+	if err := cmp.Or(run.build(ctx), ctx.Err()); err != nil {
+		return d.RecordRefusal(ctx, stack.Name, err)
+	}
+	if err := run.renewPreview(ctx); err != nil {
+		return d.RecordRefusal(ctx, stack.Name, err)
+	}
+	var release *openRelease
+	plan, err := run.planAndTakeOver(ctx, func() (*Plan, error) { return run.plan(ctx) }, func() { release = run.beginRelease(ctx) })
+	switch {
+	case release == nil:
+		return d.RecordRefusal(ctx, stack.Name, err)
+	case err != nil:
+		return release.end(ctx, err)
+	}
+	return release.end(ctx, run.apply(ctx, plan))
+}
+
+// deployment holds the state of a single call to a Deployer method, such as one deployment or removal of a stack.
+type deployment struct {
+	Deployer
+	Options
+	docker    *dockerclient.Client
+	cluster   *client.Client
+	condition *conditionalTransport
+
+	// stack is a private copy of the stack's definition, because image builds and the conversion to a preview
+	// environment modify it.
+	stack *compose.Stack
+	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
+	asPreview *stackPreview
+}
+
+func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {
+	options.ResolveImage = cmp.Or(options.ResolveImage, ResolveAlways)
+	if !options.ResolveImage.Valid() {
+		return nil, fmt.Errorf("invalid mode %q for resolving images: use always, changed or never", options.ResolveImage)
+	}
+	transport := &conditionalTransport{next: d.Cluster}
+	docker, err := dockerclient.NewClientWithOpts(
+		dockerclient.WithHost(placeholderURL),
+		dockerclient.WithHTTPClient(&http.Client{Transport: transport}),
+		dockerclient.WithVersion(dockerAPIVersion),
+	)
+	if err != nil {
+		return nil, err
+	}
+	run := &deployment{Deployer: d, Options: options, docker: docker, cluster: client.New(placeholderURL, transport), condition: transport}
+	if p := options.Preview; p != nil {
+		if stack.Name != p.Stack() {
+			return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
+		}
+		run.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL}
+	}
+	run.stack, err = cloneStack(stack)
+	return run, err
+}
+
+// dockerAPIVersion is a version of the Docker Engine API that all releases of shoal support. Using a fixed
+// version avoids the extra request for version negotiation.
+const dockerAPIVersion = "1.50"
+
+// placeholderURL is a dummy base URL for the deployment's API clients. Their requests actually go through the
+// connection in Deployer.Cluster.
+const placeholderURL = "http://shoal"
+
+// begin checks that the cluster has not changed since the plan was made, if the caller asked for that check.
+// It also warns if the stack is deployed from git, because the next commit will overwrite this deployment.
+func (d *deployment) begin(ctx context.Context) error {
+	if d.IfIndex != nil {
+		d.condition.value.Store(new(fmt.Sprintf("%s=%d", d.stack.Name, *d.IfIndex)))
+		// Check now whether the stack has changed since the plan was made. Write requests would also detect
+		// that, but the deployment may not send any.
+		if _, err := d.cluster.StackIndex(ctx, d.stack.Name); err != nil {
+			return d.RecordRefusal(ctx, d.stack.Name, err)
+		}
+	}
+	d.warnIfFollowed(ctx)
+	return nil
+}
+
+// warnIfFollowed warns that the next git commit will overwrite a manual deployment or rollback, if the stack
+// is deployed from git.
+func (d *deployment) warnIfFollowed(ctx context.Context) {
+	if d.NoGitWarning {
+		return
+	}
+	if g, err := d.cluster.GitStack(ctx, d.stack.Name); err == nil {
+		d.warn(fmt.Sprintf("stack %s is deployed automatically from %s, so the next commit will overwrite this change: "+
+			"run \"shoal stack unfollow %[1]s\" to stop deploying from git", g.Stack, Followed(&g.GitSpec)))
+	}
+}
+
+// Followed describes the git repository URL, and the branch or other ref if one is set, from which a stack is
+// deployed.
+func Followed(s *api.GitSpec) string {
+	if s.Ref == "" {
+		return s.URL
+	}
+	return s.Ref + " of " + s.URL
+}
+
+// ifIndex is the HTTP header that makes a request conditional on a stack's index (its version number). The
+// cluster checks the index when it handles the request.
+const ifIndex = "Shoal-If-Index"
+
+// conditionalTransport adds the Shoal-If-Index header to HTTP requests for as long as an index value is set.
+// The header makes a request fail if the stack has changed since that index was read.
+type conditionalTransport struct {
+	next  http.RoundTripper
+	value atomic.Pointer[string]
+	// deployment is the value of api.DeploymentHeader, or nil.
+	deployment atomic.Pointer[string]
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *conditionalTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if value := t.value.Load(); value != nil {
+		r = r.Clone(r.Context())
+		r.Header.Set(ifIndex, *value)
+	}
+	if value := t.deployment.Load(); value != nil {
+		r = r.Clone(r.Context())
+		r.Header.Set(api.DeploymentHeader, *value)
+	}
+	return t.next.RoundTrip(r)
+}
+
+// wrote takes the error of a write request and returns it unchanged. After the first successful write, it
+// stops sending the Shoal-If-Index precondition: that write proves that the plan was up to date, and itself
+// changes the stack's index. From then on, the deployment rejects individual services that other clients have
+// changed.
+func (d *deployment) wrote(err error) error {
+	if err == nil {
+		d.condition.value.Store(nil)
+	}
+	return err
+}
+
+func (d Deployer) emit(e Event) {
+	if d.OnEvent != nil {
+		d.OnEvent(e)
+	}
+}
+
+func (d Deployer) warn(warnings ...string) {
+	for _, text := range warnings {
+		d.emit(Warning{Text: text})
+	}
+}
+
+func (d Deployer) explain(err error) string {
+	if d.Explain == nil {
+		return err.Error()
+	}
+	return d.Explain(err)
+}
+
+// StackFilter returns a filter for the objects of a stack.
+func StackFilter(name string) filters.Args {
+	return filters.NewArgs(filters.Arg("label", compose.LabelNamespace+"="+name))
+}
+
+// cloneStack copies all parts of a stack that a deployment modifies.
+func cloneStack(stack *compose.Stack) (*compose.Stack, error) {
+	clone := *stack
+	clone.Secrets, clone.Configs = slices.Clone(stack.Secrets), slices.Clone(stack.Configs)
+	clone.Networks, clone.Services = slices.Clone(stack.Networks), slices.Clone(stack.Services)
+	for i := range clone.Networks {
+		options := &clone.Networks[i].Options
+		options.Labels = maps.Clone(options.Labels)
+	}
+	for i := range clone.Services {
+		s := &clone.Services[i]
+		s.After = slices.Clone(s.After)
+		if s.Build != nil {
+			s.Build = api.Clone(s.Build)
+		}
+		var err error
+		if s.Spec, err = cloneSpec(s.Spec); err != nil {
+			return nil, err
+		}
+	}
+	return &clone, nil
+}
+
+// cloneSpec returns a deep copy of a spec.
+func cloneSpec(spec swarm.ServiceSpec) (clone swarm.ServiceSpec, err error) {
+	raw, err := json.Marshal(spec)
+	if err == nil {
+		err = json.Unmarshal(raw, &clone)
+	}
+	if err != nil {
+		return clone, fmt.Errorf("copy the spec of service %s: %w", spec.Name, err)
+	}
+	return clone, nil
+}

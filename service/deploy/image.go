@@ -1,0 +1,208 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/swarm"
+	dockerclient "github.com/docker/docker/client"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/registryauth"
+	"shoal/service/compose"
+)
+
+// ResolveMode says when a deployment asks the registry for the digest and the platforms of an image.
+type ResolveMode string
+
+// The values of ResolveMode.
+const (
+	ResolveAlways ResolveMode = "always"
+	// resolve the image only if the Compose file names a different image than in the last deployment
+	ResolveChanged ResolveMode = "changed"
+	ResolveNever   ResolveMode = "never"
+)
+
+// Valid reports whether m is one of the three modes.
+func (m ResolveMode) Valid() bool {
+	return m == ResolveAlways || m == ResolveChanged || m == ResolveNever
+}
+
+// image pins the image of an existing service to a digest. If the stack file still names the same image and
+// the registry does not respond, the service keeps its current digest: an unreachable registry must never
+// cause tasks to be replaced.
+func (p *planner) image(ctx context.Context, service *compose.Service, had swarm.ServiceSpec, auth string) (warnings []string) {
+	spec, mode := &service.Spec, p.resolveMode(*service)
+	// An image that shoal built is in no registry, and its tag always refers to the same image.
+	if api.IsBuilt(spec.TaskTemplate.ContainerSpec.Image) {
+		keepImage(spec, had)
+		return nil
+	}
+	if followed, kept := api.KeepFollowed(*spec, had); kept {
+		keepImage(spec, had)
+		image, _, _ := strings.Cut(followed.TaskTemplate.ContainerSpec.Image, "@")
+		return []string{
+			fmt.Sprintf(
+				"keeping image %s: automatic image updates (%s=%s) have replaced the stack file's image %s with it",
+				image,
+				api.FollowLabel,
+				spec.Labels[api.FollowLabel],
+				spec.Labels[compose.LabelImage],
+			),
+		}
+	}
+	unchanged := sameImage(*spec, had)
+	isRetry := p.RetryImages && len(p.rolledBack[spec.Name]) > 0
+	if mode == ResolveAlways || mode == ResolveChanged && (!unchanged || isRetry) {
+		warnings = PinImage(ctx, p.docker, p.cluster, &spec.TaskTemplate, auth)
+		if len(warnings) == 0 || !unchanged {
+			return warnings
+		}
+	}
+	if unchanged {
+		keepImage(spec, had)
+		// Docker Compose replaces a container whose image was built again under the same name, without asking a registry.
+		asCompose := mode == ResolveChanged && p.stack.Semantics == compose.ComposeSemantics
+		if mode == ResolveNever || asCompose && !strings.Contains(spec.TaskTemplate.ContainerSpec.Image, "@") {
+			p.pinRebuilt(ctx, spec.TaskTemplate.ContainerSpec)
+		}
+		// An expired login does not end without the user's help, and hides every new image until then.
+		if slices.ContainsFunc(warnings, registryauth.IsExpired) {
+			p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s keeps its current image: %s", spec.Name, warnings[0]))
+		}
+		return nil
+	}
+	return warnings
+}
+
+// registryAuth returns the encoded credentials to send for an image. They are empty without Options.RegistryAuth.
+func (p *planner) registryAuth(ctx context.Context, image string) (string, error) {
+	if p.RegistryAuth == nil || api.IsBuilt(image) {
+		return "", nil
+	}
+	return p.RegistryAuth(ctx, image)
+}
+
+// pinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name. It asks the
+// leader only once per image, because the leader reads all services of the cluster for each answer.
+func (p *planner) pinRebuilt(ctx context.Context, container *swarm.ContainerSpec) {
+	image := container.Image
+	if pinned, ok := p.rebuilt[image]; ok {
+		container.Image = pinned
+		return
+	}
+	PinRebuilt(ctx, p.cluster, container)
+	p.rebuilt[image] = container.Image
+}
+
+// sameImage reports whether the stack file names the same image as in the last deployment.
+func sameImage(spec, had swarm.ServiceSpec) bool {
+	return spec.Labels[compose.LabelImage] == had.Labels[compose.LabelImage] && had.TaskTemplate.ContainerSpec != nil
+}
+
+// keepImage copies the pinned image and its platforms from the current spec, if the stack file still names
+// the same image.
+func keepImage(spec *swarm.ServiceSpec, had swarm.ServiceSpec) {
+	if !sameImage(*spec, had) {
+		return
+	}
+	spec.TaskTemplate.ContainerSpec.Image = had.TaskTemplate.ContainerSpec.Image
+	if had.TaskTemplate.Placement != nil {
+		spec.TaskTemplate.Placement.Platforms = had.TaskTemplate.Placement.Platforms
+	}
+}
+
+// resolveTimeout limits how long to wait for the registry to resolve an image tag. A service can be created
+// without the result, and a Docker Engine without internet access takes half a minute to fail.
+const resolveTimeout = 10 * time.Second
+
+// PinImage adds the digest that the image's tag has in the registry, so that all nodes run the same image. If the registry
+// does not answer, the image stays as it is, and PinImage returns a warning to print once the service exists.
+func PinImage(
+	ctx context.Context, docker *dockerclient.Client, cluster *client.Client, task *swarm.TaskSpec, auth string,
+) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	named, err := reference.ParseNormalizedNamed(task.ContainerSpec.Image)
+	if err != nil {
+		return nil // Let the server reject the invalid image name, because the server's error message is better.
+	}
+	named = reference.TagNameOnly(named)
+	image := reference.FamiliarString(named)
+	found, err := docker.DistributionInspect(ctx, image, auth)
+	if dockerclient.IsErrConnectionFailed(err) {
+		return nil // The next request will report the connection failure.
+	}
+	if err != nil {
+		switch names, known := imageNodes(ctx, cluster, image); {
+		case registryauth.IsExpired(err.Error()):
+			return []string{fmt.Sprintf("image %s could not be checked: %s", image, registryauth.ExpiredLogin)}
+		case len(names) > 0:
+			return nil // No warning is needed, because the other nodes get the image from a node that has it.
+		case known:
+			return []string{fmt.Sprintf("image %s was not found on any node and could not be verified in a registry: "+
+				"build or load it on one node, or check the name", image)}
+		}
+		return []string{
+			fmt.Sprintf(
+				"image %s could not be accessed on a registry to record\nits digest. Each node will access %s independently,\npossibly leading to different nodes running different\nversions of the image.\n",
+				image,
+				image,
+			),
+		}
+	}
+	if _, pinned := named.(reference.Canonical); !pinned {
+		if canonical, err := reference.WithDigest(named, found.Descriptor.Digest); err == nil {
+			task.ContainerSpec.Image = reference.FamiliarString(canonical)
+		}
+	}
+	var platforms []swarm.Platform
+	for _, p := range found.Platforms {
+		arch := p.Architecture
+		// Images report their architecture as "arm", while nodes report the exact ARM version, so the two
+		// values would never match.
+		if strings.EqualFold(arch, "arm") {
+			arch = ""
+		}
+		platforms = append(platforms, swarm.Platform{Architecture: arch, OS: p.OS})
+	}
+	if len(platforms) > 0 {
+		if task.Placement == nil {
+			task.Placement = &swarm.Placement{}
+		}
+		task.Placement.Platforms = platforms
+	}
+	return nil
+}
+
+// imageNodes returns the names of the nodes that have an image. known is false if the daemon cannot tell, for
+// example because an older daemon does not support this API endpoint or its nodes parameter.
+func imageNodes(ctx context.Context, cluster *client.Client, image string) (names []string, known bool) {
+	// Use a new timeout, because the registry query may have used up the previous timeout.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveTimeout)
+	defer cancel()
+	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: image, Nodes: true})
+	if err != nil || found.Known == nil {
+		return nil, false
+	}
+	if found.Nodes != nil {
+		names = *found.Nodes
+	}
+	return names, *found.Known
+}
+
+// PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
+// a registry. Older daemons do not have this API endpoint, in which case the image reference is left
+// unchanged.
+func PinRebuilt(ctx context.Context, cluster *client.Client, c *swarm.ContainerSpec) {
+	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: c.Image})
+	if err == nil && found.Descriptor != nil && found.Descriptor.Digest != "" {
+		c.Image += "@" + found.Descriptor.Digest
+	}
+}

@@ -1,0 +1,83 @@
+package deploy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/quota"
+)
+
+// order returns the stack's services in the order in which to deploy them. A service that releases a
+// published port or resources comes before the services that need that port or those resources.
+func (p *planner) order() ([]compose.Service, error) {
+	p.orderCanaries()
+	p.passPorts()
+	p.orderCommands()
+	p.passRoom()
+	return p.stack.Order()
+}
+
+// passPorts orders the services so that a service that releases a published port is updated before the
+// service that claims the port.
+func (p *planner) passPorts() {
+	published := func(ports []swarm.PortConfig) map[string]bool {
+		keys := map[string]bool{}
+		for _, port := range ports {
+			if port.PublishedPort != 0 {
+				keys[fmt.Sprint(port.PublishedPort, "/", cmp.Or(port.Protocol, swarm.PortConfigProtocolTCP))] = true
+			}
+		}
+		return keys
+	}
+	wanted := map[string][]string{} // maps a published port to the keys of the services that request it
+	for _, s := range p.stack.Services {
+		if e := s.Spec.EndpointSpec; e != nil {
+			for port := range published(e.Ports) {
+				wanted[port] = append(wanted[port], s.Key)
+			}
+		}
+	}
+	for _, s := range p.stack.Services {
+		for port := range published(p.had[s.Spec.Name].Endpoint.Ports) {
+			if slices.Contains(wanted[port], s.Key) {
+				continue // the service keeps the port
+			}
+			for _, then := range wanted[port] {
+				p.stack.Precede(s.Key, then)
+			}
+		}
+	}
+}
+
+// passRoom orders the services so that services that will use fewer resources are updated before services
+// that will use more. In the opposite order, the stack could temporarily exceed its quota.
+func (p *planner) passRoom() {
+	every := api.QuotaLimits{NanoCPUs: 1, MemoryBytes: 1, Tasks: 1}
+	use := func(s swarm.ServiceSpec) api.QuotaUse {
+		return quota.Of(api.Replicas(s.Mode), s.TaskTemplate.Resources)
+	}
+	var fewer, more []string // service keys
+	for _, s := range p.stack.Services {
+		var was api.QuotaUse
+		had, exists := p.had[s.Spec.Name]
+		if exists {
+			was = use(had.Spec)
+		}
+		switch is := use(s.Spec); {
+		case quota.Grows(every, was, is):
+			more = append(more, s.Key)
+		case quota.Grows(every, is, was):
+			fewer = append(fewer, s.Key)
+		}
+	}
+	for _, first := range fewer {
+		for _, then := range more {
+			p.stack.Precede(first, then)
+		}
+	}
+}

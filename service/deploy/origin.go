@@ -1,0 +1,116 @@
+package deploy
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/bounded"
+)
+
+// OriginOf returns the origin of a stack that is deployed from a folder of this machine. The path must be absolute.
+// It reads git's files itself, because git may not be installed.
+func OriginOf(dir string) api.Origin {
+	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = resolved
+	}
+	host, _ := os.Hostname() // Without a host name, the path still tells most folders apart.
+	origin := api.Origin{Host: host, Dir: dir}
+	for root := dir; ; root = filepath.Dir(root) {
+		if _, err := os.Stat(filepath.Join(root, ".git")); err == nil {
+			origin.Repository = repositoryName(remoteURL(readGitFile(gitDir(root), "config")))
+			if path, err := filepath.Rel(root, dir); err == nil && origin.Repository != "" {
+				origin.Path = filepath.ToSlash(path)
+			}
+			return origin
+		}
+		if root == filepath.Dir(root) {
+			return origin
+		}
+	}
+}
+
+// SameProject reports whether two origins are the same project: the same folder of the same git repository in any
+// checkout, or else the same folder on the same machine.
+func SameProject(a, b api.Origin) bool {
+	// The repository decides first, because a CI runner checks out all repositories at the same path.
+	if a.Repository != "" && b.Repository != "" {
+		return strings.EqualFold(a.Repository, b.Repository) && a.Path == b.Path
+	}
+	return a.Host == b.Host && a.Dir == b.Dir
+}
+
+// maxGitFile limits the size of git's configuration files.
+const maxGitFile = 1 << 20
+
+// readGitFile returns the text of one of git's files, or "" if it cannot be read.
+func readGitFile(dir, name string) string {
+	data, err := bounded.ReadFile(filepath.Join(dir, name), maxGitFile)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(data))
+}
+
+// gitDir returns the directory with the configuration of a checkout. In a submodule or a worktree, .git is a file that
+// names another directory, and that of a worktree names the directory of the main checkout.
+func gitDir(root string) string {
+	resolve := func(base, path string) string {
+		if filepath.IsAbs(path) {
+			return path
+		}
+		return filepath.Join(base, path)
+	}
+	other, isLink := strings.CutPrefix(readGitFile(root, ".git"), "gitdir: ")
+	if !isLink {
+		return filepath.Join(root, ".git")
+	}
+	dir := resolve(root, other)
+	return resolve(dir, readGitFile(dir, "commondir"))
+}
+
+// remoteURL returns the URL of the remote "origin" in a git configuration, or else the URL of the first remote.
+func remoteURL(config string) string {
+	var section, first string
+	for line := range strings.Lines(config) {
+		line = strings.TrimSpace(line)
+		if strings.HasPrefix(line, "[") {
+			section = line
+			continue
+		}
+		key, value, _ := strings.Cut(line, "=")
+		if !strings.HasPrefix(section, "[remote ") || !strings.EqualFold(strings.TrimSpace(key), "url") {
+			continue
+		}
+		url := strings.Trim(value, " \t\"")
+		if strings.HasPrefix(section, `[remote "origin"]`) {
+			return url
+		}
+		first = cmp.Or(first, url)
+	}
+	return first
+}
+
+// repositoryName reduces the URL of a git remote to its host and path, so that the HTTPS and SSH URLs of a repository
+// are equal. It drops every part that can hold credentials. It does not parse the URL, because passwords in remotes
+// are often not escaped.
+func repositoryName(url string) string {
+	_, rest, hasScheme := strings.Cut(url, "://")
+	if !hasScheme {
+		rest = url
+	}
+	rest = rest[strings.LastIndex(rest, "@")+1:]
+	if i := strings.IndexAny(rest, "?# "); i >= 0 {
+		rest = rest[:i]
+	}
+	if !hasScheme {
+		rest = strings.Replace(rest, ":", "/", 1) // This is the form HOST:PATH of scp.
+	}
+	host, path, _ := strings.Cut(rest, "/")
+	if i := strings.LastIndex(host, ":"); i > strings.LastIndex(host, "]") {
+		host = host[:i] // SSH and HTTPS use different ports.
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(host+"/"+strings.Trim(path, "/"), ".git"), "/")
+}

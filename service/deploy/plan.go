@@ -1,0 +1,157 @@
+package deploy
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/lib/secret/redact"
+	"shoal/service/compose"
+)
+
+// Plan is what deploying a stack would do. Index identifies the cluster's state that it is based on.
+//
+// Changes describes the plan for people, and Operations lists the steps that Apply takes. Only the exported fields are
+// part of the plan's JSON, so a decoded plan cannot be applied: call Deploy with Options.IfIndex instead.
+type Plan struct {
+	Stack   string
+	Index   uint64
+	Changes []Change
+
+	stack      *compose.Stack
+	options    Options
+	operations []Operation
+	// ids maps the names of the existing networks, secrets and configs that services can refer to, to their IDs.
+	ids objectIDs
+	// refusals are the errors that the cluster has returned in the dry run.
+	refusals []error
+	// warnings are shown before the first operation.
+	warnings []string
+	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
+	release uint64
+	// provisional is set if the planned service specs depend on an image build or on a preview environment
+	// that does not exist yet. In that case the plan keeps the caller's original, unmodified stack
+	// definition.
+	provisional bool
+}
+
+// Change describes what a deployment would do to one service, network, secret or config.
+type Change struct {
+	Kind, Name, Action string
+	Differences        []string     `json:",omitempty"`
+	Notes              []string     `json:",omitempty"`
+	Preview            *api.Preview `json:",omitempty"`
+}
+
+// These are the actions that a deployment can take on an object of the stack.
+const (
+	Unchanged = "unchanged"
+	Create    = "create"
+	InPlace   = "change"  // tasks keep running
+	Replace   = "replace" // tasks are replaced
+	Remove    = "remove"
+)
+
+// Object identifies a network, secret, config or service. ID is empty if the object does not exist yet.
+type Object struct {
+	Kind     api.Kind
+	Name, ID string
+}
+
+// Verb is the action, such as create or remove, that one step of a deployment plan performs on its object.
+type Verb string
+
+// These are the actions that a step of a deployment plan can perform.
+const (
+	VerbCreate Verb = "create"
+	VerbUpdate Verb = "update"
+	VerbRemove Verb = "remove"
+	// VerbRestore returns an object to its state in an earlier release.
+	VerbRestore Verb = "restore"
+	// VerbResend is the deployment step that sends an unchanged object to the cluster again. For a secret or
+	// config, this switches services of other stacks from older versions to the current version. For a
+	// service, this stores the current registry credentials.
+	VerbResend Verb = "resend"
+	// VerbKeep is the deployment step that leaves an object unchanged and sends no write request. If another
+	// client changes such a service while Deploy is running, the service is updated after all, unless
+	// Options.IfIndex is set.
+	VerbKeep Verb = "keep"
+)
+
+// Operation is one step of a deployment plan. Each step sends one write request to the cluster, except for
+// steps that keep an object unchanged (VerbKeep).
+type Operation struct {
+	Verb Verb
+	Object
+
+	// Exactly one of these four fields holds the desired definition of the network, secret, config or
+	// service. None is set if the step removes the object, or restores an earlier version of a secret or
+	// config.
+	network *compose.Network
+	secret  *swarm.SecretSpec
+	config  *swarm.ConfigSpec
+	// The service's image is pinned to a digest, and the service refers to networks, secrets and configs by
+	// name instead of by ID.
+	service *compose.Service
+
+	had      swarm.Service // the state of the service at the time when the deployment plan was made
+	auth     secret.Value  // the X-Registry-Auth header for the service
+	version  uint64        // the version of the secret or config that a rollback restores
+	warnings []string
+	// afterMigrations is set for a removal that waits until the plan's migrations have succeeded.
+	afterMigrations bool
+}
+
+// Operations returns the steps of the deployment plan, in order. When the plan is applied, later services may
+// be deployed before a service that is waiting for a dependency.
+func (p *Plan) Operations() []Operation { return slices.Clone(p.operations) }
+
+// Empty reports whether the cluster already matches the stack.
+func (p *Plan) Empty() bool {
+	return !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != Unchanged })
+}
+
+// Refused returns the reasons why the cluster would refuse services of the plan, or nil. Apply rejects such a plan.
+func (p *Plan) Refused() error {
+	err := errors.Join(p.refusals...)
+	if err != nil && p.release != 0 {
+		return cannotRollBack(p.Stack, p.release, err)
+	}
+	return err
+}
+
+// Unplaceable reports whether the deployment plan would create tasks that cannot be scheduled on any node.
+func (p *Plan) Unplaceable() bool {
+	return slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Preview != nil && c.Preview.Waiting > 0 })
+}
+
+// Redact hides decrypted secret values in the differences and notes that a deployment plan shows.
+func (p *Plan) Redact(secrets *redact.Redactor) {
+	for _, c := range p.Changes {
+		lists := [][]string{c.Differences, c.Notes}
+		if v := c.Preview; v != nil {
+			lists = append(lists, v.Volumes, v.Warnings)
+			for _, text := range []*string{&v.Refused, &v.Why, &v.StopsFirst, &v.Starts} {
+				*text = secrets.Text(*text)
+			}
+		}
+		for _, list := range lists {
+			for i, text := range list {
+				list[i] = secrets.Text(text)
+			}
+		}
+	}
+}
+
+// add appends a step to the deployment plan, together with the description of that step that users see.
+func (p *Plan) add(op Operation, action string, notes ...string) {
+	p.operations = append(p.operations, op)
+	p.describe(op.Object, action, notes...)
+}
+
+func (p *Plan) describe(o Object, action string, notes ...string) {
+	p.Changes = append(p.Changes, Change{Kind: string(o.Kind), Name: o.Name, Action: action, Notes: notes})
+}

@@ -1,0 +1,449 @@
+package deploy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/secret"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// Plan returns what Deploy would do with a stack. It changes neither the cluster nor stack.
+//
+// It returns an error if objects that the stack needs are missing or invalid; compose.Problems finds their positions in
+// the files. If the cluster would refuse a service, Plan returns the plan, and Plan.Refused has the reason.
+func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Options) (*Plan, error) {
+	run, err := d.newDeployment(stack, options)
+	if err != nil {
+		return nil, err
+	}
+	mounted, err := run.attachFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if run.asPreview != nil {
+		c, err := run.asPreview.convert(run.stack)
+		d.warn(c.notes...)
+		if err != nil {
+			return nil, err
+		}
+		if err := run.planPreviewFiles(ctx); err != nil {
+			return nil, err
+		}
+	}
+	index, err := run.cluster.StackIndex(ctx, stack.Name)
+	if err != nil {
+		return nil, err
+	}
+	builds, err := run.planBuilds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := run.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan.Index = index.Index
+	plan.describePaths(mounted)
+	for i, c := range plan.Changes {
+		if note := builds[c.Name]; note != "" && c.Kind == string(api.KindService) {
+			plan.Changes[i].Notes = append(c.Notes, note)
+		}
+	}
+	if len(builds) > 0 || run.asPreview != nil {
+		plan.provisional = true
+		plan.stack, err = cloneStack(stack)
+	}
+	return plan, err
+}
+
+// planner compares a stack with the cluster.
+type planner struct {
+	*deployment
+	result *Plan
+
+	// The field had holds the stack's services as they were before the deployment, by name. The field updates
+	// holds the status of each service's last update.
+	had     map[string]swarm.Service
+	updates map[string]health.Update
+	// rolledBack holds the images that each service was rolled back from.
+	rolledBack map[string][]string
+	// These are all networks, secrets and configs that the client can see.
+	networks []network.Summary
+	secrets  []swarm.Secret
+	configs  []swarm.Config
+
+	// created holds the objects that are created before the services, without data. Some may exist already.
+	// A secret or config that gets a new version has placeholder data.
+	created api.NewObjects
+	// rebuilt caches, by image name, the pinned references of images that were rebuilt on the nodes.
+	rebuilt map[string]string
+}
+
+// newPlanner reads the stack's services, and decides in which order they change.
+func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
+	p := &planner{
+		deployment: d,
+		result:     &Plan{Stack: d.stack.Name, stack: d.stack, options: d.Options, ids: newObjectIDs()},
+		had:        map[string]swarm.Service{},
+		updates:    map[string]health.Update{},
+		rolledBack: map[string][]string{},
+		rebuilt:    map[string]string{},
+	}
+	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
+	for _, s := range services {
+		p.had[s.Spec.Name] = s.Service
+		p.rolledBack[s.Spec.Name] = rolledBackImages(s)
+		p.updates[s.Spec.Name] = health.NewUpdate(s.UpdateStatus, s.Reason)
+	}
+	return p, err
+}
+
+// plan compares a stack with the cluster and returns the deployment steps. Both Plan and Deploy use this one
+// function. The stack's images must already be built.
+func (d *deployment) plan(ctx context.Context) (*Plan, error) {
+	p, err := d.newPlanner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.listObjects(ctx); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(p.check(ctx), p.checkLostMounts()); err != nil {
+		return nil, err
+	}
+	// Services that --prune removes come first in the plan, because removing them frees ports and resources.
+	// postponeRemovals may move them to the end.
+	var checks []serviceCheck
+	for _, name := range slices.Sorted(maps.Keys(p.had)) {
+		if d.Prune && !d.stack.Defines(name) {
+			checks = append(checks, p.removeService(p.had[name]))
+		}
+	}
+	checks = append(checks, p.recreateJobs()...)
+	p.planNetworks()
+	if err := p.planSecrets(ctx); err != nil {
+		return nil, err
+	}
+	p.planConfigs()
+	changed, err := p.planServices(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.describeLeftovers()
+	if checks, err = p.postponeRemovals(ctx, append(checks, changed...)); err != nil {
+		return nil, err
+	}
+	return p.result, p.dryRun(ctx, checks)
+}
+
+// listObjects reads the networks, secrets and configs of the cluster.
+func (p *planner) listObjects(ctx context.Context) (err error) {
+	if p.networks, err = p.docker.NetworkList(ctx, network.ListOptions{}); err != nil {
+		return err
+	}
+	if p.secrets, err = p.docker.SecretList(ctx, swarm.SecretListOptions{}); err != nil {
+		return err
+	}
+	if p.configs, err = p.docker.ConfigList(ctx, swarm.ConfigListOptions{}); err != nil {
+		return err
+	}
+	p.result.ids.addFiles(p.secrets, p.configs)
+	return nil
+}
+
+func (p *planner) findNetwork(name string) (network.Summary, bool) {
+	for _, n := range p.networks {
+		if n.Scope == "swarm" && n.Name == name {
+			return n, true
+		}
+	}
+	return network.Summary{}, false
+}
+
+func (p *planner) planNetworks() {
+	for _, n := range p.stack.Networks {
+		has, exists := p.findNetwork(n.Name)
+		op := Operation{Verb: VerbCreate, Object: Object{api.KindNetwork, n.Name, has.ID}, network: &n}
+		if !exists {
+			p.result.add(op, Create)
+			continue
+		}
+		p.result.ids.networks[n.Name] = has.ID
+		op.warnings = keptSettings(has, n)
+		if gainsIPv6(has, n) {
+			op.Verb = VerbUpdate
+			p.result.add(op, InPlace, append(slices.Clone(op.warnings), "IPv6 is enabled, but only for tasks that start after the deployment")...)
+			continue
+		}
+		op.Verb = VerbKeep
+		p.result.add(op, Unchanged, slices.Clone(op.warnings)...)
+	}
+}
+
+// newVersionMark is placeholder data that tells the cluster's dry run that a secret or config will get a new
+// version, so that services are checked with that version. Any data works as the placeholder. The real data
+// is not sent, because it may be too large for one request. Leaders that run older releases ignore the
+// placeholder.
+const newVersionMark = "new"
+
+// planSecrets adds the stack's secrets to the plan. The managers compare the data, because the API never
+// returns the data of a secret.
+func (p *planner) planSecrets(ctx context.Context) error {
+	for _, o := range p.stack.Secrets {
+		op := Operation{Verb: VerbCreate, Object: Object{api.KindSecret, o.Name, p.result.ids.secrets[o.Name]}, secret: &o}
+		ahead := o
+		ahead.Data = nil
+		i := slices.IndexFunc(p.secrets, func(e swarm.Secret) bool { return e.Spec.Name == o.Name })
+		if i < 0 {
+			p.result.add(op, Create)
+			p.created.Secrets = append(p.created.Secrets, ahead)
+			continue
+		}
+		would, err := p.replaceFile(ctx, op, endpoint.ReplaceParams{DryRun: true})
+		if err != nil {
+			return fmt.Errorf("secret %s: %w", o.Name, err)
+		}
+		if would.ID == "" {
+			ahead.Data = []byte(newVersionMark)
+		}
+		p.created.Secrets = append(p.created.Secrets, ahead)
+		op.Verb = VerbUpdate
+		switch {
+		case would.ID == "" && len(would.Services) > 0:
+			p.result.add(op, Replace, "content changed, used by "+strings.Join(would.Services, ", "))
+		case would.ID == "":
+			p.result.add(op, InPlace, "content changed, and no service uses it")
+		case !maps.Equal(p.secrets[i].Spec.Labels, o.Labels):
+			p.result.add(op, InPlace, "labels")
+		default:
+			op.Verb = VerbResend
+			p.result.add(op, Unchanged)
+		}
+	}
+	return nil
+}
+
+func (p *planner) planConfigs() {
+	for _, o := range p.stack.Configs {
+		op := Operation{Verb: VerbUpdate, Object: Object{api.KindConfig, o.Name, p.result.ids.configs[o.Name]}, config: &o}
+		ahead := o
+		ahead.Data = nil
+		i := slices.IndexFunc(p.configs, func(e swarm.Config) bool { return e.Spec.Name == o.Name })
+		switch {
+		case i < 0:
+			op.Verb = VerbCreate
+			p.result.add(op, Create)
+		case !bytes.Equal(p.configs[i].Spec.Data, o.Data):
+			ahead.Data = []byte(newVersionMark)
+			p.result.add(op, Replace, "content changed")
+		case templateDriver(p.configs[i].Spec) != templateDriver(o):
+			ahead.Data = []byte(newVersionMark)
+			p.result.add(op, Replace, "template driver changed")
+		case !maps.Equal(p.configs[i].Spec.Labels, o.Labels):
+			p.result.add(op, InPlace, "labels")
+		default:
+			op.Verb = VerbResend
+			p.result.add(op, Unchanged)
+		}
+		p.created.Configs = append(p.created.Configs, ahead)
+	}
+}
+
+// usesNewVersion reports whether a service uses a secret or config that gets a new version.
+func (p *planner) usesNewVersion(spec swarm.ServiceSpec) bool {
+	box := spec.TaskTemplate.ContainerSpec
+	for _, o := range p.created.Secrets {
+		refers := func(r *swarm.SecretReference) bool { return r.SecretName == o.Name }
+		if len(o.Data) > 0 && slices.ContainsFunc(box.Secrets, refers) {
+			return true
+		}
+	}
+	for _, o := range p.created.Configs {
+		refers := func(r *swarm.ConfigReference) bool { return r.ConfigName == o.Name }
+		if len(o.Data) > 0 && slices.ContainsFunc(box.Configs, refers) {
+			return true
+		}
+	}
+	return false
+}
+
+// removeService adds a step that removes a service to the deployment plan. The calling function must add the
+// description of that step that users see.
+func (p *planner) removeService(s swarm.Service) serviceCheck {
+	p.result.operations = append(p.result.operations, Operation{Verb: VerbRemove, Object: Object{api.KindService, s.Spec.Name, s.ID}})
+	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: s.Spec.Name}}
+	return serviceCheck{request: api.PreviewRequest{ID: s.ID, Remove: true, Spec: spec}}
+}
+
+// describeLeftovers adds an entry to the deployment plan for each of the stack's existing services that is
+// not in the Compose file. The entry says that the service is removed if pruning is enabled, and left
+// unchanged otherwise.
+func (p *planner) describeLeftovers() {
+	for _, name := range slices.Sorted(maps.Keys(p.had)) {
+		service := Object{Kind: api.KindService, Name: name}
+		switch {
+		case p.stack.Defines(name):
+		case p.Prune:
+			p.result.describe(service, Remove)
+		default:
+			p.result.describe(service, Unchanged, "not in the Compose file: use --prune to remove this service")
+		}
+	}
+}
+
+// planServices adds the Compose file's services to the deployment plan, and returns the service changes that
+// the cluster must validate in a dry run.
+func (p *planner) planServices(ctx context.Context) (checks []serviceCheck, err error) {
+	// Plan the services in deployment order, because one service may claim a port or quota that another
+	// service releases.
+	order, err := p.order()
+	if err != nil {
+		return nil, err
+	}
+	for _, service := range order {
+		op, err := p.serviceOperation(ctx, service)
+		if err != nil {
+			return nil, err
+		}
+		keptImage := p.avoidRolledBack(op)
+		restarted, err := p.applyComposeRules(ctx, op)
+		if err != nil {
+			return nil, err
+		}
+		spec, missing := p.result.ids.insert(op.service.Spec)
+		c := Change{Kind: string(api.KindService), Name: spec.Name, Action: Create, Notes: slices.Concat(op.warnings, keptImage, restarted)}
+		var check serviceCheck
+		if op.ID != "" {
+			var kept string
+			if spec, kept = compose.Keep(spec, op.had.Spec); kept != "" {
+				c.Notes = append(c.Notes, kept)
+			}
+			if c.compare(op.had.Spec, spec, p.updates[spec.Name]) {
+				check.movesFrom = &op.had.Spec.Mode
+			}
+			if err := p.planJobRetry(ctx, &c, op.had); err != nil {
+				return nil, err
+			}
+		}
+		if len(missing) > 0 {
+			c.Notes = append(c.Notes, "with new: "+strings.Join(missing, ", "))
+		}
+		switch {
+		case c.Action != Unchanged || p.usesNewVersion(spec):
+			check.request = api.PreviewRequest{ID: op.ID, Spec: spec, RegistryAuth: op.auth}
+			checks = append(checks, check)
+		case op.auth.Reveal() != "" || len(compose.Differences(op.had.Spec, spec)) > 0: // Only the build receipt can differ here.
+			op.Verb = VerbResend
+		default:
+			op.Verb = VerbKeep
+		}
+		p.result.operations = append(p.result.operations, op)
+		p.result.Changes = append(p.result.Changes, c)
+	}
+	return checks, nil
+}
+
+// serviceOperation returns the operation that creates or updates a service, with its image pinned.
+func (p *planner) serviceOperation(ctx context.Context, service compose.Service) (Operation, error) {
+	service.Spec = copyOf(service.Spec)
+	spec := &service.Spec
+	image := spec.TaskTemplate.ContainerSpec.Image
+	auth, err := p.registryAuth(ctx, image)
+	if err != nil {
+		return Operation{}, err
+	}
+	had, exists := p.had[spec.Name]
+	op := Operation{Verb: VerbCreate, Object: Object{api.KindService, spec.Name, had.ID}, service: &service, had: had, auth: secret.New(auth)}
+	switch {
+	case exists:
+		op.Verb = VerbUpdate
+		op.warnings = p.image(ctx, &service, had.Spec, auth)
+	case p.resolveMode(service) != ResolveNever && !api.IsBuilt(image):
+		op.warnings = PinImage(ctx, p.docker, p.cluster, &spec.TaskTemplate, auth)
+	}
+	return op, nil
+}
+
+// compare compares an existing service with its desired spec, and records the planned action and the
+// differences. It reports whether tasks may have to move to other nodes.
+func (c *Change) compare(had, want swarm.ServiceSpec, last health.Update) (mayMove bool) {
+	c.Action = Unchanged
+	if last.BeforeStuck() {
+		c.Action = InPlace // The service's pre-deploy command is retried.
+	}
+	if last.PreparationFailed() {
+		c.Action = Replace
+		c.Notes = append(c.Notes, "the last update of this service failed and will be retried")
+	}
+	if !specsDiffer(had, want) {
+		return false
+	}
+	for _, diff := range compose.Differences(had, want) {
+		switch {
+		case diff.Replaces():
+			c.Action = Replace
+		case c.Action == Unchanged:
+			c.Action = InPlace
+		}
+		mayMove = mayMove || diff.Moves()
+		c.Differences = append(c.Differences, diff.String())
+	}
+	return mayMove
+}
+
+// templateDriver returns the name of a config's template driver, or "" if it has none.
+func templateDriver(spec swarm.ConfigSpec) string {
+	if spec.Templating == nil {
+		return ""
+	}
+	return spec.Templating.Name
+}
+
+// gainsIPv6 reports whether the deployment enables IPv6 on an existing network. No other setting of an
+// existing network can change.
+func gainsIPv6(has network.Summary, want compose.Network) bool {
+	return !has.EnableIPv6 && want.Options.EnableIPv6 != nil && *want.Options.EnableIPv6 && has.Driver == api.OverlayDriver
+}
+
+// keptSettings returns a note for each setting of an existing network that differs from the Compose file and
+// cannot be changed.
+func keptSettings(has network.Summary, want compose.Network) (notes []string) {
+	note := func(setting, is, says string) {
+		if is != says {
+			notes = append(notes, fmt.Sprintf("network %s already exists and is not changed: "+
+				"%s is %s, but the Compose file says %s; remove the network and deploy again", want.Name, setting, is, says))
+		}
+	}
+	note("driver", has.Driver, want.Options.Driver)
+	note("internal", fmt.Sprint(has.Internal), fmt.Sprint(want.Options.Internal))
+	note("encrypted", fmt.Sprint(api.Encrypts(has.Options)), fmt.Sprint(api.Encrypts(want.Options.Options)))
+	note("attachable", fmt.Sprint(has.Attachable), fmt.Sprint(want.Options.Attachable))
+	note("label "+api.AllowFromLabel, cmp.Or(has.Labels[api.AllowFromLabel], "missing"), cmp.Or(want.Options.Labels[api.AllowFromLabel], "missing"))
+	if ipam := want.Options.IPAM; ipam != nil {
+		for _, pool := range ipam.Config {
+			var same []string // existing subnets of the same IP family
+			for _, c := range has.IPAM.Config {
+				if strings.Contains(c.Subnet, ":") == strings.Contains(pool.Subnet, ":") {
+					same = append(same, c.Subnet)
+				}
+			}
+			if pool.Subnet != "" && len(same) > 0 && !slices.Contains(same, pool.Subnet) {
+				note("subnet", strings.Join(same, " and "), pool.Subnet)
+			}
+		}
+	}
+	return notes
+}

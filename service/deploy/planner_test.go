@@ -1,0 +1,30 @@
+package deploy
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/service/compose"
+)
+
+func TestPlanSeesTemplateDriver(t *testing.T) {
+	golang := &swarm.Driver{Name: "golang"}
+	for name, c := range map[string]struct {
+		existing, wanted *swarm.Driver
+		action           string
+	}{
+		"added":   {nil, golang, Replace},
+		"removed": {golang, nil, Replace},
+		"kept":    {golang, golang, Unchanged},
+		"none":    {nil, &swarm.Driver{}, Unchanged},
+	} {
+		stack := &compose.Stack{Configs: []swarm.ConfigSpec{{Templating: c.wanted}}}
+		p := &planner{deployment: &deployment{stack: stack}, result: &Plan{}}
+		p.configs = []swarm.Config{{Spec: swarm.ConfigSpec{Templating: c.existing}}}
+		p.planConfigs()
+		if got := p.result.Changes[0].Action; got != c.action {
+			t.Errorf("%s: the action is %q, want %q", name, got, c.action)
+		}
+	}
+}

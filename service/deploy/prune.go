@@ -1,0 +1,126 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+)
+
+// If a migration fails, the services that need it keep their old version, and that version may still need the services
+// that Options.Prune removes. So these services are removed after the migrations, unless they are in the way.
+
+// migrations returns the conditions that are met once a deployment's migrations have succeeded. A migration is the
+// pre-update command of a service that changes, or a job that changes and that another service waits for.
+func migrations(operations []Operation) (all []compose.Dependency) {
+	for _, op := range operations {
+		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend {
+			continue
+		}
+		if hasCommand(op.service) {
+			all = append(all, compose.Dependency{Key: op.service.Key, Condition: prepared})
+		}
+		forJob := func(d compose.Dependency) bool { return d.Key == op.service.Key && d.Condition == compose.Completed }
+		waits := func(other Operation) bool {
+			return other.service != nil && slices.ContainsFunc(other.service.After, forJob)
+		}
+		if slices.ContainsFunc(operations, waits) {
+			all = append(all, compose.Dependency{Key: op.service.Key, Condition: compose.Completed})
+		}
+	}
+	return all
+}
+
+// postponeRemovals moves the removals of services to the end of a plan that has migrations, and returns the checks in the
+// new order. It changes nothing if the dry run shows that other services need the ports, routes, quota or resources first.
+func (p *planner) postponeRemovals(ctx context.Context, checks []serviceCheck) ([]serviceCheck, error) {
+	if !p.Prune || len(migrations(p.result.operations)) == 0 {
+		return checks, nil
+	}
+	var first, last []serviceCheck
+	var requests []api.PreviewRequest
+	for _, check := range checks {
+		if check.request.Remove && p.mayStay(check.request.Spec.Name) {
+			last = append(last, check)
+			continue
+		}
+		first = append(first, check)
+		requests = append(requests, check.request)
+	}
+	if len(last) == 0 {
+		return checks, nil
+	}
+	previews, err := p.previews(ctx, requests)
+	blocked := func(v api.Preview) bool { return v.Refused != "" || v.Waiting > 0 }
+	if err != nil || slices.ContainsFunc(previews, blocked) {
+		return checks, err
+	}
+	for _, check := range last {
+		name := check.request.Spec.Name
+		i := slices.IndexFunc(p.result.operations, func(op Operation) bool { return op.Verb == VerbRemove && op.Name == name })
+		op := p.result.operations[i]
+		op.afterMigrations = true
+		p.result.operations = append(slices.Delete(p.result.operations, i, i+1), op)
+	}
+	return append(first, last...), nil
+}
+
+// mayStay reports whether a service that is pruned can run next to the stack's new services, as far as the dry run cannot
+// tell. A renamed database, for example, must not run twice on one volume.
+func (p *planner) mayStay(name string) bool {
+	if p.stack.Defines(name) { // The service is created again with another mode.
+		return false
+	}
+	old := p.had[name].Spec
+	if old.Labels[api.CanaryOfLabel] != "" || len(api.PredefinedOf(&old.TaskTemplate)) > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool {
+		had, exists := p.had[s.Spec.Name]
+		takesOver := func(shares func(a, b swarm.ServiceSpec) bool) bool {
+			return shares(old, s.Spec) && (!exists || !shares(old, had.Spec))
+		}
+		return takesOver(sharesData) || takesOver(sharesAlias)
+	})
+}
+
+// sharesData reports whether two services mount the same volume or host path, and at least one of them may write to it.
+func sharesData(a, b swarm.ServiceSpec) bool {
+	x, y := a.TaskTemplate.ContainerSpec, b.TaskTemplate.ContainerSpec
+	return x != nil && y != nil && slices.ContainsFunc(x.Mounts, func(m mount.Mount) bool {
+		return m.Source != "" && slices.ContainsFunc(y.Mounts, func(n mount.Mount) bool { return m.Source == n.Source && (!m.ReadOnly || !n.ReadOnly) })
+	})
+}
+
+// sharesAlias reports whether two services have a network alias in common, so that clients would reach either of them.
+func sharesAlias(a, b swarm.ServiceSpec) bool {
+	for _, x := range a.TaskTemplate.Networks {
+		for _, y := range b.TaskTemplate.Networks {
+			if slices.ContainsFunc(x.Aliases, func(alias string) bool { return slices.Contains(y.Aliases, alias) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// removePostponed removes the pruned services that were kept for the migrations, once all migrations have succeeded.
+func (w *waiter) removePostponed(ctx context.Context) error {
+	if len(w.postponed) == 0 || slices.ContainsFunc(w.migrations, func(d compose.Dependency) bool { return !w.satisfied(d) }) {
+		return nil
+	}
+	objects := w.postponed
+	w.postponed = nil
+	return w.removeAll(ctx, objects)
+}
+
+// warnNotRemoved names the pruned services that still exist when the deployment ends.
+func (w *waiter) warnNotRemoved() {
+	for _, o := range w.postponed {
+		w.warn("service " + o.Name + " was not removed, because a migration has not succeeded and the old version may need the service")
+	}
+}

@@ -1,0 +1,151 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+)
+
+// recordWithin is the timeout for recording a deployment in the release history. It applies once before and
+// once after the deployment.
+const recordWithin = 15 * time.Second
+
+// openRelease is a deployment in progress that has been reported to the managers for the release history. A
+// failure to report never fails the deployment.
+type openRelease struct {
+	*deployment
+	report  api.Deployment
+	unknown bool // true if the managers do not support a release history
+}
+
+// beginRelease tells the managers that a deployment of the stack is starting. A deployment that has a number thereby
+// takes over the stack from earlier deployments.
+func (d *deployment) beginRelease(ctx context.Context) *openRelease {
+	r := &openRelease{deployment: d, report: api.Deployment{ID: api.NewID(), Source: d.stack.Source, Result: api.ReleaseDeploying}}
+	r.report.Origin = d.stack.Origin
+	_, err := r.send(ctx)
+	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release fffd74c refuses the field.
+		r.report.Origin = api.Origin{}
+		_, err = r.send(ctx)
+	}
+	r.unknown = errdefs.IsNotFound(err)
+	return r
+}
+
+func (r *openRelease) send(ctx context.Context) (api.Release, error) {
+	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	defer cancel()
+	return r.cluster.RecordRelease(ctx, r.stack.Name, r.report)
+}
+
+// end reports the deployment's result to the managers, which record a release if the stack has changed. It
+// returns the result unchanged.
+func (r *openRelease) end(ctx context.Context, result error) error {
+	if r.unknown {
+		return result
+	}
+	r.report.Result, r.report.After = releaseResult(result, r.Detach, ctx.Err() != nil), dependencies(r.stack)
+	if result != nil {
+		// Keep only the first line, because the other lines contain task logs.
+		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(result).Error(), "\n")
+		if rollout, ok := errors.AsType[*RolloutError](result); ok && len(rollout.Services) > 0 && len(rollout.Skipped) > 0 {
+			r.report.Problem += "; skipped: " + strings.Join(rollout.Skipped, ", ")
+		}
+	}
+	made, err := r.send(context.WithoutCancel(ctx)) // Report the result even after Ctrl-C.
+	switch {
+	case errdefs.IsConflict(err) && result != nil:
+		// A later deployment has taken over. A script that now rolls back must not undo that deployment.
+		return r.RecordRefusal(ctx, r.stack.Name, result)
+	case err != nil && result == nil:
+		r.warn("this deployment could not be recorded in the stack's release history: " + r.explain(err))
+	case made.Number != 0:
+		r.emit(Released{Stack: r.stack.Name, Release: made})
+	}
+	return result
+}
+
+// withdraw records a rollback as unfinished in the release history when no rollback plan could be obtained.
+// If the rollback were recorded as failed, it would prevent the next rollback from returning to an earlier
+// release.
+func (r *openRelease) withdraw(ctx context.Context) {
+	if !r.unknown {
+		r.report.Result = api.ReleaseUnfinished
+		_, _ = r.send(context.WithoutCancel(ctx)) // If this request fails, the leader closes the deployment record later.
+	}
+}
+
+// refusalWithin is the timeout for reporting a refused deployment, so that an unresponsive cluster does not
+// delay the error message for long.
+const refusalWithin = 3 * time.Second
+
+// RecordRefusal tries to record in the stack's release history that a deployment failed before it began, and
+// returns err unchanged. Call it if a stack's Compose files cannot be loaded. Without this record, "stack
+// deploy || stack rollback" would undo the previous release. The parameter stack is "" if the stack's name is
+// unknown.
+func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) error {
+	if stack != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refusalWithin)
+		defer cancel()
+		_, _ = d.Cluster.RecordRelease(ctx, stack, api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused})
+	}
+	return err
+}
+
+// releaseResult converts the outcome of a deployment to the result that the release history records.
+func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
+	rollout, isRollout := errors.AsType[*RolloutError](err)
+	switch {
+	case err == nil && (detached || interrupted):
+		return api.ReleaseConverging
+	case err == nil:
+		return api.ReleaseSucceeded
+	case interrupted:
+		return api.ReleaseUnfinished
+	case isRollout:
+		return rollout.Result
+	}
+	return api.ReleaseFailed
+}
+
+// History returns the releases of a stack, the newest first.
+func (d Deployer) History(ctx context.Context, stack string) ([]api.Release, error) {
+	releases, err := d.Cluster.Releases(ctx, stack)
+	return releases, olderManagers(err, "releases")
+}
+
+// dependencies returns the depends_on entries of all services, keyed by each service's full name in the cluster.
+func dependencies(stack *compose.Stack) map[string][]api.Dependency {
+	names, out := map[string]string{}, map[string][]api.Dependency{}
+	for _, s := range stack.Services {
+		names[s.Key] = s.Spec.Name
+	}
+	for _, s := range stack.Services {
+		var list []api.Dependency
+		for _, d := range s.After {
+			// Dependencies with the Applied condition only set the order of this one deployment, so they are
+			// not stored.
+			if name := names[d.Key]; name != "" && d.Condition != compose.Applied {
+				list = append(list, api.Dependency{Service: name, Condition: string(d.Condition), Optional: d.Optional})
+			}
+		}
+		out[s.Spec.Name] = list
+	}
+	return out
+}
+
+// olderManagers turns the "not found" response of a leader that does not have an API endpoint into advice to
+// upgrade the managers.
+func olderManagers(err error, what string) error {
+	if errdefs.IsNotFound(err) {
+		return fmt.Errorf("a manager runs an older version of shoal that does not support %s: upgrade the managers first", what)
+	}
+	return err
+}

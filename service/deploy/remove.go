@@ -1,0 +1,186 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/service/compose"
+)
+
+// ErrNothingFound is the error of Remove for a stack that does not exist.
+var ErrNothingFound = errors.New("nothing found in stack")
+
+// ErrNotAllRemoved is the error of Remove if some objects remain. RemovalFailed events have the reasons.
+var ErrNotAllRemoved = errors.New("failed to remove some resources from stack")
+
+// Remove removes a stack's services, secrets, configs, networks and release history, and stops deploying it from git.
+// Volumes stay, unless the stack is a preview environment. Remove does not wait for the tasks to stop: see WaitRemoved.
+func (d Deployer) Remove(ctx context.Context, stack string) error {
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
+	if err != nil {
+		return err
+	}
+	followed, err := run.unfollow(ctx) // Stop deploying from git first, or the next commit would recreate the stack.
+	if err != nil {
+		return err
+	}
+	run.takeNumber(ctx, api.ReleaseRemoving)
+	objects, err := run.stackObjects(ctx)
+	if err != nil {
+		return err
+	}
+	err = run.removeAll(ctx, objects)
+	wasPreview := run.forget(ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %s", ErrNotAllRemoved, stack)
+	case len(objects) == 0 && !wasPreview && !followed:
+		return fmt.Errorf("%w: %s", ErrNothingFound, stack)
+	}
+	return nil
+}
+
+// RemoveInOrder calls remove for each object of a stack: services first, then the secrets, configs and
+// networks that the services use. It continues after an error, and returns all errors. An object that no
+// longer exists does not count as an error.
+//
+// The leader also uses this function when it removes an expired preview environment.
+func RemoveInOrder(objects []Object, remove func(Object) error) error {
+	kinds := []api.Kind{api.KindService, api.KindSecret, api.KindConfig, api.KindNetwork}
+	compare := func(a, b Object) int {
+		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), strings.Compare(a.Name, b.Name))
+	}
+	var failed []error
+	for _, o := range slices.SortedFunc(slices.Values(objects), compare) {
+		if err := remove(o); !errdefs.IsNotFound(err) {
+			failed = append(failed, err)
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// removeAll removes objects through the API, and reports each as an event.
+func (d *deployment) removeAll(ctx context.Context, objects []Object) error {
+	removers := map[api.Kind]func(ctx context.Context, id string) error{
+		api.KindService: d.docker.ServiceRemove,
+		api.KindSecret:  d.docker.SecretRemove,
+		api.KindConfig:  d.docker.ConfigRemove,
+		api.KindNetwork: d.removeNetwork,
+	}
+	return RemoveInOrder(objects, func(o Object) error {
+		d.emit(Writing{Operation: Operation{Verb: VerbRemove, Object: o}})
+		err := d.wrote(removers[o.Kind](ctx, o.ID))
+		if err != nil && !errdefs.IsNotFound(err) {
+			d.emit(RemovalFailed{Object: o, Reason: d.explain(err)})
+		}
+		return err
+	})
+}
+
+// stackObjects lists the objects that have the stack's label.
+func (d *deployment) stackObjects(ctx context.Context) (objects []Object, err error) {
+	ofStack := StackFilter(d.stack.Name)
+	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: ofStack})
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range services {
+		objects = append(objects, Object{api.KindService, o.Spec.Name, o.ID})
+	}
+	networks, err := d.docker.NetworkList(ctx, network.ListOptions{Filters: ofStack})
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range networks {
+		objects = append(objects, Object{api.KindNetwork, o.Name, o.ID})
+	}
+	secrets, err := d.docker.SecretList(ctx, swarm.SecretListOptions{Filters: ofStack})
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range secrets {
+		objects = append(objects, Object{api.KindSecret, o.Spec.Name, o.ID})
+	}
+	configs, err := d.docker.ConfigList(ctx, swarm.ConfigListOptions{Filters: ofStack})
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range configs {
+		objects = append(objects, Object{api.KindConfig, o.Spec.Name, o.ID})
+	}
+	return objects, nil
+}
+
+// unfollow stops deploying a stack from git, and reports whether the stack was deployed from git.
+func (d *deployment) unfollow(ctx context.Context) (bool, error) {
+	// Check before deleting, so that a user who is only allowed to remove services can still remove a stack
+	// that is not deployed from git.
+	_, err := d.cluster.GitStack(ctx, d.stack.Name)
+	if err == nil {
+		err = d.cluster.RemoveGitStack(ctx, d.stack.Name)
+	}
+	if errdefs.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// forget asks the managers to delete the remaining data of a stack whose services were removed: the release
+// history and, for a preview environment, its remaining resources. It reports whether the stack is a preview.
+// If the request fails, the leader does the same cleanup later.
+func (d *deployment) forget(ctx context.Context) (preview bool) {
+	answer, err := d.cluster.ForgetStack(ctx, d.stack.Name)
+	if err == nil && answer.Preview {
+		d.emit(PreviewRemoved{Stack: d.stack.Name})
+	}
+	return answer.Preview
+}
+
+// networkPatience is the timeout for waiting until the tasks of removed services have left their network.
+const networkPatience = 30 * time.Second
+
+// removeNetwork removes a network once the stopping tasks have left it.
+func (d *deployment) removeNetwork(ctx context.Context, id string) error {
+	giveUp := time.Now().Add(networkPatience)
+	for {
+		err := d.docker.NetworkRemove(ctx, id)
+		if err == nil || !strings.Contains(err.Error(), "in use by task") || time.Now().After(giveUp) {
+			return err
+		}
+		if !notify.Sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// WaitRemoved waits until all tasks of a removed stack have ended.
+func (d Deployer) WaitRemoved(ctx context.Context, stack string) error {
+	answered := time.Now()
+	for {
+		tasks, err := d.Cluster.TasksWithReasons(ctx, StackFilter(stack))
+		switch {
+		case unreachable(err) && time.Since(answered) < unreachableTimeout:
+		case err != nil:
+			return err
+		default:
+			answered = time.Now()
+			if !slices.ContainsFunc(tasks, func(t api.TaskWithReason) bool { return !api.Terminal(t.Status.State) }) {
+				return nil
+			}
+		}
+		if !notify.Sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+)
+
+// RolloutError is the error of a deployment whose services have not converged.
+type RolloutError struct {
+	// Result is the most severe result among the services. From most to least severe, the results are:
+	// failed, rolled back, tasks cannot be scheduled, and timed out.
+	Result   api.ReleaseResult
+	Services []ServiceFailure
+	// Skipped has the services that were not created or updated, because their dependencies were not ready.
+	Skipped []string
+}
+
+// ServiceFailure says why one service has not converged.
+type ServiceFailure struct {
+	Name   string
+	Result api.ReleaseResult
+	Reason string
+	// Task is the task that shows the problem, or nil. Details describes that task, and has its last log lines.
+	Task    *swarm.Task
+	Details []string
+}
+
+// Error returns a report with several lines.
+func (e *RolloutError) Error() string {
+	var lines []string
+	for _, s := range e.Services {
+		lines = append(lines, fmt.Sprintf("service %s: %s", s.Name, s.Reason))
+		lines = append(lines, s.Details...)
+	}
+	if len(e.Skipped) > 0 {
+		lines = append(lines, "skipped these services because their dependencies are not ready: "+strings.Join(e.Skipped, ", "))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// lastLines is how many log lines of a failed task are shown.
+const lastLines = 10
+
+// report returns an error about the services that have not converged.
+func (w *waiter) report(ctx context.Context, timedOut bool) error {
+	report := &RolloutError{Skipped: w.waiting()}
+	var results []api.ReleaseResult
+	for _, f := range w.followers {
+		if f.Result == health.Succeeded {
+			continue
+		}
+		failure := ServiceFailure{Name: f.service.Spec.Name, Task: w.culprit(ctx, f)}
+		failure.Result, failure.Reason = f.failure(w.Timeout)
+		if failure.Task != nil {
+			failure.Details = w.describeTask(ctx, failure.Name, *failure.Task)
+		}
+		report.Services = append(report.Services, failure)
+		results = append(results, failure.Result)
+	}
+	switch {
+	case len(report.Skipped) == 0:
+	case timedOut:
+		results = append(results, api.ReleaseTimedOut)
+	case len(results) == 0: // Otherwise the result is that of the dependencies, which are the reason for skipping.
+		results = append(results, api.ReleaseFailed)
+	}
+	for _, result := range []api.ReleaseResult{api.ReleaseFailed, api.ReleaseRolledBack, api.ReleaseUnplaceable, api.ReleaseTimedOut} {
+		if slices.Contains(results, result) {
+			report.Result = result
+			return report
+		}
+	}
+	return nil
+}
+
+// failure returns the result of a service that has failed, or that was still in progress when the timeout expired.
+func (f *follower) failure(timeout time.Duration) (result api.ReleaseResult, reason string) {
+	switch {
+	case f.Result == health.RolledBack:
+		return api.ReleaseRolledBack, f.Why
+	case f.Result == health.Unplaceable:
+		return api.ReleaseUnplaceable, f.Why
+	case f.Done():
+		return api.ReleaseFailed, f.Why
+	case f.LacksNode():
+		return api.ReleaseUnplaceable, "tasks without a node"
+	}
+	return api.ReleaseTimedOut, "not converged after " + timeout.String() + healthWait(f.Checking, time.Now())
+}
+
+// culprit returns the task that shows why a service has not converged, or nil.
+func (w *waiter) culprit(ctx context.Context, f *follower) *swarm.Task {
+	if f.Culprit != "" {
+		// Fetch the task by ID, because after a rollback the observed tasks no longer include the tasks of
+		// the failed revision.
+		if found, _, err := w.docker.TaskInspectWithRaw(ctx, f.Culprit); err == nil {
+			return &found
+		}
+	}
+	return f.Failure
+}
+
+// describeTask returns the state of a task, and its last log lines.
+func (w *waiter) describeTask(ctx context.Context, service string, t swarm.Task) []string {
+	suffix, most := t.NodeID, lastLines
+	switch kind := t.Labels[api.OneOffLabel]; {
+	case kind != "":
+		suffix, most = kind, BeforeLines
+	case t.Slot != 0:
+		suffix = strconv.Itoa(t.Slot)
+	}
+	text := "  task " + service + "." + suffix
+	if t.NodeID != "" {
+		node, _, _ := w.docker.NodeInspectWithRaw(ctx, t.NodeID) // The node may be deleted; show its ID then.
+		text += " on " + cmp.Or(node.Spec.Name, node.Description.Hostname, t.NodeID)
+	}
+	return append([]string{text + " " + taskOutcome(t.Status)}, LastOutput(ctx, w.docker, t, most)...)
+}
+
+// taskOutcome says what has become of a task. The message of a task that has ended without an error only repeats its state.
+func taskOutcome(s swarm.TaskStatus) string {
+	switch {
+	case s.Err == "" && s.State == swarm.TaskStateShutdown:
+		return "was stopped"
+	case s.Err == "" && s.State == swarm.TaskStateComplete:
+		return "exited with code 0"
+	}
+	return fmt.Sprintf("is %s: %s", s.State, cmp.Or(s.Err, s.Message))
+}
+
+// defaultInterval is Docker Engine's default interval between two health checks.
+const defaultInterval = 30 * time.Second
+
+// healthWait returns a message suffix that explains why a running task is not ready: the task's error if it
+// has one, or else that its health check has not passed.
+func healthWait(t *swarm.Task, now time.Time) string {
+	if t == nil {
+		return ""
+	}
+	if t.Status.Err != "" {
+		return ": " + t.Status.Err
+	}
+	first := defaultInterval
+	if c := t.Spec.ContainerSpec; c != nil && c.Healthcheck != nil && c.Healthcheck.Interval != 0 {
+		first = c.Healthcheck.Interval
+	}
+	if now.Sub(t.Status.Timestamp) < first {
+		return fmt.Sprintf("; a task is running, but its first health check has not run yet: checks run every %s (healthcheck.interval)", first)
+	}
+	return "; a task is running, but has not passed a health check yet"
+}

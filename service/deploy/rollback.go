@@ -1,0 +1,228 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+)
+
+// Rollback returns a stack's services, secrets and configs to an earlier release, and waits like Deploy. If to is 0, it
+// returns to the release that worked last before the current one. Only Detach, Timeout, IfIndex and NoGitWarning of the options apply.
+func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
+	if err != nil {
+		return err
+	}
+	if err := run.begin(ctx); err != nil {
+		return err
+	}
+	// Begin the release first, because the default rollback target depends on what has happened since the
+	// last release.
+	release := run.beginRelease(ctx)
+	target, err := run.rollbackTarget(ctx, to)
+	if err != nil {
+		release.withdraw(ctx)
+		return err
+	}
+	release.report.RollbackTo = target.To.Number
+	run.takeNumber(ctx, api.ReleasePreparing)
+	plan, err := run.planAndTakeOver(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, target) }, func() {
+		// This also records the rollback target in the stack's release history, in case this client exits before the
+		// rollback ends.
+		_, _ = release.send(ctx)
+	})
+	if err != nil {
+		return release.end(ctx, err)
+	}
+	return release.end(ctx, run.apply(ctx, plan))
+}
+
+// planRollbackTo returns the plan for rolling back to a target. If other deployments may be in progress, it first asks the
+// leader again how the stack differs from the target.
+func (d *deployment) planRollbackTo(ctx context.Context, target api.Rollback) (plan *Plan, err error) {
+	if d.Number != 0 {
+		if target, err = d.rollbackTarget(ctx, target.To.Number); err != nil {
+			return nil, err
+		}
+	}
+	return d.planRollback(ctx, target)
+}
+
+// PlanRollback returns what Rollback would do, as a plan for Apply.
+func (d Deployer) PlanRollback(ctx context.Context, stack string, to uint64, options Options) (*Plan, error) {
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
+	if err != nil {
+		return nil, err
+	}
+	index, err := run.cluster.StackIndex(ctx, stack)
+	if err != nil {
+		return nil, err
+	}
+	target, err := run.rollbackTarget(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := run.planRollback(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	plan.Index = index.Index
+	return plan, nil
+}
+
+// rollbackTarget asks the leader how the stack differs from a release.
+func (d *deployment) rollbackTarget(ctx context.Context, to uint64) (api.Rollback, error) {
+	target, err := d.cluster.PlanStackRollback(ctx, d.stack.Name, endpoint.StackRollbackParams{To: strconv.FormatUint(to, 10)})
+	return target, olderManagers(err, "releases")
+}
+
+// planRollback returns the plan for rolling a stack back to an earlier release. The plan removes the services
+// that were added since that release, and restores the other services together with their networks, secrets
+// and configs.
+func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Plan, error) {
+	d.stack.Services = releasedServices(d.stack.Name, target.Services)
+	p, err := d.newPlanner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan := p.result
+	plan.release = target.To.Number
+
+	var checks []serviceCheck
+	for _, name := range slices.Sorted(maps.Keys(p.had)) {
+		if slices.Contains(target.Remove, name) {
+			checks = append(checks, p.removeService(p.had[name]))
+			plan.describe(Object{Kind: api.KindService, Name: name}, Remove)
+			delete(p.had, name)
+		}
+	}
+	p.created.Networks = target.Networks
+	for _, n := range target.Networks {
+		wanted := &compose.Network{Name: n.Name, Options: n.CreateOptions}
+		plan.add(Operation{Verb: VerbCreate, Object: Object{Kind: api.KindNetwork, Name: n.Name}, network: wanted}, Create)
+	}
+	for _, f := range target.Files {
+		plan.add(Operation{Verb: VerbRestore, Object: Object{f.Kind, f.Name, f.ID}, version: f.Version}, Replace)
+	}
+	restored, err := p.planReleasedServices(target.Services)
+	if err == nil {
+		// Check the rollback in a dry run, because permissions, quotas, policies and free ports may have
+		// changed since the target release was deployed.
+		err = p.dryRun(ctx, append(checks, restored...))
+	}
+	if err != nil {
+		return nil, cannotRollBack(plan.Stack, plan.release, err)
+	}
+	// Take the warnings from the dry run, for example that a volume loses its replicas, because the actual
+	// rollback requests return no warnings.
+	for _, c := range plan.Changes {
+		if c.Preview == nil {
+			continue
+		}
+		for _, warning := range c.Preview.Warnings {
+			plan.warnings = append(plan.warnings, fmt.Sprintf("service %s: %s", c.Name, warning))
+		}
+	}
+	return plan, nil
+}
+
+func cannotRollBack(stack string, release uint64, err error) error {
+	return fmt.Errorf("stack %s cannot be rolled back to release %d, and nothing was changed:\n%w", stack, release, err)
+}
+
+// releasedServices converts the services that are stored in a stack's earlier release to the form that
+// services from a Compose file have.
+func releasedServices(stack string, released []api.RollbackService) (services []compose.Service) {
+	key := func(name string) string {
+		if key, ok := strings.CutPrefix(name, stack+"_"); ok {
+			return key
+		}
+		// The service was created manually without the stack prefix. The key of a service "web" must differ
+		// from the key of "shop_web".
+		return "/" + name
+	}
+	inRelease := map[string]bool{}
+	for _, s := range released {
+		inRelease[s.Spec.Name] = true
+	}
+	for _, s := range released {
+		service := compose.Service{Key: key(s.Spec.Name), Spec: s.Spec}
+		for _, d := range s.After {
+			if inRelease[d.Service] { // A dependency that is missing from the plan had been removed manually.
+				dependency := compose.Dependency{Key: key(d.Service), Condition: compose.Condition(d.Condition), Optional: d.Optional}
+				service.After = append(service.After, dependency)
+			}
+		}
+		services = append(services, service)
+	}
+	return services
+}
+
+// planReleasedServices adds the services of the target release to a rollback plan. It returns a dry-run
+// request for each service that the rollback creates or changes.
+func (p *planner) planReleasedServices(released []api.RollbackService) (checks []serviceCheck, err error) {
+	changes := map[string]bool{}
+	for _, s := range released {
+		changes[s.Spec.Name] = s.Changes
+	}
+	order, err := p.order()
+	if err != nil {
+		return nil, err
+	}
+	for _, service := range order {
+		name := service.Spec.Name
+		had, exists := p.had[name]
+		op := Operation{Verb: VerbRestore, Object: Object{api.KindService, name, had.ID}, service: &service, had: had}
+		if exists && !changes[name] {
+			op.Verb = VerbKeep
+			p.result.add(op, Unchanged)
+			continue
+		}
+		p.result.add(op, Create)
+		check := serviceCheck{request: api.PreviewRequest{ID: had.ID, Spec: service.Spec}}
+		if exists {
+			c := &p.result.Changes[len(p.result.Changes)-1]
+			if c.compare(had.Spec, service.Spec, p.updates[name]) {
+				check.movesFrom = &had.Spec.Mode
+			}
+			if c.Action == Unchanged {
+				// Treat the service as changed although its spec looks the same. The leader has reported a
+				// change, and it also compares data that is not visible in the spec.
+				c.Action = InPlace
+			}
+		}
+		checks = append(checks, check)
+	}
+	return checks, nil
+}
+
+// restoreService asks the cluster to restore a service to its state in the release that the stack is being
+// rolled back to.
+func (a *applier) restoreService(ctx context.Context, op Operation) (applied, error) {
+	if op.Verb == VerbKeep {
+		a.emit(ServiceUnchanged{Name: op.Name, ID: op.ID})
+		return applied{id: op.ID, before: op.had.UpdateStatus}, nil
+	}
+	a.emit(Writing{Operation: op})
+	id, err := a.restore(ctx, op)
+	return applied{id: id, changed: true, before: op.had.UpdateStatus}, err
+}
+
+// restore asks the leader to restore a service, secret or config from the target release of a stack rollback.
+// The client cannot do this itself, because it cannot read the secrets and credentials that are stored in a
+// release.
+func (a *applier) restore(ctx context.Context, op Operation) (id string, err error) {
+	done, err := a.cluster.RollBackStack(ctx, a.stack.Name, api.RollbackStep{To: a.release, Kind: op.Kind, Name: op.Name})
+	if a.wrote(err) != nil {
+		return "", fmt.Errorf("failed to roll back %s %s: %w", op.Kind, op.Name, err)
+	}
+	a.warn(done.Warnings...)
+	return done.ID, nil
+}

@@ -1,0 +1,252 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// Under compose.ComposeSemantics, a server that has stopped serving fails the deployment, also where Swarm's rules call
+// its update a success: if its task exits with 0 and is not restarted, or if a published port has become closed. The
+// managers do not know a service's semantics, so the deployment requests the rollback. They record it as
+// automatic, because the request has api.DeploymentHeader.
+
+const (
+	// openWithin is how long new tasks may take to open a published port after their service has converged. Some health
+	// checks pass long before the program listens, for example while a database upgrades its files.
+	openWithin = 5 * time.Minute
+	// openNewTargetWithin replaces openWithin if the update has changed the port's target, which is probably the mistake.
+	openNewTargetWithin = 20 * time.Second
+	// answerWithin is how long a deployment repeats a check of the ports for which the nodes give no result.
+	answerWithin = 30 * time.Second
+	// portsInterval is the time between two questions about a closed port. Each one reaches the nodes.
+	portsInterval = time.Second
+)
+
+// Ports says which ports of a service are known to be closed.
+type Ports struct {
+	Running int // Running is the number of running tasks.
+	// Closed maps each TCP port on which no task listens to a message for the user.
+	Closed map[uint32]string
+
+	unchecked []uint32 // unchecked lists the ports for which the nodes gave no result.
+}
+
+// isOpen reports whether a task is known to listen on the target of a published TCP port.
+func (p Ports) isOpen(target uint32) bool {
+	return p.Running > 0 && p.Closed[target] == "" && !slices.Contains(p.unchecked, target)
+}
+
+// CheckPorts asks the cluster whether the tasks of a service listen on their ports.
+func CheckPorts(ctx context.Context, cluster *client.Client, id string) (Ports, error) {
+	e, err := cluster.Explain(ctx, id, endpoint.ExplainParams{})
+	ports := Ports{Running: e.Running, Closed: map[uint32]string{}}
+	for _, note := range e.Notes {
+		var port uint32
+		if _, err := fmt.Sscanf(note, api.NotListening+"%d", &port); err == nil {
+			ports.Closed[port] = note
+		} else if _, err := fmt.Sscanf(note, health.PortUnchecked+"%d", &port); err == nil {
+			ports.unchecked = append(ports.unchecked, port)
+		}
+	}
+	return ports, err
+}
+
+// serverCheck is the state of the checks of one server during a deployment.
+type serverCheck struct {
+	// oldTasks has the IDs of the tasks that ran before the update, and served has the published ports that they served.
+	oldTasks map[string]bool
+	served   []swarm.PortConfig
+	// closed has the message for each target port that was closed at its last check.
+	closed map[uint32]string
+
+	closedSince, unansweredSince, askedAt time.Time
+	// failure says why the deployment has requested a rollback, and culprit is the ID of the task that shows it, if any.
+	failure, culprit string
+}
+
+// beginServerCheck records what a service serves before its update. It returns nil if the service needs no checks.
+func (w *waiter) beginServerCheck(ctx context.Context, op Operation) *serverCheck {
+	if w.stack.Semantics != compose.ComposeSemantics || w.Detach {
+		return nil
+	}
+	declared := health.IsServer(op.service.Spec)
+	if !declared && (op.Verb != VerbUpdate || op.service.Spec.TaskTemplate.ContainerSpec.Healthcheck == nil) {
+		return nil
+	}
+	check := &serverCheck{oldTasks: map[string]bool{}}
+	if op.Verb != VerbUpdate {
+		return check
+	}
+	seen, _ := Observe(ctx, w.cluster, op.ID) // If the service cannot be read, its update fails, too.
+	if !declared && !health.RunsAsServer(seen.Service, seen.Tasks, time.Now()) {
+		return nil
+	}
+	for _, t := range seen.Tasks {
+		if t.Status.State == swarm.TaskStateRunning {
+			check.oldTasks[t.ID] = true
+		}
+	}
+	published := publishedTCP(seen.Service.Spec)
+	settings, _ := api.ReadSettings(seen.Service.Spec.Labels) // The managers have validated the labels.
+	if len(published) == 0 || settings.SkipPortCheck {
+		return check
+	}
+	ports, _ := CheckPorts(ctx, w.cluster, op.ID) // Without an answer, no port is known to be open.
+	for _, p := range published {
+		if ports.isOpen(p.TargetPort) {
+			check.served = append(check.served, p)
+		}
+	}
+	return check
+}
+
+// publishedTCP returns the TCP ports that a spec publishes under a fixed number.
+func publishedTCP(spec swarm.ServiceSpec) []swarm.PortConfig {
+	if spec.EndpointSpec == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(spec.EndpointSpec.Ports), func(p swarm.PortConfig) bool {
+		return p.PublishedPort == 0 || cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP) != swarm.PortConfigProtocolTCP
+	})
+}
+
+// checkServer corrects the result of a server after each observation.
+func (w *waiter) checkServer(ctx context.Context, f *follower, o health.Observation, now time.Time) {
+	const exited = "a task has exited with code 0, but the service is a server and must keep running"
+	check := f.server
+	switch {
+	case check == nil || !f.Changed() || health.Scheduled(o.Service):
+	case check.failure != "" && f.Result == health.RolledBack:
+		f.Why, f.Culprit = "rolled back: "+check.failure, check.culprit
+	case check.failure != "" && f.Done():
+		f.Why = check.failure + "\nthe rollback has not succeeded: " + f.Why
+	case check.failure != "" || f.RollingBack():
+	case f.Result == health.Failed && f.Failure != nil && f.Failure.Status.State == swarm.TaskStateComplete && !o.Update().Paused():
+		f.Why = exited // The general message advises a restart policy that would fail the deployment, too.
+	default:
+		if id := exitedTask(o, w.ended); id != "" {
+			w.reject(ctx, f, o, exited, id)
+		} else if f.Result == health.Succeeded && len(check.served) > 0 {
+			w.checkServedPorts(ctx, f, o, now)
+		}
+	}
+}
+
+// exitedTask returns the ID of a task that has exited with 0 during the deployment and is not restarted, or "".
+func exitedTask(o health.Observation, ended map[string]bool) string {
+	policy := o.Service.Spec.TaskTemplate.RestartPolicy
+	if policy == nil || policy.Condition == "" || policy.Condition == swarm.RestartPolicyConditionAny {
+		return ""
+	}
+	for _, t := range o.Tasks {
+		if t.Status.State == swarm.TaskStateComplete && t.DesiredState != swarm.TaskStateRemove && t.Labels[api.OneOffLabel] == "" && !ended[t.ID] {
+			return t.ID
+		}
+	}
+	return ""
+}
+
+// checkServedPorts withholds the success of a service while a port that it served before the update is closed.
+func (w *waiter) checkServedPorts(ctx context.Context, f *follower, o health.Observation, now time.Time) {
+	check := f.server
+	if now.Sub(check.askedAt) < portsInterval {
+		f.Result = health.Pending
+		return
+	}
+	check.askedAt = now
+	ports, err := CheckPorts(ctx, w.cluster, f.id) // Without an answer, each port keeps its last result.
+	problems, timeout := check.closedPorts(o.Service.Spec, ports)
+	if len(problems) == 0 {
+		if err != nil || check.lacksResult(o.Service.Spec, ports) {
+			w.awaitPortResult(f, now)
+		}
+		return
+	}
+	check.closedSince = health.Since(check.closedSince, true, now)
+	settings, _ := api.ReadSettings(o.Service.Spec.Labels) // The managers have validated the labels.
+	isNew := func(t swarm.Task) bool { return t.Status.State == swarm.TaskStateRunning && !check.oldTasks[t.ID] }
+	if slices.ContainsFunc(o.Tasks, isNew) && now.Sub(check.closedSince) < cmp.Or(settings.StartTimeout, timeout) {
+		f.Result, f.Frame.Note = health.Pending, "waiting for a task to listen on the published ports"
+		return
+	}
+	w.reject(ctx, f, o, strings.Join(problems, "\n"), "")
+}
+
+// lacksResult reports whether the nodes gave no result for a port that was served before the update.
+func (c *serverCheck) lacksResult(spec swarm.ServiceSpec, ports Ports) bool {
+	return slices.ContainsFunc(publishedTCP(spec), func(p swarm.PortConfig) bool {
+		wasServed := slices.ContainsFunc(c.served, func(was swarm.PortConfig) bool { return was.PublishedPort == p.PublishedPort })
+		return wasServed && slices.Contains(ports.unchecked, p.TargetPort)
+	})
+}
+
+// awaitPortResult withholds the success of a service whose ports could not be checked. After answerWithin it only warns,
+// because nodes of release fffd74c never answer, and a missing answer is no reason to roll back.
+func (w *waiter) awaitPortResult(f *follower, now time.Time) {
+	f.server.unansweredSince = health.Since(f.server.unansweredSince, true, now)
+	if now.Sub(f.server.unansweredSince) < answerWithin {
+		f.Result, f.Frame.Note = health.Pending, "waiting for the nodes to check the published ports"
+		return
+	}
+	w.warn("service " + f.service.Spec.Name + ": cannot check whether the new tasks listen on the published ports: the nodes gave no result")
+}
+
+// closedPorts records the result of a check. It describes the ports that were served before the update and are closed
+// now, and returns how long new tasks may take to open them.
+func (c *serverCheck) closedPorts(spec swarm.ServiceSpec, ports Ports) (problems []string, timeout time.Duration) {
+	timeout = openWithin
+	closed := map[uint32]string{}
+	for _, p := range publishedTCP(spec) {
+		i := slices.IndexFunc(c.served, func(was swarm.PortConfig) bool { return was.PublishedPort == p.PublishedPort })
+		note := cmp.Or(ports.Closed[p.TargetPort], c.closed[p.TargetPort])
+		if i < 0 || note == "" || ports.isOpen(p.TargetPort) {
+			continue
+		}
+		closed[p.TargetPort] = note
+		problems = append(problems, fmt.Sprintf("published port %d was served before the update, but %s", p.PublishedPort, note))
+		if c.served[i].TargetPort != p.TargetPort {
+			timeout = openNewTargetWithin
+		}
+	}
+	c.closed = closed
+	return problems, timeout
+}
+
+// reject fails a service. It rolls the service back if its update settings ask for that, and if its previous version ran.
+func (w *waiter) reject(ctx context.Context, f *follower, o health.Observation, why, culprit string) {
+	f.Result, f.Why, f.Culprit, f.Converged = health.Failed, why, culprit, false
+	config := o.Service.Spec.UpdateConfig
+	if len(f.server.oldTasks) == 0 || config == nil || config.FailureAction != swarm.UpdateFailureActionRollback {
+		return
+	}
+	err := Retry(func() error {
+		now, err := w.cluster.ServiceWithReason(ctx, f.id)
+		if err != nil {
+			return err
+		}
+		if specsDiffer(now.Spec, o.Service.Spec) {
+			return errors.New("the service was changed in the meantime")
+		}
+		_, err = w.docker.ServiceUpdate(ctx, now.ID, now.Version, now.Spec, swarm.ServiceUpdateOptions{Rollback: "previous"})
+		return err
+	})
+	if err != nil {
+		f.Why += "\ncannot roll back: " + err.Error()
+		return
+	}
+	f.server.failure, f.server.culprit = why, culprit
+	f.Rollout = health.NewRollout(f.service.Spec.Name, health.Change{Changed: true, FailedBefore: w.ended})
+}

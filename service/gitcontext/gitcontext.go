@@ -1,0 +1,126 @@
+// Package gitcontext fetches the git repositories that builds use as their contexts.
+//
+// The client fetches a repository and sends its files like those of any directory, so no engine connects to a git server.
+// A deployment from git runs in a sandbox, and asks the leader through a socket.
+package gitcontext
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
+	"shoal/service/git"
+)
+
+// Request names a commit of a repository.
+type Request struct {
+	URL, Ref string
+	// Token is for HTTP and HTTPS, and has the form TOKEN or USER:TOKEN. It may be empty.
+	Token secret.Value
+}
+
+// Fetcher writes the files of a commit into a new directory. The caller calls remove when it no longer needs them.
+type Fetcher func(ctx context.Context, r Request) (dir string, remove func(), err error)
+
+// Local is the Fetcher that connects from this process. It needs the git program only for SSH and git:// URLs, for which
+// the user's keys, agent and known hosts apply.
+func Local(ctx context.Context, r Request) (dir string, remove func(), err error) {
+	parent, err := os.MkdirTemp("", "shoal-context-")
+	if err != nil {
+		return "", nil, err
+	}
+	dir = filepath.Join(parent, "files")
+	remove = func() { _ = os.RemoveAll(parent) } // The system cleans up temporary files that are left.
+	if strings.HasPrefix(r.URL, "https://") || strings.HasPrefix(r.URL, "http://") {
+		err = Outcome(git.Fetch(ctx, api.GitFetch{URL: r.URL, Ref: r.Ref, Credentials: secret.NewBytes([]byte(r.Token.Reveal())), Dir: dir}))
+	} else {
+		err = fetchWithProgram(ctx, r, dir)
+	}
+	if err != nil {
+		remove()
+		return "", nil, err
+	}
+	return dir, remove, nil
+}
+
+// Outcome returns the error of a fetch. It replaces advice about the flags of "stack deploy --git", which do not apply
+// to a build context.
+func Outcome(found api.GitCommit, err error) error {
+	if err == nil && len(found.Unfetched) > 0 {
+		first := found.Unfetched[0]
+		return fmt.Errorf("the %s %q could not be fetched: %s", first.Kind, first.Path, first.Reason)
+	}
+	if err == nil && found.Refused == "" {
+		return nil
+	}
+	text := found.Refused
+	if err != nil {
+		text = err.Error()
+	}
+	cause := text[:max(0, strings.LastIndex(text, ": "))]
+	switch {
+	case strings.Contains(text, "--git-secret") && strings.Contains(text, "SSH"):
+		return errors.New(cause + ": use an HTTPS URL, with a token in the build secret GIT_AUTH_TOKEN")
+	case strings.Contains(text, "--git-secret"):
+		return errors.New(cause + ": put a token into the build secret GIT_AUTH_TOKEN")
+	}
+	return errors.New(strings.ReplaceAll(text, "with --ref", "with #REF after the URL"))
+}
+
+func fetchWithProgram(ctx context.Context, r Request, dir string) error {
+	if _, err := exec.LookPath("git"); err != nil {
+		return errors.New("this URL needs the git program: install git, or use an HTTPS URL")
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"init", "--quiet"},
+		{"remote", "add", "--", "origin", r.URL}, // Relative URLs of submodules need the remote.
+		{"fetch", "--quiet", "--depth=1", "--", "origin", cmp.Or(r.Ref, "HEAD")},
+		{"checkout", "--quiet", "FETCH_HEAD"},
+		{"submodule", "--quiet", "update", "--init", "--recursive", "--depth=1"},
+	} {
+		cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.autocrlf=false"}, args...)...)
+		cmd.Dir = dir
+		cmd.Env = withoutRepository(os.Environ())
+		if output, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("git %s: %s", args[0], cmp.Or(strings.Join(strings.Fields(string(output)), " "), err.Error()))
+		}
+	}
+	return removeMetadata(dir)
+}
+
+// withoutRepository removes the variables that point git to a repository. Git sets them for its hooks, and the commands
+// here would then change the user's own repository.
+func withoutRepository(env []string) (rest []string) {
+	for _, entry := range env {
+		switch name, _, _ := strings.Cut(entry, "="); name {
+		case "GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_OBJECT_DIRECTORY", "GIT_QUARANTINE_PATH":
+		default:
+			rest = append(rest, entry)
+		}
+	}
+	return rest
+}
+
+// removeMetadata removes .git from a checkout and its submodules, as BuildKit does. It differs with each fetch, so the
+// image would be built again each time.
+func removeMetadata(dir string) error {
+	return filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+		if err != nil || entry.Name() != ".git" {
+			return err
+		}
+		if err := os.RemoveAll(path); err != nil || !entry.IsDir() {
+			return err
+		}
+		return filepath.SkipDir
+	})
+}

@@ -1,0 +1,35 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+// PortUnchecked is the prefix of a note in an api.Explanation about a port that is not known to be open or closed.
+const PortUnchecked = "cannot check whether a task listens on port "
+
+// IsServer reports whether the tasks of a service are meant to keep running, because the service has a published port
+// or a route. A health check does not count, because setup steps that exit have health checks, too.
+func IsServer(spec swarm.ServiceSpec) bool {
+	if api.Job(spec.Mode) {
+		return false
+	}
+	published := spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0
+	return published || api.RoutesHTTP(spec.Labels) || api.TraefikRoutes(spec.Labels)
+}
+
+// RunsAsServer reports whether a service has shown that it is no setup step, although it may have no port or route: it has
+// a health check, and one of its tasks has been running for longer than such a step takes. A database is an example.
+func RunsAsServer(service swarm.Service, tasks []swarm.Task, now time.Time) bool {
+	box := service.Spec.TaskTemplate.ContainerSpec
+	if api.Job(service.Spec.Mode) || box == nil || box.Healthcheck == nil {
+		return false
+	}
+	return slices.ContainsFunc(tasks, func(t swarm.Task) bool {
+		return t.Status.State == swarm.TaskStateRunning && now.Sub(t.Status.Timestamp) > longestStep
+	})
+}

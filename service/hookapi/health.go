@@ -1,0 +1,50 @@
+package hookapi
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/health"
+	"shoal/service/serviceapi"
+)
+
+// recoveryTime is how long a waiting call gives a failing service to recover, for example from a single crash.
+const recoveryTime = 8 * time.Second
+
+// ofHealth returns the result of a webhook call whose updates have all succeeded, or that had nothing to update. The call
+// succeeds only if the webhook's services run.
+func (w *waiter) ofHealth(c *control.Control, v *store.View, result api.HookResult) (_ api.HookResult, ended bool) {
+	services := servicesOf(v, &w.hook.HookSpec)
+	var failures []string
+	// A recheck sets the newest version in a range directly. Such an update has no status until the orchestrator begins it.
+	changing := slices.ContainsFunc(services, func(s *api.Service) bool {
+		return s.UpdateStatus == nil && updatedTo(v, s.ID) != "" && s.UpdatedAt.After(w.hook.CalledAt) && outdated(v, s)
+	})
+	for _, p := range serviceapi.Problems(c, v, services) {
+		switch {
+		case health.IsTransient(p):
+			changing = true
+		case p.State != api.ServiceRolledBack: // The tag may point to the running image again, which the call has checked.
+			failures = append(failures, fmt.Sprintf("service %s: %s: %s", p.Service, p.State, p.Why))
+		}
+	}
+	if len(failures) > 0 && w.failingSince.IsZero() {
+		w.failingSince = c.Now()
+	}
+	if len(failures) > 0 && c.Now().Sub(w.failingSince) >= recoveryTime {
+		return finalResult(result, failures...)
+	}
+	if len(failures) > 0 || changing {
+		return result, false
+	}
+	for _, s := range services {
+		if u := health.StoredUpdate(s); u.RolledBackAutomatically() && u.StartedAt != nil && u.StartedAt.After(w.hook.CalledAt) {
+			failures = append(failures, fmt.Sprintf("service %s: %s", s.Spec.Name, u.Message))
+		}
+	}
+	return finalResult(result, failures...)
+}

@@ -1,0 +1,71 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+)
+
+// CanaryName returns the name of the canary service that runs the new version of a service.
+func CanaryName(service string) string { return service + "-canary" }
+
+// AbortCanary removes the canary of a service. It returns the service's name.
+func (c Client) AbortCanary(ctx context.Context, ref string) (name string, err error) {
+	stable, canary, err := c.findCanary(ctx, ref)
+	if err != nil {
+		return "", err
+	}
+	return stable.Spec.Name, c.Docker.ServiceRemove(ctx, canary.ID)
+}
+
+// PromoteCanary gives a service the spec of its canary, and calls wait. If wait reports that the service has converged, it
+// removes the canary. It returns the service's name.
+func (c Client) PromoteCanary(ctx context.Context, ref string, wait func(id, name string) error) (name string, err error) {
+	stable, canary, err := c.findCanary(ctx, ref)
+	if err != nil {
+		return "", err
+	}
+	if err := c.promoteVersion(ctx, stable.ID, canary); err != nil {
+		return "", err
+	}
+	if err := wait(stable.ID, stable.Spec.Name); err != nil {
+		return "", errors.Join(err, fmt.Errorf("canary %s is still running: try --promote again, or remove the canary with --abort", canary.Spec.Name))
+	}
+	return stable.Spec.Name, c.Docker.ServiceRemove(ctx, canary.ID)
+}
+
+func (c Client) findCanary(ctx context.Context, ref string) (stable, canary swarm.Service, err error) {
+	stable, _, err = c.Docker.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{})
+	if err != nil {
+		return stable, canary, err
+	}
+	canary, _, err = c.Docker.ServiceInspectWithRaw(ctx, CanaryName(stable.Spec.Name), swarm.ServiceInspectOptions{})
+	switch {
+	case errdefs.IsNotFound(err):
+		err = fmt.Errorf("service %s has no canary: start one with --canary 10%% --image IMAGE", stable.Spec.Name)
+	case err == nil && canary.Spec.Labels[api.CanaryOfLabel] != stable.Spec.Name:
+		err = fmt.Errorf("service %s is not a canary of %s: it has no label %s", canary.Spec.Name, stable.Spec.Name, api.CanaryOfLabel)
+	}
+	return stable, canary, err
+}
+
+// promoteVersion applies the changes of a canary to the stable service.
+func (c Client) promoteVersion(ctx context.Context, id string, canary swarm.Service) error {
+	made, err := c.Cluster.PromoteCanary(ctx, id, endpoint.PromoteParams{Canary: canary.ID})
+	if errdefs.IsNotFound(err) { // A leader that runs an older version of shoal does not have this API endpoint.
+		options := swarm.ServiceUpdateOptions{RegistryAuthFrom: swarm.RegistryAuthFromSpec}
+		_, _, err = c.ChangeService(ctx, id, &options, func(now *swarm.Service) (string, error) {
+			now.Spec = api.Promoted(now.Spec, canary.Spec)
+			return "", nil
+		})
+		return err
+	}
+	c.warn(made.Warnings...)
+	return err
+}

@@ -1,0 +1,175 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+// ChangeService applies the change callback to a service's current spec and updates the service. It retries
+// on version conflicts. The callback may also set the update options. If the callback returns a reason why
+// there is nothing to do, no update is sent.
+func (c Client) ChangeService(
+	ctx context.Context, name string, options *swarm.ServiceUpdateOptions, change func(now *swarm.Service) (nothing string, err error),
+) (id, nothing string, err error) {
+	err = deploy.Retry(func() error {
+		service, _, err := c.Docker.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+		if err != nil {
+			return err
+		}
+		id = service.ID
+		if nothing, err = change(&service); err != nil || nothing != "" {
+			return err
+		}
+		response, err := c.Docker.ServiceUpdate(ctx, service.ID, service.Version, service.Spec, *options)
+		if err == nil {
+			c.warn(response.Warnings...)
+		}
+		return err
+	})
+	return id, nothing, err
+}
+
+// Unchanged returns a check for service updates that must apply only to the spec that was read first. The
+// check fails if a retry of the update finds that another client has changed the spec.
+func Unchanged() func(now *swarm.Service) error {
+	var first *swarm.ServiceSpec
+	return func(now *swarm.Service) error {
+		if first == nil {
+			seen := now.Spec
+			first = &seen
+		} else if len(compose.Differences(*first, now.Spec)) > 0 {
+			return errors.New("the service was changed concurrently by another client: inspect the service and try again")
+		}
+		return nil
+	}
+}
+
+// ParseReplicas parses the number that a service is scaled to.
+func ParseReplicas(text string) (uint64, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("invalid replicas value %s: %w", text, errors.New("must be a whole number, 0 or more"))
+	}
+	return n, nil
+}
+
+// SetReplicas sets the number of a service's tasks, or of a job's completions.
+func SetReplicas(mode *swarm.ServiceMode, n uint64) error {
+	switch {
+	case mode.Replicated != nil:
+		mode.Replicated.Replicas = &n
+	case mode.ReplicatedJob != nil:
+		mode.ReplicatedJob.TotalCompletions = &n
+	default:
+		return errors.New("replicas can only be used with replicated or replicated-job mode")
+	}
+	return nil
+}
+
+// Scale sets the number of a service's replicas, and returns the service's ID.
+func (c Client) Scale(ctx context.Context, name string, n uint64) (id string, err error) {
+	id, _, err = c.ChangeService(ctx, name, &swarm.ServiceUpdateOptions{}, func(now *swarm.Service) (string, error) {
+		if SetReplicas(&now.Spec.Mode, n) != nil {
+			return "", errors.New("scale can only be used with replicated or replicated-job mode")
+		}
+		return "", nil
+	})
+	return id, err
+}
+
+// The stop, start and restart commands are ordinary updates of the service spec. A stopped service is marked
+// with a label, so that every client displays the mark and preserves it in updates.
+
+// Restart replaces all tasks of a service, and starts the service if it is stopped. Its results are those of ChangeService.
+func (c Client) Restart(ctx context.Context, name string) (id, nothing string, err error) {
+	return c.changeSpec(ctx, name, func(spec *swarm.ServiceSpec) string {
+		spec.Labels = api.SetStopped(spec.Labels, false)
+		spec.TaskTemplate.ForceUpdate++
+		return ""
+	})
+}
+
+// Start starts a stopped service. Its results are those of ChangeService.
+func (c Client) Start(ctx context.Context, name string) (id, nothing string, err error) {
+	return c.changeSpec(ctx, name, func(spec *swarm.ServiceSpec) string {
+		if !IsStopped(*spec) {
+			return "is not stopped"
+		}
+		spec.Labels = api.SetStopped(spec.Labels, false)
+		return ""
+	})
+}
+
+// Stop stops all tasks of a service. Its results are those of ChangeService.
+func (c Client) Stop(ctx context.Context, name string) (id, nothing string, err error) {
+	return c.changeSpec(ctx, name, func(spec *swarm.ServiceSpec) string {
+		if IsStopped(*spec) {
+			return "is already stopped"
+		}
+		spec.Labels = api.SetStopped(spec.Labels, true)
+		return ""
+	})
+}
+
+// IsStopped reports whether a spec has the label of a stopped service.
+func IsStopped(spec swarm.ServiceSpec) bool {
+	settings, _ := api.ReadSettings(spec.Labels)
+	return settings.Stopped
+}
+
+func (c Client) changeSpec(ctx context.Context, name string, change func(*swarm.ServiceSpec) string) (id, nothing string, err error) {
+	options := &swarm.ServiceUpdateOptions{RegistryAuthFrom: swarm.RegistryAuthFromSpec}
+	return c.ChangeService(ctx, name, options, func(now *swarm.Service) (string, error) { return change(&now.Spec), nil })
+}
+
+// RunJob starts a run of a job, and returns the job's ID.
+func (c Client) RunJob(ctx context.Context, name string) (id string, err error) {
+	service, _, err := c.Docker.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+	if err != nil {
+		return "", err
+	}
+	return service.ID, c.Cluster.RunJob(ctx, service.ID)
+}
+
+// RollBack returns a service to its previous spec, and returns the service's ID.
+func (c Client) RollBack(ctx context.Context, name string) (id string, err error) {
+	return c.rollBack(ctx, name, func(s swarm.Service) (swarm.ServiceUpdateResponse, error) {
+		return c.Docker.ServiceUpdate(ctx, s.ID, s.Version, s.Spec, swarm.ServiceUpdateOptions{Rollback: "previous"})
+	})
+}
+
+// RollBackTo returns a service to the revision with the given number or name, and returns the service's ID.
+func (c Client) RollBackTo(ctx context.Context, name, revision string) (id string, err error) {
+	return c.rollBack(ctx, name, func(s swarm.Service) (swarm.ServiceUpdateResponse, error) {
+		return c.Cluster.RollBackService(ctx, s.ID, endpoint.ServiceRollbackParams{To: revision, Version: s.Version.String()})
+	})
+}
+
+func (c Client) rollBack(
+	ctx context.Context, name string, send func(swarm.Service) (swarm.ServiceUpdateResponse, error),
+) (id string, err error) {
+	same := Unchanged()
+	err = deploy.Retry(func() error {
+		service, _, err := c.Docker.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+		if err != nil {
+			return err
+		}
+		if err := same(&service); err != nil {
+			return err
+		}
+		id = service.ID
+		response, err := send(service)
+		c.warn(response.Warnings...)
+		return err
+	})
+	return id, err
+}

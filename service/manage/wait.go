@@ -1,0 +1,118 @@
+package manage
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	dockerclient "github.com/docker/docker/client"
+
+	"shoal/service/deploy"
+	"shoal/service/health"
+)
+
+const (
+	// PollEvery is the polling interval. It is short enough for a smooth progress display, and long enough
+	// not to overload the managers.
+	PollEvery = 100 * time.Millisecond
+	// nodesEvery is longer: there are many nodes, and only whether they are down matters.
+	nodesEvery = 2 * time.Second
+	// UnreachableFor is how long the daemon may be unreachable, for example while it restarts.
+	UnreachableFor = 15 * time.Second
+)
+
+// WaitOptions control Wait. All fields are optional.
+type WaitOptions struct {
+	// Observe returns the state of the service. The default is deploy.Observe.
+	Observe func(ctx context.Context, id string) (health.Observation, error)
+	// Show receives the progress about ten times a second.
+	Show func(health.Frame) error
+}
+
+// UnplaceableError is the error that Wait returns if tasks of a service could not be scheduled on any node
+// for longer than the limit health.UnplaceableFor.
+type UnplaceableError struct{ Service string }
+
+// Error implements error.
+func (e UnplaceableError) Error() string {
+	return fmt.Sprintf("tasks without a node; they start as soon as there is one: see 'shoal service explain %s'", e.Service)
+}
+
+// Wait polls the state of a service and passes it to the progress tracker in the parameter "watch", until the
+// service has converged or its update has failed. If ctx is canceled first, Wait returns ctx.Err(), and the
+// cluster continues the update.
+func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, options WaitOptions) error {
+	observe := options.Observe
+	if observe == nil {
+		observe = func(ctx context.Context, id string) (health.Observation, error) {
+			return deploy.Observe(ctx, c.Cluster, id)
+		}
+	}
+	poll := time.NewTicker(PollEvery)
+	defer poll.Stop()
+	var (
+		nodes    map[string]bool
+		nodesAt  time.Time
+		answered = time.Now()
+		stuck    time.Time // stuck is the time since which tasks have been unschedulable, or zero.
+	)
+	for {
+		if time.Since(nodesAt) >= nodesEvery {
+			if down, err := deploy.DownNodes(ctx, c.Docker); err == nil {
+				nodes, nodesAt = down, time.Now()
+			}
+		}
+		seen, err := observe(ctx, id)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case dockerclient.IsErrConnectionFailed(err) && time.Since(answered) < UnreachableFor:
+		case err != nil:
+			return err
+		default:
+			answered = time.Now()
+			seen.Down = nodes
+			frame, done, result := watch.Observe(seen, answered)
+			if options.Show != nil {
+				if err := options.Show(frame); err != nil {
+					return fmt.Errorf("show progress: %w", err)
+				}
+			}
+			if done {
+				if result == nil {
+					c.warn(deploy.TaskWarnings(ctx, c.Cluster, seen.Service)...)
+				}
+				return c.withBeforeOutput(ctx, seen, result)
+			}
+			stuck = health.Since(stuck, !watch.Converged() && health.LacksNode(seen), answered)
+			if !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
+				return UnplaceableError{Service: name}
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-poll.C:
+		}
+	}
+}
+
+// withBeforeOutput appends the output of the pre-update command to the error of an update, if that command
+// has failed.
+func (c Client) withBeforeOutput(ctx context.Context, seen health.Observation, err error) error {
+	update := seen.Update()
+	id := update.Reason.Task
+	if !update.BeforeFailed() || id == "" || err == nil {
+		return err
+	}
+	t, _, gone := c.Docker.TaskInspectWithRaw(ctx, id)
+	if gone != nil {
+		return err
+	}
+	lines := deploy.LastOutput(ctx, c.Docker, t, deploy.BeforeLines)
+	if len(lines) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w\n%s\nto see the command's full output, run: shoal service logs %s", err, strings.Join(lines, "\n"), id)
+}

@@ -1,0 +1,163 @@
+package networkapi
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+)
+
+// SetDefaultIPv6 sets whether new networks get IPv6 by default. Existing networks are not affected.
+func SetDefaultIPv6(ctx context.Context, c *control.Control, want api.DefaultIPv6) (api.DefaultIPv6, error) {
+	return want, c.Update(ctx, func(tx *store.Tx) error {
+		cl := tx.Cluster()
+		switch {
+		case cl == nil:
+			return control.ErrNoCluster
+		case cl.IPv6Pool.IsValid() == want.Enabled:
+			return nil
+		case want.Enabled:
+			if err := allHaveIPv6(&tx.View); err != nil {
+				return err
+			}
+		}
+		return putDefault(tx, cl.CloneForSystemUpdate(), want.Enabled)
+	})
+}
+
+// putDefault sets the IPv6 default on cl, which must be a copy of the cluster object, and stores it. It also
+// updates Spec.IPv6Enabled of the networks to match; see markIPv6.
+func putDefault(tx *store.Tx, cl *api.Cluster, enabled bool) error {
+	pool := cmp.Or(knownPool(cl), earlierPool(tx, cl))
+	cl.IPv6Pool, cl.OptionalIPv6Pool = netip.Prefix{}, pool
+	if enabled {
+		cl.IPv6Pool, cl.OptionalIPv6Pool = pool, netip.Prefix{}
+	}
+	if err := tx.Put(cl); err != nil {
+		return err
+	}
+	for _, n := range slices.Collect(tx.Networks.All()) {
+		if !n.IPv6.IsValid() || n.Spec.IPv6Enabled == enabled {
+			continue
+		}
+		n = api.Clone(n)
+		markIPv6(n, cl)
+		if err := tx.Put(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// markIPv6 sets the stored Spec.IPv6Enabled of an overlay network, but only while IPv6 is the cluster's
+// default. The reason is that a manager of release fffd74c turns that default on when it becomes the leader
+// and finds a network with the flag set. In both releases, Network.IPv6 determines whether a network actually
+// has IPv6.
+func markIPv6(n *api.Network, cl *api.Cluster) {
+	n.Spec.IPv6Enabled = n.IPv6.IsValid() && cl.IPv6Pool.IsValid()
+}
+
+// knownPool returns the cluster's IPv6 address pool, or the zero prefix if the cluster has no pool yet.
+func knownPool(cl *api.Cluster) netip.Prefix { return cmp.Or(cl.IPv6Pool, cl.OptionalIPv6Pool) }
+
+// EnableIPv6 enables IPv6 on a network. It affects only tasks and containers that start afterwards.
+func EnableIPv6(ctx context.Context, c *control.Control, ref string) error {
+	return updateOverlay(ctx, c, ref, func(tx *store.Tx, n *api.Network) error {
+		if n.IPv6.IsValid() {
+			return nil
+		}
+		pool, err := poolForIPv6(tx, tx.Cluster())
+		if err != nil {
+			return err
+		}
+		n = api.Clone(n)
+		n.IPv6 = cmp.Or(n.FormerIPv6, pool) // Reuse the former prefix, because running containers may still have addresses in it.
+		n.FormerIPv6 = netip.Prefix{}
+		if n.IPv6 != pool && n.Spec.IPAMOptions != nil {
+			n.Spec.IPAMOptions.Configs = append(n.Spec.IPAMOptions.Configs, swarm.IPAMConfig{Subnet: n.IPv6.String()})
+		}
+		markIPv6(n, tx.Cluster())
+		return tx.Put(n)
+	})
+}
+
+// DisableIPv6 disables IPv6 on a network. It removes the network's AAAA records, and tasks and containers
+// that start afterwards get no IPv6 address on the network. Running containers keep their addresses and
+// connections.
+func DisableIPv6(ctx context.Context, c *control.Control, ref string) error {
+	return updateOverlay(ctx, c, ref, func(tx *store.Tx, n *api.Network) error {
+		former := n.RoutedIPv6()
+		if !former.IsValid() {
+			return nil
+		}
+		if n.Spec.Ingress {
+			if err := checkNoIPv6Ports(&tx.View); err != nil {
+				return err
+			}
+		}
+		n = api.Clone(n)
+		n.IPv6, n.FormerIPv6 = netip.Prefix{}, netip.Prefix{}
+		if hasIPv6Containers(&tx.View, n) {
+			n.FormerIPv6 = former
+		}
+		if o := n.Spec.IPAMOptions; o != nil {
+			o.Configs = slices.DeleteFunc(o.Configs, func(c swarm.IPAMConfig) bool { return strings.Contains(c.Subnet, ":") })
+		}
+		markIPv6(n, tx.Cluster())
+		return tx.Put(n)
+	})
+}
+
+// updateOverlay looks up an overlay network and calls change with it inside a store transaction. It fails if
+// the network is node-local or the cluster state is not initialized.
+func updateOverlay(ctx context.Context, c *control.Control, ref string, change func(*store.Tx, *api.Network) error) error {
+	return c.Update(ctx, func(tx *store.Tx) error {
+		n, err := control.FindNetwork(c.Sees(&tx.View), ref)
+		switch {
+		case err != nil:
+			return err
+		case n.NodeLocal():
+			return control.Invalid("network %s has driver %s, and only overlay networks can turn IPv6 on or off: create another network", n.Spec.Name, n.Driver())
+		case tx.Cluster() == nil:
+			return control.ErrNoCluster
+		}
+		return change(tx, n)
+	})
+}
+
+// checkNoIPv6Ports returns an error if a service publishes a port on a specific IPv6 address, which needs IPv6 on
+// the ingress network.
+func checkNoIPv6Ports(v *store.View) error {
+	for s := range v.Services.All() {
+		for _, e := range api.HostIPsOf(s.Spec.Labels) {
+			if e.Addr.Is6() && !e.Addr.IsUnspecified() && api.PublishesIngress(&s.Spec) {
+				return control.Invalid("the ingress network needs IPv6: service %s publishes a port on %s: change its label %s first",
+					s.Spec.Name, e.Addr, api.HostIPLabel)
+			}
+		}
+	}
+	return nil
+}
+
+// hasIPv6Containers reports whether a task or a standalone container has an IPv6 address on a network.
+func hasIPv6Containers(v *store.View, n *api.Network) bool {
+	dual := func(at api.Attachment) bool { return at.NetworkID == n.ID && at.Dual }
+	for t := range v.Tasks.By(store.ByNetwork, n.ID) {
+		if !api.Terminal(t.Status.State) && slices.ContainsFunc(t.Networks, dual) {
+			return true
+		}
+	}
+	for a := range v.ContainerAttachments.By(store.ByNetwork, n.ID) {
+		if a.Dual {
+			return true
+		}
+	}
+	return false
+}

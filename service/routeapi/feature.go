@@ -1,0 +1,68 @@
+package routeapi
+
+import (
+	"context"
+
+	"shoal/cluster/acme"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/rpc"
+	"shoal/service/control"
+	"shoal/service/feature"
+)
+
+// Feature returns the part of the daemon that manages the routes and certificates of the built-in reverse proxy.
+func Feature(domains *Hosts, certificates *acme.Manager) feature.Feature {
+	answer := func(ctx context.Context, _ *control.Control, q CertificateQuestion) (CertificateAnswer, error) {
+		return answerCertificate(ctx, certificates, q)
+	}
+	return feature.Feature{
+		Endpoints: []feature.Handler{
+			feature.Show(endpoint.HTTPRoutes, HTTPRoutes),
+			feature.Handle(endpoint.HTTPRootCertificate, handleRoot),
+		},
+		NodeCalls: []feature.NodeCall{feature.Answer(CertificateCall, answer)},
+		Jobs: []feature.Job{
+			{Name: "route domains", Run: feature.WithoutControl(domains.Run)},
+			{Name: "route errors", Run: WatchTraffic},
+			{Name: "certificates", Run: feature.WithoutControl(certificates.Run)},
+		},
+	}
+}
+
+// handleRoot returns the root CA certificate that signs the certificates that the cluster issues for HTTP routes.
+func handleRoot(ctx context.Context, c *control.Control, _ feature.Path) (endpoint.Certificate, error) {
+	root, err := HTTPRoot(ctx, c)
+	return endpoint.Certificate{PEM: root}, err
+}
+
+// CertificateCall is the RPC with which a node's built-in reverse proxy requests a TLS certificate or an ACME
+// challenge response from the leader.
+var CertificateCall = rpc.Call[CertificateQuestion, CertificateAnswer]{
+	Path: "/shoal/certificate", Who: rpc.Nodes, Where: rpc.Leader, Unreadable: "unreadable question for a certificate",
+}
+
+// CertificateQuestion is a request from a node's built-in reverse proxy to the leader. It asks either for the
+// TLS certificate of a domain or for the response to an ACME challenge from a certificate authority (CA).
+type CertificateQuestion struct {
+	Name     string
+	Protocol string `json:",omitempty"` // see router.Certificates
+	Token    string `json:",omitempty"` // Token is the token of an ACME challenge. It is empty in a request for a certificate.
+}
+
+// CertificateAnswer is the leader's response when a node's built-in reverse proxy requests a TLS certificate
+// or an ACME challenge response.
+type CertificateAnswer struct {
+	acme.Answer
+	Challenge string `json:",omitempty"`
+}
+
+// answerCertificate handles a request from a node's reverse proxy for a TLS certificate or an ACME challenge
+// response.
+func answerCertificate(ctx context.Context, certificates *acme.Manager, q CertificateQuestion) (a CertificateAnswer, err error) {
+	if q.Token != "" {
+		a.Challenge, err = certificates.Challenge(ctx, q.Name, q.Token)
+	} else {
+		a.Answer, err = certificates.Certificate(ctx, q.Name, q.Protocol)
+	}
+	return a, err
+}

@@ -1,0 +1,57 @@
+package volumeapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/cluster/api"
+	"shoal/service/control/controltest"
+	"shoal/service/volumeapi"
+)
+
+// Ignoring a mistyped label would reset the setting to its default, and remove the volume's replicas.
+func TestTypoInLabelOfExistingVolumeIsRefused(t *testing.T) {
+	w := newWorld(t)
+	old := w.Create(controltest.Spec("db", mounts("data", "shoal.team=x", "shoal.copies=3")))
+	update := func(label string) error {
+		next := api.Clone(old)
+		next.Spec = controltest.Spec("db", mounts("data", "shoal.team=x", label))
+		_, err := volumeapi.Homes(w.View(), next, old)
+		return err
+	}
+	for _, typo := range []string{"shoal.copies=three", "shoal.copys=3"} {
+		if err := update(typo); err == nil || !strings.Contains(err.Error(), "label "+typo) {
+			t.Errorf("%s: %v", typo, err)
+		}
+	}
+	if err := update("shoal.copies=2"); err != nil {
+		t.Errorf("a label that was ignored before is refused now: %v", err)
+	}
+}
+
+func TestIgnoredLabelOnSecondMountStaysAccepted(t *testing.T) {
+	w := newWorld(t)
+	spec := controltest.Spec("db", mounts("data"))
+	second := controltest.Spec("db", mounts("data", "shoal.team=x")).TaskTemplate.ContainerSpec.Mounts[0]
+	second.Target = "/second"
+	container := spec.TaskTemplate.ContainerSpec
+	container.Mounts = append(container.Mounts, second)
+	old := w.Create(spec)
+	if len(old.Homes) == 0 {
+		t.Fatal("the volume has no home node, so its labels are not checked")
+	}
+	if _, err := volumeapi.Homes(w.View(), api.Clone(old), old); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestIgnoredLabelIsAcceptedAfterItsServiceWasRemoved(t *testing.T) {
+	w := newWorld(t)
+	w.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "data", SpecLabels: map[string]string{"shoal.team": "x"}})
+	for label, accepted := range map[string]bool{"shoal.team=x": true, "shoal.copys=3": false} {
+		s := &api.Service{Meta: api.Meta{ID: api.NewID()}, Spec: controltest.Spec("db", mounts("data", label))}
+		if _, err := volumeapi.Homes(w.View(), s, nil); (err == nil) != accepted {
+			t.Errorf("%s: %v", label, err)
+		}
+	}
+}

@@ -1,0 +1,189 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/task"
+	"shoal/task/projectfiles"
+)
+
+// projectsDir returns the directory for the files of Compose projects, or "" if the daemon has no data directory.
+func projectsDir(stateDir string) string {
+	dir, err := filepath.Abs(filepath.Join(stateDir, "projects"))
+	if stateDir == "" || err != nil {
+		return ""
+	}
+	return dir
+}
+
+// projectParts returns a service's references to the parts of a project path's archive, in order.
+func projectParts(spec *swarm.ContainerSpec, m api.ProjectMount) (parts []*swarm.SecretReference) {
+	for {
+		target := m.PartTarget(len(parts))
+		i := slices.IndexFunc(spec.Secrets, func(r *swarm.SecretReference) bool { return r.File != nil && r.File.Name == target })
+		if i < 0 {
+			return parts
+		}
+		parts = append(parts, spec.Secrets[i])
+	}
+}
+
+// withoutProjectParts returns a container spec without the secrets that are unpacked instead of mounted.
+func withoutProjectParts(spec *swarm.ContainerSpec, labels map[string]string) *swarm.ContainerSpec {
+	for _, m := range api.ProjectMounts(labels) {
+		parts := projectParts(spec, m)
+		spec = api.Clone(spec)
+		spec.Secrets = slices.DeleteFunc(slices.Clone(spec.Secrets), func(r *swarm.SecretReference) bool { return slices.Contains(parts, r) })
+	}
+	return spec
+}
+
+// sharedLabel is the SELinux label that lets all containers use a file, as the mount option z does.
+const sharedLabel = "system_u:object_r:container_file_t:s0"
+
+// mountProjectFiles unpacks the task's project files, and adds them to the container's mounts. The caller must call
+// release, also after an error, once the container exists or its creation has failed.
+func (e *Executor) mountProjectFiles(
+	ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment, host *container.HostConfig,
+) (warnings []string, release func(), err error) {
+	var releases []func()
+	release = func() {
+		for _, one := range releases {
+			one()
+		}
+	}
+	spec := &a.Revision.Spec
+	mounts := api.ProjectMounts(spec.Labels)
+	if len(mounts) == 0 {
+		return nil, release, nil
+	}
+	on, err := e.prepareProjectsDir(ctx, c)
+	if err != nil {
+		return nil, release, err
+	}
+	// The managers have checked that the service may use its stack's name.
+	owner := "service " + a.Task.ServiceID
+	if stack := spec.Labels[api.StackLabel]; stack != "" {
+		owner = "stack " + stack
+	}
+	// Inner mounts come first, so that an outer mount knows whether each is a file or a directory.
+	slices.SortStableFunc(mounts, func(a, b api.ProjectMount) int { return len(b.Target) - len(a.Target) })
+	for _, m := range mounts {
+		request := projectfiles.Request{Owner: owner, Mount: m, IDs: projectfiles.IDMap{UID: on.uid, GID: on.gid}, Nested: mountsInside(host.Mounts, m.Target)}
+		if request.Parts, err = projectArchive(s, spec.TaskTemplate.ContainerSpec, m); err != nil {
+			return nil, release, err
+		}
+		made, done, err := e.projects.Prepare(request)
+		releases = append(releases, done)
+		if errors.Is(err, projectfiles.ErrInvalid) {
+			return nil, release, refuse("project files %s: %v", m.Source, err)
+		}
+		if err != nil {
+			return nil, release, fmt.Errorf("project files %s: %w", m.Source, err)
+		}
+		if made.Warning != "" && !slices.Contains(warnings, made.Warning) {
+			warnings = append(warnings, made.Warning)
+		}
+		// The label is user input. Writes to an unwritten copy would reach other services, and would not be kept.
+		readOnly := m.ReadOnly || m.Unwritten
+		host.Mounts = append(slices.Clip(host.Mounts), mount.Mount{Type: mount.TypeBind, Source: made.Path, Target: m.Target, ReadOnly: readOnly})
+	}
+	return warnings, release, nil
+}
+
+func (e *Executor) prepareProjectsDir(ctx context.Context, c *client.Client) (fileHost, error) {
+	dir := projectsDir(e.cfg.StateDir)
+	if dir == "" {
+		return fileHost{}, refuse("project files: this node has no data directory")
+	}
+	on, err := e.fileHost(ctx, c)
+	if err != nil {
+		return on, err
+	}
+	if err := onDisk(dir); err != nil || !on.selinux {
+		return on, err
+	}
+	return on, setLabel(dir, sharedLabel) // New files inherit the label of their directory.
+}
+
+func projectArchive(s *api.NodeState, spec *swarm.ContainerSpec, m api.ProjectMount) (parts [][]byte, err error) {
+	source := fileSource{state: s}
+	for _, r := range projectParts(spec, m) {
+		_, data, err := source.raw(api.KindSecret, r.SecretID, r.SecretName)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, data)
+	}
+	if len(parts) == 0 {
+		return nil, refuse(`project files %s: the service has no secret with these files: deploy the project with "shoal up"`, m.Source)
+	}
+	return parts, nil
+}
+
+// mountsInside returns the mount points below a directory of a container.
+func mountsInside(mounts []mount.Mount, dir string) (inside []projectfiles.Mountpoint) {
+	for _, m := range mounts {
+		below, ok := strings.CutPrefix(path.Clean(m.Target), path.Clean(dir)+"/")
+		if !ok {
+			continue
+		}
+		point := projectfiles.Mountpoint{Path: below}
+		if m.Type == mount.TypeBind {
+			info, err := os.Stat(m.Source)
+			point.IsFile = err == nil && !info.IsDir()
+		}
+		inside = append(inside, point)
+	}
+	return inside
+}
+
+// activateProjectFiles gives a container that is about to start the files that earlier containers wrote. The caller
+// must call release, also after an error, once the container has started.
+func (e *Executor) activateProjectFiles(ctx context.Context, id string) (release func(), err error) {
+	var sources []string
+	if e.projects.InUse() {
+		err = e.do(ctx, func(c *client.Client) error {
+			in, err := c.ContainerInspect(ctx, id)
+			for _, m := range in.Mounts {
+				sources = append(sources, m.Source)
+			}
+			return err
+		})
+	}
+	release, failed := e.projects.Activate(sources)
+	if failed != nil {
+		return release, fmt.Errorf("project files: %w", failed)
+	}
+	return release, err
+}
+
+// collectProjectFiles removes the project files that none of the containers uses.
+func (e *Executor) collectProjectFiles(containers []container.Summary) {
+	if !e.projects.InUse() {
+		return
+	}
+	running := map[string]bool{}
+	for _, c := range containers {
+		for _, m := range c.Mounts {
+			running[m.Source] = running[m.Source] || phase(c.State) == task.Running
+		}
+	}
+	if err := e.projects.Collect(running); err != nil {
+		e.log.Warn("cannot remove unused project files", zap.Error(err))
+	}
+}

@@ -1,0 +1,32 @@
+package remote
+
+import (
+	"context"
+
+	"shoal/cluster/api"
+	"shoal/cluster/session"
+)
+
+var routeTrafficCall = session.Question[api.RouteQuestion, []api.RouteTraffic]{Name: "route-traffic"}
+
+func (n *Node) routeTraffic(ctx context.Context, q api.RouteQuestion) ([]api.RouteTraffic, error) {
+	if n.RouteTraffic == nil {
+		return nil, nil
+	}
+	return n.RouteTraffic(ctx, q)
+}
+
+// RouteTraffic implements control.TrafficReader. It logs no errors, because the leader asks regularly, and
+// nodes of release fffd74c do not know the call.
+func (n *Nodes) RouteTraffic(ctx context.Context, q api.RouteQuestion, nodeIDs []string) map[string][]api.RouteTraffic {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout+n.Sessions.Delay(nodeIDs...))
+	defer cancel()
+	found, _ := routeTrafficCall.Ask(ctx, n.Sessions, q, nodeIDs...)
+	answers := make(map[string][]api.RouteTraffic, len(found))
+	for nodeID, a := range found {
+		if a.Err == nil {
+			answers[nodeID] = a.Value
+		}
+	}
+	return answers
+}
