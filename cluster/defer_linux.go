@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"net"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -12,15 +11,13 @@ import (
 // (TCP_DEFER_ACCEPT).
 const deferAccept = 3
 
-// listenConfig makes the kernel hold back new connections until the peer has sent data. Thousands of
-// connections from peers that are short of CPU then do not crowd out the connections that are ready to
-// proceed.
-func listenConfig() *net.ListenConfig {
-	return &net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var refused error
-		err := c.Control(func(fd uintptr) {
-			refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, deferAccept)
-		})
-		return errors.Join(err, refused)
-	}}
+// acceptAfterData is a Control function for net.ListenConfig that makes the kernel hold back new connections
+// until the peer has sent data. Thousands of connections from peers that are short of CPU then do not crowd
+// out the connections that are ready to proceed.
+func acceptAfterData(_, _ string, c syscall.RawConn) error {
+	var refused error
+	err := c.Control(func(fd uintptr) {
+		refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, deferAccept)
+	})
+	return errors.Join(err, refused)
 }

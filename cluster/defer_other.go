@@ -2,6 +2,6 @@
 
 package cluster
 
-import "net"
+import "syscall"
 
-func listenConfig() *net.ListenConfig { return &net.ListenConfig{} }
+func acceptAfterData(_, _ string, _ syscall.RawConn) error { return nil }

@@ -15,12 +15,13 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 )
 
 // Dial connects to the expected node and completes the TLS handshake.
 func (p *Port) Dial(ctx context.Context, addr, protocol string, expect ca.Peer) (*tls.Conn, error) {
 	addr = p.reach(expect.NodeID, addr)
-	conn, err := dialTLS(ctx, addr, p.cfg.Credentials.ClientConfig(protocol, expect))
+	conn, err := Dialer{p.cfg.Network}.dialTLS(ctx, addr, p.cfg.Credentials.ClientConfig(protocol, expect))
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +40,7 @@ func (p *Port) Dial(ctx context.Context, addr, protocol string, expect ca.Peer) 
 // certificate has expired or the node may have been removed. The manager is verified as usual. To renew its
 // certificate, the node then proves its identity over the connection; see ca.Prove.
 func (p *Port) DialExpired(ctx context.Context, addr string, expect ca.Peer) (*tls.Conn, error) {
-	return dialTLS(ctx, p.reach(expect.NodeID, addr), p.cfg.Credentials.NoCertConfig(ProtocolHTTP, expect))
+	return Dialer{p.cfg.Network}.dialTLS(ctx, p.reach(expect.NodeID, addr), p.cfg.Credentials.NoCertConfig(ProtocolHTTP, expect))
 }
 
 func (p *Port) reach(nodeID, addr string) string {
@@ -50,10 +51,15 @@ func (p *Port) reach(nodeID, addr string) string {
 	return p.cfg.Reach(nodeID, at).String()
 }
 
+// Dialer opens the connections that need no Port, such as those of a node that has no certificate yet.
+type Dialer struct {
+	Network hostnet.Network // Network is nil for the operating system's network.
+}
+
 // DialJoin connects to a manager for HTTP/2 with only a join token. It returns the
 // cluster's root certificate, which the token pins.
-func DialJoin(ctx context.Context, addr string, token ca.Token) (*tls.Conn, *x509.Certificate, error) {
-	conn, err := dialTLS(ctx, addr, ca.JoinConfig(ProtocolHTTP, token))
+func (d Dialer) DialJoin(ctx context.Context, addr string, token ca.Token) (*tls.Conn, *x509.Certificate, error) {
+	conn, err := d.dialTLS(ctx, addr, ca.JoinConfig(ProtocolHTTP, token))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -66,10 +72,11 @@ func DialJoin(ctx context.Context, addr string, token ca.Token) (*tls.Conn, *x50
 	return conn, root, nil
 }
 
-func dialTLS(ctx context.Context, addr string, config *tls.Config) (*tls.Conn, error) {
+func (d Dialer) dialTLS(ctx context.Context, addr string, config *tls.Config) (*tls.Conn, error) {
 	began := time.Now()
-	dialer := net.Dialer{Control: StableSource, Timeout: handshakeTime}
-	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	connecting, stop := context.WithTimeout(ctx, handshakeTime)
+	defer stop()
+	conn, err := hostnet.OrWith(d.Network, StableSource).Dial(connecting, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}

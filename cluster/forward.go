@@ -41,8 +41,8 @@ func ViaOf(conn *tls.Conn) Via {
 // DialThrough connects to a manager through the forwarding node at addr. If managerID is "", any manager is
 // accepted. The outer TLS config verifies the forwarding node for ProtocolForward, and the inner TLS config
 // verifies the manager.
-func DialThrough(ctx context.Context, addr, managerID string, outer, inner *tls.Config) (*tls.Conn, Via, error) {
-	stream, err := dialTLS(ctx, addr, outer)
+func (d Dialer) DialThrough(ctx context.Context, addr, managerID string, outer, inner *tls.Config) (*tls.Conn, Via, error) {
+	stream, err := d.dialTLS(ctx, addr, outer)
 	if err != nil {
 		// Match on the error text, because crypto/tls exports no error type for the alerts that it receives.
 		if strings.Contains(err.Error(), "no application protocol") {
@@ -69,6 +69,12 @@ func DialThrough(ctx context.Context, addr, managerID string, outer, inner *tls.
 	}
 	conn, err := clientTLS(ctx, stream, "a manager through "+addr, inner)
 	return conn, via, err
+}
+
+// DialThrough is Dialer.DialThrough on the operating system's network, which is the only network that
+// WireGuard can use.
+func DialThrough(ctx context.Context, addr, managerID string, outer, inner *tls.Config) (*tls.Conn, Via, error) {
+	return Dialer{}.DialThrough(ctx, addr, managerID, outer, inner)
 }
 
 // WriteLine sends a line of ProtocolForward.

@@ -37,14 +37,6 @@ func handshakeTimeout(roundTrip time.Duration) time.Duration {
 	return handshakeTime + l.Stall(handshakeLosses)
 }
 
-// reset closes a connection with a TCP reset and drops unsent data.
-func reset(c net.Conn) {
-	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0)
-	}
-	_ = c.Close()
-}
-
 var errHandshakeTooLarge = errors.New("the peer sent too much data before completing the TLS handshake")
 
 // limitedConn is the connection underneath TLS. The limits and the close hook are implemented at this layer

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
 )
@@ -41,8 +42,9 @@ type NodeConfig struct {
 	Reach Reach
 	// Links describes the network paths to other managers, so that raft timeouts can be extended for slow
 	// paths. If it is nil, one LAN is assumed.
-	Links  Links
-	Logger *zap.Logger
+	Links   Links
+	Network hostnet.Network // Network is nil for the operating system's network.
+	Logger  *zap.Logger
 
 	SnapshotEntries uint64 // SnapshotEntries is the number of raft log entries between snapshots. The default is 10000.
 }
@@ -63,7 +65,7 @@ func NewNode(cfg NodeConfig) *Node {
 	}
 	log := cfg.Logger.Named("cluster")
 	n := &Node{nodes: cfg.Nodes}
-	n.Port = NewPort(PortConfig{Addr: cfg.ListenAddr, Credentials: cfg.Credentials, Admit: n.Admit, Reach: cfg.Reach, Logger: log})
+	n.Port = NewPort(PortConfig{Addr: cfg.ListenAddr, Credentials: cfg.Credentials, Admit: n.Admit, Reach: cfg.Reach, Network: cfg.Network, Logger: log})
 	id := cfg.Credentials.Identity()
 	if id.Role != ca.RoleManager {
 		return n

@@ -16,6 +16,7 @@ import (
 
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/connlimit"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/spool"
 )
@@ -49,9 +50,10 @@ type PortConfig struct {
 	// Admit may reject a node that has a valid certificate, for example a node that was removed or demoted.
 	// It is called for every incoming and outgoing connection, and for every read from an incoming raft
 	// stream.
-	Admit  Admit
-	Reach  Reach // If Reach is nil, nodes are dialed at the given addresses.
-	Logger *zap.Logger
+	Admit   Admit
+	Reach   Reach           // If Reach is nil, nodes are dialed at the given addresses.
+	Network hostnet.Network // Network is nil for the operating system's network.
+	Logger  *zap.Logger
 }
 
 // Reach returns the address to dial for a node that is known at addr: either addr itself, or the node's
@@ -129,7 +131,7 @@ func (p *Port) Addr() net.Addr {
 
 // Run listens until ctx is canceled, then closes every incoming connection.
 func (p *Port) Run(ctx context.Context) error {
-	inner, err := listenConfig().Listen(ctx, "tcp", p.cfg.Addr)
+	inner, err := hostnet.OrWith(p.cfg.Network, acceptAfterData).Listen(ctx, "tcp", p.cfg.Addr)
 	if err != nil {
 		return fmt.Errorf("listen for other nodes: %w", err)
 	}
@@ -164,7 +166,7 @@ func (p *Port) Run(ctx context.Context) error {
 			notify.Sleep(ctx, 50*time.Millisecond)
 			continue
 		}
-		place := p.unauth.Add(conn.RemoteAddr(), func() { reset(conn) })
+		place := p.unauth.Add(conn.RemoteAddr(), func() { hostnet.Reset(conn) })
 		tlsConfig := usual
 		if p.underlay.Load() {
 			tlsConfig = all

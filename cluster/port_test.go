@@ -232,7 +232,7 @@ func TestDialJoinPinsTheRoot(t *testing.T) {
 	echo(t, manager.Listener(ProtocolHTTP), "hello")
 	token := ca.Token{Digest: ca.Digest(home.root.Cert), Secret: ca.NewSecret()}
 
-	conn, root, err := DialJoin(deadline(t), manager.Addr().String(), token)
+	conn, root, err := new(Dialer).DialJoin(deadline(t), manager.Addr().String(), token)
 	if err != nil || !root.Equal(home.root.Cert) {
 		t.Fatal(err)
 	}
@@ -240,11 +240,11 @@ func TestDialJoinPinsTheRoot(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	conn.Close()
-	if _, _, err := DialJoin(deadline(t), worker.Addr().String(), token); err == nil || !strings.Contains(err.Error(), "join through a manager") {
+	if _, _, err := new(Dialer).DialJoin(deadline(t), worker.Addr().String(), token); err == nil || !strings.Contains(err.Error(), "join through a manager") {
 		t.Errorf("join through a worker: %v", err)
 	}
 	token.Digest = ca.Digest(foreign.root.Cert)
-	if _, _, err := DialJoin(deadline(t), manager.Addr().String(), token); err == nil || !strings.Contains(err.Error(), "another cluster") {
+	if _, _, err := new(Dialer).DialJoin(deadline(t), manager.Addr().String(), token); err == nil || !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("join with another cluster's token: %v", err)
 	}
 }
@@ -271,7 +271,7 @@ func TestPortServesHTTP2(t *testing.T) {
 			return client.Dial(ctx, p.Addr().String(), ProtocolHTTP, ca.Peer{Role: ca.RoleManager})
 		},
 		"HTTP/2.0  true": func(ctx context.Context) (*tls.Conn, error) {
-			c, _, err := DialJoin(ctx, p.Addr().String(), token)
+			c, _, err := new(Dialer).DialJoin(ctx, p.Addr().String(), token)
 			return c, err
 		},
 	} {
@@ -330,7 +330,7 @@ func TestTheRefusedAreToldWhy(t *testing.T) {
 		config.VerifyConnection = nil // Accept any server certificate, so that the client receives the server's response.
 		for range 20 {                // Repeat the request, to check that a race does not lose the reason for the rejection.
 			transport := NewTransport(func(ctx context.Context, _ string) (*tls.Conn, error) {
-				return dialTLS(ctx, p.Addr().String(), config)
+				return Dialer{}.dialTLS(ctx, p.Addr().String(), config)
 			})
 			request, err := http.NewRequestWithContext(deadline(t), http.MethodPost, "https://cluster/", strings.NewReader(strings.Repeat("x", 1000)))
 			if err != nil {

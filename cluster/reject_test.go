@@ -23,7 +23,7 @@ func TestNothingIsTakenFromHTTP2(t *testing.T) {
 		}
 	}()
 	transport := NewTransport(func(ctx context.Context, _ string) (*tls.Conn, error) {
-		return dialTLS(ctx, p.Addr().String(), home.issue("w1", ca.RoleWorker, time.Now()).ClientConfig(ProtocolHTTP, ca.Peer{}))
+		return Dialer{}.dialTLS(ctx, p.Addr().String(), home.issue("w1", ca.RoleWorker, time.Now()).ClientConfig(ProtocolHTTP, ca.Peer{}))
 	})
 	conn, err := transport.http.DialTLSContext(deadline(t), "tcp", "")
 	if err != nil {

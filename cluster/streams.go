@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"syscall"
 	"time"
+
+	"shoal/cluster/lib/hostnet"
 )
 
 // streams tracks the raft streams that other managers have opened to this manager.
@@ -55,10 +56,10 @@ func (l *raftLayer) Probe(ctx context.Context, nodeID string) (refused bool, err
 	if err != nil {
 		return false, fmt.Errorf("find the address of manager %s: %w", nodeID, err)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	conn, err := hostnet.Or(l.port.cfg.Network).Dial(ctx, "tcp", addr)
 	switch {
 	case err == nil:
-		reset(conn)
+		hostnet.Reset(conn)
 		return false, nil
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return true, nil

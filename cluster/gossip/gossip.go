@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/lib/notify"
 )
 
@@ -121,7 +122,9 @@ type Config struct {
 	// 256 bytes long.
 	Meta string
 
-	Logger *zap.Logger
+	// Network carries gossip's packets and TCP probes. It is nil for the operating system's network.
+	Network hostnet.Network
+	Logger  *zap.Logger
 }
 
 // maxMeta limits the size of a node's metadata, so that a gossip message fits into one packet.
@@ -178,10 +181,12 @@ func New(cfg Config) *Gossip {
 		cfg.Reach = func(_ string, addr netip.AddrPort) netip.AddrPort { return addr }
 	}
 	return &Gossip{
-		cfg:       cfg,
-		log:       cfg.Logger.Named("gossip"),
-		keys:      keyring{cluster: cfg.ClusterID},
-		open:      openPort,
+		cfg:  cfg,
+		log:  cfg.Logger.Named("gossip"),
+		keys: keyring{cluster: cfg.ClusterID},
+		open: func(ctx context.Context, port Port) (network, error) {
+			return openPort(ctx, hostnet.Or(cfg.Network), port)
+		},
 		keyed:     make(chan struct{}),
 		wake:      notify.NewChan(),
 		peers:     map[string]*peer{},

@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 )
 
 // Port is the part of cluster.Port that gossip needs.
@@ -49,14 +50,15 @@ const socketBuffer = 2 << 20
 // portNetwork uses UDP for packets, with the same port number as the cluster's TCP
 // port.
 type portNetwork struct {
+	host     hostnet.Network
 	port     Port
 	listener net.Listener
-	udp      *net.UDPConn
+	udp      hostnet.PacketConn
 	number   uint16
 	once     sync.Once
 }
 
-func openPort(ctx context.Context, port Port) (network, error) {
+func openPort(ctx context.Context, host hostnet.Network, port Port) (network, error) {
 	select {
 	case <-port.Ready():
 	case <-ctx.Done():
@@ -66,13 +68,12 @@ func openPort(ctx context.Context, port Port) (network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("determine the cluster port number: %w", err)
 	}
-	conn, err := new(net.ListenConfig).ListenPacket(ctx, "udp", tcp.String())
+	udp, err := host.ListenPacket(ctx, "udp", tcp.String())
 	if err != nil {
 		return nil, fmt.Errorf("listen for gossip: %w", err)
 	}
-	udp := conn.(*net.UDPConn)
 	_ = udp.SetReadBuffer(socketBuffer) // The kernel may limit the buffer to a smaller size, which is acceptable.
-	return &portNetwork{port: port, listener: port.Listener(cluster.ProtocolGossip), udp: udp, number: tcp.Port()}, nil
+	return &portNetwork{host: host, port: port, listener: port.Listener(cluster.ProtocolGossip), udp: udp, number: tcp.Port()}, nil
 }
 
 func (n *portNetwork) Read(buf []byte) (int, netip.AddrPort, error) {
@@ -89,7 +90,7 @@ func (n *portNetwork) Write(packet []byte, to netip.AddrPort) error {
 // group of each link. A daemon that is bound to a single IP address does not receive broadcasts. That is
 // acceptable, because its address is then configured explicitly and does not change automatically.
 func (n *portNetwork) Broadcast(packet []byte) {
-	links, err := net.Interfaces()
+	links, err := n.host.Interfaces()
 	if err != nil {
 		return
 	}
@@ -142,10 +143,9 @@ func (n *portNetwork) Dial(ctx context.Context, addr netip.AddrPort, nodeID stri
 // alive. The kernel accepts the connection for a daemon that is paused or starved of CPU, and refuses it if
 // no daemon is running. Unlike ICMP errors for UDP, these answers are not rate-limited.
 func (n *portNetwork) ProbeTCP(ctx context.Context, addr netip.AddrPort) bool {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr.String())
+	conn, err := n.host.Dial(ctx, "tcp", addr.String())
 	if err == nil {
-		_ = conn.(*net.TCPConn).SetLinger(0) // A linger time of 0 makes Close send a TCP reset.
-		_ = conn.Close()
+		hostnet.Reset(conn)
 		return true
 	}
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)

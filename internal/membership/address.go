@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -12,7 +13,9 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
+	"shoal/cluster/lib/hostnet"
 	"shoal/network/netkit"
 )
 
@@ -27,13 +30,16 @@ type local struct {
 
 // systemAddresses returns the IP addresses at which other machines may reach this machine. It excludes
 // loopback, link-local, temporary and floating addresses, and the addresses of container bridges.
-func systemAddresses() ([]local, error) {
-	system, _, err := systemAddressesAndFlags()
+func systemAddresses(network hostnet.Network) ([]local, error) {
+	system, _, err := systemAddressesAndFlags(network)
 	return system, err
 }
 
 // systemAddressesAndFlags is like systemAddresses, but also returns the kernel's flags for each IP address.
-func systemAddressesAndFlags() ([]local, map[netip.Addr]int, error) {
+func systemAddressesAndFlags(network hostnet.Network) ([]local, map[netip.Addr]int, error) {
+	if network != nil {
+		return staticAddresses(network)
+	}
 	ifaces, err := net.Interfaces()
 	if err != nil {
 		return nil, nil, fmt.Errorf("list network interfaces: %w", err)
@@ -52,6 +58,30 @@ func systemAddressesAndFlags() ([]local, map[netip.Addr]int, error) {
 			if ip, _ := netip.AddrFromSlice(a.IP); a.LinkIndex == i.Index && ip.IsGlobalUnicast() && !netkit.Temporary(a) && !netkit.Floating(a) {
 				out = append(out, local{i.Name, ip.Unmap()})
 				flags[ip.Unmap()] = a.Flags
+			}
+		}
+	}
+	return out, flags, nil
+}
+
+// staticAddresses is systemAddressesAndFlags for a network that is not the operating system's. Such a network
+// has no temporary, leased or floating IP addresses.
+func staticAddresses(network hostnet.Network) ([]local, map[netip.Addr]int, error) {
+	ifaces, err := network.Interfaces()
+	if err != nil {
+		return nil, nil, fmt.Errorf("list network interfaces: %w", err)
+	}
+	var out []local
+	flags := map[netip.Addr]int{}
+	for _, i := range ifaces {
+		addrs, err := i.Addrs()
+		if err != nil {
+			return nil, nil, fmt.Errorf("list the IP addresses of %s: %w", i.Name, err)
+		}
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && i.Flags&net.FlagUp != 0 && p.Addr().IsGlobalUnicast() {
+				out = append(out, local{i.Name, p.Addr()})
+				flags[p.Addr()] = unix.IFA_F_PERMANENT
 			}
 		}
 	}
@@ -207,13 +237,13 @@ func list(addrs []netip.Addr) string {
 }
 
 // portFree returns an error if the node's port is in use. The error names the process that uses the port.
-func portFree(addr string) error {
-	tcp, err := net.Listen("tcp", addr)
+func portFree(network hostnet.Network, addr string) error {
+	tcp, err := hostnet.Or(network).Listen(context.Background(), "tcp", addr)
 	if err != nil {
 		return portTaken("tcp", addr, err)
 	}
 	defer tcp.Close()
-	udp, err := net.ListenPacket("udp", addr)
+	udp, err := hostnet.Or(network).ListenPacket(context.Background(), "udp", addr)
 	if err != nil {
 		return portTaken("udp", addr, err)
 	}

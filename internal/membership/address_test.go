@@ -72,7 +72,7 @@ func TestExplainSilence(t *testing.T) {
 // temporary privacy addresses it has.
 func TestPrivacyAddresses(t *testing.T) {
 	nettest.WithPrivacyAddress(t, netip.MustParsePrefix("2001:db8::2/64")).Must(func() error {
-		system, err := systemAddresses()
+		system, err := systemAddresses(nil)
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func TestPrivacyAddresses(t *testing.T) {
 				t.Errorf("advertise %q: got %s and %s, %v", advertise, id.AdvertiseAddr, id.DataPathAddr, err)
 			}
 		}
-		id, err := joinAddresses(swarm.JoinRequest{RemoteAddrs: []string{"[2001:db8::1]:2377"}}, system)
+		id, err := joinAddresses(nil, swarm.JoinRequest{RemoteAddrs: []string{"[2001:db8::1]:2377"}}, system)
 		if id.AdvertiseAddr != "[2001:db8::2]:2377" || id.DataPathAddr != "2001:db8::2" {
 			t.Errorf("join: got %s and %s", id.AdvertiseAddr, id.DataPathAddr)
 		}

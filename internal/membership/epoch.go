@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/netip"
 
@@ -12,6 +11,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/rpc"
 )
 
@@ -22,6 +22,7 @@ import (
 type FollowedEpoch struct {
 	record      *Record
 	credentials *ca.Credentials // credentials is nil in some tests. In that case, epoch claims are neither created nor checked.
+	network     hostnet.Network
 	log         *zap.Logger
 	// Elsewhere, if set, is called with the external addresses of a manager that cannot be reached through
 	// the WireGuard network.
@@ -30,7 +31,7 @@ type FollowedEpoch struct {
 
 // FollowedEpoch returns the object that decides which managers the node follows.
 func (p *Plan) FollowedEpoch(log *zap.Logger) FollowedEpoch {
-	return FollowedEpoch{record: p.Record, credentials: p.Credentials, log: log}
+	return FollowedEpoch{record: p.Record, credentials: p.Credentials, network: p.Network, log: log}
 }
 
 // Follow reports whether this node may accept a leader with the given raft term. If the managers of a newer
@@ -126,7 +127,7 @@ func (a FollowedEpoch) AnswerEpoch(known *rpc.Managers) func(*http.Request, Epoc
 			if id.Role == ca.RoleManager && a.Elsewhere != nil {
 				a.Elsewhere(g.Endpoints)
 			}
-		} else if err == nil && id.Role == ca.RoleManager && len(g.Claim) > 0 && reaches(r.Context(), addr) {
+		} else if err == nil && id.Role == ca.RoleManager && len(g.Claim) > 0 && reaches(r.Context(), a.network, addr) {
 			by, e := a.Receive(g.Claim)
 			highest, _ := a.record.followedEpoch()
 			if by.NodeID == id.NodeID && !e.ReplacedBy(highest) {
@@ -145,8 +146,10 @@ const reachTime = askTime / 2
 // reaches reports whether this node can connect to a manager. A backup may be restored in a place that nodes
 // cannot reach, such as a test VM. Nodes must not leave a working manager for a manager that they can never
 // connect to.
-func reaches(ctx context.Context, manager netip.AddrPort) bool {
-	c, err := (&net.Dialer{Timeout: reachTime}).DialContext(ctx, "tcp", manager.String())
+func reaches(ctx context.Context, network hostnet.Network, manager netip.AddrPort) bool {
+	ctx, cancel := context.WithTimeout(ctx, reachTime)
+	defer cancel()
+	c, err := hostnet.Or(network).Dial(ctx, "tcp", manager.String())
 	if err != nil {
 		return false
 	}

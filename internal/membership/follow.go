@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
 )
@@ -22,8 +23,11 @@ const (
 
 // watchAddresses returns a channel that is notified whenever an IP address of the host may have changed,
 // until stop is called.
-func watchAddresses(ctx context.Context, log *zap.Logger) (changed notify.Chan, stop func()) {
+func watchAddresses(ctx context.Context, network hostnet.Network, log *zap.Logger) (changed notify.Chan, stop func()) {
 	changed = notify.NewChan()
+	if network != nil {
+		return changed, func() {} // Only the operating system reports changes.
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -65,7 +69,7 @@ func (l *nodeLoop) followAddresses() error {
 	if id.On == (interfaces{}) { // In a WireGuard network, or behind NAT, no interface has the node's addresses.
 		return nil
 	}
-	system, flags, err := systemAddressesAndFlags()
+	system, flags, err := systemAddressesAndFlags(l.machine.Network)
 	if err != nil {
 		l.log.Warn("cannot read this host's IP addresses; retrying", zap.Error(err))
 		l.checkAddresses = time.After(watchRetry)

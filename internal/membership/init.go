@@ -38,7 +38,7 @@ func (l *nodeLoop) init(ctx context.Context, req api.InitRequest) (string, error
 	if err != nil {
 		return "", err
 	}
-	if err := portFree(id.ListenAddr); err != nil {
+	if err := portFree(l.machine.Network, id.ListenAddr); err != nil {
 		return "", err
 	}
 	ranges, err := l.machine.InUse(ctx)

@@ -15,6 +15,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/api"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/rpc"
 	"shoal/internal/nodenet"
@@ -40,22 +41,22 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 	if err != nil {
 		return err
 	}
-	system, err := systemAddresses()
+	system, err := systemAddresses(l.machine.Network)
 	if err != nil {
 		return err
 	}
-	id, err := joinAddresses(req, system)
+	id, err := joinAddresses(l.machine.Network, req, system)
 	if err != nil {
 		return err
 	}
-	if err := portFree(id.ListenAddr); err != nil {
+	if err := portFree(l.machine.Network, id.ListenAddr); err != nil {
 		return err // Fail here, before the managers register a node that cannot listen on its port.
 	}
 	csr, key, err := ca.NewRequest()
 	if err != nil {
 		return err
 	}
-	second, err := id.Second()
+	second, err := id.SecondOn(l.machine.Network)
 	if err != nil {
 		return err
 	}
@@ -64,7 +65,7 @@ func (l *nodeLoop) join(ctx context.Context, req swarm.JoinRequest) error {
 		ListensOnOne: hostOf(id.ListenAddr) != "", LacksDataPath: interfaceWithAddr(id.DataPathAddr, system) == "",
 		Availability: req.Availability, Description: desc, Features: api.Features(),
 	}
-	adm, by, err := sendJoinRequest(ctx, req.RemoteAddrs, token, a)
+	adm, by, err := sendJoinRequest(ctx, l.machine.Network, req.RemoteAddrs, token, a)
 	var network *joinedNetwork
 	if err == nil && adm.Underlay != nil {
 		id, adm, network, err = l.joinUnderlay(ctx, req, token, a, adm.Underlay.Underlay, by)
@@ -109,10 +110,10 @@ func withPort(addr string) string {
 
 // joinAddresses determines this node's own addresses. If the user gave no advertise address, it uses the
 // source address of the route to the manager, because the manager can reach that address.
-func joinAddresses(req swarm.JoinRequest, system []local) (Identity, error) {
+func joinAddresses(network hostnet.Network, req swarm.JoinRequest, system []local) (Identity, error) {
 	if req.AdvertiseAddr == "" {
 		// Dialing UDP only selects a route. No packet is sent.
-		conn, err := (&net.Dialer{Control: cluster.StableSource}).Dial("udp", req.RemoteAddrs[0])
+		conn, err := hostnet.OrWith(network, cluster.StableSource).Dial(context.Background(), "udp", req.RemoteAddrs[0])
 		if err != nil {
 			return Identity{}, invalid("remote address %q: %s", req.RemoteAddrs[0], whyNoRoute(err, system))
 		}
@@ -147,18 +148,30 @@ func whyNoRoute(err error, system []local) string {
 	return "this machine has no IPv6 address: specify an IPv4 address of the manager, or enable IPv6 on this machine"
 }
 
+// TokenRole is Machine.TokenRole for the operating system's network.
+func TokenRole(ctx context.Context, addr, text string) (swarm.NodeRole, error) {
+	return Machine{}.TokenRole(ctx, addr, text)
+}
+
 // TokenRole asks the manager at an address which role a join token is for.
-func TokenRole(ctx context.Context, addr, text string) (role swarm.NodeRole, err error) {
+func (m Machine) TokenRole(ctx context.Context, addr, text string) (role swarm.NodeRole, err error) {
 	token, err := ca.ParseToken(text)
 	if err != nil {
 		return "", err
 	}
-	return TokenCall.Ask(ctx, new(joinRoute).findWith(token, []string{withPort(addr)}), text)
+	by := joinRoute{dialer: cluster.Dialer{Network: m.Network}}
+	return TokenCall.Ask(ctx, by.findWith(token, []string{withPort(addr)}), text)
 }
 
 // sendJoinRequest sends the join request to the managers.
-func sendJoinRequest(ctx context.Context, remotes []string, token ca.Token, a clusterapi.JoinRequest) (*clusterapi.NodeCredentials, joinRoute, error) {
-	var by joinRoute
+func sendJoinRequest(
+	ctx context.Context,
+	network hostnet.Network,
+	remotes []string,
+	token ca.Token,
+	a clusterapi.JoinRequest,
+) (*clusterapi.NodeCredentials, joinRoute, error) {
+	by := joinRoute{dialer: cluster.Dialer{Network: network}}
 	adm, err := JoinCall.Ask(ctx, by.findWith(token, remotes), a)
 	return &adm, by, joinError(err)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/store"
 )
@@ -34,12 +34,12 @@ type reply struct {
 }
 
 // checkLost returns an error if the cluster that a backup was taken from still has a leader.
-func checkLost(ctx context.Context, id Identity, bundle ca.Bundle, v *store.View) error {
+func checkLost(ctx context.Context, network hostnet.Network, id Identity, bundle ca.Bundle, v *store.View) error {
 	creds, err := ca.NewCredentials(bundle)
 	if err != nil {
 		return err
 	}
-	self, err := ownAddresses(id)
+	self, err := ownAddresses(network, id)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func checkLost(ctx context.Context, id Identity, bundle ca.Bundle, v *store.View
 			managers = append(managers, at.String())
 		}
 	}
-	port := cluster.NewPort(cluster.PortConfig{Credentials: creds}) // The port is used only for outgoing connections.
+	port := cluster.NewPort(cluster.PortConfig{Credentials: creds, Network: network}) // The port is used only for outgoing connections.
 	token := v.Cluster().JoinTokens.Manager
 	ask := func(addr string) reply {
 		if at, err := netip.ParseAddrPort(addr); err != nil || self[at.Addr().Unmap()] {
@@ -110,15 +110,21 @@ func askOutside(inside string, endpoints []netip.AddrPort, ask func(addr string)
 }
 
 // ownAddresses returns all IP addresses of this machine.
-func ownAddresses(id Identity) (map[netip.Addr]bool, error) {
-	addrs, err := net.InterfaceAddrs()
+func ownAddresses(network hostnet.Network, id Identity) (map[netip.Addr]bool, error) {
+	ifaces, err := hostnet.Or(network).Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("list this machine's IP addresses: %w", err)
 	}
 	own := map[netip.Addr]bool{}
-	for _, a := range addrs {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			own[p.Addr().Unmap()] = true
+	for _, i := range ifaces {
+		addrs, err := i.Addrs()
+		if err != nil {
+			return nil, fmt.Errorf("list the IP addresses of %s: %w", i.Name, err)
+		}
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				own[p.Addr().Unmap()] = true
+			}
 		}
 	}
 	// The advertised address may belong to a NAT router instead of a local interface.

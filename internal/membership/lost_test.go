@@ -86,7 +86,7 @@ func TestAskWhoLeads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := checkLost(t.Context(), id, bundle, state.View()); err != nil {
+	if err := checkLost(t.Context(), nil, id, bundle, state.View()); err != nil {
 		t.Errorf("a machine asked itself: %v", err)
 	}
 

@@ -3,13 +3,14 @@ package membership
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"reflect"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
+
+	"shoal/cluster/lib/hostnet"
 )
 
 // interfaces holds the names of the network interfaces that have a node's IP addresses. A name is "" if the
@@ -133,13 +134,13 @@ func withHost(hostPort, host string) string {
 // updateAddresses updates the node's identity to this machine's current IP addresses, and saves it. The node
 // reports the new addresses to the managers when it connects.
 func (l *nodeLoop) updateAddresses(id Identity) (Identity, error) {
-	system, err := systemAddresses()
+	system, err := systemAddresses(l.machine.Network)
 	if err != nil {
 		return id, err
 	}
 	next, err := id.moved(system, func(iface string) bool {
-		_, err := net.InterfaceByName(iface)
-		return err == nil
+		all, err := hostnet.Or(l.machine.Network).Interfaces()
+		return err == nil && slices.ContainsFunc(all, func(i hostnet.Interface) bool { return i.Name == iface })
 	})
 	if err != nil {
 		l.log.Warn("an IP address that this node uses is no longer assigned to the machine, and its replacement is ambiguous; "+

@@ -19,6 +19,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/api"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/internal/nodenet"
@@ -52,7 +53,8 @@ type Plan struct {
 	New   bool
 	Roles chan<- swarm.NodeRole // Roles receives the new role when the managers promote or demote this node.
 	// Moves receives a request when the managers want this node to move into the cluster's WireGuard network.
-	Moves chan<- Move
+	Moves   chan<- Move
+	Network hostnet.Network // Network is Machine.Network.
 }
 
 // Member is a running node of a cluster.
@@ -131,6 +133,8 @@ type Machine struct {
 	// HostAddrs and Links are used to validate the floating IPs of a new cluster.
 	HostAddrs func() ([]api.HostAddr, error)
 	Links     control.LinkProber
+	// Network connects the host to other nodes. It is nil for the operating system's network.
+	Network hostnet.Network
 }
 
 // NewNode returns a Node; Run starts it. The caller must hold the lock of dataDir.
@@ -218,7 +222,7 @@ func (n *Node) Run(ctx context.Context, member func(Plan) Member) error {
 	}
 	close(n.ready)
 	defer l.stop()
-	addressesChanged, stopWatching := watchAddresses(ctx, n.log)
+	addressesChanged, stopWatching := watchAddresses(ctx, n.machine.Network, n.log)
 	defer stopWatching()
 	var (
 		role  swarm.NodeRole
@@ -326,6 +330,7 @@ func (l *nodeLoop) checkUnused() error {
 // startAs starts a cluster member, which runs until the stop method is called.
 func (l *nodeLoop) startAs(id Identity, plan Plan) (*Running, error) {
 	plan.Record, plan.Roles, plan.Moves = NewRecord(l.dir, id), l.roles, l.moves
+	plan.Network = l.machine.Network
 	m := l.member(plan)
 	if err := m.Listen(); err != nil {
 		return nil, err
@@ -401,7 +406,7 @@ func (r *Running) waitForOwnSession(ctx context.Context) error {
 	if !errdefs.IsUnavailable(err) {
 		return err
 	}
-	if system, e := systemAddresses(); e == nil {
+	if system, e := systemAddresses(r.Parts().Network); e == nil {
 		err = explainSelfUnreachable(r.Parts().Record.Get().AdvertiseAddr, system, err)
 	}
 	return err

@@ -109,7 +109,7 @@ func (l *nodeLoop) forceNewCluster(ctx context.Context, req api.InitRequest) (st
 		req.ListenAddr, req.AdvertiseAddr = id.ListenAddr, id.AdvertiseAddr
 	}
 	if req.AdvertiseAddr != "" {
-		system, err := systemAddresses()
+		system, err := systemAddresses(l.machine.Network)
 		if err != nil {
 			return "", err
 		}

@@ -57,7 +57,7 @@ func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool,
 	if err != nil {
 		return err
 	}
-	if err := portFree(id.ListenAddr); err != nil {
+	if err := portFree(l.machine.Network, id.ListenAddr); err != nil {
 		return err
 	}
 	id.NodeID, id.Forced, id.Restored = from.Manager.NodeID, true, true
@@ -66,7 +66,7 @@ func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool,
 		return fmt.Errorf("issue a certificate for the restored manager: %w", err)
 	}
 	if !force {
-		if err := checkLost(ctx, id, bundle, state.View()); err != nil {
+		if err := checkLost(ctx, l.machine.Network, id, bundle, state.View()); err != nil {
 			return err
 		}
 	}

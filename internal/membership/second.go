@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/hostnet"
 )
 
 // Addrs returns the node's advertise address and data path address.
@@ -15,11 +16,14 @@ func (id Identity) Addrs() api.NodeAddrs {
 	return api.ParseNodeAddrs(id.AdvertiseAddr, id.DataPathAddr, api.Second{})
 }
 
-// Second returns the node's current addresses in the other IP version (IPv6 if its primary address is IPv4,
+// Second is SecondOn for the operating system's network.
+func (id Identity) Second() (api.Second, error) { return id.SecondOn(nil) }
+
+// SecondOn returns the node's current addresses in the other IP version (IPv6 if its primary address is IPv4,
 // and vice versa). These addresses are not saved, because an IPv6 address may appear long after the daemon
 // has started and may change at any time.
-func (id Identity) Second() (api.Second, error) {
-	system, flags, err := systemAddressesAndFlags()
+func (id Identity) SecondOn(network hostnet.Network) (api.Second, error) {
+	system, flags, err := systemAddressesAndFlags(network)
 	if err != nil {
 		return api.Second{}, err
 	}

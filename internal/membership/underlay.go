@@ -83,8 +83,9 @@ func (id Identity) Port() uint16 {
 }
 
 // Endpoints returns the node's current addresses outside the WireGuard network, with the best address first.
+// WireGuard always uses the operating system's network.
 func (id Identity) Endpoints() ([]netip.AddrPort, error) {
-	system, err := systemAddresses()
+	system, err := systemAddresses(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func defaultSource() netip.Addr {
 // prepareUnderlay returns the addresses of a new node in a WireGuard network, or an error that explains why
 // this machine cannot join such a network.
 func (l *nodeLoop) prepareUnderlay(ctx context.Context, u api.Underlay, listen, advertise, dataPath string) (Identity, error) {
-	system, err := systemAddresses()
+	system, err := systemAddresses(l.machine.Network)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -182,7 +183,7 @@ func (l *nodeLoop) firstAddresses(ctx context.Context, u api.Underlay, inside ne
 		id, err := l.prepareUnderlay(ctx, u, listen, advertise, dataPath)
 		return id.inside(inside), err
 	}
-	system, err := systemAddresses()
+	system, err := systemAddresses(l.machine.Network)
 	if err != nil {
 		return Identity{}, err
 	}

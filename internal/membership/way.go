@@ -14,7 +14,8 @@ import (
 
 // joinRoute describes how a machine with a join token reaches a manager: directly or through another node.
 type joinRoute struct {
-	addr string
+	dialer cluster.Dialer
+	addr   string
 	// forwarded is true if the node at addr forwards the connection. The connection goes to the node named by
 	// the manager field, or to any manager if that field is "".
 	forwarded bool
@@ -26,8 +27,8 @@ type joinRoute struct {
 func (w *joinRoute) ask(ctx context.Context, token ca.Token, r rpc.Request) (err error) {
 	var conn *tls.Conn
 	if w.forwarded {
-		conn, w.via, err = cluster.DialThrough(ctx, w.addr, w.manager, ca.AnyNodeConfig(cluster.ProtocolForward, token), ca.JoinConfig(cluster.ProtocolHTTP, token))
-	} else if conn, _, err = cluster.DialJoin(ctx, w.addr, token); err == nil {
+		conn, w.via, err = w.dialer.DialThrough(ctx, w.addr, w.manager, ca.AnyNodeConfig(cluster.ProtocolForward, token), ca.JoinConfig(cluster.ProtocolHTTP, token))
+	} else if conn, _, err = w.dialer.DialJoin(ctx, w.addr, token); err == nil {
 		w.via = cluster.ViaOf(conn)
 	}
 	if err != nil {
@@ -49,7 +50,7 @@ func (w *joinRoute) with(token ca.Token) rpc.Target {
 // manager addresses in turn. The function stores the route to the manager that answers in the receiver w.
 func (w *joinRoute) findWith(token ca.Token, remotes []string) rpc.Target {
 	return func(ctx context.Context, r rpc.Request) (err error) {
-		*w, err = askWithToken(ctx, remotes, token, r)
+		*w, err = askWithToken(ctx, w.dialer, remotes, token, r)
 		return err
 	}
 }
@@ -57,8 +58,8 @@ func (w *joinRoute) findWith(token ca.Token, remotes []string) rpc.Target {
 // askThrough sends a request to the node at addr. If that node is a worker or a follower, and the cluster has
 // a WireGuard network, askThrough has that node forward the request to the leader, because no other node may
 // be reachable.
-func askThrough(ctx context.Context, addr string, token ca.Token, r rpc.Request) (joinRoute, error) {
-	w := joinRoute{addr: addr}
+func askThrough(ctx context.Context, dialer cluster.Dialer, addr string, token ca.Token, r rpc.Request) (joinRoute, error) {
+	w := joinRoute{dialer: dialer, addr: addr}
 	first := w.ask(ctx, token, r)
 	err := first
 	for range 3 { // Three attempts allow for a worker, a follower, and one more redirect if the leader has just changed.
@@ -82,7 +83,7 @@ func askThrough(ctx context.Context, addr string, token ca.Token, r rpc.Request)
 
 // askWithToken sends a request to each manager in turn until a manager answers, and returns how that manager
 // was reached. If a follower names the leader, the leader is tried next.
-func askWithToken(ctx context.Context, remotes []string, token ca.Token, r rpc.Request) (joinRoute, error) {
+func askWithToken(ctx context.Context, dialer cluster.Dialer, remotes []string, token ca.Token, r rpc.Request) (joinRoute, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var errs []error
@@ -95,7 +96,7 @@ func askWithToken(ctx context.Context, remotes []string, token ca.Token, r rpc.R
 			continue
 		}
 		asked[addr] = true
-		w, err := askThrough(ctx, addr, token, r)
+		w, err := askThrough(ctx, dialer, addr, token, r)
 		if err == nil {
 			return w, nil
 		}
@@ -108,7 +109,7 @@ func askWithToken(ctx context.Context, remotes []string, token ca.Token, r rpc.R
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", addr, err))
 	}
-	return joinRoute{}, errors.Join(errs...)
+	return joinRoute{dialer: dialer}, errors.Join(errs...)
 }
 
 // leaderOutOfReach adds an explanation to a connection error for the leader's address, because the user did

@@ -123,7 +123,7 @@ func (c *behindWorker) apply(addr string, features ...api.Feature) (*clusterapi.
 	c.must(err)
 	csr, _, err := ca.NewRequest()
 	c.must(err)
-	return sendJoinRequest(c.Context(), []string{addr}, token, clusterapi.JoinRequest{Token: secret.New(text), Request: csr, Addr: "192.0.2.9:2377", Features: features})
+	return sendJoinRequest(c.Context(), nil, []string{addr}, token, clusterapi.JoinRequest{Token: secret.New(text), Request: csr, Addr: "192.0.2.9:2377", Features: features})
 }
 
 func TestJoinThroughAWorker(t *testing.T) {
