@@ -2,7 +2,7 @@ package engine
 
 import (
 	"cmp"
-	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +21,9 @@ type imageStoreConfig struct {
 
 // imageStore is Docker's classic image store, in memory.
 type imageStore struct {
-	cfg imageStoreConfig
+	cfg       imageStoreConfig
+	times     imageTimes
+	transport http.RoundTripper // The transport connects to registries.
 
 	mu     sync.Mutex
 	images map[string]Image  // The key is the ID. These images have no Tags and Digests.
@@ -29,7 +31,13 @@ type imageStore struct {
 }
 
 func newImageStore(cfg imageStoreConfig) *imageStore {
-	return &imageStore{cfg: cfg, images: map[string]Image{}, names: map[string]string{}}
+	return &imageStore{
+		cfg:       cfg,
+		times:     imageTimes{pullLayer: 400 * time.Millisecond, loadLayer: 200 * time.Millisecond, buildStep: 300 * time.Millisecond},
+		transport: &http.Transport{IdleConnTimeout: 5 * time.Second, DisableCompression: true},
+		images:    map[string]Image{},
+		names:     map[string]string{},
+	}
 }
 
 // find returns the image that has a tag, a digest, an ID or the beginning of an ID.
@@ -81,7 +89,7 @@ func (s *imageStore) list() []Image {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var list []Image
-	for id := range maps.Keys(s.images) {
+	for id := range s.images {
 		list = append(list, s.snapshot(id))
 	}
 	slices.SortFunc(list, func(a, b Image) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
@@ -104,6 +112,20 @@ func (s *imageStore) add(img Image) {
 	img.Tags = nil
 	img.Digests = nil
 	s.images[img.ID] = img
+}
+
+// fillLayers gives the lowest layers of an image their data from the store, and returns how many it has filled. As in
+// Docker, the store has a layer only together with all layers below it.
+func (s *imageStore) fillLayers(img Image) (filled int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, other := range s.images {
+		for i := 0; i < min(len(img.layers), len(other.layers)) && img.layers[i].digest == other.layers[i].digest; i++ {
+			img.layers[i].data = other.layers[i].data
+			filled = max(filled, i+1)
+		}
+	}
+	return filled
 }
 
 // publish sends the event of an image.
