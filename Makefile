@@ -126,6 +126,25 @@ lint: ## vet, staticcheck and gofumpt
 	@out=$$($(GO) run $(GOFUMPT) -l .); if [ -n "$$out" ]; then \
 		echo "not formatted (run: go run $(GOFUMPT) -w .):"; echo "$$out"; exit 1; fi
 
+FOR     ?= $(if $(SEEDS),0,10m)
+SEEDS   ?=
+THEME   ?=
+MUTANTS ?=
+
+SIMULATE    := $(GO) run ./internal/test/simulation/cmd/simulate
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
+
+.PHONY: simulate mutants vulncheck
+
+simulate: ## play new random stories in a simulated cluster (FOR=10m or SEEDS=1000, THEME=name)
+	$(SIMULATE) -for $(FOR) $(if $(SEEDS),-seeds $(SEEDS)) $(if $(THEME),-theme $(THEME))
+
+mutants: ## put past bugs back, and require the simulation to find 27 (MUTANTS="name ..." requires each of these)
+	$(SIMULATE) mutants -need 27 $(MUTANTS)
+
+vulncheck: ## check for known vulnerabilities in Go and the modules (needs access to vuln.go.dev)
+	$(GO) run $(GOVULNCHECK) ./...
+
 demo: setup build tools ## watch shoal run a service and survive (as root; HOSTS=1 for one host)
 	$(GO) run ./internal/test/testbed/cmd/demo -hosts $(HOSTS)
 
