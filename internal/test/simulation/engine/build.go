@@ -96,7 +96,7 @@ func (b *imageBuild) readRequest(r *http.Request) (err error) {
 func (b *imageBuild) readDockerfile(name string) error {
 	text, ok := b.files[name]
 	if !ok {
-		return errors.New("Cannot locate specified Dockerfile: " + name)
+		return errdefs.ErrInvalidArgument.WithMessage("Cannot locate specified Dockerfile: " + name)
 	}
 	parsed, err := parser.Parse(bytes.NewReader(text))
 	if err != nil {

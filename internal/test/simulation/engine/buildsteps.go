@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
@@ -157,7 +158,7 @@ func (b *imageBuild) runCommand(ctx context.Context, stage *buildStage, command 
 	number, _ := strconv.Atoi(argument)
 	switch {
 	case program == "false", program == "exit" && number != 0:
-		return fmt.Errorf("The command '/bin/sh -c %s' returned a non-zero code: %d", command, cmp.Or(number, 1))
+		return errdefs.ErrUnknown.WithMessage(fmt.Sprintf("The command '/bin/sh -c %s' returned a non-zero code: %d", command, cmp.Or(number, 1)))
 	case program == "sleep":
 		if err := spendImageTime(ctx, time.Duration(number)*time.Second); err != nil {
 			return err

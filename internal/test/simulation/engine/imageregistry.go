@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"runtime"
 	"strings"
 	"time"
@@ -50,7 +51,7 @@ func (s *imageStore) registryAt(host string, login registry.AuthConfig) registry
 func (c registryClient) get(ctx context.Context, path string) ([]byte, types.MediaType, error) {
 	// A simulation has no DNS and no internet, and must not try to reach them.
 	if at, err := netip.ParseAddrPort(c.host); err != nil || !at.Addr().IsLoopback() && !at.Addr().IsPrivate() {
-		return nil, "", fmt.Errorf(`Get "https://%s/v2/": dial tcp: lookup %[1]s: no such host`, c.host)
+		return nil, "", &url.Error{Op: "Get", URL: "https://" + c.host + "/v2/", Err: fmt.Errorf("dial tcp: lookup %s: no such host", c.host)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
@@ -73,7 +74,7 @@ func (c registryClient) get(ctx context.Context, path string) ([]byte, types.Med
 	case status == http.StatusNotFound:
 		return nil, "", errdefs.ErrNotFound.WithMessage("manifest unknown: manifest unknown")
 	case status == http.StatusUnauthorized && c.login.Username == "":
-		return nil, "", fmt.Errorf("Head %q: no basic auth credentials", request.URL)
+		return nil, "", &url.Error{Op: "Head", URL: request.URL.String(), Err: errors.New("no basic auth credentials")}
 	case status == http.StatusUnauthorized:
 		return nil, "", errdefs.ErrUnauthenticated.WithMessage("unauthorized: authentication required")
 	}
