@@ -24,12 +24,15 @@ type Result struct {
 type Violation struct {
 	// Checker is the name of the checker that found the violation.
 	Checker string
-	// At is the virtual time since the start of the story.
+	// At is the virtual time since the start of the story, or 0 if the time is unknown.
 	At      time.Duration
 	Message string
 }
 
 func (v Violation) String() string {
+	if v.At == 0 {
+		return v.Checker + ": " + v.Message
+	}
 	return fmt.Sprintf("%s at %s: %s", v.Checker, v.At.Round(time.Millisecond), v.Message)
 }
 
