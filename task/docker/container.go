@@ -100,7 +100,7 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 	}
 	out := observed(&in)
 	out.Signalled = e.signals.to(id)
-	return out, &in, conditionOf(c, &in), nil
+	return out, &in, e.probes.conditionOf(c, &in), nil
 }
 
 // Create implements task.Executor.

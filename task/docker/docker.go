@@ -72,6 +72,10 @@ type Config struct {
 	// limited permissions can use a multi-platform image only for the node's own platform.
 	PlatformDigest func(ctx context.Context, image, platform string, logins []string) (string, error)
 
+	// ContainerNetwork is used to probe the ports of containers. If it is nil, the probes use this machine's
+	// kernel. Only a simulated engine needs another value.
+	ContainerNetwork ContainerNetwork
+
 	Log *zap.Logger
 }
 
@@ -136,11 +140,15 @@ func New(cfg Config) *Executor {
 	if cfg.FilesDir == "" {
 		cfg.FilesDir = defaultFilesDir
 	}
+	if cfg.ContainerNetwork == nil {
+		cfg.ContainerNetwork = kernelNetwork{}
+	}
 	if cfg.Log == nil {
 		cfg.Log = zap.NewNop()
 	}
 	return &Executor{
-		Republished: notify.NewChan(), cfg: cfg, log: cfg.Log.Named("docker"), pulls: newPulls(), probes: newProbes(), signals: newSignals(), ends: newContainerExits(), failures: newFailures(), disk: newDiskUsage(),
+		Republished: notify.NewChan(), cfg: cfg, log: cfg.Log.Named("docker"), pulls: newPulls(), probes: newProbes(cfg.ContainerNetwork),
+		signals: newSignals(), ends: newContainerExits(), failures: newFailures(), disk: newDiskUsage(),
 		files: newFileStore(cfg.FilesDir, onTmpfs), resolvers: newFileStore(resolversDir(cfg.StateDir), onDisk), received: newReceived(cfg.StateDir),
 		projects: projectfiles.New(projectsDir(cfg.StateDir)),
 	}

@@ -144,7 +144,7 @@ type listening struct {
 }
 
 // listeningOf returns the port readiness condition stored in a container's labels, or nil if there is none.
-func listeningOf(in *container.InspectResponse, started time.Time) *listening {
+func (p *probes) listeningOf(in *container.InspectResponse, started time.Time) *listening {
 	within, err := time.ParseDuration(in.Config.Labels[labelReadyWithin])
 	if err != nil {
 		return nil
@@ -156,7 +156,7 @@ func listeningOf(in *container.InspectResponse, started time.Time) *listening {
 	limit, _ := time.ParseDuration(in.Config.Labels[labelReadyLimit])
 	return &listening{
 		ports: ports, must: labelledPorts(in.Config, labelReadyMust), started: started, within: within, limit: limit,
-		probe: func(ctx context.Context, port uint16) portState { return probePort(ctx, hosts, port) },
+		probe: func(ctx context.Context, port uint16) portState { return p.probePort(ctx, hosts, port) },
 		state: map[uint16]portState{},
 	}
 }
@@ -230,11 +230,11 @@ func notAccepted(ports []uint16) string {
 }
 
 // probePort tries a TCP connection to a port on each IP address of a container, until a connection succeeds.
-func probePort(ctx context.Context, hosts []string, port uint16) portState {
+func (p *probes) probePort(ctx context.Context, hosts []string, port uint16) portState {
 	found := unreachable
 	for _, host := range hosts {
 		ctx, cancel := context.WithTimeout(ctx, dialWithin)
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(int(port))))
+		conn, err := p.network.Dial(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(int(port))))
 		cancel()
 		if err == nil {
 			_ = conn.Close()

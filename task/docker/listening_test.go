@@ -135,7 +135,7 @@ func TestListening(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newProbes()
+				p := newProbes(kernelNetwork{})
 				defer p.close()
 				begun, hints := time.Now(), make(chan string, 1)
 				p.setNotifier(func(taskID string) { hints <- taskID })

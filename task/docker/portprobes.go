@@ -32,7 +32,7 @@ func (e *Executor) ProbePorts(ctx context.Context, containers map[string]string,
 			hosts = []string{addr.String()}
 		}
 		sockets, _ := e.probes.sockets.listeners(c.PID, "tcp") // After an error, connections decide.
-		found[taskID] = probeSockets(sockets, ports, func(port uint16) portState { return probePort(ctx, hosts, port) })
+		found[taskID] = probeSockets(sockets, ports, func(port uint16) portState { return e.probes.probePort(ctx, hosts, port) })
 	}
 	return found
 }

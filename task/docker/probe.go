@@ -54,7 +54,7 @@ func (f finding) equal(o finding) bool {
 }
 
 // conditionOf returns the readiness condition of a container, or nil if there is nothing to probe.
-func conditionOf(c *client.Client, in *container.InspectResponse) condition {
+func (p *probes) conditionOf(c *client.Client, in *container.InspectResponse) condition {
 	if in.State == nil || !in.State.Running || in.Config == nil {
 		return nil
 	}
@@ -63,12 +63,12 @@ func conditionOf(c *client.Client, in *container.InspectResponse) condition {
 		return nil
 	}
 	if h := in.State.Health; h != nil && h.Status != container.NoHealthcheck && h.Status != "" {
-		if p := startIntervalCheckOf(c, in, started); p != nil {
-			return p
+		if check := startIntervalCheckOf(c, in, started); check != nil {
+			return check
 		}
 		return nil
 	}
-	if l := listeningOf(in, started); l != nil {
+	if l := p.listeningOf(in, started); l != nil {
 		return l
 	}
 	return nil
@@ -166,6 +166,8 @@ type probes struct {
 	cancel context.CancelFunc
 	wait   sync.WaitGroup
 
+	network ContainerNetwork
+
 	mu   sync.Mutex
 	hint func(taskID string) // hint notifies the worker about a task. It is replaced on each new connection to the engine.
 	of   map[string]*probe   // The key is the container ID.
@@ -179,8 +181,8 @@ type probe struct {
 	cancel context.CancelFunc
 }
 
-func newProbes() *probes {
-	p := &probes{of: map[string]*probe{}, hint: func(string) {}}
+func newProbes(network ContainerNetwork) *probes {
+	p := &probes{network: network, of: map[string]*probe{}, hint: func(string) {}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.sockets, p.routes = newSocketWatchers(p), newRouteWatchers(p)
 	return p

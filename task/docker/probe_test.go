@@ -32,7 +32,7 @@ func TestProbes(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newProbes()
+				p := newProbes(kernelNetwork{})
 				defer p.close()
 				begun := time.Now()
 				hints := make(chan string, 1)
@@ -72,7 +72,7 @@ func TestProbes(t *testing.T) {
 // TestProbeEnds checks that a container is no longer probed after it has exited.
 func TestProbeEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newProbes()
+		p := newProbes(kernelNetwork{})
 		defer p.close()
 		var looks atomic.Int32
 		p.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{
@@ -166,7 +166,7 @@ func TestProofOf(t *testing.T) {
 		"its health check tells":    {healthy, false},
 		"with an emulated interval": {func(c *container.InspectResponse) { healthy(c); c.Config.Labels[labelStartInterval] = "1s" }, true},
 	} {
-		p := conditionOf(nil, in(tt.change))
+		p := newProbes(kernelNetwork{}).conditionOf(nil, in(tt.change))
 		if (p != nil) != tt.want {
 			t.Errorf("%s: %v", name, p)
 		}
@@ -178,7 +178,7 @@ func TestProofOf(t *testing.T) {
 		}
 	}
 	_ = l.Close()
-	if _, final := conditionOf(nil, in(func(*container.InspectResponse) {})).look(t.Context()); final {
+	if _, final := newProbes(kernelNetwork{}).conditionOf(nil, in(func(*container.InspectResponse) {})).look(t.Context()); final {
 		t.Errorf("port %s is closed, and seen as open", port)
 	}
 }

@@ -61,7 +61,7 @@ type routeWatcher struct {
 }
 
 func newRouteWatchers(p *probes) *routeWatchers {
-	return &routeWatchers{probes: p, dial: probePort, of: map[string]*routeWatcher{}}
+	return &routeWatchers{probes: p, dial: p.probePort, of: map[string]*routeWatcher{}}
 }
 
 // addFindings adds the state of the routes' ports to the status of a container that was just inspected. ready is the

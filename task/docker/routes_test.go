@@ -28,7 +28,7 @@ type routedTask struct {
 
 func withRoutedTask(t *testing.T, must []uint16, test func(*routedTask)) {
 	synctest.Test(t, func(*testing.T) {
-		r := &routedTask{probes: newProbes(), must: must}
+		r := &routedTask{probes: newProbes(kernelNetwork{}), must: must}
 		defer r.close()
 		r.in = &container.InspectResponse{
 			ContainerJSONBase: &container.ContainerJSONBase{State: &container.State{StartedAt: time.Now().Format(time.RFC3339Nano)}},

@@ -55,7 +55,7 @@ type listenedPort struct {
 const secondSocketWithin = 10 * time.Second
 
 func newSocketWatchers(p *probes) *socketWatchers {
-	return &socketWatchers{probes: p, listeners: listenersOf, of: map[string]*socketWatcher{}}
+	return &socketWatchers{probes: p, listeners: p.network.Listeners, of: map[string]*socketWatcher{}}
 }
 
 // useState sets the function that returns the node's current state, which includes the published ports. The

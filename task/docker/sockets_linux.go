@@ -6,6 +6,6 @@ import (
 	"shoal/network/netkit"
 )
 
-func listenersOf(pid int, protocol string) ([]netip.AddrPort, error) {
+func (kernelNetwork) Listeners(pid int, protocol string) ([]netip.AddrPort, error) {
 	return netkit.ListenersOf(pid, protocol)
 }

@@ -7,4 +7,6 @@ import (
 	"net/netip"
 )
 
-func listenersOf(int, string) ([]netip.AddrPort, error) { return nil, errors.ErrUnsupported }
+func (kernelNetwork) Listeners(int, string) ([]netip.AddrPort, error) {
+	return nil, errors.ErrUnsupported
+}

@@ -38,7 +38,7 @@ func TestListensOn(t *testing.T) {
 // daemon has only just started.
 func TestSocketWatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newProbes()
+		p := newProbes(kernelNetwork{})
 		defer p.close()
 		var sockets atomic.Value
 		var hints atomic.Int32
