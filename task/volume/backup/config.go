@@ -54,7 +54,7 @@ func newConfig(o Options) (config, *keys, error) {
 	if err != nil {
 		return config{}, nil, err
 	}
-	recipient.SetWorkFactor(cmp.Or(o.workFactor, workFactor))
+	recipient.SetWorkFactor(cmp.Or(o.WorkFactor, workFactor))
 	var key bytes.Buffer
 	w, err := age.Encrypt(&key, recipient)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 func TestEachRepositoryHasItsOwnKey(t *testing.T) {
 	newKey := func() []byte {
-		_, k, err := newConfig(Options{Volume: "db", Passphrase: secret.New("the same"), workFactor: 1})
+		_, k, err := newConfig(Options{Volume: "db", Passphrase: secret.New("the same"), WorkFactor: 1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -66,7 +66,9 @@ type Options struct {
 	TakeOver         bool // if Write is set: take ownership of a repository that belongs to another cluster
 	MustExist        bool // if Write is set: do not create the repository if it does not exist
 
-	packSize, workFactor int // overridden with small values in tests
+	// WorkFactor replaces the scrypt work factor of a new repository. Only tests set it, to save time.
+	WorkFactor int
+	packSize   int // overridden with a small value in tests
 }
 
 // Repository holds the backups of one volume. A Repository is safe for concurrent use, caches none of the

@@ -22,7 +22,7 @@ import (
 
 var (
 	must        = treetest.Must
-	testOptions = Options{Volume: "db", Passphrase: secret.New("secret"), ClusterID: "one", Write: true, workFactor: 1}
+	testOptions = Options{Volume: "db", Passphrase: secret.New("secret"), ClusterID: "one", Write: true, WorkFactor: 1}
 )
 
 // memory is an in-memory store with its own clock.
