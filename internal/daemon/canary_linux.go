@@ -8,7 +8,7 @@ import (
 )
 
 // canaryMetrics returns a function that counts the HTTP requests that this node routed to a service's canary.
-func canaryMetrics(r *router.Router) func(context.Context, api.CanaryQuestion) (api.CanaryMetrics, error) {
+func canaryMetrics(r ReverseProxy) func(context.Context, api.CanaryQuestion) (api.CanaryMetrics, error) {
 	return func(ctx context.Context, q api.CanaryQuestion) (f api.CanaryMetrics, err error) {
 		all, err := r.Stats(ctx)
 		for _, s := range all {

@@ -10,6 +10,6 @@ import (
 func Checks() ObjectChecks {
 	return ObjectChecks{
 		Service: serviceapi.CheckService, Network: serviceapi.CheckNetwork, Secret: serviceapi.CheckSecret, Config: serviceapi.CheckConfig,
-		Cluster: serviceapi.CheckCluster, Together: serviceapi.CheckTogether, Token: membership.TokenRole,
+		Cluster: serviceapi.CheckCluster, Together: serviceapi.CheckTogether, Token: membership.Machine{}.TokenRole,
 	}
 }

@@ -2,8 +2,6 @@ package daemon
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -28,7 +26,6 @@ import (
 	"shoal/internal/httpapi"
 	"shoal/internal/membership"
 	"shoal/internal/metrics"
-	"shoal/internal/sockets"
 	"shoal/lb/proxy"
 	"shoal/network/floating"
 	"shoal/network/inuse"
@@ -41,12 +38,17 @@ import (
 
 // Run runs a node until ctx is canceled, which is not an error, or until an essential component fails. It
 // leaves the containers and the routing mesh running, and the next run takes them over.
-func Run(ctx context.Context, cfg Config) (err error) {
+func Run(ctx context.Context, cfg Config) error {
 	log, err := newLogger(cfg.LogLevel)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = log.Sync() }() // standard error may be a pipe that cannot be synced
+	return RunOn(ctx, cfg, hostPlatform(log), log)
+}
+
+// RunOn is like Run, but uses the given platform and logger.
+func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) (err error) {
 	paths, err := apiPaths(cfg)
 	if err != nil {
 		return err
@@ -73,23 +75,36 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	certs := newCertificates()
 	images := imagegc.OpenRecord(filepath.Join(cfg.DataDir, "pulled-images.json"), log)
 	viewers := &consoleHandler{}
-	web := newRouter(cfg.DataDir, cfg.Socket, certs, asked.Add, viewers, log.Named("router"))
-	routing := newMesh(cfg.DataPlane, bare, user, web, asked, log.Named("mesh"))
+	web := platform.NewRouter(routerConfig(cfg.DataDir, cfg.Socket, certs, asked.Add, viewers, log.Named("router")))
+	routing := newMesh(cfg.DataPlane, bare, platform.Plane, user, web, asked, log.Named("mesh"))
+	leases := platform.NewLeases(platform.runDir("leases", cfg.DataDir))
 	engine := docker.New(docker.Config{
-		Host: cfg.DockerHost, DNS: []string{netkit.Gateway.String()}, FilesDir: runDir("files", cfg.DataDir), StateDir: cfg.DataDir, Gate: leaseHost(cfg.DataDir).Gate,
-		PortOwner: portOwnerOutsideMesh(routing.ServesIPv6, user, web), Published: routing.Published, Pulled: images.Pulled, Log: log,
-		PlatformDigest: facts.New().PlatformDigest,
+		Host:             cfg.DockerHost,
+		DNS:              []string{netkit.Gateway.String()},
+		FilesDir:         platform.runDir("files", cfg.DataDir),
+		StateDir:         cfg.DataDir,
+		ContainerNetwork: platform.Containers,
+		Gate:             leases.Gate,
+		PortOwner:        portOwnerOutsideMesh(routing.ServesIPv6, user, web),
+		Published:        routing.Published,
+		Pulled:           images.Pulled,
+		Log:              log,
+		PlatformDigest:   facts.New().PlatformDigest,
 	})
 	defer func() { err = errors.Join(err, engine.Close()) }()
 
 	g, ctx := errgroup.WithContext(ctx)
 	hub := events.NewHub() // The event hub keeps running when the node joins or leaves a cluster, because its subscribers do too.
 	machine := membership.Machine{
+		Network:   platform.Network,
 		InUse:     func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
 		Features:  append(supportedFeatures(cfg.MetricsAddr, routing, log), addressFeatures(cfg)...),
 		Underlay:  checkUnderlay,
 		HostAddrs: floating.HostAddrs,
 		Links:     newLinkProbe(cfg, log),
+	}
+	if platform.Features != nil {
+		machine.Features = platform.Features
 	}
 	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
 	watched := &prometheusHandler{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}
@@ -118,11 +133,16 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
+	if platform.Observer != nil {
+		handler = platform.Observer.WrapAPI(handler)
+	}
 	if err := viewers.serve(handler, n, cfg.Build, log); err != nil {
 		return err
 	}
 	h := &host{
 		cfg:          cfg,
+		platform:     platform,
+		leases:       leases,
 		features:     machine.Features,
 		engine:       engine,
 		mesh:         routing,
@@ -139,7 +159,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	// Open the API sockets before the node starts, so that a second daemon fails before it changes anything.
 	// Requests wait until the node is ready.
-	served, err := sockets.Open(paths, socketHolder(cfg.DataDir), log)
+	listeners, served, err := platform.OpenSockets(paths, cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -166,7 +186,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	g.Go(func() error { return user.Run(ctx) })
 	g.Go(func() error { return watched.images.run(ctx) })
-	for _, l := range served.Listeners {
+	for _, l := range listeners {
 		g.Go(func() error { return httpapi.Serve(ctx, l, handler, log) })
 	}
 	if apiListener != nil {
@@ -210,11 +230,4 @@ func newLogger(level string) (*zap.Logger, error) {
 		return nil, fmt.Errorf("--log-level %q: use debug, info, warn or error", level)
 	}
 	return zap.New(zapcore.NewCore(logEncoder(), zapcore.Lock(os.Stderr), l)), nil
-}
-
-// runDir returns the path of an in-memory directory, such as the one for the secrets and configs of this
-// daemon's tasks. The path depends on the data directory, so that several daemons on one host do not collide.
-func runDir(name, dataDir string) string {
-	sum := sha256.Sum256([]byte(dataDir))
-	return "/run/shoal/" + name + "-" + hex.EncodeToString(sum[:4])
 }

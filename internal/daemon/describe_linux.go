@@ -9,6 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/ca"
+	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/session"
 	"shoal/internal/membership"
@@ -23,6 +24,8 @@ import (
 type describer struct {
 	id          membership.Identity
 	features    []api.Feature
+	hostNetwork hostnet.Network
+	machine     func() api.Machine
 	engine      *docker.Executor
 	credentials *ca.Credentials
 	renewed     <-chan struct{}
@@ -74,7 +77,7 @@ func (d *describer) run(ctx context.Context) error {
 		}
 	})
 	h := session.Hello{Addr: d.id.AdvertiseAddr, DataPath: d.id.DataPathAddr, Networkless: d.networkless, Features: d.features}
-	h.Machine = thisMachine()
+	h.Machine = d.machine()
 	known, looked, held := false, false, d.networkless != ""
 	for {
 		select {
@@ -110,7 +113,7 @@ func (d *describer) run(ctx context.Context) error {
 // describeSecond adds the node's addresses of the other IP version (IPv4 or IPv6) to its description. After
 // an error, the previous addresses are kept.
 func (d *describer) describeSecond(h *session.Hello) {
-	second, err := d.id.Second()
+	second, err := d.id.SecondOn(d.hostNetwork)
 	if err != nil {
 		d.log.Warn("cannot find this node's second IP address for dual-stack networking", zap.Error(err))
 		return

@@ -45,7 +45,7 @@ func FuzzStranger(f *testing.F) {
 	p.node = &cluster.Node{Raft: cluster.NewRaft(cluster.RaftConfig{Key: seal.NewKey(seal.Owner{ClusterID: "c1", NodeID: "m1"})})}
 	p.client = rpc.NewClient(rpc.ClientConfig{Self: swarm.Peer{NodeID: "m1"}, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: rpc.Resolver(p.hosts, p.store, p.managers)})
 	plan := membership.Plan{Record: membership.NewRecord(f.TempDir(), membership.Identity{NodeID: "m1", ClusterID: "c1"})}
-	m := newManager(plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop())
+	m := newManager(hostPlatform(zap.NewNop()), plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop())
 	err = m.store.Update(context.Background(), func(tx *store.Tx) error {
 		return tx.Put(&api.Cluster{
 			Meta: api.Meta{ID: "c1"}, RootCA: api.RootCA{Cert: root.CertPEM(), Key: secret.NewBytes(rootKey)},

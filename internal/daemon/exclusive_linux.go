@@ -2,18 +2,12 @@ package daemon
 
 import (
 	"context"
-	"os"
 
 	"shoal/task/lease"
 )
 
 // WatchLeases runs the watchdog process that stops exclusive tasks whose lease has expired; see lease.Watch.
 func WatchLeases(dir string) error { return lease.Watch(dir) }
-
-// leaseHost returns the lease directory and watchdog command for the daemon that uses dataDir.
-func leaseHost(dataDir string) lease.Host {
-	return lease.Host{Dir: runDir("leases", dataDir), Command: []string{os.Args[0], "system", "watchdog"}}
-}
 
 // renewLeases renews the leases of a node's exclusive tasks, but only if this manager is still the leader. It
 // proves its leadership by committing an entry to the raft log.

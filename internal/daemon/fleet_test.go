@@ -126,7 +126,7 @@ func (f *fleet) run(id string, how cluster.Start, key *seal.Key, endpoints func(
 	p.store.Connect(p.node.Raft)
 	p.client = rpc.NewClient(rpc.ClientConfig{Self: swarm.Peer{NodeID: id}, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: f.resolve})
 	plan := membership.Plan{Record: membership.NewRecord(f.dir, membership.Identity{NodeID: id, ClusterID: "c1"})}
-	m, node := newManager(plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop()), p.node
+	m, node := newManager(hostPlatform(zap.NewNop()), plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop()), p.node
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	failed := make(chan error, 1)

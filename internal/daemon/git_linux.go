@@ -39,29 +39,35 @@ const (
 	commitGrace = 3 * time.Second
 )
 
-// runSelfCommand runs a subcommand of the currently running executable, even if the file has since been replaced on disk.
-func runSelfCommand(ctx context.Context, request, answer any, stderr io.Writer, args ...string) error {
+// runSelf is the SelfRunner of a real host. It runs the currently running executable, even if the file has
+// since been replaced on disk.
+func runSelf(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, args ...string) error {
+	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
+	cmd.Args[0], cmd.Stdin, cmd.Stdout, cmd.Stderr = "shoal", stdin, stdout, stderr
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, commitGrace
+	// Ctrl-C must reach only the daemon, not this child process. After a restart, the daemon finishes the
+	// interrupted git deployment.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return cmd.Run()
+}
+
+// ask runs a subcommand of "shoal system" that reads a JSON request and writes a JSON response.
+func (run SelfRunner) ask(ctx context.Context, request, answer any, stderr io.Writer, args ...string) error {
 	in, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
 	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, "/proc/self/exe", append([]string{"system"}, args...)...)
-	cmd.Args[0], cmd.Stdin, cmd.Stdout, cmd.Stderr = "shoal", bytes.NewReader(in), &out, stderr
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, commitGrace
-	// Ctrl-C must reach only the daemon, not this child process. After a restart, the daemon finishes the
-	// interrupted git deployment.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Run(); err != nil {
+	if err := run(ctx, bytes.NewReader(in), &out, stderr, append([]string{"system"}, args...)...); err != nil {
 		return err
 	}
 	return json.Unmarshal(out.Bytes(), answer)
 }
 
 // repositories implements control.Repositories.
-type repositories struct{}
+type repositories struct{ run SelfRunner }
 
-func (repositories) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit, err error) {
+func (r repositories) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit, err error) {
 	var said bytes.Buffer
 	if f.Dir != "" {
 		// restrict the parent directory, because the files below it are world-readable
@@ -69,7 +75,7 @@ func (repositories) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCom
 			return found, err
 		}
 	}
-	err = runSelfCommand(ctx, f, &found, &said, "fetch")
+	err = r.run.ask(ctx, f, &found, &said, "fetch")
 	why, _, _ := strings.Cut(said.String(), "\n")
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -108,7 +114,7 @@ func (h *host) deployCommit(ctx context.Context, dir string, job api.GitJob, as 
 	served := make(chan error, 1)
 	go func() { served <- httpapi.Serve(serving, l, httpapi.OnBehalf(h.api, as), h.log) }()
 	var result api.GitResult
-	if err := runSelfCommand(ctx, job, &result, out, "deploy", dir); err != nil {
+	if err := h.platform.RunSelf.ask(ctx, job, &result, out, "deploy", dir); err != nil {
 		result = api.GitResult{ExitCode: 1, Error: "the deployment process exited without a result: " + cmp.Or(ctx.Err(), err).Error(), Began: true}
 	}
 	stop()

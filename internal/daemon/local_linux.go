@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"path/filepath"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -41,7 +40,7 @@ type local struct {
 	inUse       *inuse.Watcher
 	floating    *floating.Holder
 	worker      *task.Worker
-	leases      lease.Host
+	leases      Leases
 	usage       *usage.Sampler
 	images      *imagegc.Collector    // runs only if the node can contact the managers
 	state       func() *api.NodeState // returns the last desired state from the managers; nil before the first state arrives
@@ -60,7 +59,7 @@ func (h *host) newLocal(
 		engine:     h.engine,
 		net:        noNetwork{},
 		nameServer: noNameServer{},
-		leases:     leaseHost(h.cfg.DataDir),
+		leases:     h.leases,
 		usage:      h.newUsage(state),
 		images:     h.newImageGC(state, ask),
 		state:      state,
@@ -84,7 +83,7 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 		Log:          h.log,
 	})
 	var keys *wireguard.NodeKeys
-	if h.mesh.networkless == "" {
+	if h.mesh.networkless == "" && h.platform.Plane == nil {
 		l.wireguard = newWireGuard()
 		keys = wireguard.NewNodeKeys(l.wireguard, h.log)
 		l.net = overlay.New(h.log.Named("overlay"),
@@ -93,6 +92,8 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 	}
 	h.addUnderlay(l, id, keys)
 	l.plugin = plugin.New(plugin.Config{
+		Socket:    h.platform.PluginSocket,
+		Spec:      h.platform.PluginSpec,
 		StateDir:  dir,
 		Addresses: l.attachments,
 		Ports:     containerPorts{h.mesh, h.engine, l.state},
@@ -102,7 +103,7 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 	l.inUse = inuse.New(h.engine.Ranges, h.log)
 	l.floating = floating.New(floating.Config{
 		NodeID:   id.NodeID,
-		Hostname: hostname(),
+		Hostname: h.platform.Hostname(),
 		Command:  h.cfg.AddressCommand,
 		Log:      h.log.Named("address"),
 	})
@@ -119,7 +120,7 @@ func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outb
 		Executor:     startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
 		Report:       reportTo(l.usage.Report, outbox.Report),
 		StateDir:     workerDir(h.cfg.DataDir),
-		Booted:       booted(time.Now()),
+		Booted:       h.platform.Booted(),
 		RestoreFiles: h.engine.RestoreFiles,
 		Leases:       lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
 		Log:          h.log,

@@ -55,14 +55,19 @@ type manager struct {
 }
 
 func newManager(
-	plan membership.Plan, p *peers, identify func(*http.Request) (string, error),
+	platform Platform, plan membership.Plan, p *peers, identify func(*http.Request) (string, error),
 	hub *events.Hub, figures *metrics.Metrics, log *zap.Logger,
 ) *manager {
 	id := plan.Record.Get()
 	m := &manager{store: p.store, raft: p.node.Raft, events: hub}
 	followedEpoch := plan.FollowedEpoch(log)
 	asked := notify.NewSet()
-	m.store.Observe(hub.Observe)
+	m.store.Observe(func(at time.Time, old, now api.Object) {
+		hub.Observe(at, old, now)
+		if platform.Observer != nil {
+			platform.Observer.Changed(at, old, now)
+		}
+	})
 	m.sessions = session.NewServer(session.ServerConfig{
 		Store:    p.store,
 		Identify: identify,
@@ -72,7 +77,7 @@ func newManager(
 		Claim:    func() (uint64, []byte) { return m.Claim() },
 		Replaced: func(by []byte) { followedEpoch.Receive(by) },
 		Renew:    m.renewLeases,
-		Machine:  thisMachine(),
+		Machine:  platform.Machine(),
 		Log:      log,
 	})
 	m.service = service.New(service.Config{
@@ -88,7 +93,7 @@ func newManager(
 	registries := facts.New()
 	m.nodes = &remote.Nodes{Sessions: m.sessions, Store: p.store, Log: log, Manifests: registries}
 	m.parts = m.newFeatureParts(id.NodeID, log)
-	m.control = m.newControl(members, registries, log)
+	m.control = m.newControl(members, registries, repositories{platform.RunSelf}, log)
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers:      members,
 		Record:        plan.Record,
@@ -132,7 +137,7 @@ func (m *manager) newFeatureParts(nodeID string, log *zap.Logger) features.Parts
 	}
 }
 
-func (m *manager) newControl(members control.Members, registries control.ImageFacts, log *zap.Logger) *control.Control {
+func (m *manager) newControl(members control.Members, registries control.ImageFacts, repos control.Repositories, log *zap.Logger) *control.Control {
 	return control.New(control.Config{
 		Store:         m.store,
 		Ports:         m.nodes,
@@ -151,7 +156,7 @@ func (m *manager) newControl(members control.Members, registries control.ImageFa
 		Certificates:  m.parts.Certificates,
 		Resolver:      net.DefaultResolver,
 		Facts:         registries,
-		Repositories:  repositories{},
+		Repositories:  repos,
 		Transferred:   m.parts.Volumes.Progress,
 		ImageProblems: m.parts.ImageCopies.Problems,
 		Log:           log,

@@ -38,6 +38,8 @@ import (
 // host contains the daemon's components that keep running when the node joins or leaves a cluster.
 type host struct {
 	cfg      Config
+	platform Platform
+	leases   Leases
 	features []api.Feature // features that this daemon supports
 	engine   *docker.Executor
 	mesh     *mesh
@@ -116,9 +118,9 @@ func (h *host) newMember(plan membership.Plan) *member {
 // addCore constructs the connections to other nodes, the manager components if this node is a manager, and
 // the components that run the node's tasks and networks.
 func (a *assembly) addCore() {
-	a.peers = newPeers(a.cfg.DataDir, a.plan, a.state.Load, a.metrics, a.log)
+	a.peers = newPeers(a.cfg.DataDir, a.platform, a.plan, a.state.Load, a.metrics, a.log)
 	if a.peers.store != nil {
-		a.manager = newManager(a.plan, a.peers, rpc.Identify, a.events, a.metrics, a.log)
+		a.manager = newManager(a.platform, a.plan, a.peers, rpc.Identify, a.events, a.metrics, a.log)
 		a.manager.parts.Git.Dir = filepath.Join(a.cfg.DataDir, "commits")
 		a.manager.parts.Git.Deploy = a.deployCommit
 		a.manager.parts.Git.Listen = listenIn
@@ -172,7 +174,7 @@ func (a *assembly) addRemote() {
 		FileSystem:   a.disk.measure,
 		Canary:       canaryMetrics(a.mesh.http),
 		RouteTraffic: a.mesh.http.Traffic,
-		AccessLog:    accessLog(routerDir(a.cfg.DataDir), hostname()),
+		AccessLog:    accessLog(routerDir(a.cfg.DataDir), a.platform.Hostname()),
 		Volumes:      a.volumes,
 		Builder:      a.builder,
 		Paths:        a.local.underlay.Status,
@@ -223,7 +225,7 @@ func (a *assembly) addSession() {
 // member combines the constructed components into the object that runs this node as a cluster member.
 func (a *assembly) member() *member {
 	facts := a.doctorFacts()
-	guard := &cloneGuard{dataDir: a.cfg.DataDir, machine: thisMachine()}
+	guard := &cloneGuard{dataDir: a.cfg.DataDir, machine: a.platform.Machine()}
 	m := &member{
 		parts:   membership.Parts{Plan: a.plan, Heard: a.heard, Client: a.peers.client, Outside: a.outside},
 		local:   a.local,
@@ -298,6 +300,8 @@ func (a *assembly) work() []func(context.Context) error {
 	describe := &describer{
 		id:          a.id,
 		features:    a.features,
+		machine:     a.platform.Machine,
+		hostNetwork: a.plan.Network,
 		engine:      a.engine,
 		credentials: a.plan.Credentials,
 		renewed:     a.renewer.Changed(),

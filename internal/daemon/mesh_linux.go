@@ -12,7 +12,6 @@ import (
 	"shoal/lb"
 	"shoal/lb/nft"
 	"shoal/lb/proxy"
-	"shoal/lb/router"
 	"shoal/network/netkit"
 )
 
@@ -53,7 +52,7 @@ type mesh struct {
 	*lb.Mesh
 	networkless string // why this node does not support cluster networks; "" if it does
 	user        *proxy.Plane
-	http        *router.Router
+	http        ReverseProxy
 	asked       *notify.Set // IDs of services that are scaled to zero and that clients are trying to connect to
 	holds       bool        // whether connections to services scaled to zero can be held until a task starts
 
@@ -69,7 +68,11 @@ func userspace(plane string) func(lb.Port) bool {
 	return func(p lb.Port) bool { return plane == planeProxy || p.ProxyProtocol }
 }
 
-func newMesh(dataPlane, networkless string, user *proxy.Plane, http *router.Router, asked *notify.Set, log *zap.Logger) *mesh {
+// newMesh returns a node's routing mesh. If plane is not nil, it takes the place of the kernel and the userspace proxy.
+func newMesh(dataPlane, networkless string, plane lb.Plane, user *proxy.Plane, http ReverseProxy, asked *notify.Set, log *zap.Logger) *mesh {
+	if plane != nil {
+		return &mesh{Mesh: lb.New(lb.Compile, plane, routesPlane{http}), user: user, http: http, asked: asked, holds: true, Run: waitUntilCanceled}
+	}
 	if networkless != "" {
 		return &mesh{Mesh: lb.New(lb.CompileRelay, user), networkless: networkless, user: user, http: http, asked: asked, holds: true, Run: waitUntilCanceled}
 	}
@@ -100,7 +103,7 @@ func newMesh(dataPlane, networkless string, user *proxy.Plane, http *router.Rout
 
 // routesPlane adapts the built-in reverse proxy to the data plane interface. It never reports drift from the
 // load balancing table: if the proxy cannot serve a route, the cause is that something else uses its ports.
-type routesPlane struct{ *router.Router }
+type routesPlane struct{ lb.Plane }
 
 func (routesPlane) Differs() (string, error) { return "", nil }
 

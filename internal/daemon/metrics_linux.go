@@ -35,7 +35,7 @@ type prometheusHandler struct {
 	node   *node
 	engine *docker.Executor
 	images *imagesSize
-	router *router.Router
+	router ReverseProxy
 	addr   string // where metrics are served over the network; "" if they are not
 }
 
@@ -100,7 +100,7 @@ func tasksOf(state *api.NodeState, reports map[string]api.TaskReport) map[string
 
 // routeMetrics returns the metrics of the HTTP routes. It only queries the built-in reverse proxy if there
 // are routes.
-func routeMetrics(ctx context.Context, state *api.NodeState, r *router.Router) []metrics.Route {
+func routeMetrics(ctx context.Context, state *api.NodeState, r ReverseProxy) []metrics.Route {
 	names := routedServices(state)
 	if len(names) == 0 {
 		return nil

@@ -24,7 +24,7 @@ type peers struct {
 	client   *rpc.Client
 }
 
-func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState, figures *metrics.Metrics, log *zap.Logger) *peers {
+func newPeers(dataDir string, platform Platform, plan membership.Plan, state func() *api.NodeState, figures *metrics.Metrics, log *zap.Logger) *peers {
 	id := plan.Record.Get()
 	p := &peers{managers: rpc.NewManagers(id.Managers).For(id.Addrs())}
 	if plan.Role() == swarm.NodeRoleManager {
@@ -47,6 +47,7 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 		Admit:     func(nodeID string) bool { return state().Knows(nodeID) },
 		Reach:     reach,
 		Underlay:  id.Underlay.On(),
+		Network:   plan.Network,
 		Logger:    log,
 	})
 	conf := cluster.NodeConfig{
@@ -58,6 +59,7 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 		Reach:       reach,
 		Links:       p.hosts.Link,
 		Resolve:     rpc.Resolver(p.hosts, p.store, p.managers),
+		Network:     plan.Network,
 		Logger:      log,
 	}
 	if p.store != nil {
@@ -67,7 +69,11 @@ func newPeers(dataDir string, plan membership.Plan, state func() *api.NodeState,
 	}
 	p.node = cluster.NewNode(conf)
 	if p.store != nil {
-		p.store.Connect(timedProposer{p.node.Raft, figures.Commit})
+		proposer := store.Proposer(timedProposer{p.node.Raft, figures.Commit})
+		if platform.Observer != nil {
+			proposer = platform.Observer.WrapProposer(p.store, proposer)
+		}
+		p.store.Connect(proposer)
 	}
 	p.client = rpc.NewClient(rpc.ClientConfig{
 		Self:     swarm.Peer{NodeID: id.NodeID, Addr: id.AdvertiseAddr},

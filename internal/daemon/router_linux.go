@@ -29,7 +29,7 @@ var routerCommand = []string{"system", "router"}
 
 func routerDir(dataDir string) string { return filepath.Join(dataDir, "router") }
 
-func newRouter(dataDir, api string, certificates router.Certificates, ask func(service string), console http.Handler, log *zap.Logger) *router.Router {
+func routerConfig(dataDir, api string, certificates router.Certificates, ask func(service string), console http.Handler, log *zap.Logger) router.Config {
 	var command []string
 	if exe, err := os.Executable(); err == nil {
 		command = append([]string{exe}, routerCommand...)
@@ -38,7 +38,7 @@ func newRouter(dataDir, api string, certificates router.Certificates, ask func(s
 	if abs, err := filepath.Abs(api); err == nil {
 		api = abs
 	}
-	return router.New(router.Config{Dir: routerDir(dataDir), API: api, Command: command, Certificates: certificates, Ask: ask, Console: console, Log: log})
+	return router.Config{Dir: routerDir(dataDir), API: api, Command: command, Certificates: certificates, Ask: ask, Console: console, Log: log}
 }
 
 // certificateSource is a function that answers the built-in reverse proxy's requests for TLS certificates and

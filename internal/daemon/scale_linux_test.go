@@ -176,7 +176,7 @@ func (b *scaleBench) start(how cluster.Start) {
 	p.store.Connect(p.node.Raft)
 	p.client = rpc.NewClient(rpc.ClientConfig{Self: swarm.Peer{NodeID: "m1"}, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: resolve})
 	plan := membership.Plan{Record: membership.NewRecord(b.dir, membership.Identity{NodeID: "m1", ClusterID: "c1"})}
-	l := &scaleLeader{manager: newManager(plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop()), again: make(chan struct{})}
+	l := &scaleLeader{manager: newManager(hostPlatform(zap.NewNop()), plan, p, rpc.Identify, events.NewHub(), metrics.New("test", nil), zap.NewNop()), again: make(chan struct{})}
 	b.running.Store(0)
 	p.store.Observe(func(at time.Time, old, now api.Object) {
 		l.events.Observe(at, old, now)

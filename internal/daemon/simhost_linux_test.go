@@ -94,7 +94,7 @@ func (h *simHost) start(start cluster.Start) *simLife {
 	self := swarm.Peer{NodeID: h.id, Addr: simAddr(h.id)}
 	p.client = rpc.NewClient(rpc.ClientConfig{Self: self, Cluster: p.node, Managers: p.managers, Hosts: p.hosts, Resolve: rpc.Resolver(p.hosts, p.store, p.managers)})
 	plan := membership.Plan{Record: membership.NewRecord(h.disk, membership.Identity{NodeID: h.id, ClusterID: simCluster, AdvertiseAddr: self.Addr})}
-	l.m = newManager(plan, p, simIdentify, events.NewHub(), metrics.New("test", nil), zap.NewNop())
+	l.m = newManager(hostPlatform(zap.NewNop()), plan, p, simIdentify, events.NewHub(), metrics.New("test", nil), zap.NewNop())
 	handler, err := httpapi.New(httpapi.Config{
 		Endpoints: features.Endpoints(), Node: simNode{Node: nil, l: l}, DockerHost: "unix:///nonexistent", Log: zap.NewNop(),
 	})

@@ -26,7 +26,7 @@ func (h *host) newStayKeeper(plan membership.Plan, l *local, leader rpc.Target) 
 	return stay.New(stay.Config{
 		Disk: stay.Disk{
 			Path: filepath.Join(workerDir(dir), "stay"), Owner: seal.Owner{ClusterID: id.ClusterID, NodeID: id.NodeID},
-			Key: plan.KeyStore.DataKey(), KeyPath: filepath.Join(cluster.TLSDir(dir), "stay.key"), Marker: runDir("stay", dir),
+			Key: plan.KeyStore.DataKey(), KeyPath: filepath.Join(cluster.TLSDir(dir), "stay.key"), Marker: h.platform.runDir("stay", dir),
 		},
 		Certificate: func(ctx context.Context, name string) (stay.Certificate, bool, error) {
 			if !l.session.up.Load() {

@@ -25,7 +25,7 @@ func (h *host) newUsage(state func() *api.NodeState) *usage.Sampler {
 
 // routeCounts returns a function that reads the request totals of the HTTP routes. It only queries the
 // built-in reverse proxy if there are routes.
-func routeCounts(state func() *api.NodeState, r *router.Router) func(context.Context) []usage.RouteCounts {
+func routeCounts(state func() *api.NodeState, r ReverseProxy) func(context.Context) []usage.RouteCounts {
 	return func(ctx context.Context) []usage.RouteCounts {
 		out := []usage.RouteCounts{}
 		if len(routedServices(state())) == 0 {

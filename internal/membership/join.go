@@ -148,11 +148,6 @@ func whyNoRoute(err error, system []local) string {
 	return "this machine has no IPv6 address: specify an IPv4 address of the manager, or enable IPv6 on this machine"
 }
 
-// TokenRole is Machine.TokenRole for the operating system's network.
-func TokenRole(ctx context.Context, addr, text string) (swarm.NodeRole, error) {
-	return Machine{}.TokenRole(ctx, addr, text)
-}
-
 // TokenRole asks the manager at an address which role a join token is for.
 func (m Machine) TokenRole(ctx context.Context, addr, text string) (role swarm.NodeRole, err error) {
 	token, err := ca.ParseToken(text)

@@ -98,7 +98,7 @@ func TestJoinReachesNoNode(t *testing.T) {
 		portal := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the portal has got a request") }))
 		portal.EnableHTTP2 = true
 		start(portal)
-		_, err := TokenRole(t.Context(), portal.Listener.Addr().(*net.TCPAddr).String(), token)
+		_, err := Machine{}.TokenRole(t.Context(), portal.Listener.Addr().(*net.TCPAddr).String(), token)
 		if portal.Close(); err == nil || !strings.Contains(err.Error(), "captive portal") {
 			t.Errorf("%s: %v", portal.URL, err)
 		}
