@@ -1,0 +1,18 @@
+// Package areas lists the actions and checkers of the simulation.
+package areas
+
+import (
+	"shoal/internal/test/simulation/areas/access"
+	"shoal/internal/test/simulation/areas/coverage"
+	"shoal/internal/test/simulation/areas/faults"
+	"shoal/internal/test/simulation/areas/nodes"
+	"shoal/internal/test/simulation/areas/services"
+	"shoal/internal/test/simulation/areas/stacks"
+	"shoal/internal/test/simulation/areas/volumes"
+	"shoal/internal/test/simulation/play"
+)
+
+// All returns the areas for one story. They repair the cluster in this order, so hosts come before their tasks.
+func All() []play.Area {
+	return []play.Area{faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(), coverage.New()}
+}

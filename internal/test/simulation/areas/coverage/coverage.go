@@ -1,0 +1,7 @@
+// Package coverage is an area of the simulation.
+package coverage
+
+import "shoal/internal/test/simulation/play"
+
+// New returns the area for one story.
+func New() play.Area { return play.Area{Name: "coverage"} }

@@ -1,0 +1,109 @@
+package world
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/internal/test/simulation/engine"
+)
+
+// Hooks are the functions by which checkers follow a run. Append to the lists before the first host is added.
+// A hook runs on the goroutine that caused the event.
+type Hooks struct {
+	// Engine hooks get the events of all engines. They must not wait.
+	Engine []func(*Host, engine.Event)
+	// Change hooks get each changed object on each manager, also when a manager reads its log again. They run
+	// under the store's lock, so they must neither wait nor call State.
+	Change []func(h *Host, old, now api.Object)
+	// Commit hooks run on the leader after each commit, before the leader learns that the commit succeeded.
+	// They may kill the leader.
+	Commit []func(context.Context, *Host, *store.View)
+	// Request hooks get each API request when it arrives, also those that other managers forward.
+	Request []func(*Host, *http.Request)
+	// Command hooks get each shoal command when it has ended.
+	Command []func(*Host, Command, Outcome)
+}
+
+// WrapAPI implements daemon.Observer.
+func (p *process) WrapAPI(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !p.wait() {
+			panic(http.ErrAbortHandler)
+		}
+		for _, hook := range p.host.world.Hooks.Request {
+			hook(p.host, r)
+		}
+		handler.ServeHTTP(w, r)
+	})
+}
+
+// Changed implements daemon.Observer.
+func (p *process) Changed(_ time.Time, old, now api.Object) {
+	if p.killed.Load() {
+		return
+	}
+	for _, hook := range p.host.world.Hooks.Change {
+		hook(p.host, old, now)
+	}
+}
+
+// WrapProposer implements daemon.Observer.
+func (p *process) WrapProposer(state *store.Store, raft store.Proposer) store.Proposer {
+	p.store.Store(state)
+	return proposer{p, state, raft}
+}
+
+type proposer struct {
+	process *process
+	state   *store.Store
+	raft    store.Proposer
+}
+
+var errKilled = errdefs.ErrUnknown.WithMessage("the daemon was killed")
+
+// Apply implements store.Proposer.
+func (p proposer) Apply(ctx context.Context, data []byte) error {
+	h, w := p.process.host, p.process.host.world
+	if !p.process.wait() {
+		return errKilled
+	}
+	if err := p.raft.Apply(ctx, shiftTime(data, time.Duration(h.clockError.Load()))); err != nil {
+		return err
+	}
+	if !p.process.wait() {
+		return errKilled
+	}
+	w.mu.Lock()
+	changed := w.leader != h
+	w.leader, w.state = h, p.state
+	w.mu.Unlock()
+	if changed {
+		w.Tracef("%s is the leader", h.Name)
+	}
+	for _, hook := range w.Hooks.Commit {
+		hook(ctx, h, p.state.View())
+	}
+	if p.process.killed.Load() {
+		return errKilled
+	}
+	return nil
+}
+
+// shiftTime changes the time of an encoded transaction, as a manager with a wrong clock would have written it.
+func shiftTime(data []byte, by time.Duration) []byte {
+	if by == 0 {
+		return data
+	}
+	var txn store.Txn
+	Must(json.Unmarshal(data, &txn))
+	txn.At = txn.At.Add(by)
+	data, err := json.Marshal(txn)
+	Must(err)
+	return data
+}

@@ -1,0 +1,78 @@
+package world
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"shoal/cluster/api"
+	"shoal/internal/daemon"
+)
+
+// platform returns the simulated host as this daemon sees it.
+func (p *process) platform() daemon.Platform {
+	h := p.host
+	booted := *h.booted.Load()
+	platform := daemon.Platform{
+		Network:      p.net,
+		Containers:   h.Engine,
+		Hostname:     func() string { return h.Name },
+		Machine:      func() api.Machine { return api.Machine{Boot: fmt.Sprint(h.Name, booted.UnixNano()), Hardware: h.Name} },
+		Booted:       func() time.Time { return booted },
+		RunDir:       h.runDir(),
+		PluginSocket: filepath.Join(h.runDir(), "plugin.sock"),
+		PluginSpec:   filepath.Join(h.runDir(), "plugin.spec"),
+		Plane:        kernelPlane{p},
+		OpenSockets:  p.openSockets,
+		NewRouter:    p.newRouter,
+		NewLeases:    p.newLeases,
+		RunSelf:      p.runSelf,
+		Observer:     p,
+	}
+	if features := h.features.Load(); features != nil {
+		platform.Features = *features
+	}
+	return platform
+}
+
+func (p *process) openSockets(paths []string, _ string) ([]net.Listener, io.Closer, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.killed.Load() {
+		return nil, nil, errKilled
+	}
+	socket, err := listen(paths[0])
+	if err != nil {
+		return nil, nil, err
+	}
+	p.api = socket
+	return []net.Listener{socket}, io.NopCloser(nil), nil
+}
+
+// logger returns a logger that writes to the trace.
+func (p *process) logger() *zap.Logger {
+	lines := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{
+		MessageKey:       "message",
+		LevelKey:         "level",
+		EncodeLevel:      zapcore.CapitalLevelEncoder,
+		EncodeDuration:   zapcore.StringDurationEncoder,
+		EncodeTime:       zapcore.RFC3339TimeEncoder,
+		ConsoleSeparator: " ",
+	})
+	return zap.New(zapcore.NewCore(lines, zapcore.AddSync(logWriter{p}), p.host.world.cfg.LogLevel))
+}
+
+type logWriter struct{ process *process }
+
+func (w logWriter) Write(line []byte) (int, error) {
+	if h := w.process.host; !w.process.killed.Load() {
+		h.world.Tracef("%s: %s", h.Name, strings.TrimSpace(string(line)))
+	}
+	return len(line), nil
+}
