@@ -14,6 +14,9 @@ const (
 	AppLabel = "sim.app"
 	// AppVariable is the environment variable that overrides single fields of AppLabel. It has the same format.
 	AppVariable = "SIM_APP"
+	// AppCommand is the command whose arguments override both, as in "simulate kind=job exit=1". One-off tasks need it,
+	// because they have the image and the variables of their service.
+	AppCommand = "simulate"
 )
 
 // AppKind is a kind of application.
@@ -94,6 +97,14 @@ func variable(env []string, name string) string {
 		if value, ok := strings.CutPrefix(entry, name+"="); ok {
 			return value
 		}
+	}
+	return ""
+}
+
+// commandFields returns the fields of an App that a container's command overrides, or "".
+func commandFields(command []string) string {
+	if i := slices.Index(command, AppCommand); i >= 0 {
+		return strings.Join(command[i+1:], ",")
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (e *Engine) createContainer(r *call) (any, error) {
 	}
 	c.inherit(img)
 	var err error
-	if c.app, err = ParseApp(img.Labels[AppLabel], variable(c.config.Env, AppVariable)); err != nil {
+	if c.app, err = ParseApp(img.Labels[AppLabel], variable(c.config.Env, AppVariable), commandFields(c.command())); err != nil {
 		return nil, e.unsupported("the application of image %s: %v", c.config.Image, err)
 	}
 	c.setEndpoints(request.NetworkingConfig)
