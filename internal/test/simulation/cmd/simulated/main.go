@@ -29,7 +29,7 @@ type options struct {
 }
 
 func main() {
-	o := options{logLevel: zapcore.FatalLevel}
+	o := options{logLevel: zapcore.DPanicLevel}
 	flag.StringVar(&o.dir, "dir", "", "an empty directory for the hosts' disks")
 	flag.Int64Var(&o.now, "now", 0, "the real time, in seconds since 1970")
 	flag.Uint64Var(&o.seed, "seed", 0, "play the story of this seed")
