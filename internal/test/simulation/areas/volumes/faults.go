@@ -1,0 +1,257 @@
+package volumes
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/volume"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/internal/test/simulation/engine"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
+)
+
+func (a *area) faultActions() []play.Action {
+	return []play.Action{
+		{Name: "volume-wipe", Weight: 4, Draw: drawWipe, Do: a.wipe},
+		{Name: "replica-wipe", Weight: 2, Draw: a.drawReplicaWipe, Do: a.wipeReplica},
+		{Name: "docker-prune", Weight: 2, Draw: drawPrune, Do: a.prune},
+		{Name: "home-lost", Weight: 5, Draw: a.drawHomeLost, Do: loseHome},
+	}
+}
+
+func drawWipe(d *play.Draft) (story.Args, bool) {
+	s, ok := d.Service(hasVolume)
+	args := story.NewArgs("volume", s.Volume, "how", play.OneOf(d, emptied, emptied, replaced, removed))
+	switch when := play.OneOf(d, "running", "stopped", "off"); {
+	case when == "stopped" || args.Get("how") == removed:
+		args = args.With("stop", s.Name)
+	case when == "off":
+		args = args.With("reboot", true)
+	}
+	if ok && !args.Has("stop") && d.Chance(0.4) { // The backups from before and after the loss meet when old ones are pruned.
+		backup := story.NewArgs("volume", s.Volume, "keep", 1)
+		d.Add("volume-backup", backup)
+		d.Add("volume-wipe", args)
+		d.AddStep(story.Step{Wait: d.Between(0, 5*time.Second), Action: "volume-backup", Args: backup})
+		return nil, false
+	}
+	return args, ok
+}
+
+// wipe destroys the data of a volume on its home node. With "stop", that service is stopped meanwhile. With "reboot",
+// the host is switched off meanwhile.
+func (a *area) wipe(r *play.Run, args story.Args) {
+	name, how := args.Get("volume"), args.Get("how")
+	h := homeOf(r, name)
+	if h == nil {
+		return
+	}
+	if args.Has("stop") {
+		defer stopService(r, args.Get("stop"))()
+		time.Sleep(3 * time.Second)
+	}
+	if args.Bool("reboot") {
+		defer powerOff(r, h)()
+	}
+	awaitQuiet()
+	records, containers := recordsOn(h, name), containersOn(h, name)
+	if destroy(h, name, h.Engine.VolumePath(name), how) {
+		r.Tracef("%s: volume %s is %s", h.Name, name, how)
+		a.homeDestroyed(r, h, name, how, records, containers)
+	}
+}
+
+func (a *area) drawReplicaWipe(d *play.Draft) (story.Args, bool) {
+	s, ok := d.Service(a.planned.isReplicated)
+	args := story.NewArgs("volume", s.Volume, "how", play.OneOf(d, emptied, replaced, removed))
+	if ok && d.Chance(0.6) { // The damage matters most if the replica is needed before the next transfer.
+		d.AddStep(story.Step{Wait: d.Between(0, 12*time.Second), Action: "replica-wipe", Args: args})
+		d.Add("home-lost", story.NewArgs("volume", s.Volume, "for", d.Between(20*time.Second, 40*time.Second)))
+		return nil, false
+	}
+	return args, ok
+}
+
+// wipeReplica destroys the first replica of a volume.
+func (a *area) wipeReplica(r *play.Run, args story.Args) {
+	name := args.Get("volume")
+	v, ok := r.State().Volumes.One(store.ByName, name)
+	if !ok || len(v.Copies) == 0 {
+		return
+	}
+	awaitQuiet()
+	if h := r.HostOfNode(v.Copies[0].NodeID); h != nil && destroy(h, replicaPrefix+name, replicaDir(h, name), args.Get("how")) {
+		r.Tracef("%s: the replica of volume %s is %s", h.Name, name, args.Get("how"))
+		a.replicaDestroyed(name)
+	}
+}
+
+// destroy destroys a directory in a Docker volume, and reports whether it could.
+func destroy(h *world.Host, name, dir, how string) bool {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return false
+	}
+	switch how {
+	case removed:
+		containers := containersOn(h, name)
+		if slices.ContainsFunc(containers, func(c engine.Container) bool { return c.Running || c.Started.IsZero() }) {
+			return false
+		}
+		for _, c := range containers {
+			callEngine(h, http.MethodDelete, "/containers/"+c.ID)
+		}
+		return callEngine(h, http.MethodDelete, "/volumes/"+name).Code == http.StatusNoContent
+	case replaced:
+		world.Must(os.RemoveAll(dir))
+		world.Must(os.Mkdir(dir, 0o755))
+	default:
+		for _, entry := range entries {
+			world.Must(os.RemoveAll(filepath.Join(dir, entry.Name())))
+		}
+	}
+	return true
+}
+
+// callEngine sends a request to a host's engine, as the docker command on that host would.
+func callEngine(h *world.Host, method, path string) (response *httptest.ResponseRecorder) {
+	response = httptest.NewRecorder()
+	defer func() {
+		switch failure := recover(); failure {
+		case nil:
+		case http.ErrAbortHandler: // The engine is not running.
+			response.Code = http.StatusServiceUnavailable
+		default:
+			panic(failure)
+		}
+	}()
+	h.Engine.Handler().ServeHTTP(response, httptest.NewRequestWithContext(context.Background(), method, path, nil))
+	return response
+}
+
+func drawPrune(d *play.Draft) (story.Args, bool) {
+	s, ok := d.Service(hasVolume)
+	return sometimes(d, nil, 0.6, "stop", s.Name), ok
+}
+
+// prune does what a nightly "docker system prune --volumes" does on all hosts, with an engine that also prunes named
+// volumes. With "stop", that service is stopped meanwhile.
+func (a *area) prune(r *play.Run, args story.Args) {
+	if args.Has("stop") {
+		defer stopService(r, args.Get("stop"))()
+	}
+	for _, h := range r.Hosts() {
+		for _, c := range h.Engine.Containers() {
+			if !c.Running && !c.Started.IsZero() && slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Volume != "" }) {
+				callEngine(h, http.MethodDelete, "/containers/"+c.ID)
+			}
+		}
+		before := map[string][]string{}
+		for _, name := range volumesOn(h, "*") {
+			before[name] = recordsOn(h, name)
+		}
+		var report volume.PruneReport
+		response := callEngine(h, http.MethodPost, "/volumes/prune?filters="+url.QueryEscape(`{"all":{"true":true}}`))
+		if response.Code == http.StatusOK {
+			world.Must(json.Unmarshal(response.Body.Bytes(), &report))
+		}
+		for _, name := range report.VolumesDeleted {
+			a.pruned(r, h, name, before[name])
+		}
+	}
+}
+
+// pruned checks that a volume that a prune has removed is not one that shoal created to keep data.
+func (a *area) pruned(r *play.Run, h *world.Host, name string, records []string) {
+	r.Tracef("%s: the prune removes volume %s", h.Name, name)
+	a.mu.Lock()
+	isProtected := a.ledger(name).host == h && len(records) > 0 && !a.unprotected[mountOf{h.Name, name}]
+	a.mu.Unlock()
+	_, _, isAside := api.ParseAsideName(name)
+	if isProtected || isAside || strings.HasPrefix(name, replicaPrefix) || strings.HasPrefix(name, api.TrashPrefix) {
+		r.Violationf(dataChecker, "a prune has removed volume %s from %s", name, h.Name)
+	}
+	a.homeDestroyed(r, h, name, removed, records, nil)
+}
+
+func (a *area) drawHomeLost(d *play.Draft) (story.Args, bool) {
+	s, ok := d.Service(a.planned.isReplicated)
+	if !ok {
+		s, ok = d.Service(hasVolume)
+	}
+	args := story.NewArgs("volume", s.Volume, "for", d.Between(15*time.Second, 45*time.Second))
+	if d.Chance(0.5) {
+		args = args.With("cut", true)
+	}
+	if d.Chance(0.4) {
+		args = args.With("failover", d.Between(3*time.Second, 12*time.Second))
+	}
+	return args, ok
+}
+
+// loseHome cuts the power of a volume's home node, or with "cut" its network. With "failover", the operator asks
+// for a failover after that time.
+func loseHome(r *play.Run, args story.Args) {
+	h := homeOf(r, args.Get("volume"))
+	if h == nil {
+		return
+	}
+	until := time.Now().Add(args.Duration("for"))
+	if args.Bool("cut") {
+		defer cutOff(r, h)()
+	} else {
+		defer powerOff(r, h)()
+	}
+	if args.Has("failover") {
+		time.Sleep(args.Duration("failover"))
+		run(r, "volume", "failover", args.Get("volume"))
+	}
+	time.Sleep(time.Until(until))
+}
+
+// powerOff switches a host off until the returned function is called.
+func powerOff(r *play.Run, h *world.Host) (end func()) {
+	if !h.IsOn() {
+		return func() {}
+	}
+	endFault := r.Facts.Begin(play.Fact{Kind: play.Fault, Host: h.Name})
+	h.PowerOff()
+	return func() {
+		time.Sleep(2 * time.Second)
+		if !r.Facts.Holds(play.Fact{Kind: play.Retired, Host: h.Name}) {
+			h.PowerOn()
+		}
+		endFault()
+	}
+}
+
+// cutOff disconnects a host from all others until the returned function is called.
+func cutOff(r *play.Run, h *world.Host) (end func()) {
+	endFault := r.Facts.Begin(play.Fact{Kind: play.Fault, Host: h.Name})
+	others := slices.DeleteFunc(r.Hosts(), func(other *world.Host) bool { return other == h })
+	r.Tracef("%s is cut off", h.Name)
+	for _, other := range others {
+		r.Net.Cut(h.Name, other.Name)
+		r.Net.Cut(other.Name, h.Name)
+	}
+	return func() {
+		r.Tracef("%s is connected again", h.Name)
+		for _, other := range others {
+			r.Net.Mend(h.Name, other.Name)
+			r.Net.Mend(other.Name, h.Name)
+		}
+		endFault()
+	}
+}

@@ -1,0 +1,113 @@
+package volumes
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/world"
+)
+
+// operation is a move, failover, restore or backup as it began.
+type operation struct {
+	api.VolumeOperation
+	began time.Time
+	// source has the records of the data that a backup reads, or that an undelete brings back.
+	source []string
+}
+
+// began notes what an operation starts from.
+func (a *area) began(r *play.Run, view *store.View, l *ledger, v *api.Volume) {
+	op := v.Operation
+	l.operation = operation{VolumeOperation: *op, began: time.Now()}
+	home, to := r.HostOfNode(v.Home), r.HostOfNode(op.To)
+	switch {
+	case op.Kind == api.OperationBackup && home != nil:
+		l.operation.source = recordsOn(home, v.Name)
+	case op.Undelete != "" && to != nil:
+		l.operation.source = recordsOn(to, op.Undelete)
+	case op.Kind == api.OperationFailover && !a.wasFailoverAsked(view, op):
+		r.Reach("event: an automatic failover")
+		checkAutomaticFailover(r, view, v)
+	}
+}
+
+// wasFailoverAsked reports whether a user has asked for the failover of any of the volumes in an operation.
+func (a *area) wasFailoverAsked(view *store.View, op *api.VolumeOperation) bool {
+	for v := range view.Volumes.All() {
+		if v.Operation != nil && v.Operation.ID == op.ID && time.Since(a.ledger(v.Name).failoverAskedAt) < askedWithin {
+			return true
+		}
+	}
+	return false
+}
+
+// checkAutomaticFailover requires that the user's settings allow a failover that no user asked for.
+func checkAutomaticFailover(r *play.Run, view *store.View, v *api.Volume) {
+	if v.Settings().Manual {
+		r.Violationf(dataChecker, "volume %s fails over automatically, although its label %s is manual", v.Name, api.FailoverLabel)
+	}
+	if old, ok := view.Nodes.Get(v.Operation.From); !ok || old.HasLeft() {
+		return
+	}
+	for t := range view.Tasks.By(store.ByNode, v.Operation.From) {
+		s, ok := view.Services.Get(t.ServiceID)
+		serves := t.DesiredState == swarm.TaskStateRunning && t.Status.State == swarm.TaskStateRunning
+		if ok && serves && slices.Contains(v.Services, s.ID) && s.Spec.Labels[api.StayLabel] == "true" && view.Stays(t) {
+			r.Violationf(dataChecker, "volume %s fails over automatically, although the task of %s stays on its node", v.Name, s.Spec.Name)
+		}
+	}
+}
+
+// succeeded checks the files after an operation has reported success.
+func (a *area) succeeded(r *play.Run, l *ledger, v *api.Volume, home *world.Host) {
+	kind := v.Outcome.Kind
+	r.Reach("event: a volume " + string(kind) + " succeeded")
+	records := recordsOn(home, v.Name)
+	canCheck := l.operation.ID == v.Outcome.ID && !l.damage.happenedSince(l.operation.began) &&
+		!r.Facts.HeldSince(l.operation.began, play.Fact{Kind: play.LossAccepted, Volume: l.name, Host: home.Name})
+	if kind == api.OperationBackup {
+		if l.operation.ID == v.Outcome.ID {
+			a.backedUp(r, l, v, records, canCheck)
+		}
+		return
+	}
+	if lost := missing(a.expected(r, l, v, home), records); len(lost) > 0 && canCheck {
+		r.Violationf(dataChecker, "the %s of volume %s reports success, but %s does not have %s", kind, v.Name, home.Name, describe(lost))
+	}
+	if kind == api.OperationMove {
+		l.replace(home, records)
+	} else {
+		l.abandon(home, records)
+	}
+}
+
+// expected returns the records that a move, failover or restore must have brought to the new home.
+func (a *area) expected(r *play.Run, l *ledger, v *api.Volume, home *world.Host) []string {
+	op := l.operation
+	switch {
+	case op.Kind == api.OperationMove && (l.lossAccepted(r) || l.missedByRestore):
+		return nil
+	case op.Kind == api.OperationMove:
+		return l.current
+	case op.Kind == api.OperationFailover:
+		return l.replicas[home]
+	case op.Undelete != "":
+		return op.source
+	case op.Backup == nil || strings.Contains(v.Outcome.Text, api.PartialRestore):
+		return nil
+	}
+	return a.repository(location{op.Backup.Target.URL, op.Source}).backups[wordAfter("backup ", v.Outcome.Text)].records
+}
+
+// wordAfter returns the word that follows a prefix in a message, or "".
+func wordAfter(prefix, message string) string {
+	_, rest, _ := strings.Cut(message, prefix)
+	word, _, _ := strings.Cut(rest, " ")
+	return strings.TrimSuffix(word, ":")
+}
