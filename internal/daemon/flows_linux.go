@@ -11,6 +11,9 @@ import (
 // flows calls the callback for each tracked connection. Containers are always identified by their IPv4
 // addresses, even if the connection uses IPv6.
 func (m *mesh) flows(state *api.NodeState, do func(netkit.Flow)) error {
+	if m.replacedBy != nil {
+		return m.replacedBy.Flows(do)
+	}
 	if err := netkit.IPv4.Flows(do); err != nil || state == nil || !m.ServesIPv6() {
 		return err
 	}

@@ -50,7 +50,8 @@ func choosePlane(want, networkless string, log *zap.Logger) (string, error) {
 // serves the remaining ports.
 type mesh struct {
 	*lb.Mesh
-	networkless string // why this node does not support cluster networks; "" if it does
+	networkless string      // why this node does not support cluster networks; "" if it does
+	replacedBy  KernelPlane // nil if the real kernel is used
 	user        *proxy.Plane
 	http        ReverseProxy
 	asked       *notify.Set // IDs of services that are scaled to zero and that clients are trying to connect to
@@ -69,9 +70,10 @@ func userspace(plane string) func(lb.Port) bool {
 }
 
 // newMesh returns a node's routing mesh. If plane is not nil, it takes the place of the kernel and the userspace proxy.
-func newMesh(dataPlane, networkless string, plane lb.Plane, user *proxy.Plane, http ReverseProxy, asked *notify.Set, log *zap.Logger) *mesh {
+func newMesh(dataPlane, networkless string, plane KernelPlane, user *proxy.Plane, http ReverseProxy, asked *notify.Set, log *zap.Logger) *mesh {
 	if plane != nil {
-		return &mesh{Mesh: lb.New(lb.Compile, plane, routesPlane{http}), user: user, http: http, asked: asked, holds: true, Run: waitUntilCanceled}
+		tables := lb.New(lb.Compile, plane, routesPlane{http})
+		return &mesh{Mesh: tables, replacedBy: plane, user: user, http: http, asked: asked, holds: true, Run: waitUntilCanceled}
 	}
 	if networkless != "" {
 		return &mesh{Mesh: lb.New(lb.CompileRelay, user), networkless: networkless, user: user, http: http, asked: asked, holds: true, Run: waitUntilCanceled}

@@ -20,6 +20,7 @@ import (
 	"shoal/internal/sockets"
 	"shoal/lb"
 	"shoal/lb/router"
+	"shoal/network/netkit"
 	"shoal/network/plugin"
 	"shoal/task/docker"
 	"shoal/task/lease"
@@ -42,7 +43,7 @@ type Platform struct {
 	PluginSocket, PluginSpec string
 	// Plane, if it is not nil, gets the table of the routing mesh. The daemon then sets up no nftables rules,
 	// tunnels or DNS server.
-	Plane lb.Plane
+	Plane KernelPlane
 
 	// These functions start helper processes.
 	OpenSockets func(paths []string, dataDir string) ([]net.Listener, io.Closer, error)
@@ -54,6 +55,13 @@ type Platform struct {
 	Features []api.Feature
 	// Observer is nil, except in the simulation.
 	Observer Observer
+}
+
+// KernelPlane takes the place of the kernel's routing mesh and connection tracking.
+type KernelPlane interface {
+	lb.Plane
+	// Flows calls the callback for each tracked connection.
+	Flows(do func(netkit.Flow)) error
 }
 
 // ReverseProxy is the built-in reverse proxy; see router.Router.

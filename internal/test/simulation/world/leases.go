@@ -91,6 +91,13 @@ func (l *leaseHost) killWatchdog() {
 // KillWatchdog kills the process that enforces the leases of exclusive tasks beside the daemon.
 func (h *Host) KillWatchdog() { h.leases.killWatchdog() }
 
+// EnforcesLeases reports whether the daemon or the watchdog can stop an exclusive task whose lease has expired.
+func (h *Host) EnforcesLeases() bool {
+	h.leases.mu.Lock()
+	defer h.leases.mu.Unlock()
+	return h.leases.stopWatchdog != nil || h.DaemonResponds()
+}
+
 // daemonLeases is a daemon's access to its leaseHost. A paused or killed daemon changes nothing.
 type daemonLeases struct {
 	*leaseHost

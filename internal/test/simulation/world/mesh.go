@@ -3,19 +3,25 @@ package world
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"shoal/cluster/api"
 	"shoal/internal/daemon"
 	"shoal/lb"
+	"shoal/lb/route"
 	"shoal/lb/router"
+	"shoal/network/netkit"
 )
 
 // Mesh is a host's routing mesh and reverse proxy. Like the real ones, it keeps its table while no daemon runs.
 type Mesh struct {
-	host *Host
+	host     *Host
+	counters counters
+	turn     atomic.Int64 // counts the clients, so that each one gets the next backend
 
 	mu     sync.Mutex
 	table  lb.Table
+	routes *route.Table  // nil until a client needs the routes of the current table
 	config router.Config // from the daemon that started last
 }
 
@@ -29,13 +35,35 @@ func (m *Mesh) Table() lb.Table {
 func (m *Mesh) set(table lb.Table) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.table = table
+	m.table, m.routes = table, nil
+}
+
+// routeOf returns the first HTTP route to a service, or nil.
+func (m *Mesh) routeOf(serviceID string) *route.Route {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.routes == nil {
+		var services []route.Service
+		for _, s := range m.table.HTTP {
+			services = append(services, s.Service)
+		}
+		m.routes, _ = route.Compile(services) // The real reverse proxy also leaves out the routes that have problems.
+	}
+	for _, r := range m.routes.Routes() {
+		if r.Service == serviceID {
+			return r
+		}
+	}
+	return nil
 }
 
 // reset forgets everything, as a reboot does.
-func (m *Mesh) reset() { m.set(lb.Table{}) }
+func (m *Mesh) reset() {
+	m.set(lb.Table{})
+	m.counters.reset()
+}
 
-// kernelPlane is a daemon's access to its host's Mesh. It implements lb.Plane.
+// kernelPlane is a daemon's access to its host's Mesh. It implements daemon.KernelPlane.
 type kernelPlane struct{ process *process }
 
 func (k kernelPlane) Apply(_ context.Context, change lb.Change) error {
@@ -48,6 +76,12 @@ func (k kernelPlane) Apply(_ context.Context, change lb.Change) error {
 
 func (k kernelPlane) Clear(ctx context.Context) error { return k.Apply(ctx, lb.Change{}) }
 func (kernelPlane) Differs() (string, error)          { return "", nil }
+
+// Flows lists the connections of clients to the host's tasks, in place of the kernel's connection tracking.
+func (k kernelPlane) Flows(do func(netkit.Flow)) error {
+	k.process.host.Mesh.counters.flows(do)
+	return nil
+}
 
 // reverseProxy implements daemon.ReverseProxy. It has the same table as the kernel.
 type reverseProxy struct{ kernelPlane }
@@ -68,10 +102,10 @@ func (reverseProxy) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (reverseProxy) Stats(context.Context) ([]router.RouteStats, error) {
-	return []router.RouteStats{}, nil
+func (r reverseProxy) Stats(context.Context) ([]router.RouteStats, error) {
+	return r.process.host.Mesh.counters.stats(), nil
 }
 
-func (reverseProxy) Traffic(context.Context, api.RouteQuestion) ([]api.RouteTraffic, error) {
-	return nil, nil
+func (r reverseProxy) Traffic(_ context.Context, q api.RouteQuestion) ([]api.RouteTraffic, error) {
+	return r.process.host.Mesh.counters.traffic(q), nil
 }

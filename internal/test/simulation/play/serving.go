@@ -1,0 +1,146 @@
+package play
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/internal/test/simulation/engine"
+	"shoal/internal/test/simulation/world"
+	"shoal/service/scheduler"
+)
+
+// TaskLabel is the container label that has the ID of the container's task.
+const TaskLabel = "com.docker.swarm.task.id"
+
+// Container is a container and the host that it is on.
+type Container struct {
+	engine.Container
+	Host *world.Host
+}
+
+// Running returns the running containers of the service with a name, on all hosts. The name "" stands for all services.
+func (r *Run) Running(service string) []Container {
+	var found []Container
+	for _, h := range r.Hosts() {
+		for _, c := range h.Engine.Containers() {
+			if name := c.Labels[ServiceLabel]; c.Running && name != "" && (service == "" || service == name) {
+				found = append(found, Container{c, h})
+			}
+		}
+	}
+	return found
+}
+
+// CheckServing returns an error unless the engines run as many ready containers with a service's current spec as the
+// spec asks for. A global service needs one on each active node that meets its constraints. Jobs and stopped services
+// need none, and neither do the slots whose tasks stay on a node that is down. Surplus containers are no error.
+func (r *Run) CheckServing(name string) error {
+	state := r.State()
+	s, ok := state.Services.One(store.ByName, name)
+	if !ok {
+		return fmt.Errorf("service %s does not exist", name)
+	}
+	if IsJob(s) || s.Settings().Stopped {
+		return nil
+	}
+	served := map[string]bool{} // The key is the slot's number, or its node.
+	for t := range state.Tasks.By(store.ByService, s.ID) {
+		if state.StaysOnDownNode(t) {
+			served[SlotOf(t)] = true
+		}
+	}
+	var others []string
+	for _, c := range r.Running(name) {
+		t, known := state.Tasks.Get(c.Labels[TaskLabel])
+		switch {
+		case !known || t.OneOff != nil:
+		case t.Revision != s.Revision || !HasSpec(c.Container, &s.Spec):
+			others = append(others, fmt.Sprintf("; %s on %s has another spec", c.Name, c.Host.Name))
+		case !Ready(c.Container, &s.Spec):
+			others = append(others, fmt.Sprintf("; %s on %s is not ready", c.Name, c.Host.Name))
+		default:
+			served[SlotOf(t)] = true
+		}
+	}
+	if s.Spec.Mode.Global == nil {
+		if want := api.Replicas(s.Spec.Mode); len(served) < want {
+			return fmt.Errorf("service %s has %d of %d ready containers%s", name, len(served), want, strings.Join(others, ""))
+		}
+		return nil
+	}
+	for _, n := range AcceptingNodes(state, &s.Spec) {
+		if !served[n.ID] {
+			return fmt.Errorf("global service %s has no ready container on %s%s", name, n.Description.Hostname, strings.Join(others, ""))
+		}
+	}
+	return nil
+}
+
+// IsJob reports whether the tasks of a service are meant to complete.
+func IsJob(s *api.Service) bool { return api.Job(s.Spec.Mode) || s.Schedule != nil }
+
+// SlotOf returns the number of a task's slot, or the ID of its node if the service is global.
+func SlotOf(t *api.Task) string {
+	if t.Home != "" {
+		return t.Home
+	}
+	return fmt.Sprint(t.Slot)
+}
+
+// HasSpec reports whether a container has the image and the environment variables of a spec. An image ID is accepted
+// for any image, because nodes run images that no registry has by their ID.
+func HasSpec(c engine.Container, spec *swarm.ServiceSpec) bool {
+	wanted := spec.TaskTemplate.ContainerSpec
+	lacks := func(variable string) bool {
+		return !strings.Contains(variable, "{{") && !slices.Contains(c.Env, variable)
+	}
+	return (c.Image == wanted.Image || c.Image == c.ImageID) && !slices.ContainsFunc(wanted.Env, lacks)
+}
+
+// Ready reports whether a container is ready as docs/settings.md defines it, under "When a task is ready".
+func Ready(c engine.Container, spec *swarm.ServiceSpec) bool {
+	switch {
+	case !c.Running || c.Stopping:
+		return false
+	case c.Serving || c.Health == container.Healthy:
+		return true
+	case c.Health != "":
+		return false
+	}
+	// A service may publish a port on which its program never listens, but the port of a route must be open.
+	return !PortsAreChecked(spec) || !c.App.Listens() && !api.RoutesHTTP(spec.Labels)
+}
+
+// PortsAreChecked reports whether nodes wait until the tasks of a spec accept connections.
+func PortsAreChecked(spec *swarm.ServiceSpec) bool {
+	settings, _ := api.ReadSettings(spec.Labels) // The labels of a stored spec are valid.
+	return len(api.ClientPorts(spec)) > 0 && !settings.SkipPortCheck
+}
+
+// AcceptingNodes returns the nodes that are up, are active and meet the constraints of a spec.
+func AcceptingNodes(state *store.View, spec *swarm.ServiceSpec) []*api.Node {
+	var found []*api.Node
+	for n := range state.Nodes.All() {
+		works := n.Status.State == swarm.NodeStateReady && !n.NoEngine
+		if works && n.Spec.Availability == swarm.NodeAvailabilityActive && MeetsConstraints(n, spec) {
+			found = append(found, n)
+		}
+	}
+	return found
+}
+
+// MeetsConstraints reports whether a node meets the placement constraints of a spec.
+func MeetsConstraints(n *api.Node, spec *swarm.ServiceSpec) bool {
+	placement := spec.TaskTemplate.Placement
+	if placement == nil {
+		return true
+	}
+	constraints, err := scheduler.ParseConstraints(placement.Constraints)
+	return err == nil && scheduler.Allow(constraints, n)
+}
