@@ -90,20 +90,20 @@ func newApp() cli.App {
 }
 
 // runSelf implements daemon.SelfRunner within this process. The deployment of a git commit is not confined to
-// the commit's files, and only one runs at a time.
+// the commit's files.
 func (p *process) runSelf(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, args ...string) error {
 	w := p.host.world
-	app, entered := newApp(), false
+	app := newApp()
 	app.EnterCommit = func(dir string) (string, error) {
 		w.workingDir.Lock()
-		entered = true
+		// A deployment needs the working directory only to find its files, which takes no virtual time.
+		time.AfterFunc(time.Nanosecond, func() {
+			Must(os.Chdir(w.Dir("home")))
+			w.workingDir.Unlock()
+		})
 		return "unix://" + filepath.Join(dir, "api.sock"), os.Chdir(filepath.Join(dir, gitapi.Files))
 	}
 	code := app.Run(ctx, append([]string{"shoal"}, args...), stdin, stdout, stderr)
-	if entered {
-		Must(os.Chdir(w.Dir("home")))
-		w.workingDir.Unlock()
-	}
 	if code != 0 {
 		return fmt.Errorf("exit status %d", code)
 	}
