@@ -93,14 +93,15 @@ func SlotOf(t *api.Task) string {
 	return fmt.Sprint(t.Slot)
 }
 
-// HasSpec reports whether a container has the image and the environment variables of a spec. An image ID is accepted
-// for any image, because nodes run images that no registry has by their ID.
+// HasSpec reports whether a container has the image and the environment variables of a spec. A node that has got
+// an image from another node runs it by its name without the digest, or by its ID, so both are accepted.
 func HasSpec(c engine.Container, spec *swarm.ServiceSpec) bool {
 	wanted := spec.TaskTemplate.ContainerSpec
 	lacks := func(variable string) bool {
 		return !strings.Contains(variable, "{{") && !slices.Contains(c.Env, variable)
 	}
-	return (c.Image == wanted.Image || c.Image == c.ImageID) && !slices.ContainsFunc(wanted.Env, lacks)
+	name, _, _ := strings.Cut(wanted.Image, "@")
+	return slices.Contains([]string{wanted.Image, name, c.ImageID}, c.Image) && !slices.ContainsFunc(wanted.Env, lacks)
 }
 
 // Ready reports whether a container is ready as docs/settings.md defines it, under "When a task is ready".
