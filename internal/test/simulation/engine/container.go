@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -178,12 +179,16 @@ func (e *Engine) listContainers(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := r.flag("all") || filter.Contains("status")
+	limit, _ := strconv.Atoi(r.query("limit")) // Without the parameter, there is no limit.
+	all := r.flag("all") || filter.Contains("status") || limit > 0
 	list := []container.Summary{}
 	for _, c := range slices.Backward(e.containers) {
 		if (all || c.process != nil) && c.matches(filter) {
 			list = append(list, c.summary())
 		}
+	}
+	if limit > 0 {
+		list = list[:min(limit, len(list))]
 	}
 	return list, nil
 }
