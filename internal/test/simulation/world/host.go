@@ -44,6 +44,8 @@ type Host struct {
 	noEngine atomic.Bool
 	booted   atomic.Pointer[time.Time]
 	features atomic.Pointer[[]api.Feature]
+
+	unplugged atomic.Bool
 }
 
 // AddHost adds a host that is switched off and has empty disks. Hosts are named h1, h2 and so on.
@@ -82,11 +84,11 @@ func (h *Host) observeEngine(event engine.Event) {
 // runDir returns the directory that takes the place of /run on this host.
 func (h *Host) runDir() string { return filepath.Join(h.dir, "run") }
 
-// PowerOn boots the host, and starts its engine and its daemon.
+// PowerOn boots the host, and starts its engine and its daemon, unless the host is unplugged.
 func (h *Host) PowerOn() {
 	h.changing.Lock()
 	defer h.changing.Unlock()
-	if !h.off.Swap(false) {
+	if h.IsUnplugged() || !h.off.Swap(false) {
 		return
 	}
 	h.world.Tracef("%s boots", h.Name)
