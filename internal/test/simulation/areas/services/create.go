@@ -1,0 +1,177 @@
+package services
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+)
+
+// maxServices limits the services that this area adds to a story, because each one costs processor time.
+const maxServices = 5
+
+func (a *area) createActions() []play.Action {
+	return []play.Action{
+		{Name: "service-create", Weight: 5, Draw: drawCreate, Do: a.create},
+		{Name: "service-remove", Weight: 1, Draw: drawRemove, Do: remove},
+	}
+}
+
+func begin(d *play.Draft) {
+	for range 1 + d.IntN(2) {
+		if args, ok := drawCreate(d); ok {
+			d.Add("service-create", args)
+		}
+	}
+}
+
+// drawCreate draws a new service. Its name says what kind it is, and may be that of a removed service.
+func drawCreate(d *play.Draft) (story.Args, bool) {
+	if len(d.Services) >= maxServices {
+		return nil, false
+	}
+	kind := play.OneOf(d, "web", "web", "web", "web", "web", "agent", "single", "single", "job", "cron", "auto", "sleepy")
+	s := play.Service{Global: kind == "agent", Job: kind == "job" || kind == "cron"}
+	for number := 1; s.Name == "" || slices.ContainsFunc(d.Services, func(o play.Service) bool { return o.Name == s.Name }); number++ {
+		s.Name = fmt.Sprint(kind, number)
+	}
+	args := story.NewArgs("name", s.Name, "image", "web:1")
+	switch kind {
+	case "web":
+		args = drawUpdateSettings(d, args.With("replicas", play.OneOf(d, 1, 1, 2, 3)))
+	case "agent":
+		args = drawUpdateSettings(d, args.With("mode", "global"))
+	case "single":
+		args = args.With("shoal.exclusive", true)
+		if d.Chance(0.3) {
+			args = args.With("shoal.exclusive.lease", play.OneOf(d, "4s", "20s"))
+		}
+	case "job", "cron":
+		args = drawJob(d, &s, args, kind == "cron")
+	case "auto":
+		args = drawAutoscaler(d, args)
+	case "sleepy":
+		args = args.With("shoal.autoscale", "0-2").With("shoal.idle", "10s")
+		if d.Chance(0.3) {
+			args = args.With("shoal.wake.except", "192.0.2.7")
+		}
+	}
+	if !s.Job {
+		args = drawClients(d, args)
+	}
+	d.Services = append(d.Services, s)
+	return maybeDetach(d, drawPlacement(d, args)), true
+}
+
+func drawJob(d *play.Draft, s *play.Service, args story.Args, scheduled bool) story.Args {
+	s.Global = d.Chance(0.25)
+	args = args.With("image", "job:1").With("app", play.OneOf(d, "run=1s", "run=4s", "run=12s", "run=12s", "run=2s,exit=1"))
+	if s.Global {
+		args = args.With("mode", "global-job")
+	} else {
+		args = args.With("mode", "replicated-job").With("replicas", play.OneOf(d, 1, 1, 3)).With("max-concurrent", play.OneOf(d, 1, 2))
+	}
+	if d.Chance(0.25) {
+		args = args.With("restart-condition", "none")
+	}
+	if !scheduled {
+		return args
+	}
+	args = args.With("schedule", play.OneOf(d, "@every 10s", "*/20 * * * * *"))
+	if d.Chance(0.5) {
+		args = args.With("shoal.schedule.overlap", play.OneOf(d, "replace", "allow"))
+	}
+	if d.Chance(0.3) {
+		args = args.With("shoal.schedule.deadline", "15s").With("shoal.schedule.timezone", "Europe/Berlin")
+	}
+	return args
+}
+
+func drawAutoscaler(d *play.Draft, args story.Args) story.Args {
+	args = args.With("shoal.autoscale", "1-3").With("shoal.autoscale.cooldown", "10s")
+	return withOneOf(d, args,
+		nil,
+		[]any{"shoal.autoscale.cpu", "50%", "shoal.autoscale.memory", "80%"},
+		[]any{"shoal.autoscale.connections", 3},
+		[]any{"shoal.autoscale.schedule", "00:00-12:00 2-3; 2-4"},
+	)
+}
+
+// drawClients draws how clients reach a service, and how its nodes find out that it is ready.
+func drawClients(d *play.Draft, args story.Args) story.Args {
+	port := 8100 + d.IntN(900)
+	switch d.IntN(10) {
+	case 0, 1, 2:
+		args = args.With("port", port)
+	case 3:
+		label := play.OneOf(d, story.Arg{Key: "shoal.host-ip", Value: "127.0.0.1"}, story.Arg{Key: "shoal.proxy-protocol", Value: "v2"})
+		args = append(args.With("port", port), label)
+	case 4, 5, 6:
+		args = args.With("shoal.http", args.Get("name")+".test")
+	case 7:
+		args = args.With("host-port", port)
+	}
+	if d.Chance(0.25) {
+		args = args.With("health", "1s")
+	}
+	if d.Chance(0.25) {
+		args = args.With("app", play.OneOf(d, "ready=4s", "ready=4s", "stop=3s"))
+	}
+	if d.Chance(0.25) {
+		args = withRareSetting(d, args)
+	}
+	return args
+}
+
+// drawPlacement draws where the tasks of a service may run, and the objects that they use.
+func drawPlacement(d *play.Draft, args story.Args) story.Args {
+	switch d.IntN(10) {
+	case 0, 1:
+		args = args.With("on", d.Host())
+	case 2:
+		args = args.With("constraint", play.OneOf(d, "node.role==worker", "node.labels.zone!=west"))
+	}
+	for _, kind := range []string{"network", "secret", "config"} {
+		if d.Chance(0.2) {
+			args = args.With(kind, "app-"+kind)
+		}
+	}
+	return args
+}
+
+func (a *area) create(r *play.Run, step story.Args) {
+	// The objects may exist already. Their creation then fails, which does no harm.
+	if step.Has("network") {
+		shoal(r, "network", "create", "--driver", "overlay", step.Get("network"))
+	}
+	for _, kind := range []string{"secret", "config"} {
+		if step.Has(kind) {
+			a.writeFile(r, kind, "create", step.Get(kind))
+		}
+	}
+	name, marker := step.Get("name"), a.newVariable()
+	args := []string{"service", "create", "--name", name, "--quiet", "--label", areaLabel + "=true", "--env", marker}
+	args = append(append(args, flagsOf(r, step, false)...), r.Image(step.Get("image")))
+	a.run(r, step, change{name, args, hasVariable(marker)})
+}
+
+// newVariable returns an environment variable that no spec has had before.
+func (a *area) newVariable() string { return fmt.Sprint("CHANGE=", a.serial.Add(1)) }
+
+func hasVariable(variable string) func(*swarm.ServiceSpec) bool {
+	return func(spec *swarm.ServiceSpec) bool {
+		return slices.Contains(spec.TaskTemplate.ContainerSpec.Env, variable)
+	}
+}
+
+// drawRemove leaves the services with volumes or stacks to the areas that know what their removal means.
+func drawRemove(d *play.Draft) (story.Args, bool) {
+	s, found := d.Service(func(s play.Service) bool { return s.Stack == "" && s.Volume == "" })
+	d.Forget(func(o play.Service) bool { return found && o == s })
+	return story.NewArgs("name", s.Name), found
+}
+
+func remove(r *play.Run, step story.Args) { shoal(r, "service", "rm", step.Get("name")) }
