@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
@@ -208,6 +210,10 @@ func (p *planner) planReleasedServices(released []api.RollbackService) (checks [
 func (a *applier) restoreService(ctx context.Context, op Operation) (applied, error) {
 	if op.Verb == VerbKeep {
 		a.emit(ServiceUnchanged{Name: op.Name, ID: op.ID})
+		if u := op.had.UpdateStatus; u != nil && u.State == swarm.UpdateStateUpdating {
+			// An earlier rollback or deployment started this update, but its result counts as the result of this rollback.
+			return applied{id: op.ID, changed: true}, nil
+		}
 		return applied{id: op.ID, before: op.had.UpdateStatus}, nil
 	}
 	a.emit(Writing{Operation: op})
