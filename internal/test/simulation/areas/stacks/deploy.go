@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
@@ -87,10 +88,8 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 	if !ok {
 		return false
 	}
-	op := a.beginOperation(name, operation{ordered: true, scales: true, retries: args.Get("flag") == "retry-images", prunes: func(service string) bool {
-		return args.Bool("prune") && !slices.Contains(f.serviceKeys(), strings.TrimPrefix(service, name+"_"))
-	}})
-	before, worked := takeSnapshot(r, name), a.works(f)
+	op := a.beginOperation(name, operation{ordered: true, retries: args.Get("flag") == "retry-images"})
+	before, worked := a.takeSnapshot(r, name, op), a.works(f)
 	outcome := r.Manager().Run(world.Command{Args: command, Timeout: args.Duration("interrupt")})
 	a.endOperation(op)
 
@@ -100,17 +99,20 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 	case f.isRefused() && outcome.OK():
 		r.Violationf(deploymentChecker, "%s, although the file has the flaw %q", claim, f.flaw)
 	case f.isRefused():
-		a.checkUnchanged(r, claim, op, before)
+		a.checkUnchanged(r, claim, before)
 	case waited:
 		a.checkDeployed(r, claim, op, f)
 	case outcome.Code != 0 && !outcome.Interrupted && worked && !excused && a.mustSucceed(r, op, args, outcome):
 		r.Violationf(deploymentChecker, "%s, although the file is good and nothing has interfered: %s", claim, outcome)
 	}
+	if waited && args.Bool("prune") && !excused {
+		checkPruned(r, claim, f, name)
+	}
 	a.edit(name, func(s *stack) {
 		if waited {
 			op.deployed, s.lastGood = &f, &f
 		}
-		isCertain := !excused && !op.overlapped && !outcome.Interrupted && !args.Bool("detach") && !args.Has("flag") && !args.Has("via")
+		isCertain := !excused && !op.overlapped && !outcome.Interrupted && !args.Bool("detach") && !args.Has("flag") && args.Get("via") != "oci"
 		s.releases = s.releases.afterDeployment(f, outcome.OK(), isCertain)
 	})
 	a.checkLaterWins(r, op)
@@ -134,6 +136,16 @@ func (a *area) checkDeployed(r *play.Run, claim string, op *operation, f file) {
 		return // The command follows a service to whichever version a later change has given it.
 	}
 	a.checkServing(r, claim, a.wantsOfFile(r.State(), f, op.stack), excused || isEndingPreview(r, op.stack))
+}
+
+// checkPruned requires that a stack has no other services than those of a file.
+func checkPruned(r *play.Run, claim string, f file, name string) {
+	for s := range r.State().Services.By(store.ByStack, name) {
+		// A canary that was started by hand stays as long as its service.
+		if !slices.Contains(f.serviceKeys(), strings.TrimPrefix(s.Spec.Name, name+"_")) && s.Spec.Labels[api.CanaryOfLabel] == "" {
+			r.Violationf(deploymentChecker, "%s, but has not pruned %s", claim, s.Spec.Name)
+		}
+	}
 }
 
 // prepareCommand writes the files, runs the commands that come before the deployment, and returns the arguments of the deployment.
@@ -233,10 +245,8 @@ func (a *area) drawPlan(d *play.Draft) (story.Args, bool) {
 func (a *area) plan(r *play.Run, args story.Args) {
 	f := fileOf(args)
 	path := filepath.Join(writeFolder(r, a.render(r, f, f.stack)), composeFile)
-	op := a.beginOperation(f.stack, operation{})
-	before := takeSnapshot(r, f.stack)
+	before := a.takeSnapshot(r, f.stack, nil)
 	r.Shoal("stack", "config", "--compose-file", path)
 	r.Shoal("stack", "plan", "--prune", "--compose-file", path, f.stack)
-	a.endOperation(op)
-	a.checkUnchanged(r, "stack "+f.stack+" was only planned", op, before)
+	a.checkUnchanged(r, "stack "+f.stack+" was only planned", before)
 }

@@ -28,6 +28,9 @@ func (a *area) drawFile(d *play.Draft, name string) file {
 	} else {
 		f = a.drawNextFile(d, name)
 	}
+	if len(a.drafts[name]) > 0 && f.has(withLatest) && d.Chance(0.4) { // CI pushes an image between two changes of the files.
+		d.Add("stack-image-push", a.drawLatest(d, name).args().With("webhook", true))
+	}
 	a.drafts[name] = append(a.drafts[name], f)
 	d.Forget(func(s play.Service) bool { return s.Stack == name })
 	for _, key := range f.serviceKeys() {
@@ -78,7 +81,7 @@ func (a *area) drawNextFile(d *play.Draft, name string) file {
 	if d.Chance(0.1) {
 		return play.OneOf(d, a.drafts[name]...) // The same file again, or a revert.
 	}
-	if f.flaw == "" && (f.has(withBuild) || f.has(withLatest)) && d.Chance(0.3) {
+	if f.flaw == "" && (f.has(withBuild) && d.Chance(0.2) || f.has(withLatest) && d.Chance(0.5)) {
 		f.readme++
 		return f
 	}

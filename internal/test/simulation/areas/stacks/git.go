@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"shoal/cluster/api"
@@ -128,10 +127,8 @@ func (a *area) follow(r *play.Run, args story.Args) {
 			command = append(command, "--"+flag)
 		}
 	}
-	a.edit(gitStack, func(s *stack) { s.followed = true })
 	op := a.beginOperation(gitStack, operation{})
-	before, worked := takeSnapshot(r, gitStack), a.works(head.file)
-	before.isChanging = before.isChanging || deploysFromGit(r.State(), gitStack, op.began)
+	worked := a.works(head.file)
 	outcome := r.Shoal(command...)
 	a.endOperation(op)
 	claim := fmt.Sprintf("the deployment of commit %s (%s) has exited with %d", api.ShortCommit(head.hash), head.file.version, outcome.Code)
@@ -141,8 +138,6 @@ func (a *area) follow(r *play.Run, args story.Args) {
 		a.checkDeployed(r, claim, op, head.file)
 	case worked && a.commitMustWork(r) && !a.isExcused(r, op):
 		r.Violationf(deploymentChecker, "%s, although the commit is good and nothing has interfered: %s", claim, outcome)
-	case strings.Contains(outcome.Stderr, "Nothing was changed"):
-		a.checkUnchanged(r, claim, op, before)
 	}
 }
 

@@ -105,9 +105,14 @@ func (a *area) drawPush(d *play.Draft) (story.Args, bool) {
 	}
 	f := file{stack: name, version: version{code: a.lastDraft(name).code}, flaw: flawMissing}
 	if a.lastDraft(name).has(withLatest) {
-		f.code, f.parts, f.flaw = a.newVersion(), withLatest, play.OneOf(d, "", flawCrash)
+		f = a.drawLatest(d, name)
 	}
 	return withIf(f.args(), d.Chance(0.7), "webhook", true), true
+}
+
+// drawLatest returns a file that stands for the next image of a tag that moves.
+func (a *area) drawLatest(d *play.Draft, name string) file {
+	return file{stack: name, version: version{code: a.newVersion()}, parts: withLatest, flaw: play.OneOf(d, "", flawCrash)}
 }
 
 // pushImage does what a CI job does: it pushes an image, and may then call the stack's webhook.

@@ -31,9 +31,7 @@ type stack struct {
 	rolledBackAt time.Time
 	// wasRemoved is set once the operator has begun to remove the stack.
 	wasRemoved bool
-	// followed is set once the stack has been deployed from git.
-	followed bool
-	releases releases
+	releases   releases
 	// lastGood is the last file that was deployed successfully, or nil after the stack's removal.
 	lastGood *file
 }
@@ -42,9 +40,6 @@ type stack struct {
 type operation struct {
 	// ordered is set for deployments, rollbacks and removals by hand, of which the one that began later wins.
 	ordered bool
-	// prunes says whether the operation may remove a service, and scales is set if it may lower the number of replicas.
-	prunes func(service string) bool
-	scales bool
 	// retries is set if the operation may deploy an image that was rolled back.
 	retries bool
 

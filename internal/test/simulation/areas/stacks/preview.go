@@ -9,6 +9,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
 )
 
 const previewName = "pr"
@@ -25,8 +26,16 @@ func (a *area) drawPreview(d *play.Draft) (story.Args, bool) {
 	return f.args().With("preview", previewName).With("ttl", play.OneOf(d, "25s", "40s", "1h")), true
 }
 
-// acceptEndOfPreview declares that the services and volumes of a preview environment may go, if its time is over or the
-// operator is removing it. It runs under a store's lock.
+func (a *area) watchPreviews(r *play.Run) {
+	r.Hooks.Change = append(r.Hooks.Change, func(_ *world.Host, _, now api.Object) {
+		if p, _ := now.(*api.StackPreview); p != nil && p.Ending {
+			a.acceptEndOfPreview(r, p)
+		}
+	})
+}
+
+// acceptEndOfPreview requires that the time of a preview environment is over or that the operator is removing it, and
+// declares that its volumes may go. It runs under a store's lock.
 func (a *area) acceptEndOfPreview(r *play.Run, p *api.StackPreview) {
 	s := a.known(p.Stack)
 	if s.last == nil {
@@ -35,9 +44,6 @@ func (a *area) acceptEndOfPreview(r *play.Run, p *api.StackPreview) {
 	// The last deployment may have failed before it could extend the time, so only the cluster knows the end.
 	if time.Now().Before(p.Until) && !s.wasRemoved && !r.Facts.HeldSince(time.Time{}, play.Fact{Kind: play.Fault}) {
 		r.Violationf(deploymentChecker, "the preview environment %s is removed %s before its time", p.Stack, time.Until(p.Until))
-	}
-	for _, key := range []string{"web", "worker", "db", "migrate"} {
-		time.AfterFunc(stopsWithin, r.Facts.Begin(play.Fact{Kind: play.StopAsked, Service: p.Stack + "_" + key}))
 	}
 	for _, volume := range p.Volumes {
 		r.Facts.Begin(play.Fact{Kind: play.LossAccepted, Volume: volume})

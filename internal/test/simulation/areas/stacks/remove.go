@@ -46,7 +46,7 @@ func (a *area) remove(r *play.Run, args story.Args) {
 		command = append(command, "--detach=false")
 	}
 	a.edit(name, func(s *stack) { s.wasRemoved = true })
-	op := a.beginOperation(name, operation{ordered: true, prunes: everyService})
+	op := a.beginOperation(name, operation{ordered: true})
 	outcome := r.Shoal(command...)
 	a.endOperation(op)
 	a.edit(name, func(s *stack) {

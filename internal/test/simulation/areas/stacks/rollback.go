@@ -52,9 +52,18 @@ func (a *area) rollbackActions() []play.Action {
 }
 
 func (a *area) drawRollback(d *play.Draft) (story.Args, bool) {
-	name, ok := a.drawStack(d, func(name string) bool { return len(a.drafts[name]) > 1 || d.Chance(0.1) })
+	name, ok := a.drawStack(d, nil)
 	if !ok {
 		return nil, false
+	}
+	// Most rollbacks follow deployments that ran alone, because only then is the target of the rollback known.
+	if isDeployedByHand(name) && d.Chance(0.6) {
+		f := a.drawFile(d, name)
+		d.Add("stack-deploy", f.args())
+		if f.has(withBuild) && d.Chance(0.5) {
+			f.readme++
+			d.Add("stack-deploy", f.args())
+		}
 	}
 	args := story.NewArgs("stack", name)
 	switch d.IntN(10) {
@@ -77,18 +86,18 @@ func (a *area) rollBack(r *play.Run, args story.Args) {
 	if args.Bool("detach") {
 		command = append(command, "--detach")
 	}
-	op := a.beginOperation(name, operation{ordered: true, prunes: everyService, scales: true, retries: true})
+	op := a.beginOperation(name, operation{ordered: true, retries: true})
 	var known releases
 	a.edit(name, func(s *stack) {
 		known, s.releases, s.rolledBackAt = s.releases, releases{}, time.Now()
 	})
-	before := takeSnapshot(r, name)
+	before := a.takeSnapshot(r, name, op)
 	outcome := r.Manager().Run(world.Command{Args: command, Timeout: args.Duration("interrupt")})
 	a.endOperation(op)
 
 	claim := fmt.Sprintf("the rollback of %s has exited with %d", name, outcome.Code)
 	if strings.Contains(outcome.Stderr, "nothing was changed") || strings.Contains(outcome.Stderr, "has no release") {
-		a.checkUnchanged(r, claim, op, before)
+		a.checkUnchanged(r, claim, before)
 	}
 	a.checkLaterWins(r, op)
 	if a.isExcused(r, op) || outcome.Interrupted {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"shoal/cluster/api"
@@ -16,10 +17,7 @@ import (
 	"shoal/internal/test/simulation/world"
 )
 
-const (
-	taskLabel      = "com.docker.swarm.task.id"
-	serviceIDLabel = "com.docker.swarm.service.id"
-)
+const serviceIDLabel = "com.docker.swarm.service.id"
 
 // want is what a service should be serving.
 type want struct {
@@ -94,6 +92,10 @@ func (a *area) checkServing(r *play.Run, claim string, wants []want, excused boo
 }
 
 func isServing(r *play.Run, w want) error {
+	s, exists := r.State().Services.One(store.ByName, w.service)
+	if !exists {
+		return fmt.Errorf("the service %s does not exist", w.service)
+	}
 	serving := 0
 	for _, c := range containersOf(r, w.service) {
 		if !w.accepts(versionOf(c)) {
@@ -104,7 +106,7 @@ func isServing(r *play.Run, w want) error {
 				return errors.Join(fmt.Errorf("%s in container %s has the content %q instead of %d", path, c.Name, content, w.settings), err)
 			}
 		}
-		if c.Serving || !c.App.Listens() {
+		if play.Ready(c, &s.Spec) && !crashesAtOnce(c) {
 			serving++
 		}
 	}
@@ -112,6 +114,10 @@ func isServing(r *play.Run, w want) error {
 		return fmt.Errorf("only %d of %d containers of %s serve", serving, w.replicas, w.service)
 	}
 	return nil
+}
+
+func crashesAtOnce(c engine.Container) bool {
+	return c.App.Kind == engine.Crash && c.App.Run < c.App.Ready
 }
 
 func (a *area) hasRun(w want) error {
@@ -125,8 +131,8 @@ func (a *area) hasRun(w want) error {
 
 func readMounted(c engine.Container, path string) (string, error) {
 	for _, m := range slices.Backward(c.Mounts) {
-		if len(path) >= len(m.Target) && path[:len(m.Target)] == m.Target {
-			content, err := os.ReadFile(m.Source + path[len(m.Target):])
+		if below, ok := strings.CutPrefix(path, m.Target); ok {
+			content, err := os.ReadFile(m.Source + below)
 			return string(content), err
 		}
 	}
@@ -136,14 +142,10 @@ func readMounted(c engine.Container, path string) (string, error) {
 // containersOf returns the containers of a service that run and have not been told to stop, except for one-off tasks.
 func containersOf(r *play.Run, service string) (found []engine.Container) {
 	v := r.State()
-	for _, h := range r.Hosts() {
-		for _, c := range h.Engine.Containers() {
-			if c.Labels[play.ServiceLabel] != service || !c.Running || c.Stopping || isRetired(r, h) {
-				continue
-			}
-			if t, ok := v.Tasks.Get(c.Labels[taskLabel]); !ok || t.OneOff == nil {
-				found = append(found, c)
-			}
+	for _, c := range r.Running(service) {
+		t, isKnown := v.Tasks.Get(c.Labels[play.TaskLabel])
+		if !c.Stopping && !isRetired(r, c.Host) && (!isKnown || t.OneOff == nil) {
+			found = append(found, c.Container)
 		}
 	}
 	return found
@@ -167,7 +169,7 @@ func (a *area) watchContainers(r *play.Run) {
 				askedToStop[c.ID] = true
 			case engine.Exited:
 				// A container that crashes before it listens excuses nothing: no deployment of its image may succeed.
-				if !askedToStop[c.ID] && c.App.Kind != engine.Job && (c.App.Kind != engine.Crash || c.App.Run >= c.App.Ready) {
+				if !askedToStop[c.ID] && c.App.Kind != engine.Job && !crashesAtOnce(c) {
 					s.crashedAt = time.Now()
 				}
 			}

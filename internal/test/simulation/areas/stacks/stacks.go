@@ -65,7 +65,7 @@ func New() play.Area {
 			a.watchContainers(r)
 			a.watchMigrations(r)
 			a.watchRolledBackImages(r)
-			a.declareStops(r)
+			a.watchPreviews(r)
 		},
 		Started: func(*play.Run) { a.forgetDisturbances() },
 		Settled: func(r *play.Run) error {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -15,14 +16,20 @@ import (
 
 // snapshot is the desired state of a stack at one moment.
 type snapshot struct {
+	stack   string
+	at      time.Time
+	last    *operation        // the operation that had begun last
 	objects map[string]string // by kind and name
-	// isChanging is set if the cluster may change a spec by itself, as by rolling back an update that is in progress.
+	// isChanging is set if another operation is running, or if the cluster may change a spec automatically, as by rolling
+	// back an update that is in progress.
 	isChanging bool
 }
 
-func takeSnapshot(r *play.Run, stack string) snapshot {
-	v := r.State()
-	taken := snapshot{objects: map[string]string{}}
+// takeSnapshot returns the state of a stack before a command. own is the command's operation, or nil.
+func (a *area) takeSnapshot(r *play.Run, stack string, own *operation) snapshot {
+	v, known := r.State(), a.known(stack)
+	taken := snapshot{stack: stack, at: time.Now(), last: known.last, objects: map[string]string{}}
+	taken.isChanging = slices.ContainsFunc(known.running, func(op *operation) bool { return op != own })
 	for s := range v.Services.By(store.ByStack, stack) {
 		taken.objects["service "+s.Spec.Name] = s.ID + encode(s.Spec)
 		isUpdating := s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStateUpdating || s.Hold != nil
@@ -39,14 +46,18 @@ func takeSnapshot(r *play.Run, stack string) snapshot {
 	return taken
 }
 
-// checkUnchanged requires that an operation has left the services, secrets and configs of its stack as they were.
-func (a *area) checkUnchanged(r *play.Run, claim string, op *operation, before snapshot) {
-	if before.isChanging || a.status(op).overlapped || a.isExcused(r, op) || deploysFromGit(r.State(), op.stack, op.began) || isEndingPreview(r, op.stack) {
+// checkUnchanged requires that a command has left the services, secrets and configs of its stack as they were.
+func (a *area) checkUnchanged(r *play.Run, claim string, before snapshot) {
+	v, name := r.State(), before.stack
+	if before.isChanging || a.known(name).last != before.last || a.isDisturbed(r, name, before.at) {
+		return
+	}
+	if a.updatesAutomatically(v, name, before.at) || deploysFromGit(v, name, before.at) || isEndingPreview(r, name) {
 		return
 	}
 	r.Reach("check: a refusal changes nothing")
-	if name := firstDifference(before.objects, takeSnapshot(r, op.stack).objects); name != "" {
-		r.Violationf(deploymentChecker, "%s and must have changed nothing, but %s has changed", claim, name)
+	if changed := firstDifference(before.objects, a.takeSnapshot(r, name, nil).objects); changed != "" {
+		r.Violationf(deploymentChecker, "%s and must have changed nothing, but %s has changed", claim, changed)
 	}
 }
 

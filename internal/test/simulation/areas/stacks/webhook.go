@@ -71,9 +71,7 @@ func (a *area) webhookOf(r *play.Run, args story.Args) (webhook, bool) {
 
 func (a *area) removeWebhook(r *play.Run, args story.Args) {
 	r.Shoal("hook", "ls")
-	op := a.beginOperation(ownerOfWebhook(r.State(), args), operation{})
 	r.Shoal("hook", "rm", targetOf(args))
-	a.endOperation(op)
 }
 
 func ownerOfWebhook(v *store.View, args story.Args) string {
@@ -107,8 +105,9 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 	_, isFollowed := v.GitStacks.One(store.ByName, args.Get("stack"))
 	isFollowed = isFollowed && args.Get("stack") == gitStack
 	claim := fmt.Sprintf("the webhook of %s has reported success", targetOf(args))
+	_, exists := v.Hooks.Get(hook.id)
 	switch {
-	case result.State != api.HookSucceeded && !errdefs.IsConflict(err):
+	case !exists || result.State != api.HookSucceeded && !errdefs.IsConflict(err):
 		a.edit(op.stack, func(s *stack) { s.calledAt = time.Now() }) // The update may go on.
 	case a.isExcused(r, op):
 	case isFollowed && err == nil:
