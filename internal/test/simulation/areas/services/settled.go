@@ -181,14 +181,18 @@ func (a *area) waitsForVolume(t *task) bool {
 		return false
 	}
 	isCanary := t.spec.Labels[api.CanaryOfLabel] != ""
+	homes := map[string]bool{} // A task waits for a user if its volumes are on different nodes.
 	return slices.ContainsFunc(api.VolumeMounts(t.ServiceID, t.spec, t.Slot), func(m api.VolumeMount) bool {
 		v, exists := a.state.Volumes.One(store.ByName, m.Name)
 		if !exists {
 			return false
 		}
+		if v.Home != "" {
+			homes[v.Home] = true
+		}
 		isHome := func(n *api.Node) bool { return n.ID == v.Home }
 		homeRefuses := v.Home != "" && !slices.ContainsFunc(play.AcceptingNodes(a.state, t.spec), isHome)
-		return homeRefuses || isCanary || v.Problem != "" || v.Lost != "" || len(v.Conflict) > 0
+		return homeRefuses || len(homes) > 1 || isCanary || v.Problem != "" || v.Lost != "" || len(v.Conflict) > 0
 	})
 }
 
