@@ -102,7 +102,7 @@ func ReadSettings(labels map[string]string) (Settings, error) {
 		}
 		names = append(names, HTTPLabel)
 		label := slices.Min(slices.Collect(maps.Keys(unknown)))
-		if slices.Contains(volumeLabels(), label) {
+		if slices.Contains(VolumeSettingLabels(), label) {
 			return s, fmt.Errorf("label %q is a setting of a volume: put it under the volume's labels, or in volume-label of --mount", label)
 		}
 		if slices.Contains(NodeSettingLabels(), label) {

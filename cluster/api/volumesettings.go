@@ -76,7 +76,8 @@ type VolumeSettings struct {
 	Trash time.Duration
 }
 
-func volumeLabels() []string {
+// VolumeSettingLabels returns the names of the volume labels that shoal interprets.
+func VolumeSettingLabels() []string {
 	return []string{
 		HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel,
 		BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel,
@@ -180,10 +181,10 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 		if slices.ContainsFunc(KnownSettings, func(k Setting) bool { return k.Label == label }) {
 			return errors.New("this label is a setting of a service, not of a volume: put it under deploy.labels, or in --label")
 		}
-		if near := nearest.Word(label, volumeLabels()); near != "" {
+		if near := nearest.Word(label, VolumeSettingLabels()); near != "" {
 			return errors.New("no such volume setting; did you mean " + near + "?")
 		}
-		return errors.New("no such volume setting; the valid settings are " + strings.Join(volumeLabels(), ", "))
+		return errors.New("no such volume setting; the valid settings are " + strings.Join(VolumeSettingLabels(), ", "))
 	}
 	s.Home = true
 	return nil

@@ -30,26 +30,29 @@ const (
 	BackupEvery = api.SettingPrefix + "backup-every"
 )
 
+// ClusterSettingLabels returns the names of the cluster labels that shoal interprets.
+func ClusterSettingLabels() []string {
+	general := []string{
+		allowPrivileged,
+		acmeURL,
+		acmeEmail,
+		acmeRoot,
+		TraefikLabels,
+		api.TrustedProxiesLabel,
+		api.OIDCLabel,
+		BackupEvery,
+		api.ImageGCLabel,
+		api.ImageLimitLabel,
+		api.ConsoleLabel,
+		api.AddressesLabel,
+		api.VolumeHomesLabel,
+	}
+	return slices.Concat(general, audit.Labels(), []string{api.DownAfterLabel})
+}
+
 // ValidateClusterLabels rejects unknown settings of the cluster.
 func ValidateClusterLabels(labels map[string]string) error {
-	known := append(
-		[]string{
-			allowPrivileged,
-			acmeURL,
-			acmeEmail,
-			acmeRoot,
-			TraefikLabels,
-			api.TrustedProxiesLabel,
-			api.OIDCLabel,
-			BackupEvery,
-			api.ImageGCLabel,
-			api.ImageLimitLabel,
-			api.ConsoleLabel,
-			api.AddressesLabel,
-			api.VolumeHomesLabel,
-		},
-		audit.Labels()...)
-	known = append(known, api.DownAfterLabel)
+	known := ClusterSettingLabels()
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		if strings.HasPrefix(label, api.SettingPrefix) && !slices.Contains(known, label) {
 			return Invalid("label %q: no such swarm setting; the valid settings are %s", label, strings.Join(known, ", "))
