@@ -201,3 +201,33 @@ func TestAnsweredCallersShareAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestObserveUpdatesOfABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		type key struct{}
+		const updates = 5
+		l := newSlowLog()
+		var observed sync.Map
+		l.ObserveUpdates(func(ctx context.Context) { observed.Store(ctx.Value(key{}), true) })
+		var running sync.WaitGroup
+		for i := range updates {
+			running.Go(func() {
+				role := &api.Role{Meta: api.Meta{ID: fmt.Sprint("id", i)}, Name: fmt.Sprint("role", i)}
+				if err := l.put(context.WithValue(t.Context(), key{}, i), role); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		close(l.gate)
+		running.Wait()
+		if l.entries == updates {
+			t.Fatal("no transactions were batched")
+		}
+		for i := range updates {
+			if _, ok := observed.Load(i); !ok {
+				t.Errorf("update %d was not observed", i)
+			}
+		}
+	})
+}

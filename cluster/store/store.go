@@ -49,7 +49,8 @@ type Store struct {
 	group group
 	empty *View // empty is an empty View whose tables are used to decode objects without holding the lock.
 
-	observe Observer // may be nil
+	observe       Observer              // may be nil
+	observeUpdate func(context.Context) // may be nil
 }
 
 // Observer is called for each changed object, in the order of the log: old is nil
@@ -71,6 +72,11 @@ func (s *Store) Connect(p Proposer) { s.proposer = p }
 // Observe sets the observer. It must be called at most once, before the first
 // Apply. Changes by a restored snapshot are not reported.
 func (s *Store) Observe(o Observer) { s.observe = o }
+
+// ObserveUpdates sets a function that gets the context of each Update that has been committed through the proposer.
+// The proposer itself gets only one context for a batch of transactions. ObserveUpdates must be called at most once,
+// before the first Update.
+func (s *Store) ObserveUpdates(observe func(context.Context)) { s.observeUpdate = observe }
 
 // View returns the current state.
 func (s *Store) View() *View {
@@ -144,7 +150,11 @@ func (s *Store) try(ctx context.Context, fn func(tx *Tx) error) error {
 	if s.proposer == nil {
 		return s.apply(encodeTxn(s.now().UTC(), text), func() uint64 { return s.live.Index + 1 })
 	}
-	return s.commit(ctx, tx.changes, text)
+	err := s.commit(ctx, tx.changes, text)
+	if err == nil && s.observeUpdate != nil {
+		s.observeUpdate(ctx)
+	}
+	return err
 }
 
 // ErrTooLarge means that a transaction does not fit into one raft entry. Callers that write in bulk must

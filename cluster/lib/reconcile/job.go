@@ -60,7 +60,15 @@ func (j Job) supervise(ctx context.Context, failed func(Failure)) {
 
 // runOnce runs the job with a new context, so that nothing started by a failed run keeps running afterward.
 func (j Job) runOnce(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, jobKey{}, j.Name))
 	defer cancel()
 	return j.Run(ctx)
+}
+
+type jobKey struct{}
+
+// JobName returns the name of the supervised job that a context belongs to, or "" if it belongs to no job.
+func JobName(ctx context.Context) string {
+	name, _ := ctx.Value(jobKey{}).(string)
+	return name
 }
