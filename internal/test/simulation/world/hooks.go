@@ -26,6 +26,10 @@ type Hooks struct {
 	Commit []func(context.Context, *Host, *store.View)
 	// Request hooks get each API request when it arrives, also those that other managers forward.
 	Request []func(*Host, *http.Request)
+	// Response hooks get the status of each API response when its header is written.
+	Response []func(h *Host, request *http.Request, status int)
+	// Update hooks get the context of each transaction that a leader has committed. One commit can have several transactions.
+	Update []func(context.Context)
 	// Command hooks get each shoal command when it has ended.
 	Command []func(*Host, Command, Outcome)
 }
@@ -39,7 +43,7 @@ func (p *process) WrapAPI(handler http.Handler) http.Handler {
 		for _, hook := range p.host.world.Hooks.Request {
 			hook(p.host, r)
 		}
-		handler.ServeHTTP(w, r)
+		handler.ServeHTTP(&observedResponse{ResponseWriter: w, host: p.host, request: r}, r)
 	})
 }
 
@@ -56,6 +60,11 @@ func (p *process) Changed(_ time.Time, old, now api.Object) {
 // WrapProposer implements daemon.Observer.
 func (p *process) WrapProposer(state *store.Store, raft store.Proposer) store.Proposer {
 	p.store.Store(state)
+	state.ObserveUpdates(func(ctx context.Context) {
+		for _, hook := range p.host.world.Hooks.Update {
+			hook(ctx)
+		}
+	})
 	return proposer{p, state, raft}
 }
 
