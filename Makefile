@@ -114,6 +114,15 @@ test-packages: setup ## install this architecture's packages, and the source, on
 	@$(MAKE) -s package ARCHS="$$($(GO) env GOARCH | sed 's/^arm$$/armv7/')"
 	SHOAL_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 30m -run '^(TestPackage|TestInstallSystemd)' ./internal/test/e2e
 
+KERNELS ?=
+
+.PHONY: test-vm
+
+# The build tag keeps this test out of the other targets.
+test-vm: setup build ## run a short story on Debian's stock kernels under qemu (KERNELS="5.10 6.1 6.12"; as root)
+	@scripts/setup.sh qemu-system-x86_64=qemu-system-x86 qemu-img=qemu-utils mmdebstrap mke2fs=e2fsprogs depmod=kmod cpio xz=xz-utils
+	SHOAL_VM_KERNELS='$(KERNELS)' SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -tags vm -count=1 -v -timeout 120m ./internal/test/vm
+
 bench-peers: ## compare placement with Docker Swarm's scheduler, and small durable writes with etcd
 	@scripts/bench-peers.sh
 
@@ -122,6 +131,7 @@ screenshots: setup browser build tools ## take the pictures of docs/console.md (
 
 lint: ## vet, staticcheck and gofumpt
 	$(GO) vet ./...
+	$(GO) vet -tags vm ./internal/test/vm
 	$(GO) run $(STATICCHECK) ./...
 	@out=$$($(GO) run $(GOFUMPT) -l .); if [ -n "$$out" ]; then \
 		echo "not formatted (run: go run $(GOFUMPT) -w .):"; echo "$$out"; exit 1; fi
