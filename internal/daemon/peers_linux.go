@@ -72,6 +72,7 @@ func newPeers(dataDir string, platform Platform, plan membership.Plan, state fun
 		proposer := store.Proposer(timedProposer{p.node.Raft, figures.Commit})
 		if platform.Observer != nil {
 			proposer = platform.Observer.WrapProposer(p.store, proposer)
+			platform.Observer.ObserveRaft(p.node.Raft)
 		}
 		p.store.Connect(proposer)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/store"
@@ -90,6 +91,8 @@ type Observer interface {
 	WrapAPI(http.Handler) http.Handler
 	// WrapProposer is called when a manager is constructed. It returns the proposer that the store will use.
 	WrapProposer(*store.Store, store.Proposer) store.Proposer
+	// ObserveRaft is called when a manager is constructed.
+	ObserveRaft(*cluster.Raft)
 	// Changed is a store.Observer.
 	Changed(at time.Time, old, now api.Object)
 }

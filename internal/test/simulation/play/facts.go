@@ -27,6 +27,8 @@ const (
 type Fact struct {
 	Kind                  FactKind
 	Service, Volume, Host string
+	// Planned is true for a Fault that is part of the operator's own work, such as the restart of a daemon for an upgrade.
+	Planned bool
 }
 
 // Facts records when facts held.
@@ -62,6 +64,18 @@ func (f *Facts) HeldSince(since time.Time, wanted Fact) bool {
 	defer f.mu.Unlock()
 	for _, p := range f.all {
 		if p.matches(wanted) && (p.until.IsZero() || !p.until.Before(since)) {
+			return true
+		}
+	}
+	return false
+}
+
+// UnplannedFaultSince reports whether a Fault that was not planned has held at any moment since a time.
+func (f *Facts) UnplannedFaultSince(since time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.all {
+		if p.Kind == Fault && !p.Planned && (p.until.IsZero() || !p.until.Before(since)) {
 			return true
 		}
 	}

@@ -88,6 +88,9 @@ func (p proposer) Apply(ctx context.Context, data []byte) error {
 	if !p.process.wait() {
 		return errKilled
 	}
+	if h.IsOutsider() {
+		return nil
+	}
 	w.mu.Lock()
 	changed := w.leader != h
 	w.leader, w.state = h, p.state

@@ -44,6 +44,8 @@ type Host struct {
 	noEngine atomic.Bool
 	booted   atomic.Pointer[time.Time]
 	features atomic.Pointer[[]api.Feature]
+	outsider atomic.Bool
+	isClone  atomic.Bool
 
 	unplugged atomic.Bool
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"shoal/cluster"
 	"shoal/cluster/lib/build"
 	"shoal/cluster/store"
 	"shoal/internal/daemon"
@@ -31,6 +32,7 @@ type process struct {
 	killed atomic.Bool
 	paused atomic.Pointer[chan struct{}] // closed when the pause ends; nil unless the daemon is paused
 	store  atomic.Pointer[store.Store]
+	raft   atomic.Pointer[cluster.Raft]
 
 	mu          sync.Mutex
 	api, engine *socket

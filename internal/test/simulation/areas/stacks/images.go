@@ -140,7 +140,7 @@ func spareCopiesSettled(r *play.Run) error {
 		}
 		eligible, copies := 0, 0
 		for _, h := range r.Hosts() {
-			if hasImage(h, running[0].ImageID) {
+			if !isRetired(r, h) && h.IsOn() && hasImage(h, running[0].ImageID) {
 				copies++
 			}
 			if takesCopies(r, h) {

@@ -1,0 +1,140 @@
+package nodes
+
+import (
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/membership"
+	"shoal/internal/test/simulation/engine"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
+)
+
+const (
+	// refusalTime is how long it may take without faults until the second machine with an identity is refused.
+	refusalTime = 20 * time.Second
+	// takeoverTime is how long it may take without faults until a moved machine has the identity of the previous one.
+	takeoverTime = 45 * time.Second
+)
+
+func (a *area) cloneActions() []play.Action {
+	return []play.Action{
+		{Name: "host-clone", Weight: 3, Draw: a.drawClone, Do: a.exclusive(a.clone)},
+		{Name: "host-move", Weight: 2, Draw: a.drawMove, Do: a.exclusive(a.move)},
+	}
+}
+
+func (a *area) drawClone(d *play.Draft) (story.Args, bool) {
+	args := story.NewArgs("host", a.drawHost(d), "boot", d.Between(0, 8*time.Second))
+	args = sometimes(d, args, 0.3, "reboot", true)
+	return sometimes(d, args, 0.6, "join", true), true
+}
+
+// clone copies the disk of a host, and boots the copy after the time in "boot". With "join", the clone then becomes a
+// node of its own. Otherwise it is switched off.
+func (a *area) clone(r *play.Run, args story.Args) {
+	h, _, ok := a.pick(r, args.Get("host"))
+	if !ok || len(r.Hosts()) >= maxHosts {
+		return
+	}
+	clone := h.Clone()
+	a.retire(r, clone)
+	isOld := a.member(h).isOld
+	a.edit(clone, func(m *member) { m.isOld = isOld })
+	time.Sleep(args.Duration("boot"))
+	if !a.bootDuplicate(r, clone, h) {
+		return
+	}
+	if args.Bool("reboot") {
+		clone.Unplug()
+		plugIn(clone)
+		checkRefused(r, clone, h)
+	}
+	if !args.Bool("join") {
+		clone.Unplug()
+		return
+	}
+	a.planJoin(clone, swarm.NodeRoleWorker)
+	a.join(r, clone)
+}
+
+// bootDuplicate boots a host with the identity of a working host, and reports whether it was refused. The manual
+// promises nothing for a duplicate that cannot reach the leader, so the duplicate is on only while there is no fault.
+func (a *area) bootDuplicate(r *play.Run, duplicate, holder *world.Host) (isRefused bool) {
+	isDisturbed := func() bool { return r.Facts.UnplannedFaultSince(time.Now().Add(-5 * time.Second)) }
+	time.Sleep(37 * time.Millisecond) // A fault in the next step of the story has begun by then.
+	isHealthy := func() bool {
+		return !isDisturbed() && isReady(r, holder) && holder.DaemonResponds() && !a.hasLockedManager(r)
+	}
+	if !world.Until(calmAfter, isHealthy) {
+		return false
+	}
+	if _, isStable := a.awaitManagers(r); !isStable || isDisturbed() {
+		return false
+	}
+	began := time.Now()
+	duplicate.SetOutsider(true)
+	duplicate.Plug()
+	for membership.LoadRefusal(duplicate.DataDir) == nil {
+		if isDisturbed() || time.Since(began) > refusalTime {
+			if isCalm(r, began) {
+				r.Violationf(cloneChecker, "%s has had the identity of %s for %s, and was not refused", duplicate.Name, holder.Name, refusalTime)
+			}
+			duplicate.Unplug()
+			return false
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	time.Sleep(3 * time.Second)
+	checkRefused(r, duplicate, holder)
+	return true
+}
+
+// checkRefused requires that a duplicate runs no task, and that the holder has kept the identity.
+func checkRefused(r *play.Run, duplicate, holder *world.Host) {
+	r.Reach("checked: a clone was refused")
+	n, exists := nodeOf(r, holder)
+	switch {
+	case membership.LoadRefusal(holder.DataDir) != nil || !exists || n.Description.Hostname != holder.Name:
+		r.Violationf(cloneChecker, "%s has lost its identity to %s, although it was connected to the leader", holder.Name, duplicate.Name)
+	case slices.ContainsFunc(duplicate.Engine.Containers(), func(c engine.Container) bool { return c.Running && !c.Stopping }):
+		r.Violationf(cloneChecker, "%s was refused as a clone of %s, but runs a container", duplicate.Name, holder.Name)
+	case duplicate.Raft().State != "" && duplicate.Raft().State != "Shutdown":
+		r.Violationf(cloneChecker, "%s was refused as a clone of %s, but takes part in raft", duplicate.Name, holder.Name)
+	}
+}
+
+func (a *area) drawMove(d *play.Draft) (story.Args, bool) {
+	a.needSpareHost(d)
+	return sometimes(d, story.NewArgs("host", a.drawHost(d)), 0.5, "return", true), true
+}
+
+// move switches a host off, and boots a copy of its disk, which must take over the node. With "return", the original
+// boots again, and must be refused.
+func (a *area) move(r *play.Run, args story.Args) {
+	h, n, ok := a.pickSpare(r, args.Get("host"))
+	if !ok || len(r.Hosts()) >= maxHosts {
+		return
+	}
+	began := time.Now()
+	defer a.beginDowntime(r, h)()
+	a.retire(r, h)
+	h.Unplug()
+	moved, was := h.Clone(), a.member(h)
+	a.edit(moved, func(m *member) { m.role, m.isOld = was.role, was.isOld })
+	defer a.beginDowntime(r, moved)()
+	moved.Plug()
+	if !world.Until(takeoverTime, func() bool { return isReady(r, moved) }) {
+		if isCalm(r, began) {
+			r.Violationf(cloneChecker, "%s has not taken over node %s from %s, which is off", moved.Name, n.ID, h.Name)
+		}
+		return
+	}
+	r.Reach("checked: a moved machine took over")
+	if args.Bool("return") && a.bootDuplicate(r, h, moved) {
+		h.Unplug()
+	}
+}
