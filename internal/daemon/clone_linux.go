@@ -30,6 +30,7 @@ type cloneGuard struct {
 	dataDir string
 	machine api.Machine
 	refusal atomic.Pointer[membership.Refusal] // nil unless this machine was rejected as a clone
+	refused chan struct{}                      // closed when refusal is set
 }
 
 // run runs the node's components by calling runParts, unless this machine is rejected as a clone of another
@@ -70,6 +71,7 @@ func (g *cloneGuard) refuse(ctx context.Context, holder string) error {
 // clone until ctx is canceled.
 func (g *cloneGuard) stayOut(ctx context.Context, refusal *membership.Refusal) error {
 	g.refusal.Store(refusal)
+	close(g.refused)
 	m := g.member
 	m.log.Error(`another machine has this node's identity; stopping all tasks here, see "shoal doctor"`, zap.String("holder", refusal.Holder))
 	var stopping sync.WaitGroup

@@ -225,9 +225,9 @@ func (a *assembly) addSession() {
 // member combines the constructed components into the object that runs this node as a cluster member.
 func (a *assembly) member() *member {
 	facts := a.doctorFacts()
-	guard := &cloneGuard{dataDir: a.cfg.DataDir, machine: a.platform.Machine()}
+	guard := &cloneGuard{dataDir: a.cfg.DataDir, machine: a.platform.Machine(), refused: make(chan struct{})}
 	m := &member{
-		parts:   membership.Parts{Plan: a.plan, Heard: a.heard, Client: a.peers.client, Outside: a.outside},
+		parts:   membership.Parts{Plan: a.plan, Heard: a.heard, Refused: guard.refused, Client: a.peers.client, Outside: a.outside},
 		local:   a.local,
 		peers:   a.peers,
 		manager: a.manager,

@@ -75,6 +75,7 @@ type Member interface {
 type Parts struct {
 	Plan
 	Heard   <-chan struct{} // Heard is closed when the node has received its first state update from the managers.
+	Refused <-chan struct{} // Refused is closed when this machine is rejected because another machine has its identity.
 	Client  *rpc.Client     // Client is nil while the manager is locked.
 	Manager *Manager        // Manager is nil on a worker, and while the manager is locked.
 	// Outside connects to other nodes outside the cluster's WireGuard network. It is nil while the manager is

@@ -82,8 +82,20 @@ func (l *nodeLoop) unlock(ctx context.Context, req swarm.UnlockRequest) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return r.await(ctx, "open its raft log", closed(r.Parts().Manager.cfg.Raft.Ready()))
+	ready := r.Parts().Manager.cfg.Raft.Ready()
+	select {
+	case <-r.Parts().Refused: // A clone never starts raft.
+		return errUnlockedClone
+	case <-ready:
+	case <-r.done:
+	case <-ctx.Done():
+	}
+	return r.await(ctx, "open its raft log", closed(ready))
 }
+
+var errUnlockedClone = errdefs.ErrConflict.WithMessage(
+	`the key is correct, but this machine was refused because another machine has the same node identity: run "shoal doctor" here`,
+)
 
 // forceNewCluster makes this manager the cluster's only manager, after the other managers have been
 // permanently lost. It first records the intent on disk, so that any later daemon start completes the
