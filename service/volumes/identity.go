@@ -130,6 +130,23 @@ func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 	return former.HasLeft() || s.hasSameHostname(formerID, nodeID)
 }
 
+// outdateClones starts a new generation if another node has the generation of the home node while the home node
+// still answers. That node is a clone. Once the home node had left or was removed, the clone's old data could
+// not be told from that of a home node that has rejoined.
+func (p *planner) outdateClones(u *Use) {
+	hasCurrentData := func(nodeID, otherID string) bool {
+		facts, _ := p.ask(nodeID, u.Name, checkAgain, "clone", otherID, u.versionKey())
+		return facts[nodeID].Data.ID == u.Data.ID
+	}
+	for nodeID, f := range p.inventories.facts[u.Name] {
+		isSuspect := nodeID != u.Home && u.Identified && !f.Data.IsUnset() && f.Data.ID == u.Data.ID
+		if isSuspect && u.State == api.VolumeReady && p.identifies(u.Home) && hasCurrentData(nodeID, u.Home) && hasCurrentData(u.Home, nodeID) {
+			u.setData(u.Data.Next(p.now))
+			return
+		}
+	}
+}
+
 func (s *Survey) hasSameHostname(a, b string) bool {
 	return s.node(a) != nil && s.node(b) != nil && s.node(a).Description.Hostname == s.node(b).Description.Hostname
 }

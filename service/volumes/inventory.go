@@ -79,6 +79,7 @@ func (p *planner) check(u *Use) {
 			p.reconcile(u, nodeID, f)
 		}
 	}
+	p.outdateClones(u)
 	for _, found := range p.inventories.aside[u.Name] {
 		// A former home node that is still setting its data aside counts as already listed.
 		isListed := func(h api.FormerHome) bool {

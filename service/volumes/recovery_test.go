@@ -316,6 +316,19 @@ func TestRejoin(t *testing.T) {
 			w.same("nodes with data set aside", func() []string { return w.holders(w.volume("data").Former[0].Aside) }, id)
 			w.rest()
 		},
+		"a clone does not take the place of a home that was removed": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			w.locked(func() {
+				clone := *w.nodes["n1"].dirs["data"]
+				w.nodes["n3"].dirs["data"] = &clone
+			})
+			time.Sleep(time.Hour)
+			w.same("nodes with data set aside", func() []string { return w.holders(w.volume("data").Former[0].Aside) }, "n3")
+			w.lose("n1")
+			w.removeNode("n1")
+			w.never("db")
+		},
 		"a clone of the home does not take its place": func(w *world) {
 			w.deploy("db", "n1", mounts("data"))
 			w.rest()
