@@ -201,20 +201,23 @@ func checkRestored(r *play.Run, b *clusterBackup, restored *store.View) {
 		found, exists := now[key]
 		if !exists {
 			r.Violationf(restoreChecker, "the restored cluster does not have the %s %s", key.kind, key.id)
-		} else if !changesInRecovery(key.kind) && encode(found) != encode(saved) {
+		} else if !changesInRecovery(saved) && encode(found) != encode(saved) {
 			r.Violationf(restoreChecker, "the %s %s of the restored cluster is %s, but was %s", key.kind, key.id, encode(found), encode(saved))
 		}
 	}
 	for key, found := range now {
-		if !changesInRecovery(key.kind) && found.GetMeta().Version > b.after.Index {
+		if !changesInRecovery(found) && found.GetMeta().Version > b.after.Index {
 			r.Violationf(restoreChecker, "the restored cluster has a %s %s that is newer than the backup", key.kind, key.id)
 		}
 	}
 }
 
-// changesInRecovery reports whether the first commit of a restored manager may change objects of a kind.
-func changesInRecovery(kind api.Kind) bool {
-	return slices.Contains([]api.Kind{api.KindCluster, api.KindNode, api.KindVolume, api.KindAudit}, kind)
+// changesInRecovery reports whether the first commit of a restored manager may change an object.
+func changesInRecovery(o api.Object) bool {
+	if t, isTask := o.(*api.Task); isTask {
+		return len(t.Volumes) > 0 && api.Before(t.Status.State, swarm.TaskStateRunning) // It must wait until the data was found.
+	}
+	return slices.Contains([]api.Kind{api.KindCluster, api.KindNode, api.KindVolume, api.KindAudit}, o.Kind())
 }
 
 type objectKey struct {

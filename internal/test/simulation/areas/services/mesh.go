@@ -71,6 +71,16 @@ func isWorkingNode(r *play.Run, h *world.Host) bool {
 	return n != nil && n.Status.State == swarm.NodeStateReady && h.IsOn() && !isRetired(r, h)
 }
 
+// ownerOf describes the task that the state has at an IP address, or returns "".
+func ownerOf(state *store.View, addr netip.Addr) string {
+	for t := range state.Tasks.All() {
+		if slices.ContainsFunc(t.Networks, func(a api.Attachment) bool { return a.Addr.Addr() == addr }) {
+			return fmt.Sprintf(", although task %s on node %s is %s and should be %s", t.ID, t.NodeID, t.Status.State, t.DesiredState)
+		}
+	}
+	return ""
+}
+
 // backendsOf returns the IP addresses to which a table sends connections.
 func backendsOf(table lb.Table) (all []netip.Addr) {
 	for _, p := range table.Ports {
@@ -97,7 +107,7 @@ func addressesOf(s lb.HTTPService) (all []netip.Addr) {
 func checkTable(state *store.View, table lb.Table, running []play.Container) error {
 	for _, addr := range backendsOf(table) {
 		if !slices.ContainsFunc(running, func(c play.Container) bool { return slices.Contains(c.IPs, addr) }) {
-			return fmt.Errorf("it sends connections to %s, where no task runs", addr)
+			return fmt.Errorf("it sends connections to %s, where no task runs%s", addr, ownerOf(state, addr))
 		}
 	}
 	for _, routed := range table.HTTP {
