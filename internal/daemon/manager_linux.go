@@ -102,7 +102,7 @@ func newManager(
 		Control:       m.control,
 		Client:        p.client,
 		Connected:     m.sessions.Connected,
-		OnRecovery:    volumes.AfterRecovery,
+		OnRecovery:    afterRecovery,
 		Log:           log,
 	})
 	m.forward = rpc.NewForwarder(p.client)
@@ -243,4 +243,12 @@ func (m *manager) clusterOnDisk() (*api.Cluster, error) {
 		return nil, err
 	}
 	return state.View().Cluster(), nil
+}
+
+// afterRecovery changes the state after a restore or a forced new cluster, before the leader acts on it.
+func afterRecovery(tx *store.Tx, now time.Time) error {
+	if err := service.AfterRecovery(tx); err != nil {
+		return err
+	}
+	return volumes.AfterRecovery(tx, now)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster"
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
@@ -125,10 +126,11 @@ func (a *area) reconnectNodes(r *play.Run, manager *world.Host, began time.Time,
 	}
 }
 
-// followsEpochOf reports whether a host has heard from the cluster that a manager leads. The status of the host's node does
-// not show that, because the status may be from the time before the recovery.
+// followsEpochOf reports whether a host knows the epoch in which a manager leads. The status of the host's node does not
+// show that, because the status may be from the time before the recovery.
 func followsEpochOf(h, manager *world.Host) bool {
-	return h.Identity().Epoch >= manager.Identity().Epoch
+	epoch := cluster.EpochOf(manager.Raft().Term)
+	return epoch != 0 && h.Identity().Epoch >= epoch
 }
 
 // returnAlone boots a lost manager, which must become a worker without help.
