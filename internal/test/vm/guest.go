@@ -35,7 +35,11 @@ const (
 )
 
 // Timeout limits a boot, and each command. It is long enough for emulation on a busy machine.
-const Timeout = 10 * time.Minute
+const Timeout = 5 * time.Minute
+
+// ErrBootHangs means that the guest did not get as far as taking commands. shoal has not run in such a boot,
+// because its unit starts later.
+var ErrBootHangs = errors.New("the guest hangs before shoal starts")
 
 // Config describes a guest.
 type Config struct {
@@ -103,7 +107,7 @@ func (g *Guest) arguments() []string {
 		accelerator, cpu = "kvm", "host"
 	}
 	// Without mitigations and random addresses, the emulator can reuse more of the code that it has translated.
-	const kernelOptions = "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off norandmaps"
+	const kernelOptions = "console=ttyS0 panic=-1 net.ifnames=0 mitigations=off norandmaps"
 	// The testbed prints and saves the logs in this directory if the test fails.
 	console := filepath.Join(g.cfg.Peer.LogDir(), "guest-console.log")
 	return []string{
@@ -151,6 +155,9 @@ func (g *Guest) connect(ctx context.Context) error {
 		if conn, err := net.Dial("unix", g.Socket()); err == nil {
 			g.shell = newShell(conn)
 			_, err := g.shell.answer()
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				return ErrBootHangs
+			}
 			return err
 		}
 		select {

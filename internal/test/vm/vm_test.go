@@ -3,6 +3,7 @@
 package vm
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -76,7 +77,13 @@ func start(t *testing.T, kernel Kernel) *story {
 func (s *story) boot(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	if err := s.guest.Boot(t.Context()); err != nil {
+	err := s.guest.Boot(t.Context())
+	// Under emulation, the guest's kernel can hang while it mounts the disk. This is rare, and says nothing about shoal.
+	if errors.Is(err, ErrBootHangs) {
+		t.Logf("booting once more: %v", err)
+		err = s.guest.Boot(t.Context())
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("booted in %s", time.Since(began).Round(time.Second))
@@ -96,7 +103,7 @@ func (s *story) finish(t *testing.T) {
 	if err != nil {
 		t.Logf("cannot save the guest's journal: %v", err)
 	}
-	if keep := os.Getenv("SHOAL_VM_KEEP"); keep != "" {
+	if keep := os.Getenv("SHOAL_VM_KEEP"); keep != "" && s.guest.qemu != nil {
 		pause, err := time.ParseDuration(keep)
 		if err != nil {
 			t.Fatalf("SHOAL_VM_KEEP: %v", err)
@@ -124,7 +131,7 @@ func (s *story) must(t *testing.T, line string) string {
 // otherwise take the guest's only processor away from the work that they wait for.
 func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	testbed.Eventually(t, Timeout/2, func() error {
+	testbed.Eventually(t, Timeout, func() error {
 		err := check()
 		if err != nil {
 			time.Sleep(2 * time.Second)
