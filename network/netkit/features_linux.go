@@ -18,10 +18,10 @@ type feature struct {
 }
 
 // features lists the required features that a kernel may lack because of its version or configuration. Linux
-// 4.18 is the first version that has all of them, as docs/operating.md states. Newer features have a fallback
-// and are not listed: per-rule conntrack timeouts (4.19, ForgetResets), listing conntrack entries by address
-// (5.8, FlowFilter), and, both in package wireguard, WireGuard (5.6) and large packets on a tun device
-// (6.17). Ranges in concatenated set keys (5.6) are not used.
+// 4.18 is the first version that has all of them; docs/operating.md lists the versions that are tested. Newer
+// features have a fallback and are not listed: per-rule conntrack timeouts (4.19, ForgetResets), listing
+// conntrack entries by address (5.8, FlowFilter), and, both in package wireguard, WireGuard (5.6) and large
+// packets on a tun device (6.17). Ranges in concatenated set keys (5.6) are not used.
 var features = []feature{
 	{"veth", "2.6.24", tryVeth},
 	{"vxlan", "3.12", tryVxlan},
