@@ -34,7 +34,8 @@ const (
 	// the node starts anyway.
 	identityTimeout = 3 * time.Second
 	// lastHostInterval is how often the node checks whether its host record (host.json) needs to be rewritten.
-	lastHostInterval = 30 * time.Second
+	// It is short because a clone finds the managers by that record, which is out of date right after a restore.
+	lastHostInterval = time.Second
 	// These are the limits of the backoff between two clone checks by a node that has no session with the leader.
 	minOfflinePause, maxOfflinePause = 5 * time.Second, time.Minute
 )
