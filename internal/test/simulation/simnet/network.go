@@ -40,7 +40,7 @@ type link struct {
 	from, to *Host
 	back     *link
 	latency  time.Duration
-	cut      bool
+	cuts     int // cuts counts the calls of Cut that Mend has not undone.
 }
 
 // New returns a network without hosts. The seed determines the latencies and the random packet losses.
@@ -73,16 +73,18 @@ func (n *Network) latencyBetween(a, b string) time.Duration {
 }
 
 // Cut drops all packets in one direction between two hosts. A host can always reach itself.
-func (n *Network) Cut(from, to string) { n.setCut(from, to, true) }
+func (n *Network) Cut(from, to string) { n.addCuts(from, to, 1) }
 
-// Mend undoes Cut. TCP data that has waited arrives with the next retransmission.
-func (n *Network) Mend(from, to string) { n.setCut(from, to, false) }
+// Mend undoes one call of Cut, so that faults can overlap. TCP data that has waited arrives with the next retransmission.
+func (n *Network) Mend(from, to string) { n.addCuts(from, to, -1) }
 
-func (n *Network) setCut(from, to string, cut bool) {
+func (n *Network) addCuts(from, to string, count int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.linkBetween(from, to)
-	l.cut = cut && from != to
+	if from != to {
+		l.cuts = max(0, l.cuts+count)
+	}
 }
 
 // MendAll undoes every Cut.
@@ -91,7 +93,7 @@ func (n *Network) MendAll() {
 	defer n.mu.Unlock()
 	for _, h := range n.hosts {
 		for _, l := range h.links {
-			l.cut = false
+			l.cuts = 0
 		}
 	}
 }
@@ -126,7 +128,7 @@ func (n *Network) host(name string) *Host {
 	panic("simnet: no host is named " + name)
 }
 
-func (l *link) isOpen() bool { return !l.cut && !l.from.off && !l.to.off }
+func (l *link) isOpen() bool { return l.cuts == 0 && !l.from.off && !l.to.off }
 
 // delivers decides whether one packet arrives.
 func (l *link) delivers() bool {

@@ -48,6 +48,7 @@ type Host struct {
 	isClone  atomic.Bool
 
 	unplugged atomic.Bool
+	faults    faultCounts
 }
 
 // AddHost adds a host that is switched off and has empty disks. Hosts are named h1, h2 and so on.
@@ -86,11 +87,11 @@ func (h *Host) observeEngine(event engine.Event) {
 // runDir returns the directory that takes the place of /run on this host.
 func (h *Host) runDir() string { return filepath.Join(h.dir, "run") }
 
-// PowerOn boots the host, and starts its engine and its daemon, unless the host is unplugged.
+// PowerOn boots the host, and starts its engine and its daemon, unless the host is unplugged or a fault keeps it off.
 func (h *Host) PowerOn() {
 	h.changing.Lock()
 	defer h.changing.Unlock()
-	if h.IsUnplugged() || !h.off.Swap(false) {
+	if h.IsUnplugged() || h.faults.power.holds() || !h.off.Swap(false) {
 		return
 	}
 	h.world.Tracef("%s boots", h.Name)
@@ -131,7 +132,7 @@ func (h *Host) StartEngine() {
 }
 
 func (h *Host) startEngine() {
-	if !h.noEngine.Swap(false) {
+	if h.faults.engine.holds() || !h.noEngine.Swap(false) {
 		return
 	}
 	Must(h.Engine.Start())
@@ -156,10 +157,6 @@ func (h *Host) stopEngine() {
 	}
 	h.Engine.Stop()
 }
-
-// SetClockError makes the host's manager stamp its commits with a wrong time. All other uses of the clock are
-// not affected, because the hosts share one process.
-func (h *Host) SetClockError(d time.Duration) { h.clockError.Store(int64(d)) }
 
 // SetFeatures makes the host's next daemons report only these features, like daemons of an older release.
 // nil stands for the features of this release.

@@ -31,6 +31,7 @@ type process struct {
 	ended  chan struct{}
 	killed atomic.Bool
 	paused atomic.Pointer[chan struct{}] // closed when the pause ends; nil unless the daemon is paused
+	pauses faultCount
 	store  atomic.Pointer[store.Store]
 	raft   atomic.Pointer[cluster.Raft]
 
@@ -48,7 +49,7 @@ func (h *Host) StartDaemon() {
 }
 
 func (h *Host) startDaemon() {
-	if h.process.Load() != nil {
+	if h.faults.daemon.holds() || h.process.Load() != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -21,9 +21,9 @@ import (
 // maxReplacementFailures is how often the replacement of a task that must leave its node may fail before the task is stopped anyway.
 const maxReplacementFailures = 3
 
-// checkStop checks that a container may get its stop signal.
+// checkStop checks that a container may get its stop signal. An engine that shuts down signals all containers without shoal.
 func (a *area) checkStop(r *play.Run, t *task, c engine.Container) {
-	if !c.Serving || c.Health == container.Unhealthy || t.RunsOnce() || !t.wasRunning {
+	if !c.Serving || c.Health == container.Unhealthy || t.RunsOnce() || !t.wasRunning || t.host.EngineIsDown() {
 		return
 	}
 	r.Reach("checked: a serving task was stopped")

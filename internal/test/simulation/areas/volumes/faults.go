@@ -210,7 +210,7 @@ func loseHome(r *play.Run, args story.Args) {
 	}
 	until := time.Now().Add(args.Duration("for"))
 	if args.Bool("cut") {
-		defer cutOff(r, h)()
+		defer r.CutOff(h)()
 	} else {
 		defer powerOff(r, h)()
 	}
@@ -221,37 +221,11 @@ func loseHome(r *play.Run, args story.Args) {
 	time.Sleep(time.Until(until))
 }
 
-// powerOff switches a host off until the returned function is called.
+// powerOff switches a host off until the returned function is called, and for two seconds longer.
 func powerOff(r *play.Run, h *world.Host) (end func()) {
-	if !h.IsOn() {
-		return func() {}
-	}
-	endFault := r.Facts.Begin(play.Fact{Kind: play.Fault, Host: h.Name})
-	h.PowerOff()
+	endFault := r.BeginFault(h, h.KeepOff)
 	return func() {
 		time.Sleep(2 * time.Second)
-		if !r.Facts.Holds(play.Fact{Kind: play.Retired, Host: h.Name}) {
-			h.PowerOn()
-		}
-		endFault()
-	}
-}
-
-// cutOff disconnects a host from all others until the returned function is called.
-func cutOff(r *play.Run, h *world.Host) (end func()) {
-	endFault := r.Facts.Begin(play.Fact{Kind: play.Fault, Host: h.Name})
-	others := slices.DeleteFunc(r.Hosts(), func(other *world.Host) bool { return other == h })
-	r.Tracef("%s is cut off", h.Name)
-	for _, other := range others {
-		r.Net.Cut(h.Name, other.Name)
-		r.Net.Cut(other.Name, h.Name)
-	}
-	return func() {
-		r.Tracef("%s is connected again", h.Name)
-		for _, other := range others {
-			r.Net.Mend(h.Name, other.Name)
-			r.Net.Mend(other.Name, h.Name)
-		}
 		endFault()
 	}
 }
