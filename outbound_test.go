@@ -38,6 +38,8 @@ var connectingFiles = map[string]string{
 	"service/deploy/deploy.go":          clusterAddress,
 	"service/deploy/image.go":           clusterAddress, // This file calls the /distribution API endpoint.
 	"cluster/dial.go":                   clusterAddress,
+	"cluster/lib/hostnet/system.go":     "its callers are listed",
+	"task/docker/containernetwork.go":   clusterAddress,
 	"cluster/gossip/network.go":         clusterAddress,
 	"cluster/gossip/transport.go":       clusterAddress,
 	"internal/membership/epoch.go":      clusterAddress,
@@ -91,6 +93,7 @@ var opensConnection = regexp.MustCompile(strings.Join([]string{
 	`(new\(|var \w+ )(http\.Client|http\.Transport)\b`,
 	`\bhttp\.(DefaultClient|DefaultTransport|Get\(|Head\(|Post\(|PostForm\()`,
 	`\b(net|tls|ssh|smtp|websocket|grpc)\.Dial`,
+	`\.Dial\([\w.()]+, "(tcp|udp)"`, // This matches the calls of a hostnet.Network.
 	`\bremote\.(DefaultTransport|NewPuller\(|NewPusher\(|Get\(|Head\(|Image\(|Index\(|List\()`,
 	`\.(ImagePull|ImageBuild|DistributionInspect)\(`,
 }, "|"))
