@@ -138,12 +138,22 @@ func salvageManifest(parts [][]byte, x *index) (m manifest) {
 // skipToEntry finds the start of a manifest entry in data that begins in the middle of an entry. It
 // recognizes a real entry because only a real entry ends with the ID of a known chunk. The first recognized
 // entry is skipped too, because its path may be truncated.
+//
+// Random bytes can look like the start of a long entry that ends where a much later real entry ends. So the
+// function chooses the entry that ends first, and not the one that starts first.
 func skipToEntry(data []byte, x *index) []byte {
-	for ; len(data) > 0; data = data[1:] {
-		_, chunks, rest, err := decodeFile(data)
-		if err == nil && len(chunks) > 0 && x.chunks[chunks[len(chunks)-1]].pack != nil {
-			return rest
+	isKnown := func(id chunkID) bool { return x.chunks[id].pack != nil }
+	end := len(data)
+	for start := 0; start < end; start++ {
+		_, chunks, rest, err := decodeFile(data[start:end])
+		if err != nil || len(chunks) == 0 || !isKnown(chunks[len(chunks)-1]) {
+			continue
+		}
+		next := data[end-len(rest):]
+		hasMoreChunks := len(next) >= len(chunkID{}) && isKnown(chunkID(next))
+		if !hasMoreChunks {
+			end -= len(rest)
 		}
 	}
-	return nil
+	return data[end:]
 }

@@ -198,3 +198,25 @@ func TestExtract(t *testing.T) {
 	fails(t, err, nil, "empty directory")
 	restores(t, r, Latest, dir)
 }
+
+// Random bytes, such as a chunk ID, can look like the start of an entry whose extended attribute contains many real entries.
+func TestSalvageManifestAfterFalseStart(t *testing.T) {
+	dir := t.TempDir()
+	r := open(t, newMemory(), testOptions)
+	for i := range 30 {
+		write(t, dir, fmt.Sprintf("photo%02d", i), fmt.Append(nil, "photo", i))
+	}
+	backUp(t, r, dir)
+	c, err := r.openSnapshot(t.Context(), Latest, ReadOptions{})
+	must(t, err)
+	data := c.encode()
+	hidden := len(tree.AppendEntry(manifest{c.files[:20], c.chunks}.encode(), &c.files[20].Entry))
+	falseEntry := c.files[20].Entry
+	falseEntry.Xattrs = []tree.Xattr{{Name: "user.false", Value: data[:hidden]}}
+	afterLoss := append(tree.AppendEntry(nil, &falseEntry), data[hidden:]...)
+
+	// The root directory has no chunk, so the first file is the first entry that can be recognized.
+	if got, want := len(salvageManifest([][]byte{nil, afterLoss}, c.index).files), len(c.files)-2; got != want {
+		t.Errorf("%d entries were salvaged, want %d", got, want)
+	}
+}
