@@ -94,6 +94,14 @@ func (h *Host) containerProcesses() (found []process) {
 	return found
 }
 
+// parentOf returns the PID of a process's parent, or false if the process has exited.
+func parentOf(pid int) (parent int, exists bool) {
+	status, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+	_, rest, _ := bytes.Cut(status, []byte("\nPPid:"))
+	_, err := fmt.Sscan(string(rest), &parent)
+	return parent, err == nil
+}
+
 func namespaceOf(pid int) string {
 	return filepath.Join("/proc", strconv.Itoa(pid), "ns", "pid")
 }

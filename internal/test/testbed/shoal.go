@@ -132,6 +132,11 @@ func (h *Host) pidOf(what string, is func(argv []string) bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	// Between fork and exec, a child process has the arguments of its parent.
+	found = slices.DeleteFunc(found, func(p process) bool {
+		parent, exists := parentOf(p.pid)
+		return !exists || is(cmdline(parent))
+	})
 	if len(found) != 1 {
 		return 0, fmt.Errorf("%d %s run on %s", len(found), what, h.Name)
 	}
