@@ -152,6 +152,13 @@ simulate: ## play new random stories in a simulated cluster (FOR=10m or SEEDS=10
 mutants: ## put past bugs back, and require the simulation to find 27 (MUTANTS="name ..." requires each of these)
 	$(SIMULATE) mutants -need 27 $(MUTANTS)
 
+.PHONY: soak
+
+# FOR has another default here than for `make simulate`. Each step of the test has its own timeout.
+soak: setup build ## run nginx and PostgreSQL under load, updates, faults and an upgrade (FOR=1h; as root)
+	SHOAL_SOAK_FOR=$(if $(filter file,$(origin FOR)),1h,$(FOR)) SHOAL_BIN=$(CURDIR)/bin/shoal \
+		$(GO) test -count=1 -v -timeout 0 -run 'TestSoak$$' ./internal/test/e2e
+
 vulncheck: ## check for known vulnerabilities in Go and the modules (needs access to vuln.go.dev)
 	$(GO) run $(GOVULNCHECK) ./...
 

@@ -1,0 +1,13 @@
+package testbed
+
+// PIDs returns the PIDs of the host's processes whose arguments match the predicate, without the processes in
+// containers. The PIDs are those of this machine, for use with /proc.
+func (h *Host) PIDs(is func(argv []string) bool) ([]int, error) {
+	found, err := h.processes(is)
+	defer closeAll(found)
+	var pids []int
+	for _, p := range found {
+		pids = append(pids, p.pid)
+	}
+	return pids, err
+}
