@@ -49,6 +49,6 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	case <-time.After(d):
-		return true
+		return ctx.Err() == nil // If both cases are ready, as with a duration of 0, select chooses at random.
 	}
 }

@@ -1,6 +1,9 @@
 package notify
 
-import "testing"
+import (
+	"context"
+	"testing"
+)
 
 func TestChan(t *testing.T) {
 	b := NewChan()
@@ -24,5 +27,18 @@ func TestChan(t *testing.T) {
 	b.Notify()
 	if !heard() {
 		t.Error("it does not ring again")
+	}
+}
+
+func TestSleepReportsCancellationWithoutDelay(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	if !Sleep(ctx, 0) {
+		t.Error("Sleep returned false before the context was canceled")
+	}
+	cancel()
+	for range 100 {
+		if Sleep(ctx, 0) {
+			t.Fatal("Sleep returned true after the context was canceled")
+		}
 	}
 }
