@@ -439,3 +439,32 @@ func TestDifference(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 }
+
+// TestStalledProcess checks that a change does not count as applied if it times out. The proxy process still
+// has the old tasks then, so they must not be stopped yet.
+func TestStalledProcess(t *testing.T) {
+	n := daemon(t, nil)
+	n.set(t, web(t, task(t, says("a"))))
+	pid := processes(t, n)[0]
+	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the process is stopped", func() bool {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		return err == nil && strings.Contains(string(stat), ") T ")
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	next := web(t, task(t, says("b")))
+	n.change.Table.HTTP = []lb.HTTPService{next}
+	if err := n.Apply(ctx, n.change); err == nil {
+		t.Error("Apply succeeded although the proxy process has not got the change")
+	}
+	if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	n.set(t, next)
+	if got := get(t, clientTo(t, n.plain, nil)); got != "200 b" {
+		t.Errorf("after the process continued: %s", got)
+	}
+}

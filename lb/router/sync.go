@@ -46,7 +46,8 @@ func (r *Router) sync(ctx context.Context) error {
 	}
 	r.forget()
 	r.trouble = fmt.Errorf("the reverse proxy is not serving routes: %w", err)
-	if c, dialErr := r.dir.dial(ctx, handoverSocket); dialErr == nil {
+	// After a timeout, a dial with ctx would fail although the process runs. Dialing a Unix socket never blocks.
+	if c, dialErr := r.dir.dial(context.WithoutCancel(ctx), handoverSocket); dialErr == nil {
 		_ = c.Close()
 		return r.trouble // A proxy process is still running and may send requests to the old tasks.
 	}
