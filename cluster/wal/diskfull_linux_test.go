@@ -64,6 +64,12 @@ func TestDiskFull(t *testing.T) {
 			if err := s.SetUint64([]byte("CurrentTerm"), 5); err != nil {
 				t.Fatalf("raft would have panicked: %v", err)
 			}
+			for _, want := range acknowledged {
+				var e raft.Log
+				if err := s.GetLog(want.Index, &e); err != nil || !sameEntry(want, &e) {
+					t.Fatalf("raft would have panicked while it reads entry %d: %v", want.Index, err)
+				}
+			}
 			mustClose(t, s)
 
 			if err := syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT, "size=32m"); err != nil {

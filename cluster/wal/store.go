@@ -36,7 +36,8 @@ func (e *DamagedError) Unwrap() []error { return []error{e.Reason, errdefs.ErrDa
 
 // Store is raft's log store and stable store. A write that returns without an error is on disk. After a
 // failed write, the content of the disk is unknown, so the store stops working: every later call returns that
-// first error, and the next Open verifies the file.
+// first error, and the next Open verifies the file. Only the entries that were stored before can still be read,
+// because raft panics if it cannot read one of them.
 type Store struct {
 	// OnCompactionError, if set, is called when the file could not be rewritten to free disk space. The store keeps
 	// working with the old file. Set it before the first write. It must not call the store.
@@ -59,6 +60,8 @@ type Store struct {
 	content content
 	recent  recent
 	failed  error
+	// stillReadable is true if failed is the error of a write that has left the earlier entries as they were.
+	stillReadable bool
 }
 
 var (
@@ -167,7 +170,7 @@ func (s *Store) GetLog(index uint64, e *raft.Log) error {
 func (s *Store) get(index uint64, e *raft.Log) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.failed != nil {
+	if s.failed != nil && !s.stillReadable {
 		return s.failed
 	}
 	if !s.content.entries.has(index) {
@@ -423,6 +426,9 @@ func (s *Store) write(change func(*content)) error {
 		err = s.file.sync()
 	}
 	if err != nil {
+		s.mu.Lock()
+		s.stillReadable = s.failed == nil
+		s.mu.Unlock()
 		return s.fail(fmt.Errorf("write raft log %s: %w", s.path, err))
 	}
 	s.mu.Lock()
@@ -450,6 +456,7 @@ func (s *Store) fail(err error) error {
 func (s *Store) Close() error {
 	s.mu.Lock()
 	failed := s.failed
+	s.stillReadable = false
 	if failed == nil {
 		s.failed = fmt.Errorf("raft log %s is closed: %w", s.path, fs.ErrClosed)
 	}
