@@ -32,13 +32,24 @@ func (g *Gossip) Lost(nodeID string) (since time.Time, sure bool) {
 	}
 	others := len(g.pickAlivePeers(enoughAgree, func(o *peer) bool { return o != p }))
 	switch agree := len(p.agree); {
-	case others == 0:
+	case others == 0 && !g.hasUnknownPeer():
 		return p.since, false
 	case agree == 0:
 		return time.Time{}, false
 	default:
 		return p.since, agree >= others
 	}
+}
+
+// hasUnknownPeer reports whether some node has neither answered nor been probed since this daemon started. Until that
+// probe ends, one lost host cannot be told apart from a failure of this node's own network. The caller must hold g.mu.
+func (g *Gossip) hasUnknownPeer() bool {
+	for _, p := range g.peers {
+		if p.Reachability == Unknown && !g.isMeteredPath(p) {
+			return true
+		}
+	}
+	return false
 }
 
 // pingMissed starts a probe if a memberlist message shows that a ping got no answer, which is earlier than

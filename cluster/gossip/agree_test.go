@@ -44,6 +44,21 @@ func TestOneBrokenPathIsNoLoss(t *testing.T) {
 	})
 }
 
+// TestStartWithoutNetwork checks that a daemon that starts during an outage of its own network reports the other hosts as lost
+// together. A leader would otherwise declare each of them DOWN as a single failure.
+func TestStartWithoutNetwork(t *testing.T) {
+	first, second := &peer{since: time.Now()}, &peer{since: time.Now()}
+	g := &Gossip{peers: map[string]*peer{"first": first, "second": second}}
+	first.Reachability = Unreachable
+	if since, _ := g.Lost("first"); !since.IsZero() {
+		t.Error("the first host is lost before the second one was probed")
+	}
+	second.Reachability = Unreachable
+	if since, _ := g.Lost("first"); since.IsZero() {
+		t.Error("the first host is not lost, although no host answers")
+	}
+}
+
 // TestNodesFarAway checks that a round-trip time of 200 ms, even with packet loss, is not treated as a node failure.
 func TestNodesFarAway(t *testing.T) {
 	bubble(t, func(t *testing.T) {
