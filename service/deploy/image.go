@@ -40,8 +40,11 @@ func (m ResolveMode) Valid() bool {
 func (p *planner) image(ctx context.Context, service *compose.Service, had swarm.ServiceSpec, auth string) (warnings []string) {
 	spec, mode := &service.Spec, p.resolveMode(*service)
 	// An image that shoal built is in no registry, and its tag always refers to the same image.
-	if api.IsBuilt(spec.TaskTemplate.ContainerSpec.Image) {
-		keepImage(spec, had)
+	if image := spec.TaskTemplate.ContainerSpec.Image; api.IsBuilt(image) {
+		// The label alone does not show which image the service has, because "service update --image" leaves the label as it is.
+		if current := had.TaskTemplate.ContainerSpec; current != nil && strings.Split(current.Image, "@")[0] == image {
+			keepImage(spec, had)
+		}
 		return nil
 	}
 	if followed, kept := api.KeepFollowed(*spec, had); kept {
