@@ -92,7 +92,10 @@ func describeContainers(r *play.Run, service string) (described []string) {
 	for _, c := range containersOf(r, service) {
 		facts := append([]string{versionOf(c).String(), encode(c.App)}, c.Env...)
 		for _, m := range c.Mounts {
-			facts = append(facts, string(m.Type)+" "+m.Volume+" at "+m.Target)
+			// Only tasks with IPv6 get a hosts file from shoal, and a task from before an upgrade keeps running without IPv6.
+			if m.Target != "/etc/hosts" {
+				facts = append(facts, string(m.Type)+" "+m.Volume+" at "+m.Target)
+			}
 		}
 		for _, path := range []string{secretTarget, configTarget} {
 			if content, err := readMounted(c, path); err == nil {
