@@ -140,14 +140,18 @@ FOR     ?= $(if $(SEEDS),0,10m)
 SEEDS   ?=
 THEME   ?=
 MUTANTS ?=
+CRASHES ?=
 
 SIMULATE    := $(GO) run ./internal/test/simulation/cmd/simulate
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
-.PHONY: simulate mutants vulncheck
+.PHONY: simulate crash-points mutants vulncheck
 
 simulate: ## play new random stories in a simulated cluster (FOR=10m or SEEDS=1000, THEME=name)
 	$(SIMULATE) -for $(FOR) $(if $(SEEDS),-seeds $(SEEDS)) $(if $(THEME),-theme $(THEME))
+
+crash-points: ## kill the leader after each commit of updates, moves and other operations (CRASHES="name ..." for some of them)
+	$(SIMULATE) crashes $(CRASHES)
 
 mutants: ## put past bugs back, and require the simulation to find 27 (MUTANTS="name ..." requires each of these)
 	$(SIMULATE) mutants -need 27 $(MUTANTS)

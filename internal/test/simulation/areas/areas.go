@@ -4,6 +4,7 @@ package areas
 import (
 	"shoal/internal/test/simulation/areas/access"
 	"shoal/internal/test/simulation/areas/coverage"
+	"shoal/internal/test/simulation/areas/crashes"
 	"shoal/internal/test/simulation/areas/faults"
 	"shoal/internal/test/simulation/areas/nodes"
 	"shoal/internal/test/simulation/areas/services"
@@ -12,7 +13,8 @@ import (
 	"shoal/internal/test/simulation/play"
 )
 
-// All returns the areas for one story. They repair the cluster in this order, so hosts come before their tasks.
+// All returns the areas for one story. They repair the cluster in this order, so hosts come before their tasks. The
+// area crashes is first, because the checks of other areas change the end state that it compares.
 func All() []play.Area {
-	return []play.Area{faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(), coverage.New()}
+	return []play.Area{crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(), coverage.New()}
 }

@@ -1,5 +1,5 @@
-// Command simulate plays stories in the simulated cluster, shrinks the stories that fail, and checks that the
-// simulation finds past bugs. Run it with -h for its usage.
+// Command simulate plays stories in the simulated cluster, shrinks the stories that fail, tests crash points, and
+// checks that the simulation finds past bugs. Run it with -h for its usage.
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"shoal/internal/test/simulation/areas/crashes/points"
 	"shoal/internal/test/simulation/runner"
 )
 
@@ -64,6 +65,12 @@ func execute(ctx context.Context, opts options, stdout io.Writer) (failed bool, 
 	if err != nil {
 		return false, err
 	}
+	var operations []points.Operation
+	if opts.command == commandCrashes {
+		if operations, err = points.Select(opts.names); err != nil {
+			return false, err
+		}
+	}
 	binary, cleanup, err := prepareBinary(ctx, opts.binary, selected, stdout)
 	if err != nil {
 		return false, err
@@ -75,6 +82,8 @@ func execute(ctx context.Context, opts options, stdout io.Writer) (failed bool, 
 	switch {
 	case opts.command == commandMutants:
 		return s.findMutants(ctx, selected)
+	case opts.command == commandCrashes:
+		return s.playCrashPoints(ctx, operations)
 	case opts.printStory:
 		text, err := children.Generate(ctx, opts.seed, opts.theme)
 		fmt.Fprint(stdout, text)

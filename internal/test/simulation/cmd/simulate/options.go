@@ -17,6 +17,7 @@ const usage = `Usage:
   simulate -seed N [flags]                      Play one seed
   simulate -story FILE [flags]                  Play a story from a file
   simulate mutants [NAME...] [flags]            Check that the simulation finds past bugs
+  simulate crashes [NAME...] [flags]            Kill the leader after each commit of an operation
   simulate build [-mutants] -o FILE             Build the binary for -bin
 
 The exit code is 1 if a story failed or too few mutants were found, and 2 for other errors.
@@ -28,6 +29,7 @@ const (
 	commandSeeds   = "seeds"
 	commandReplay  = "replay"
 	commandMutants = "mutants"
+	commandCrashes = "crashes"
 	commandBuild   = "build"
 )
 
@@ -60,8 +62,10 @@ type options struct {
 	reached    bool
 	printStory bool
 
-	// These options are for the mutants command.
+	// names has the mutants or the operations that a command is limited to.
 	names []string
+
+	// These options are for the mutants command.
 	limit time.Duration
 	need  int
 
@@ -72,7 +76,7 @@ type options struct {
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
 	o := options{command: commandSeeds}
-	if len(args) > 0 && (args[0] == commandMutants || args[0] == commandBuild) {
+	if len(args) > 0 && (args[0] == commandMutants || args[0] == commandCrashes || args[0] == commandBuild) {
 		o.command = args[0]
 		args = args[1:]
 	}
@@ -110,10 +114,17 @@ func (o *options) defineFlags() *flag.FlagSet {
 	}
 	flags.StringVar(&o.binary, "bin", "", "Use this `file` from 'simulate build' instead of building the simulation")
 	flags.StringVar(&o.outDir, "out", "bin/simulation", "Save failing stories and their traces in this `directory`")
-	flags.StringVar(&o.theme, "theme", "", "Generate stories of this theme")
 	flags.Uint64Var(&o.first, "first", 0, "Start with this `seed` (default random)")
 	flags.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "Play this many stories at a time")
 	flags.DurationVar(&o.cpuLimit, "cpu-limit", runner.DefaultCPULimit, "Report a story that uses more CPU time as a hang")
+	if o.command != commandMutants {
+		flags.StringVar(&o.log, "log", "", "Add the daemons' logs of this `level` to the trace")
+		flags.StringVar(&o.mutant, "mutant", "", "Switch on the mutant with this `name`")
+	}
+	if o.command == commandCrashes {
+		return flags // A crash point is not shrunk, because its expected end state depends on all of its steps.
+	}
+	flags.StringVar(&o.theme, "theme", "", "Generate stories of this theme")
 	flags.DurationVar(&o.shrink, "shrink", 0, "Shrink each failing story for this long (default 2m for new seeds, otherwise 0)")
 	if o.command == commandMutants {
 		flags.DurationVar(&o.limit, "limit", 10*time.Minute, "Search for each mutant for this long")
@@ -128,8 +139,6 @@ func (o *options) defineFlags() *flag.FlagSet {
 	flags.IntVar(&o.replays, "replays", 1, "Play -seed or -story this many times")
 	flags.BoolVar(&o.trace, "trace", false, "Show the trace of -seed or -story")
 	flags.BoolVar(&o.printStory, "print", false, "Show the story of -seed without playing it")
-	flags.StringVar(&o.log, "log", "", "Add the daemons' logs of this `level` to the trace")
-	flags.StringVar(&o.mutant, "mutant", "", "Switch on the mutant with this `name`")
 	flags.BoolVar(&o.reached, "reached", false, "Show how often the stories reached each endpoint, label and job")
 	return flags
 }
@@ -155,7 +164,7 @@ func (o *options) setDefaults(given map[string]bool) {
 
 func (o *options) validate(given map[string]bool) error {
 	switch {
-	case len(o.names) > 0 && o.command != commandMutants:
+	case len(o.names) > 0 && o.command != commandMutants && o.command != commandCrashes:
 		return fmt.Errorf("unexpected argument %q: see simulate -h", o.names[0])
 	case o.command == commandBuild && o.output == "":
 		return errors.New("the output file is missing: use -o FILE")

@@ -166,6 +166,8 @@ func TestInvalidArguments(t *testing.T) {
 		"-seed 1 -for 1m":      "cannot be combined",
 		"-trace":               "need -seed or -story",
 		"-print":               "needs -seed",
+		"crashes no-such-name": "internal/test/simulation/areas/crashes/points/stories",
+		"crashes -shrink 1m":   "not defined",
 		"mutants no-such-name": "internal/test/simulation/mutants/testdata",
 	} {
 		var stderr strings.Builder

@@ -1,0 +1,93 @@
+package crashes
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cluster/store"
+	"shoal/internal/test/simulation/areas/crashes/points"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
+)
+
+// failedCommand is a command of the operation that has not reported success.
+type failedCommand struct {
+	world.Command
+	outcome world.Outcome
+}
+
+// noteCommand is the hook that keeps the operator's last command if it has failed. Only checkers run quiet commands.
+func (a *area) noteCommand(_ *world.Host, c world.Command, outcome world.Outcome) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.isCounting || c.Quiet {
+		return
+	}
+	a.failed = nil
+	if !outcome.OK() {
+		a.failed = &failedCommand{c, outcome}
+	}
+}
+
+// completeCommand follows "If the leader fails during a command" in docs/operating.md if the command of the previous step
+// has failed. The operator repeats the command at most once, and that must succeed.
+func (a *area) completeCommand(r *play.Run, _ story.Args) {
+	a.mu.Lock()
+	failed, before, hasCrashed := a.failed, a.before, a.hasCrashed
+	a.mu.Unlock()
+	if failed == nil {
+		return
+	}
+	line := strings.Join(failed.Args, " ")
+	if !hasCrashed || failed.outcome.Interrupted {
+		r.Violationf(checker, "%q has failed without a crash, or has not ended: %s", line, failed.outcome)
+		return
+	}
+	r.SetValue(points.RepairedValue, "true")
+	a.awaitRestart()
+	world.Until(time.Minute, func() bool { return r.Manager().Run(world.Command{Args: []string{"node", "ls"}, Quiet: true}).OK() })
+	if continuesWithoutClient(failed.Args, before, r.State()) {
+		r.Tracef("the operator sees that the cluster has accepted the command, and does not repeat it")
+		return
+	}
+	if outcome := r.Manager().Run(failed.Command); !outcome.OK() {
+		r.Violationf(checker, "%q has failed again after the leader's crash: %s", line, outcome)
+	}
+}
+
+// continuesWithoutClient reports whether a command has taken effect, for those commands that the manual tells the operator
+// to check before repeating them.
+func continuesWithoutClient(args []string, before, now *store.View) bool {
+	switch command := strings.Join(args[:2], " "); {
+	case args[0] == "volume":
+		return lastOperation(before, args[2]) != lastOperation(now, args[2])
+	case command == "swarm ca":
+		return before.Cluster().Spec.CAConfig.ForceRotate != now.Cluster().Spec.CAConfig.ForceRotate
+	case command == "service rollback" && !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--to") }):
+		name := args[len(args)-1]
+		return revisionOf(before, name) != revisionOf(now, name)
+	}
+	return false
+}
+
+// lastOperation returns the ID of the operation that is in progress on a volume, or else of the last one that has ended.
+func lastOperation(view *store.View, volume string) string {
+	v, exists := view.Volumes.One(store.ByName, volume)
+	switch {
+	case exists && v.Operation != nil:
+		return v.Operation.ID
+	case exists && v.Outcome != nil:
+		return v.Outcome.ID
+	}
+	return ""
+}
+
+func revisionOf(view *store.View, service string) string {
+	s, exists := view.Services.One(store.ByName, service)
+	if !exists {
+		return ""
+	}
+	return s.Revision
+}
