@@ -37,10 +37,12 @@ type tables struct {
 func (t tables) refresh(v *store.View, now endpoints, left []string, all bool) tables {
 	next := tables{endpoints: now, generation: t.generation, held: t.held, oldest: t.oldest}
 	if all {
-		// A new leader does not know which nodes have already removed a stopping task from their load
-		// balancers, so it drains all such tasks again.
+		// A new leader does not know which nodes have already removed a task from their load balancers, so it
+		// drains all running tasks that are in no endpoint. That includes the tasks of a removed service, which
+		// may not have been told to stop yet.
 		for task := range v.Tasks.All() {
-			if stopping(task) && task.Status.State == swarm.TaskStateRunning && len(task.Networks) > 0 {
+			isBackend := now.get(task.ServiceID).serves(task.ID)
+			if !isBackend && task.Status.State == swarm.TaskStateRunning && len(task.Networks) > 0 {
 				left = append(left, task.ID)
 			}
 		}

@@ -292,3 +292,30 @@ func TestHeld(t *testing.T) {
 		}
 	})
 }
+
+// TestNewLeaderHoldsTasksOfARemovedService covers a leader that is lost after it has removed a service, but before it
+// has told the service's tasks to stop.
+func TestNewLeaderHoldsTasksOfARemovedService(t *testing.T) {
+	s := store.New()
+	feed := s.Watch(api.KindService, api.KindTask)
+	var now tables
+	put := func(task *api.Task) {
+		if err := s.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(task) }); err != nil {
+			t.Fatal(err)
+		}
+		v, dirty, all := feed.TakeView()
+		next, _, left := now.endpoints.refresh(v, dirty, all, noRemote)
+		now = now.refresh(v, next, left, all)
+	}
+	put(serving("t1", "n1"))
+	stored, _ := s.View().Tasks.Get("t1")
+	task := api.Clone(stored)
+	task.DesiredState = swarm.TaskStateRemove
+	put(task)
+	if !now.draining(task) {
+		t.Fatal("the task may stop, although no node has acknowledged its removal")
+	}
+	if now, _ = now.release(now.generation); now.draining(task) {
+		t.Error("the task is still draining after all nodes have acknowledged its removal")
+	}
+}
