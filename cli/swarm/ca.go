@@ -221,21 +221,18 @@ func rotateSpec(f flags.Set, spec *swarm.Spec) error {
 }
 
 // awaitRotation shows progress until every node has a certificate from the new root CA and trusts no other root CA.
+// It outlasts a restart of the daemon, because a user who repeated the command would start a second rotation.
 func awaitRotation(ctx context.Context, api client.APIClient, show *progress.Rotation) (swarm.Swarm, error) {
 	tick := time.NewTicker(rotationPoll)
 	defer tick.Stop()
-	for {
-		cluster, err := api.SwarmInspect(ctx)
-		if err != nil {
+	for answered := time.Now(); ; {
+		cluster, done, err := showRotation(ctx, api, show)
+		switch {
+		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
+		case done || err != nil:
 			return cluster, err
-		}
-		nodes, err := api.NodeList(ctx, swarm.NodeListOptions{})
-		if err != nil {
-			return cluster, err
-		}
-		done, err := show.Show(cluster.ClusterInfo, nodes)
-		if done || err != nil {
-			return cluster, err
+		default:
+			answered = time.Now()
 		}
 		select {
 		case <-ctx.Done():
@@ -243,6 +240,19 @@ func awaitRotation(ctx context.Context, api client.APIClient, show *progress.Rot
 		case <-tick.C:
 		}
 	}
+}
+
+// showRotation shows the current progress of a rotation, and reports whether the rotation is complete.
+func showRotation(ctx context.Context, api client.APIClient, show *progress.Rotation) (cluster swarm.Swarm, done bool, err error) {
+	if cluster, err = api.SwarmInspect(ctx); err != nil {
+		return cluster, false, err
+	}
+	nodes, err := api.NodeList(ctx, swarm.NodeListOptions{})
+	if err != nil {
+		return cluster, false, err
+	}
+	done, err = show.Show(cluster.ClusterInfo, nodes)
+	return cluster, done, err
 }
 
 func printRoot(cli *command.CLI, cluster swarm.Swarm) error {
