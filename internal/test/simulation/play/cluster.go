@@ -63,12 +63,18 @@ func (r *Run) Join(h *world.Host, role swarm.NodeRole) world.Outcome {
 // Manager returns a random manager whose daemon responds, as an operator would choose. It may be cut off from
 // the other managers. If there is no such manager, Manager returns the last leader.
 func (r *Run) Manager() *world.Host {
+	if h := r.preferred.Load(); h != nil && hasRole(h, swarm.NodeRoleManager) && h.DaemonResponds() {
+		return h
+	}
 	responding := r.hostsWhere(func(h *world.Host) bool { return hasRole(h, swarm.NodeRoleManager) && h.DaemonResponds() })
 	if len(responding) == 0 {
 		return r.Leader()
 	}
 	return responding[r.IntN(len(responding))]
 }
+
+// PreferManager makes Manager return a host for as long as that host is a manager whose daemon responds.
+func (r *Run) PreferManager(h *world.Host) { r.preferred.Store(h) }
 
 // Shoal runs a shoal command on a random manager.
 func (r *Run) Shoal(args ...string) world.Outcome { return r.Manager().Shoal(args...) }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"shoal/internal/test/simulation/story"
@@ -28,6 +29,7 @@ type Run struct {
 
 	ctx        context.Context // ends before the final checks
 	background sync.WaitGroup
+	preferred  atomic.Pointer[world.Host] // set by PreferManager
 
 	mu     sync.Mutex
 	rand   *rand.Rand

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/areas/crashes/points"
 	"shoal/internal/test/simulation/play"
@@ -73,6 +75,12 @@ func New() play.Area {
 
 // beginOperation begins to count commits. With "after", the leader is killed after that many, and stays down for the time in "for".
 func (a *area) beginOperation(r *play.Run, args story.Args) {
+	// With one manager, the operator's daemon is the one that crashes. With more, the operator's daemon forwards to it.
+	for _, h := range r.Hosts() {
+		if n := h.Node(); n != nil && n.Role == swarm.NodeRoleManager && h != r.Leader() && h.DaemonResponds() {
+			r.PreferManager(h)
+		}
+	}
 	before := r.State()
 	records := recordsByVolume(r, before)
 	a.mu.Lock()
