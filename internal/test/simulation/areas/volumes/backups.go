@@ -35,7 +35,7 @@ func (a *area) drawBackup(d *play.Draft) (story.Args, bool) {
 	args = sometimes(d, args, 0.7, "keep", 1, 1, 2)
 	args = sometimes(d, args, 0.3, "verify", true)
 	args = sometimes(d, args, 0.1, "take-over", true)
-	args = sometimes(d, args, 0.1, "limit", "10kB/s")
+	args = sometimes(d, args, 0.1, "limit", "100kB/s")
 	return sometimes(d, args, 0.15, "detach", true), true
 }
 

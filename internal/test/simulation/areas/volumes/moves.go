@@ -27,7 +27,7 @@ func drawMove(d *play.Draft) (story.Args, bool) {
 	args = sometimes(d, args, 0.4, "to", d.Host())
 	args = sometimes(d, args, 0.6, "all", true)
 	args = sometimes(d, args, 0.1, "force", true)
-	args = sometimes(d, args, 0.25, "limit", "50kB/s")
+	args = sometimes(d, args, 0.25, "limit", "100kB/s")
 	args = sometimes(d, args, 0.2, "cancel", d.Between(0, 4*time.Second))
 	return args, ok && d.Managers+d.Workers > 1
 }
