@@ -14,7 +14,8 @@ type Result struct {
 	Trace []string
 	// Simulated is the virtual time that the story took.
 	Simulated time.Duration
-	// Reached counts how often the simulation reached each endpoint, label, job or situation.
+	// Reached counts how often the simulation reached each endpoint, label, job or situation. A count of 0 marks
+	// something that some story must reach.
 	Reached map[string]int
 	// Values holds observations that a test compares between stories, such as the final state.
 	Values map[string]string

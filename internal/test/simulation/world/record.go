@@ -58,6 +58,15 @@ func (r *Record) Reach(name string) {
 	r.result.Reached[name]++
 }
 
+// Require lists something with a count of 0 until it is reached. The test of package simulation fails if no fixed story reaches it.
+func (r *Record) Require(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, isListed := r.result.Reached[name]; !isListed {
+		r.result.Reached[name] = 0
+	}
+}
+
 // SetValue stores a value by which the runner can compare this run with others.
 func (r *Record) SetValue(name, value string) {
 	r.mu.Lock()

@@ -1,0 +1,89 @@
+package coverage
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/internal/test/simulation/outside"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
+)
+
+func imageActions() []action {
+	return []action{
+		{"try-registry", 1, nil, tryRegistry},
+		{"try-image-volumes", 1, nil, tryImageVolumes},
+		{"try-lost-image", 1, nil, tryLostImage},
+	}
+}
+
+// tryRegistry runs a private image with the cluster's login. The registry is a new one, so no other service gets that login.
+func tryRegistry(t *trial, _ story.Args) {
+	t.requireActiveNode()
+	registry, err := outside.NewRegistry(outside.IP + ":0")
+	world.Must(err)
+	registry.Push("private:1", outside.ImageSpec{App: "kind=web"})
+	registry.RequireLogin("private", "ann", "password")
+	t.feed("registry login --no-check --username ann --password-stdin "+registry.Host(), "password")
+	t.expectText("the list of registries", t.run("registry ls"), registry.Host())
+	t.atEnd("service rm NAME")
+	t.run("service create --detach --no-resolve-image --name NAME " + registry.Host() + "/private:1")
+	t.expectSoon(20*time.Second, "the start of a private image", func() bool { return len(t.Running(t.name)) > 0 })
+	t.run("registry logout " + registry.Host())
+	t.expect(!strings.Contains(t.run("registry ls"), registry.Host()), "the login for %s is still listed", registry.Host())
+}
+
+// tryImageVolumes asks about an image, as deployments do.
+func tryImageVolumes(t *trial, _ story.Args) {
+	t.Registry.Push(t.name+":1", outside.ImageSpec{App: "kind=web", Volumes: []string{"/cache"}})
+	image := t.Registry.Host() + "/" + t.name + ":1"
+	volumes := call(t, func(ctx context.Context, c *client.Client) (endpoint.ImageVolumePaths, error) {
+		return c.ImageVolumes(ctx, endpoint.ImageVolumesParams{Image: image, Registry: true})
+	})
+	t.expect(slices.Equal(volumes.Paths, []string{"/cache"}), "the volumes of %s are wrong: %+v", image, volumes)
+	holders := call(t, func(ctx context.Context, c *client.Client) (endpoint.RebuiltImageInfo, error) {
+		return c.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: image, Nodes: true})
+	})
+	t.expect(holders.Nodes == nil || len(*holders.Nodes) == 0, "nodes claim to have %s, which nobody has pulled", image)
+}
+
+// tryLostImage removes a built image from all nodes, and requires that a stack from git is built again.
+func tryLostImage(t *trial, _ story.Args) {
+	git, err := outside.NewGit(outside.IP + ":0")
+	world.Must(err)
+	git.Commit(t.name, "main", map[string]string{
+		"compose.yaml": "services: {web: {build: ., deploy: {update_config: {monitor: 1s}}}}",
+		"Dockerfile":   "FROM " + t.Image("web:1") + "\nLABEL trial=" + t.name + "\n",
+	})
+	t.requireActiveNode()
+	t.atEnd("stack rm NAME")
+	t.run("stack deploy --quiet --ref main --git " + git.URL(t.name) + " NAME")
+	service := t.name + "_web"
+	running := t.Running(service)
+	if t.gaveUp || len(running) == 0 {
+		return
+	}
+	defer t.Facts.Begin(play.Fact{Kind: play.StopAsked, Service: service})()
+	lost := running[0]
+	t.remove(lost.Host, "/containers/"+lost.ID)
+	for _, h := range t.Hosts() {
+		t.remove(h, "/images/"+lost.ImageID)
+	}
+	t.expectSoon(2*time.Minute, "the start of "+service+" from a new build", func() bool {
+		return slices.ContainsFunc(t.Running(service), func(c play.Container) bool { return c.ID != lost.ID })
+	})
+}
+
+// remove removes a container or an image from a host's engine, as "docker rm --force" would. The host need not have it.
+func (t *trial) remove(h *world.Host, path string) {
+	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
+	defer cancel()
+	answer, err := textOf(h.Request(ctx, http.MethodDelete, path+"?force=1"))
+	t.Tracef("%s: DELETE %s: %s %v", h.Name, path, strings.TrimSpace(answer), err)
+}
