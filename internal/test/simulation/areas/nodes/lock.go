@@ -156,6 +156,7 @@ func (a *area) unlock(r *play.Run, h *world.Host) {
 	r.Violationf(lockChecker, "none of the cluster's unlock keys unlocks %s", h.Name)
 }
 
+// tryKey waits for longer than the 5 seconds for which the command waits for a manager that finds no leader.
 func tryKey(h *world.Host, key string) world.Outcome {
-	return h.Run(world.Command{Args: []string{"swarm", "unlock"}, Stdin: key + "\n", Timeout: 5 * time.Second})
+	return h.Run(world.Command{Args: []string{"swarm", "unlock"}, Stdin: key + "\n", Timeout: 10 * time.Second})
 }
