@@ -31,15 +31,16 @@ const (
 type register struct {
 	history *sim.History
 
-	mu      sync.Mutex
-	name    string    // "" until the clients start
-	namedAt time.Time // when the clients began to use the name
-	serial  int       // makes names and values unique
-	apis    map[*world.Host]*client.Client
+	mu       sync.Mutex
+	name     string                // "" until the clients start
+	namedAt  time.Time             // when the clients began to use the name
+	serial   int                   // makes names and values unique
+	lastRead map[string]sim.Answer // by name
+	apis     map[*world.Host]*client.Client
 }
 
 func newRegister() *register {
-	return &register{history: sim.NewHistory(), apis: map[*world.Host]*client.Client{}}
+	return &register{history: sim.NewHistory(), lastRead: map[string]sim.Answer{}, apis: map[*world.Host]*client.Client{}}
 }
 
 // startClients starts clients that work until the cluster has converged.
@@ -49,8 +50,8 @@ func (g *register) startClients(r *play.Run, _ story.Args) {
 	}
 }
 
-// runClient reads the register, and often writes it afterward. Each client prefers another manager, so that both sides of a
-// partition get requests.
+// runClient often writes the register, and then reads it. The write comes first, so that it also reaches a manager that has just
+// lost its quorum. Each client prefers another manager, so that both sides of a partition get requests.
 func (g *register) runClient(ctx context.Context, r *play.Run, number int) {
 	for world.Sleep(ctx, pause(r)) {
 		hosts := managerHosts(r)
@@ -58,11 +59,13 @@ func (g *register) runClient(ctx context.Context, r *play.Run, number int) {
 			continue
 		}
 		h, name := hosts[number%len(hosts)], g.currentName(r)
-		switch read := g.call(r, number, h, sim.Call{Kind: sim.Get, Name: name}); {
-		case read.Outcome == sim.Missing:
-			g.call(r, number, h, sim.Call{Kind: sim.Create, Name: name, Value: g.newValue()})
-		case read.Outcome == sim.Done && r.IntN(2) == 0:
-			g.call(r, number, h, sim.Call{Kind: sim.Update, Name: name, Value: g.newValue(), Was: read.Value, Seen: read.Version})
+		if r.IntN(2) == 0 && g.call(r, number, h, g.nextWrite(name)).Outcome == sim.Unknown {
+			continue
+		}
+		if read := g.call(r, number, h, sim.Call{Kind: sim.Get, Name: name}); read.Outcome == sim.Done {
+			g.mu.Lock()
+			g.lastRead[name] = read
+			g.mu.Unlock()
 		}
 	}
 }
@@ -106,11 +109,16 @@ func (g *register) currentName(r *play.Run) string {
 	return g.name
 }
 
-func (g *register) newValue() string {
+// nextWrite returns a call that replaces the version that any client has read last, or that creates the config.
+func (g *register) nextWrite(name string) sim.Call {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.serial++
-	return fmt.Sprint("v", g.serial)
+	call := sim.Call{Kind: sim.Create, Name: name, Value: fmt.Sprint("v", g.serial)}
+	if read, exists := g.lastRead[name]; exists {
+		call.Kind, call.Was, call.Seen = sim.Update, read.Value, read.Version
+	}
+	return call
 }
 
 // check reads the register on every manager, so that the last writes must have survived too, and then checks the whole history.
