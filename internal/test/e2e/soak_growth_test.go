@@ -35,7 +35,7 @@ var soakGauges = []soakGauge{
 	{name: "helper-MB", allHosts: true, allowed: 8, read: ofHelpers(memoryMB)},
 	{name: "helper-fds", allHosts: true, allowed: 6, read: ofHelpers(descriptors)},
 	// Each manager's raft log gets its space one megabyte at a time.
-	{name: "data-MB", allHosts: true, allowed: 4, read: func(h *testbed.Host) (float64, error) { return diskMB(h.DataDir()) }},
+	{name: "data-MB", allHosts: true, allowed: 4, read: dataWithoutAccessLogsMB},
 	{name: "containers", allHosts: true, allowed: 2, read: engineFiles("containers/*")},
 	{name: "volumes", allHosts: true, allowed: 1, read: engineFiles("volumes/*/_data")},
 	// The table and its write-ahead log grow in the volume and in its replica, but by less than a third copy.
@@ -182,6 +182,17 @@ func engineFiles(pattern string) func(*testbed.Host) (float64, error) {
 		files, err := filepath.Glob(engineFile(h, pattern))
 		return float64(len(files)), err
 	}
+}
+
+// dataWithoutAccessLogsMB returns the disk space of a daemon's data directory. It leaves out the reverse proxy's
+// access logs, which have a fixed limit but need several hours to reach it under this load.
+func dataWithoutAccessLogsMB(h *testbed.Host) (float64, error) {
+	all, err := diskMB(h.DataDir())
+	if err != nil {
+		return 0, err
+	}
+	accessLogs, err := diskMB(filepath.Join(h.DataDir(), "router/access"))
+	return all - accessLogs, err
 }
 
 // diskMB returns the disk space that a directory tree uses.
