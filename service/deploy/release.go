@@ -51,7 +51,7 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	if r.unknown {
 		return result
 	}
-	r.report.Result, r.report.After = releaseResult(result, r.Detach, ctx.Err() != nil), dependencies(r.stack)
+	r.report.Result, r.report.After = r.resultOf(result, ctx.Err() != nil), dependencies(r.stack)
 	if result != nil {
 		// Keep only the first line, because the other lines contain task logs.
 		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(result).Error(), "\n")
@@ -99,11 +99,11 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) er
 	return err
 }
 
-// releaseResult converts the outcome of a deployment to the result that the release history records.
-func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
+// resultOf converts the outcome of a deployment to the result that the release history records.
+func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
 	rollout, isRollout := errors.AsType[*RolloutError](err)
 	switch {
-	case err == nil && (detached || interrupted):
+	case err == nil && (r.Detach || interrupted):
 		return api.ReleaseConverging
 	case err == nil:
 		return api.ReleaseSucceeded
@@ -111,6 +111,10 @@ func releaseResult(err error, detached, interrupted bool) api.ReleaseResult {
 		return api.ReleaseUnfinished
 	case isRollout:
 		return rollout.Result
+	case r.report.RollbackTo != 0:
+		// A request has failed, for example because the leader was lost. That says nothing about the target release. After
+		// a failed release, a repeated rollback would return to the release that the user wants to leave.
+		return api.ReleaseUnfinished
 	}
 	return api.ReleaseFailed
 }

@@ -1,9 +1,12 @@
 package deploy
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
 )
 
 // A rollback that finds a service on its way to the release's spec must not report success before that update has ended.
@@ -21,6 +24,25 @@ func TestRollbackFollowsUpdateInProgress(t *testing.T) {
 		}
 		if got := done.changed && done.before == nil; got != follows {
 			t.Errorf("update state %q: the rollback follows the update: %t, want %t", state, got, follows)
+		}
+	}
+}
+
+// The next rollback continues an unfinished rollback, but takes back a failed one.
+func TestRollbackIsUnfinishedIfARequestFails(t *testing.T) {
+	lost := errors.New("the leader of the swarm does not answer")
+	for _, c := range []struct {
+		rollbackTo uint64
+		err        error
+		want       api.ReleaseResult
+	}{
+		{2, lost, api.ReleaseUnfinished},
+		{2, &RolloutError{Result: api.ReleaseFailed}, api.ReleaseFailed},
+		{0, lost, api.ReleaseFailed},
+	} {
+		r := openRelease{deployment: &deployment{}, report: api.Deployment{RollbackTo: c.rollbackTo}}
+		if got := r.resultOf(c.err, false); got != c.want {
+			t.Errorf("target %d, error of type %T: the result is %q, want %q", c.rollbackTo, c.err, got, c.want)
 		}
 	}
 }
