@@ -95,7 +95,8 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 				writeError(w, err)
 				return
 			}
-			writeError(w, errdefs.ErrUnavailable.WithMessage("the leader of the swarm does not answer: "+err.Error()))
+			writeError(w, errdefs.ErrUnavailable.WithMessage("the leader of the swarm does not answer: "+err.Error()+
+				"; the request may have been applied, so check that before you repeat it"))
 		},
 	}
 }
