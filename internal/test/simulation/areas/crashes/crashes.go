@@ -22,12 +22,8 @@ import (
 
 const checker = "crash-points"
 
-const (
-	// defaultDowntime is how long a killed daemon stays down. The other managers elect a leader in that time.
-	defaultDowntime = 2 * time.Second
-	// cleanupTime is how long commits still count after the last step. The leader completes some operations in the background.
-	cleanupTime = 12 * time.Second
-)
+// cleanupTime is how long commits still count after the last step. The leader completes some operations in the background.
+const cleanupTime = 12 * time.Second
 
 // area is the state of the actions and the checker in one story.
 type area struct {
@@ -89,7 +85,7 @@ func (a *area) beginOperation(r *play.Run, args story.Args) {
 	a.isCounting = true
 	a.commits = 0
 	a.crashAfter = args.Int("after")
-	a.downtime = cmp.Or(args.Duration("for"), defaultDowntime)
+	a.downtime = cmp.Or(args.Duration("for"), points.DefaultDowntime)
 }
 
 // committed counts a commit, and kills the leader before it learns that the chosen commit has succeeded.

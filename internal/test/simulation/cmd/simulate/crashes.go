@@ -81,7 +81,7 @@ func (s simulator) playOperation(ctx context.Context, operation points.Operation
 	result.commits = baseline.Commits
 	more := func(index int) bool { return index < baseline.Commits }
 	err = inParallel(ctx, s.parallel, more, func(ctx context.Context, index int) error {
-		_, err := play(ctx, fmt.Sprintf("%s-commit-%d", operation.Name, index+1), operation.Point(index+1, baseline))
+		_, err := play(ctx, fmt.Sprintf("%s-commit-%d", operation.Name, index+1), operation.Point(index+1, s.downtime, baseline))
 		return err
 	})
 	return result, err

@@ -30,7 +30,7 @@ func fakeOperation(_ context.Context, request runner.Request) (runner.Outcome, e
 
 func playFakeCrashPoints(t *testing.T, play func(context.Context, runner.Request) (runner.Outcome, error)) (simulator, string, error) {
 	t.Helper()
-	s, output := fakeSimulator(t, "crashes rollback-3 -first 7")
+	s, output := fakeSimulator(t, "crashes rollback-3 -first 7 -down 20s")
 	s.play = play
 	operations, err := points.Select(s.names)
 	if err != nil {
@@ -50,7 +50,7 @@ func TestFailingCrashPointIsSavedWithItsExpectedEndState(t *testing.T) {
 	}
 	expectText(t, output, "FAIL rollback-3-commit-3: crash-points: a task is missing", "rollback-3 4 3 1 1", "3 crashes, 1 stories failed")
 	expectFile(t, filepath.Join(s.outDir, "rollback-3-commit-3.story"),
-		"seed 7 cluster managers=3 workers=0", "crash-point after=3", `expect-end part=tasks is="web.1 running"`)
+		"seed 7 cluster managers=3 workers=0", "crash-point after=3 for=20s", `expect-end part=tasks is="web.1 running"`)
 }
 
 func TestOperationThatFailsWithoutACrashHasNoCrashPoints(t *testing.T) {

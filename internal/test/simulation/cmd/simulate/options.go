@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"time"
 
+	"shoal/internal/test/simulation/areas/crashes/points"
 	"shoal/internal/test/simulation/runner"
 )
 
@@ -69,6 +70,9 @@ type options struct {
 	limit time.Duration
 	need  int
 
+	// downtime is how long the crashes command keeps a killed daemon down.
+	downtime time.Duration
+
 	// These options are for the build command.
 	output      string
 	withMutants bool
@@ -122,6 +126,7 @@ func (o *options) defineFlags() *flag.FlagSet {
 		flags.StringVar(&o.mutant, "mutant", "", "Switch on the mutant with this `name`")
 	}
 	if o.command == commandCrashes {
+		flags.DurationVar(&o.downtime, "down", points.DefaultDowntime, "Restart the killed daemon after this long")
 		return flags // A crash point is not shrunk, because its expected end state depends on all of its steps.
 	}
 	flags.StringVar(&o.theme, "theme", "", "Generate stories of this theme")
@@ -172,7 +177,7 @@ func (o *options) validate(given map[string]bool) error {
 		return nil
 	case o.parallel < 1 || given["replays"] && o.replays < 1:
 		return errors.New("-parallel and -replays must be at least 1")
-	case min(o.seeds, o.stopAfter, o.need) < 0 || min(o.duration, o.shrink, o.limit, o.cpuLimit) < 0:
+	case min(o.seeds, o.stopAfter, o.need) < 0 || min(o.duration, o.shrink, o.limit, o.cpuLimit, o.downtime) < 0:
 		return errors.New("counts and durations must not be negative")
 	case given["story"] && o.storyFile == "":
 		return errors.New("-story needs the name of a file")

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"shoal/internal/test/simulation/story"
 )
@@ -34,6 +35,9 @@ const (
 	// EndStatePrefix is followed by the name of a part of the end state.
 	EndStatePrefix = "end state: "
 )
+
+// DefaultDowntime is how long a killed daemon stays down. The other managers elect a leader in that time.
+const DefaultDowntime = 2 * time.Second
 
 //go:embed stories/*.story
 var stories embed.FS
@@ -121,12 +125,12 @@ func BaselineOf(result story.Result) (Baseline, error) {
 
 // Point returns the story in which the leader is killed after a commit. The story includes the baseline's end state, so
 // it can be replayed on its own.
-func (o Operation) Point(commit int, b Baseline) story.Story {
+func (o Operation) Point(commit int, downtime time.Duration, b Baseline) story.Story {
 	s := o.Story
 	s.Steps = slices.Clone(s.Steps)
 	for i, step := range s.Steps {
 		if step.Action == CrashAction {
-			s.Steps[i].Args = step.Args.With("after", commit)
+			s.Steps[i].Args = step.Args.With("after", commit).With("for", downtime)
 		}
 	}
 	for _, part := range slices.Sorted(maps.Keys(b.EndState)) {
