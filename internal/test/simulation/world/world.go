@@ -118,9 +118,18 @@ func (w *World) Leader() *Host {
 // State returns the cluster's state as the manager that made the last commit knows it.
 func (w *World) State() *store.View {
 	w.mu.Lock()
-	state := w.state
+	leader, state := w.leader, w.state
 	w.mu.Unlock()
-	return state.View()
+	view := state.View()
+	if leader == nil {
+		return view
+	}
+	// The last proposal of a killed leader can be committed without it. If the next leader has nothing to commit, only
+	// the restarted daemon shows that change.
+	if restarted := leader.OwnState(); restarted != nil && restarted.Index > view.Index && !leader.IsOutsider() {
+		return restarted
+	}
+	return view
 }
 
 // Until checks a condition four times a second, and reports whether it became true within the timeout.
