@@ -163,6 +163,7 @@ func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers,
 			u.Operation.Data.Line = u.Operation.Data.ID
 		}
 	}
+	g.chooseAsideTime()
 }
 
 const timeFormat = "2006-01-02 15:04:05 MST"

@@ -39,11 +39,29 @@ func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 // the volume's current data.
 func (u *Use) addFormer(nodeID string, until time.Time, moved bool) {
 	v := u.Edit()
-	nameTaken := func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == api.AsideName(v.Name, until) }
-	for slices.ContainsFunc(v.Former, nameTaken) {
+	for u.hasAside(nodeID, until) {
 		until = until.Add(time.Second)
 	}
 	v.Former = append(v.Former, api.FormerHome{NodeID: nodeID, Until: until.UTC(), Moved: moved})
+}
+
+// chooseAsideTime must be called after all volumes of a group have begun to arrive. The new home node sets its old data aside
+// under a name that has the second in Operation.Since. If an earlier operation has used that name, the node could never finish
+// the arrival, so chooseAsideTime advances the time until the name is free for every volume.
+func (g Group) chooseAsideTime() {
+	since := g[0].Operation.Since
+	nameTaken := func(u *Use) bool { return u.hasAside(u.Operation.To, since) }
+	for slices.ContainsFunc(g, nameTaken) {
+		since = since.Add(time.Second)
+	}
+	for _, u := range g {
+		u.Operation.Since = since // arrive has cloned the operation, so it is safe to modify.
+	}
+}
+
+// hasAside reports whether a node may have data of the volume that was set aside under the name for a time.
+func (u *Use) hasAside(nodeID string, until time.Time) bool {
+	return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == api.AsideName(u.Name, until) })
 }
 
 // abandonArrival handles an aborted move, failover or restore of a volume. It records what the target node

@@ -57,6 +57,7 @@ func (p *planner) relocate(g Group) {
 		for _, u := range g {
 			u.arrive(p.now, p.now)
 		}
+		g.chooseAsideTime()
 	}
 }
 

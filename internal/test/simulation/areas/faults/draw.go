@@ -7,6 +7,29 @@ import (
 	"shoal/internal/test/simulation/story"
 )
 
+// intoNextStep gives faults the argument "after". Such a fault waits in the background, and begins in the middle of the next step.
+// Without it, most faults would begin while the operator does nothing.
+func intoNextStep(faults []play.Action) (actions []play.Action) {
+	for _, fault := range faults {
+		action := fault
+		action.Draw = func(d *play.Draft) (story.Args, bool) {
+			args, ok := fault.Draw(d)
+			if !ok || d.Chance(0.4) {
+				return args, ok
+			}
+			after := d.Between(0, play.OneOf(d, time.Second, 3*time.Second, 8*time.Second)) + time.Duration(d.IntN(100))*time.Millisecond
+			d.AddStep(story.Step{Action: fault.Name, Args: args.With("after", after), Background: true})
+			return nil, false
+		}
+		action.Do = func(r *play.Run, args story.Args) {
+			time.Sleep(args.Duration("after"))
+			fault.Do(r, args)
+		}
+		actions = append(actions, action)
+	}
+	return actions
+}
+
 // drawHost returns a word for Run.Pick. Faults matter most on the leader, and on hosts that run tasks.
 func drawHost(d *play.Draft) string {
 	if s, ok := d.Service(nil); ok && d.Chance(0.35) {

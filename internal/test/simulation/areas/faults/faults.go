@@ -17,7 +17,7 @@ func New() play.Area {
 	preparations := []play.Action{{Name: "api-clients", Do: register.startClients}, {Name: "raft-log-shorten", Do: shortenLog}}
 	return play.Area{
 		Name:    play.FaultsArea,
-		Actions: slices.Concat(links.actions(), hostActions(), preparations),
+		Actions: slices.Concat(intoNextStep(links.actions()), intoNextStep(hostActions()), preparations),
 		Begin:   begin,
 		Check: func(r *play.Run) {
 			register.check(r)
