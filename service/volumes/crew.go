@@ -88,6 +88,9 @@ func (c *jobRunner) assign(ctx context.Context, list []work) {
 	c.running = make(map[string]*attempt, len(list))
 	questions := map[string][]*attempt{} // queries to the same nodes are sent in one request
 	for _, w := range list {
+		if c.running[w.key] != nil {
+			continue // A second attempt would replace the first one in every plan, and each answer would cause the next plan.
+		}
 		a := before[w.key]
 		delete(before, w.key)
 		if a == nil {
