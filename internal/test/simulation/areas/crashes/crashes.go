@@ -43,6 +43,8 @@ type area struct {
 
 	// failed is the last command of the operation if that command has failed.
 	failed *failedCommand
+	// hasRepeatedMove is true if a move has failed because its node was down, and the operator has repeated the move.
+	hasRepeatedMove bool
 	// jobRuns counts the containers of jobs and one-off tasks that have started since the operation began, by service.
 	jobRuns map[string]int
 	// expected has the required text of each part of the end state.

@@ -23,19 +23,20 @@ const (
 func (a *area) endState(r *play.Run) map[string]string {
 	view := r.State()
 	a.mu.Lock()
-	before, records, jobRuns := a.before, a.records, maps.Clone(a.jobRuns)
+	before, records, hasRepeatedMove := a.before, a.records, a.hasRepeatedMove
+	jobRuns := maps.Clone(a.jobRuns)
 	a.mu.Unlock()
 	state := map[string]string{}
 	for part, items := range map[string][]string{
 		"specs":      describeSpecs(view),
 		"updates":    describeUpdates(view),
 		"tasks":      describeTasks(view),
-		"containers": describeContainers(r),
+		"containers": describeContainers(r, view),
 		"job-runs":   describeJobRuns(jobRuns),
 		"objects":    describeObjects(view),
 		"releases":   describeReleases(r, view),
 		"volumes":    describeVolumes(view),
-		"disks":      describeDisks(r, records),
+		"disks":      describeDisks(r, records, hasRepeatedMove),
 		"nodes":      describeNodes(view),
 		"ca":         describeCA(before, view),
 	} {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/areas/crashes/points"
 	"shoal/internal/test/simulation/play"
@@ -47,14 +49,27 @@ func (a *area) completeCommand(r *play.Run, _ story.Args) {
 	}
 	r.SetValue(points.RepairedValue, "true")
 	a.awaitRestart()
-	world.Until(time.Minute, func() bool { return r.Manager().Run(world.Command{Args: []string{"node", "ls"}, Quiet: true}).OK() })
+	world.Until(time.Minute, func() bool { return hasRecovered(r) })
 	if continuesWithoutClient(failed.Args, before, r.State()) {
 		r.Tracef("the operator sees that the cluster has accepted the command, and does not repeat it")
 		return
 	}
+	if failed.Args[0] == "volume" && failed.Args[1] == "move" {
+		a.mu.Lock()
+		a.hasRepeatedMove = true
+		a.mu.Unlock()
+	}
 	if outcome := r.Manager().Run(failed.Command); !outcome.OK() {
 		r.Violationf(checker, "%q has failed again after the leader's crash: %s", line, outcome)
 	}
+}
+
+// hasRecovered reports whether there is a leader, and each node whose host has power is Ready.
+func hasRecovered(r *play.Run) bool {
+	isDown := func(h *world.Host) bool {
+		return h.IsOn() && h.Node() != nil && h.Node().Status.State != swarm.NodeStateReady
+	}
+	return r.Manager().Run(world.Command{Args: []string{"node", "ls"}, Quiet: true}).OK() && !slices.ContainsFunc(r.Hosts(), isDown)
 }
 
 // continuesWithoutClient reports whether a command has taken effect, for those commands that the manual tells the operator
@@ -62,7 +77,8 @@ func (a *area) completeCommand(r *play.Run, _ story.Args) {
 func continuesWithoutClient(args []string, before, now *store.View) bool {
 	switch command := strings.Join(args[:2], " "); {
 	case args[0] == "volume":
-		return lastOperation(before, args[2]) != lastOperation(now, args[2])
+		id := lastOperation(now, args[2])
+		return id != "" && id != lastOperation(before, args[2])
 	case command == "swarm ca":
 		return before.Cluster().Spec.CAConfig.ForceRotate != now.Cluster().Spec.CAConfig.ForceRotate
 	case command == "service rollback" && !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--to") }):
@@ -72,13 +88,13 @@ func continuesWithoutClient(args []string, before, now *store.View) bool {
 	return false
 }
 
-// lastOperation returns the ID of the operation that is in progress on a volume, or else of the last one that has ended.
+// lastOperation returns the ID of the operation that is in progress on a volume, or else of the last one if it has succeeded.
 func lastOperation(view *store.View, volume string) string {
 	v, exists := view.Volumes.One(store.ByName, volume)
 	switch {
 	case exists && v.Operation != nil:
 		return v.Operation.ID
-	case exists && v.Outcome != nil:
+	case exists && v.Outcome != nil && !v.Outcome.Failed:
 		return v.Outcome.ID
 	}
 	return ""

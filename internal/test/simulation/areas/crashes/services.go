@@ -79,11 +79,13 @@ func describeTasks(view *store.View) (items []string) {
 	return items
 }
 
-// describeContainers leaves out the containers that have exited, which belong to the task history.
-func describeContainers(r *play.Run) (items []string) {
+// describeContainers leaves out the task history: the containers that do not run, and whose tasks have ended.
+func describeContainers(r *play.Run, view *store.View) (items []string) {
 	for _, h := range r.Hosts() {
 		for _, c := range h.Engine.Containers() {
-			if service := c.Labels[play.ServiceLabel]; service != "" && (c.Running || c.Started.IsZero()) {
+			t, isKnown := view.Tasks.Get(c.Labels[play.TaskLabel])
+			isHistory := !c.Running && (!c.Started.IsZero() || isKnown && api.Terminal(t.Status.State))
+			if service := c.Labels[play.ServiceLabel]; service != "" && !isHistory {
 				image, _, _ := strings.Cut(c.Image, "@")
 				items = append(items, fmt.Sprintf("%s %s %v serving=%t", service, image, slices.Sorted(slices.Values(c.Env)), c.Serving))
 			}

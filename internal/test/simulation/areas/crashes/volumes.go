@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/play"
@@ -55,16 +57,17 @@ var timeInName = regexp.MustCompile(`\d{8}-\d{6}.*`)
 
 // describeDisks lists the Docker volumes on each host that have data, and how much of the data from before the operation
 // each one has. The number of later records depends on timing, so the checker "volume-data" follows those.
-func describeDisks(r *play.Run, before map[string][]string) (items []string) {
+func describeDisks(r *play.Run, before map[string][]string, hasRepeatedMove bool) (items []string) {
 	for _, h := range r.Hosts() {
 		dirs, err := filepath.Glob(h.Engine.VolumePath("*"))
 		world.Must(err)
 		for _, dir := range dirs {
 			records := recordsIn(dir)
-			if len(records) == 0 {
+			name := filepath.Base(filepath.Dir(dir))
+			if len(records) == 0 || hasRepeatedMove && isTrashOnHome(r, h, name) {
 				continue
 			}
-			item := h.Name + " has " + timeInName.ReplaceAllString(filepath.Base(filepath.Dir(dir)), "TIME")
+			item := h.Name + " has " + timeInName.ReplaceAllString(name, "TIME")
 			for _, volume := range slices.Sorted(maps.Keys(before)) {
 				item += fmt.Sprintf(", with %s of %s", share(before[volume], records), volume)
 			}
@@ -72,6 +75,14 @@ func describeDisks(r *play.Run, before map[string][]string) (items []string) {
 		}
 	}
 	return items
+}
+
+// isTrashOnHome reports whether a Docker volume is in the trash of its own volume's home node. A move that fails puts the
+// data that it has copied so far into the trash of its destination.
+func isTrashOnHome(r *play.Run, h *world.Host, name string) bool {
+	return slices.ContainsFunc(slices.Collect(r.State().Volumes.All()), func(v *api.Volume) bool {
+		return r.HostOfNode(v.Home) == h && strings.HasPrefix(name, api.TrashPrefix+v.Name+".")
+	})
 }
 
 // share says how many of the wanted records were found.
