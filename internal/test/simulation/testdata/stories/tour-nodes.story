@@ -10,3 +10,5 @@ autolock set=rotate
 +5s node-demote host=follower
 +5s ca-rotate
 host-lost host=worker automatically=true remove=15s
+cluster-backup
++2s cluster-restore managers=running
