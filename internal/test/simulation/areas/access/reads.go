@@ -21,7 +21,7 @@ func (a *area) readActions() []play.Action {
 	}
 }
 
-// look requires that lists show a token the objects of its stacks, and no objects of other stacks.
+// look requires that lists show a token the objects of its stacks, and of other stacks only those that it was allowed to use.
 func (a *area) look(r *play.Run, step story.Args) {
 	t := a.tokens[step.Get("token")]
 	if t == nil || t.isRevoked {
@@ -32,7 +32,8 @@ func (a *area) look(r *play.Run, step story.Args) {
 		outcome, _ := a.runWith(r, r.Manager(), t.name, t.secret, world.Command{Args: []string{kind, "ls", "--format", "{{.Name}}"}})
 		listed := strings.Fields(outcome.Stdout)
 		for _, name := range listed {
-			if stack := stackOf(r.State(), kind, name); stack != "" && !t.covers(stack) {
+			mayUse := slices.Contains(a.mayHaveHad(t.name), kind+":"+name)
+			if stack := stackOf(r.State(), kind, name); stack != "" && !t.covers(stack) && !mayUse {
 				r.Violationf(checker, "token %s sees the %s %s of stack %s", t.name, kind, name, stack)
 			}
 		}
