@@ -22,7 +22,10 @@ type feature struct {
 
 // featureNames lists the values of the argument "with". Stack files can have the first fileFeatures of them.
 func featureNames() []string {
-	return []string{"bind", "capability", "privileged", "secret", "config", "network", "volume", "volume-options", "host", "device", "pid", "runtime", "syslog"}
+	return []string{
+		"bind", "capability", "privileged", "secret",
+		"config", "network", "volume", "volume-options", "host", "device", "pid", "runtime", "syslog",
+	}
 }
 
 const fileFeatures = 4

@@ -26,7 +26,7 @@ func (a *area) requestActions() []play.Action {
 		{Name: "token-deploy", Weight: 5, Draw: onStack(drawDeployment), Do: a.sending(a.deployment)},
 		{Name: "token-git", Weight: 1, Draw: a.withToken(drawCommit), Do: a.deployFromGit},
 		{Name: "token-service", Weight: 8, Draw: onStack(drawServiceChange), Do: a.sending(a.serviceChange)},
-		{Name: "token-canary-wait", Weight: 2, Draw: a.withToken(drawLatePromotion), Do: func(_ *play.Run, step story.Args) { time.Sleep(step.Duration("for")) }},
+		{Name: "token-canary-wait", Weight: 2, Draw: a.withToken(drawLatePromotion), Do: waitForPromotion},
 		{Name: "token-rollback", Weight: 4, Draw: onStack(drawRollback), Do: a.sending(rollback)},
 		{Name: "token-routine", Weight: 4, Draw: onStack(choose("do", routines()...)), Do: a.sending(routine)},
 		{Name: "token-trespass", Weight: 4, Draw: a.withToken(drawTrespass), Do: a.sending(a.trespass)},
@@ -125,6 +125,8 @@ func drawLatePromotion(d *play.Draft, args story.Args) story.Args {
 	d.Add("owner-deploy", sometimesPrivileged(d, story.NewArgs("stack", redStack, "detach", true), 1))
 	return story.NewArgs("for", d.Between(0, 4*canaryTrial))
 }
+
+func waitForPromotion(_ *play.Run, step story.Args) { time.Sleep(step.Duration("for")) }
 
 // serviceChange creates a service, or changes the tasks of the service that each stack file has. A change that adds
 // a feature also sets the image, so that the feature is never given to the code of another author.
