@@ -246,9 +246,9 @@ func (m *manager) clusterOnDisk() (*api.Cluster, error) {
 }
 
 // afterRecovery changes the state after a restore or a forced new cluster, before the leader acts on it.
-func afterRecovery(tx *store.Tx, now time.Time) error {
-	if err := service.AfterRecovery(tx); err != nil {
+func afterRecovery(ctx context.Context, state *store.Store) error {
+	if err := volumes.AfterRecovery(ctx, state, time.Now()); err != nil {
 		return err
 	}
-	return volumes.AfterRecovery(tx, now)
+	return service.AfterRecovery(ctx, state)
 }

@@ -101,8 +101,9 @@ type ManagerConfig struct {
 	Client        *rpc.Client
 	// Connected returns the nodes that have a session with this manager.
 	Connected func() []string
-	// OnRecovery changes the state after a restore or a forced new cluster, before the leader acts on it. It may be nil.
-	OnRecovery func(tx *store.Tx, now time.Time) error
+	// OnRecovery changes the state after a restore or a forced new cluster, before the leader acts on it. It is
+	// repeated until it has succeeded, also after a restart. It may be nil.
+	OnRecovery func(context.Context, *store.Store) error
 	Log        *zap.Logger
 }
 

@@ -183,13 +183,15 @@ func (m *Manager) demoteOthers(ctx context.Context) error {
 				return err
 			}
 		}
-		if m.cfg.OnRecovery == nil {
-			return nil
-		}
-		return m.cfg.OnRecovery(tx, time.Now())
+		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("demote the other managers: %w", err)
+	}
+	if m.cfg.OnRecovery != nil {
+		if err := m.cfg.OnRecovery(ctx, m.cfg.Store); err != nil {
+			return fmt.Errorf("prepare the recovered state: %w", err)
+		}
 	}
 	return m.cfg.Record.Change(func(id *Identity) { id.Forced, id.Restored = false, true })
 }

@@ -36,7 +36,7 @@ func (w *world) restoreCluster(saved []byte) {
 	})
 	time.Sleep(2 * time.Second) // let nodes finish the steps that they have started
 	w.must(w.Store.Restore(bytes.NewReader(saved)))
-	w.edit(func(tx *store.Tx) error { return volumes.AfterRecovery(tx, time.Now()) })
+	w.must(volumes.AfterRecovery(w.ctx, w.Store, time.Now()))
 	w.locked(func() {
 		w.leaderless = false
 		for _, n := range w.nodes {

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -15,36 +16,54 @@ import (
 // these nodes.
 const reconnectTime = 30 * time.Second
 
-// AfterRecovery marks all volumes as unverified. It is part of the first write after a cluster restore or a
-// forced new cluster. Data may have moved since the state was saved, so no operation or deletion that is
-// pending in that state may be carried out.
-func AfterRecovery(tx *store.Tx, now time.Time) error {
-	if tx.Volumes.Len() == 0 {
+// AfterRecovery marks all volumes as unverified. It runs after a cluster restore or a forced new cluster, before the
+// leader's jobs start. Data may have moved since the state was saved, so no operation or deletion that is pending in
+// that state may be carried out. If AfterRecovery fails, it must be repeated.
+func AfterRecovery(ctx context.Context, state *store.Store, now time.Time) error {
+	view := state.View()
+	if view.Volumes.Len() == 0 {
 		return nil
 	}
-	for _, vol := range slices.Collect(tx.Volumes.All()) {
-		if vol.State == api.VolumeShared {
-			continue
-		}
-		u := &Use{Volume: vol, stored: vol}
-		u.forgetOrders(now.UTC())
-		u.unverify(now.UTC())
-		if err := u.Put(tx); err != nil {
-			return err
+	var volumeIDs, taskIDs []string
+	for vol := range view.Volumes.All() {
+		if vol.State != api.VolumeShared {
+			volumeIDs = append(volumeIDs, vol.ID)
 		}
 	}
-	for _, t := range slices.Collect(tx.Tasks.All()) {
-		if len(t.Volumes) == 0 || !placed(t.ForNode()) || !api.Before(t.Status.State, running) {
-			continue
-		}
-		t = api.Clone(t)
-		t.DesiredState = swarm.TaskStateShutdown // otherwise the node would start the task without waiting for the verification
-		t.Resumable = false
-		if err := tx.Put(t); err != nil {
-			return err
+	for t := range view.Tasks.All() {
+		if len(t.Volumes) > 0 && placed(t.ForNode()) && api.Before(t.Status.State, running) {
+			taskIDs = append(taskIDs, t.ID)
 		}
 	}
-	return nil
+	err := state.UpdateEach(ctx, volumeIDs, func(tx *store.Tx, id string) error { return distrustVolume(tx, id, now.UTC()) })
+	if err != nil {
+		return err
+	}
+	return state.UpdateEach(ctx, taskIDs, cancelStart)
+}
+
+// distrustVolume cancels what is pending for a volume, and marks the volume as unverified.
+func distrustVolume(tx *store.Tx, id string, now time.Time) error {
+	vol, exists := tx.Volumes.Get(id)
+	if !exists {
+		return nil
+	}
+	u := &Use{Volume: vol, stored: vol}
+	u.forgetOrders(now)
+	u.unverify(now)
+	return u.Put(tx)
+}
+
+// cancelStart shuts down a task that is not running yet. Its node would otherwise start it without waiting for the verification.
+func cancelStart(tx *store.Tx, id string) error {
+	t, exists := tx.Tasks.Get(id)
+	if !exists {
+		return nil
+	}
+	t = api.Clone(t)
+	t.DesiredState = swarm.TaskStateShutdown
+	t.Resumable = false
+	return tx.Put(t)
 }
 
 // forgetOrders cancels the operation of a volume and all pending deletions of its data.

@@ -199,9 +199,6 @@ func checkRestored(r *play.Run, b *clusterBackup, restored *store.View) {
 			continue
 		}
 		found, exists := now[key]
-		if t, isTask := saved.(*api.Task); isTask && t.NodeID == "" {
-			continue // A task without a node gets a new ID.
-		}
 		if !exists {
 			r.Violationf(restoreChecker, "the restored cluster does not have the %s %s", key.kind, key.id)
 		} else if !changesInRecovery(saved) && encode(found) != encode(saved) {
@@ -217,10 +214,7 @@ func checkRestored(r *play.Run, b *clusterBackup, restored *store.View) {
 
 // changesInRecovery reports whether the first commit of a restored manager may change an object.
 func changesInRecovery(o api.Object) bool {
-	if t, isTask := o.(*api.Task); isTask {
-		return t.NodeID == "" || len(t.Volumes) > 0 && api.Before(t.Status.State, swarm.TaskStateRunning) // It must wait for its data.
-	}
-	return slices.Contains([]api.Kind{api.KindCluster, api.KindNode, api.KindVolume, api.KindAudit}, o.Kind())
+	return slices.Contains([]api.Kind{api.KindCluster, api.KindNode, api.KindAudit}, o.Kind())
 }
 
 type objectKey struct {
