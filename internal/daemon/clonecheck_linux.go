@@ -36,6 +36,9 @@ const (
 	// lastHostInterval is how often the node checks whether its host record (host.json) needs to be rewritten.
 	// It is short because a clone finds the managers by that record, which is out of date right after a restore.
 	lastHostInterval = time.Second
+	// ownAddrInterval is how often the node looks up its own address for that record. In a WireGuard network, the lookup
+	// lists all network interfaces, which costs more with each container.
+	ownAddrInterval = 30 * time.Second
 	// These are the limits of the backoff between two clone checks by a node that has no session with the leader.
 	minOfflinePause, maxOfflinePause = 5 * time.Second, time.Minute
 )
@@ -78,8 +81,12 @@ func (g *cloneGuard) recordHost(ctx context.Context) error {
 		return ctx.Err()
 	}
 	written, _ := os.ReadFile(g.lastHostPath())
+	addr, lookedUp := g.ownAddr(), time.Now()
 	for range notify.NowAndEvery(ctx, lastHostInterval) {
-		raw, err := json.Marshal(lastHost{Machine: g.machine, Addr: g.ownAddr(), Managers: m.outerAddrs(m.peers.managers.List())})
+		if time.Since(lookedUp) >= ownAddrInterval {
+			addr, lookedUp = g.ownAddr(), time.Now()
+		}
+		raw, err := json.Marshal(lastHost{Machine: g.machine, Addr: addr, Managers: m.outerAddrs(m.peers.managers.List())})
 		if err != nil || bytes.Equal(raw, written) {
 			continue
 		}
