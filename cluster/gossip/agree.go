@@ -32,7 +32,9 @@ func (g *Gossip) Lost(nodeID string) (since time.Time, sure bool) {
 	}
 	others := len(g.pickAlivePeers(enoughAgree, func(o *peer) bool { return o != p }))
 	switch agree := len(p.agree); {
-	case others == 0 && !g.hasUnknownPeer():
+	case others == 0 && g.hasUnknownPeer():
+		return time.Time{}, false
+	case others == 0:
 		return p.since, false
 	case agree == 0:
 		return time.Time{}, false
