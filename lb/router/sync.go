@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
 
 	"shoal/cluster/lib/helper"
 	"shoal/lb"
@@ -47,8 +48,12 @@ func (r *Router) sync(ctx context.Context) error {
 	r.forget()
 	r.trouble = fmt.Errorf("the reverse proxy is not serving routes: %w", err)
 	// After a timeout, a dial with ctx would fail although the process runs. Dialing a Unix socket never blocks.
-	if c, dialErr := r.dir.dial(context.WithoutCancel(ctx), handoverSocket); dialErr == nil {
+	c, dialErr := r.dir.dial(context.WithoutCancel(ctx), handoverSocket)
+	if dialErr == nil {
 		_ = c.Close()
+	}
+	// EAGAIN means that the socket's backlog is full, because the process has been stalled for a long time.
+	if dialErr == nil || errors.Is(dialErr, unix.EAGAIN) {
 		return r.trouble // A proxy process is still running and may send requests to the old tasks.
 	}
 	r.cfg.Log.Error("the reverse proxy cannot serve routes; retrying", zap.Error(err))
