@@ -111,12 +111,17 @@ func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
 		return api.ReleaseUnfinished
 	case isRollout:
 		return rollout.Result
-	case r.report.RollbackTo != 0:
+	case r.report.RollbackTo != 0 && !isRefusal(err):
 		// A request has failed, for example because the leader was lost. That says nothing about the target release. After
 		// a failed release, a repeated rollback would return to the release that the user wants to leave.
 		return api.ReleaseUnfinished
 	}
 	return api.ReleaseFailed
+}
+
+// isRefusal reports whether the leader has refused a request, so that the same request would fail again.
+func isRefusal(err error) bool {
+	return errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsFailedPrecondition(err) || errdefs.IsResourceExhausted(err)
 }
 
 // History returns the releases of a stack, the newest first.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -38,6 +39,7 @@ func TestRollbackIsUnfinishedIfARequestFails(t *testing.T) {
 	}{
 		{2, lost, api.ReleaseUnfinished},
 		{2, &RolloutError{Result: api.ReleaseFailed}, api.ReleaseFailed},
+		{2, errdefs.ErrPermissionDenied, api.ReleaseFailed},
 		{0, lost, api.ReleaseFailed},
 	} {
 		r := openRelease{deployment: &deployment{}, report: api.Deployment{RollbackTo: c.rollbackTo}}
