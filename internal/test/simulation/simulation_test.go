@@ -39,7 +39,7 @@ func TestStories(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found no stories: %v", err)
 	}
-	player := runner.Runner{Binary: filepath.Join(t.TempDir(), "simulated")}
+	player := runner.Runner{Binary: filepath.Join(t.TempDir(), "simulated"), CPULimit: 3 * time.Minute}
 	if err := runner.Build(t.Context(), player.Binary, ""); err != nil {
 		t.Fatal(err)
 	}
