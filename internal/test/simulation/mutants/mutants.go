@@ -4,7 +4,7 @@
 // describes the bug, and then lists one or more edits:
 //
 //	An update stopped the old task before its replacement was serving.
-//	theme: updates
+//	theme: services
 //
 //	@@ file service/example/update.go
 //	@@ old
