@@ -107,7 +107,7 @@ func (p *planner) justEnded(s *slot, delay time.Duration) bool {
 		if t.wanted() || !t.over() || since != nil && t.UpdatedAt.Before(*since) {
 			continue
 		}
-		if free := t.UpdatedAt.Add(delay); free.After(p.now) {
+		if free := t.UpdatedAt.Add(delay); free.After(p.now) && t.UpdatedAt.Sub(p.now) <= clockSkew {
 			p.replanAt(free)
 			t.rests = true
 			return true

@@ -381,7 +381,8 @@ func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 	done, failures := !p.closed && !p.settled.hasOutdated(), 0
 	var unprepared *task
 	watched := func(since time.Time) {
-		if good := since.Add(c.Monitor); good.After(p.now) {
+		clockWasSetBack := since.Sub(p.now) > clockSkew
+		if good := since.Add(c.Monitor); good.After(p.now) && !clockWasSetBack {
 			p.replanAt(good)
 			done = false
 		}
