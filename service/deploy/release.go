@@ -121,7 +121,7 @@ func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
 
 // isRefusal reports whether the leader has refused a request, so that the same request would fail again.
 func isRefusal(err error) bool {
-	return errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsFailedPrecondition(err) || errdefs.IsResourceExhausted(err)
+	return errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsFailedPrecondition(err)
 }
 
 // History returns the releases of a stack, the newest first.
