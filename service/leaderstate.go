@@ -225,19 +225,14 @@ func (t *leaderState) trackTask(v *store.View, old, task *api.Task) {
 // runningSince returns when a task was first seen running, even if it has exited since. It returns zero if
 // the task never ran or is no longer wanted. The map contains only tasks that have changed after they
 // started, because a cluster may have a million running tasks.
-func (t *leaderState) runningSince(v *store.View, id string, now time.Time) time.Time {
-	since, isKnown := t.running[id]
-	if !isKnown {
-		if task, ok := v.Tasks.Get(id); ok && wantedAndRuns(task) {
-			since = task.UpdatedAt
-		}
+func (t *leaderState) runningSince(v *store.View, id string) time.Time {
+	if since, ok := t.running[id]; ok {
+		return since
 	}
-	if since.Sub(now) > clockSkew {
-		// A wrong clock has recorded the start. An update would wait until that time, so it watches the task from now on.
-		since = now
-		t.running[id] = since
+	if task, ok := v.Tasks.Get(id); ok && wantedAndRuns(task) {
+		return task.UpdatedAt
 	}
-	return since
+	return time.Time{}
 }
 
 func wantedAndRuns(t *api.Task) bool {
@@ -330,7 +325,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 		history:      withinBudget(historyLimit(v.Cluster()), v.Tasks.Len()),
 		node:         t.nodes.Node,
 		nodes:        v.Nodes.All(),
-		runningSince: func(id string) time.Time { return t.runningSince(v, id, now) },
+		runningSince: func(id string) time.Time { return t.runningSince(v, id) },
 		ports: func(spec *swarm.EndpointSpec) ([]swarm.PortConfig, error) {
 			return PlanPorts(v, id, spec, s, nil, PortsOfStack(v, s))
 		},

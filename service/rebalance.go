@@ -125,7 +125,7 @@ func (p *planner) justMoved(s *slot, c swarm.UpdateConfig) bool {
 		if !t.running() {
 			continue
 		}
-		if free := p.runningSince(t.ID).Add(c.Delay); free.After(p.now) {
+		if free, waits := p.periodEnd(p.runningSince(t.ID), c.Delay); waits {
 			p.replanAt(free)
 			return true
 		}

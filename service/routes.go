@@ -66,8 +66,8 @@ func (p *planner) routesServe(c swarm.UpdateConfig) (complete, tolerated bool) {
 	switch {
 	case status == nil:
 		// The nodes need a moment to check a route that is new to running tasks. Older nodes never do.
-		due := p.service.UpdateStatus.StartedAt.Add(c.Monitor)
-		if p.service.RouteChange != nil && routes.Unchecked() && due.After(p.now) {
+		due, waits := p.periodEnd(*p.service.UpdateStatus.StartedAt, c.Monitor)
+		if p.service.RouteChange != nil && routes.Unchecked() && waits {
 			p.replanAt(due)
 			return false, false
 		}

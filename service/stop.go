@@ -107,7 +107,7 @@ func (p *planner) justEnded(s *slot, delay time.Duration) bool {
 		if t.wanted() || !t.over() || since != nil && t.UpdatedAt.Before(*since) {
 			continue
 		}
-		if free := t.UpdatedAt.Add(delay); free.After(p.now) && t.UpdatedAt.Sub(p.now) <= clockSkew {
+		if free, waits := p.periodEnd(t.UpdatedAt, delay); waits {
 			p.replanAt(free)
 			t.rests = true
 			return true

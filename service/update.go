@@ -364,12 +364,18 @@ func (p *planner) inFlight(s *slot, t *task, c swarm.UpdateConfig) bool {
 	case !t.running():
 		return true
 	}
-	free := p.runningSince(t.ID).Add(c.Delay)
-	if free.After(p.now) {
+	free, waits := p.periodEnd(p.runningSince(t.ID), c.Delay)
+	if waits {
 		p.replanAt(free)
-		return true
 	}
-	return false
+	return waits
+}
+
+// periodEnd returns the end of a delay or monitor period, and whether the plan has to wait for that end. A start
+// far in the future means that the clock was set back. The plan does not wait then, because that could take hours.
+func (p *planner) periodEnd(start time.Time, length time.Duration) (end time.Time, waits bool) {
+	end = start.Add(length)
+	return end, end.After(p.now) && start.Sub(p.now) <= clockSkew
 }
 
 // finish completes the update once every slot has the new revision and has been watched for the monitor
@@ -381,8 +387,7 @@ func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 	done, failures := !p.closed && !p.settled.hasOutdated(), 0
 	var unprepared *task
 	watched := func(since time.Time) {
-		clockWasSetBack := since.Sub(p.now) > clockSkew
-		if good := since.Add(c.Monitor); good.After(p.now) && !clockWasSetBack {
+		if good, waits := p.periodEnd(since, c.Monitor); waits {
 			p.replanAt(good)
 			done = false
 		}
