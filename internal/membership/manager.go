@@ -147,7 +147,7 @@ func (m *Manager) Usable(ctx context.Context) bool {
 // Lead runs the leader's membership jobs together with the given jobs.
 func (m *Manager) Lead(ctx context.Context, jobs ...reconcile.Job) error {
 	if m.forced {
-		if err := m.demoteOthers(ctx); err != nil {
+		if err := m.completeRecovery(ctx); err != nil {
 			return err
 		}
 		m.forced = false

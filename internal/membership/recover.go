@@ -159,6 +159,20 @@ func (l *nodeLoop) forceNewCluster(ctx context.Context, req api.InitRequest) (st
 	return id.NodeID, nil
 }
 
+// completeRecovery prepares the state of a restored or forced cluster for its leader. It clears Forced last, so that
+// all steps are repeated after a crash.
+func (m *Manager) completeRecovery(ctx context.Context) error {
+	if err := m.demoteOthers(ctx); err != nil {
+		return err
+	}
+	if m.cfg.OnRecovery != nil {
+		if err := m.cfg.OnRecovery(ctx, m.cfg.Store); err != nil {
+			return fmt.Errorf("prepare the recovered state: %w", err)
+		}
+	}
+	return m.cfg.Record.Change(func(id *Identity) { id.Forced, id.Restored = false, true })
+}
+
 // demoteOthers demotes all other managers to workers. It is the first thing that a recovered manager does. If
 // one of the former managers comes back alone, it learns of the demotion and becomes a worker. The gossip
 // keys are replaced to keep former managers out of gossip, which would otherwise direct nodes to them. One of
@@ -188,10 +202,5 @@ func (m *Manager) demoteOthers(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("demote the other managers: %w", err)
 	}
-	if m.cfg.OnRecovery != nil {
-		if err := m.cfg.OnRecovery(ctx, m.cfg.Store); err != nil {
-			return fmt.Errorf("prepare the recovered state: %w", err)
-		}
-	}
-	return m.cfg.Record.Change(func(id *Identity) { id.Forced, id.Restored = false, true })
+	return nil
 }
