@@ -14,9 +14,9 @@ import (
 // A task that must stop only gets its stop signal when no node sends new connections to it anymore
 // (connection draining). Nodes acknowledge the state that they have applied. Until all nodes have
 // acknowledged, the task's own node sees the task as draining. This information exists only in the leader's
-// memory, so a new leader assumes that every stopping task is still draining, and waits for new
-// acknowledgments. The task's own node limits how long it waits, so a leader failure cannot delay a stop
-// beyond that limit; see package task.
+// memory, so a new leader assumes that every running task that is in no endpoint is still draining, and waits
+// for new acknowledgments. The task's own node limits how long it waits, so a leader failure cannot delay a
+// stop beyond that limit; see package task.
 
 // tables is the leader's view of the nodes' load balancing tables. A value is never modified, only replaced,
 // because sessions read it concurrently.

@@ -30,8 +30,8 @@ func (r *Run) CutOff(h *world.Host) (end func()) {
 	})
 }
 
-// CutLinks drops all packets from some hosts to others until mend is called. The caller must declare the fault.
-func (r *Run) CutLinks(from, to []*world.Host) (mend func()) {
+// CutLinks drops all packets from some hosts to others until reconnect is called. The caller must declare the fault.
+func (r *Run) CutLinks(from, to []*world.Host) (reconnect func()) {
 	forAll := func(change func(from, to string)) {
 		for _, sender := range from {
 			for _, receiver := range to {
@@ -40,7 +40,7 @@ func (r *Run) CutLinks(from, to []*world.Host) (mend func()) {
 		}
 	}
 	forAll(r.Net.Cut)
-	return func() { forAll(r.Net.Mend) }
+	return func() { forAll(r.Net.Reconnect) }
 }
 
 // HostsExcept returns all hosts but some.

@@ -40,7 +40,7 @@ type link struct {
 	from, to *Host
 	back     *link
 	latency  time.Duration
-	cuts     int // cuts counts the calls of Cut that Mend has not undone.
+	cuts     int // cuts counts the calls of Cut that Reconnect has not undone.
 }
 
 // New returns a network without hosts. The seed determines the latencies and the random packet losses.
@@ -75,8 +75,8 @@ func (n *Network) latencyBetween(a, b string) time.Duration {
 // Cut drops all packets in one direction between two hosts. A host can always reach itself.
 func (n *Network) Cut(from, to string) { n.addCuts(from, to, 1) }
 
-// Mend undoes one call of Cut, so that faults can overlap. TCP data that has waited arrives with the next retransmission.
-func (n *Network) Mend(from, to string) { n.addCuts(from, to, -1) }
+// Reconnect undoes one call of Cut, so that faults can overlap. TCP data that has waited arrives with the next retransmission.
+func (n *Network) Reconnect(from, to string) { n.addCuts(from, to, -1) }
 
 func (n *Network) addCuts(from, to string, count int) {
 	n.mu.Lock()
@@ -87,8 +87,8 @@ func (n *Network) addCuts(from, to string, count int) {
 	}
 }
 
-// MendAll undoes every Cut.
-func (n *Network) MendAll() {
+// ReconnectAll undoes every Cut.
+func (n *Network) ReconnectAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, h := range n.hosts {

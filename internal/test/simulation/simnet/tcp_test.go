@@ -95,7 +95,7 @@ func TestDialFailures(t *testing.T) {
 		{"answers are lost", addrB, func(l lan) { l.Cut("b", "a") }, 5 * time.Second, context.DeadlineExceeded, 5 * time.Second},
 		{"third SYN arrives", addrB, func(l lan) {
 			l.Cut("a", "b")
-			time.AfterFunc(1500*time.Millisecond, l.MendAll)
+			time.AfterFunc(1500*time.Millisecond, l.ReconnectAll)
 		}, time.Hour, syscall.ECONNREFUSED, 3 * time.Second},
 		{"killed while dialing", "198.18.0.9:80", func(l lan) { time.AfterFunc(2*time.Second, l.a.Kill) }, time.Hour, net.ErrClosed, 2 * time.Second},
 	} {
@@ -204,7 +204,7 @@ func TestDataArrivesWithTheNextRetransmission(t *testing.T) {
 		start := time.Now()
 		l.write(a, "one ")
 		time.Sleep(3100 * time.Millisecond) // Retransmissions arrive after 0.2, 0.6, 1.4, 3 and 6.2 seconds.
-		l.Mend("a", "b")
+		l.Reconnect("a", "b")
 		l.write(a, "two")
 		l.expect(b, "one two")
 		l.took(start, 6200*time.Millisecond)
@@ -223,7 +223,7 @@ func TestLostAcknowledgmentsStallTheSender(t *testing.T) {
 		l.write(a, "one")
 		l.expect(b, "one")
 		l.took(start, 0)
-		time.AfterFunc(time.Second, l.MendAll)
+		time.AfterFunc(time.Second, l.ReconnectAll)
 		l.write(a, "two")
 		l.expect(b, "two")
 		l.took(start, 1400*time.Millisecond)

@@ -50,7 +50,7 @@ func tryImageVolumes(t *trial, _ story.Args) {
 	holders := call(t, func(ctx context.Context, c *client.Client) (endpoint.RebuiltImageInfo, error) {
 		return c.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: image, Nodes: true})
 	})
-	t.expect(holders.Nodes == nil || len(*holders.Nodes) == 0, "nodes claim to have %s, which nobody has pulled", image)
+	t.expect(holders.Nodes == nil || len(*holders.Nodes) == 0, "nodes claim to have %s, which no node has pulled", image)
 }
 
 // tryLostImage removes a built image from all nodes, and requires that a stack from git is built again.

@@ -57,7 +57,8 @@ func checkManagers(r *play.Run) {
 		other := encodeObjects(view)
 		for _, key := range slices.Concat(slices.Sorted(maps.Keys(first)), slices.Sorted(maps.Keys(other))) {
 			if first[key] != other[key] {
-				r.Violationf(managersChecker, "at log index %d, the %s differs:\n%s: %s\n%s: %s", view.Index, key, hosts[0].Name, first[key], hosts[i+1].Name, other[key])
+				r.Violationf(managersChecker, "at log index %d, the %s differs:\n%s: %s\n%s: %s",
+					view.Index, key, hosts[0].Name, first[key], hosts[i+1].Name, other[key])
 				return
 			}
 		}
