@@ -175,7 +175,17 @@ func (c *Control) authorizeTaskPrivileges(v *store.View, old, s *api.Service) er
 // stack, regardless of which label or field requests them.
 func (c *Control) requiredPrivileges(v *store.View, s *api.Service) []api.Privilege {
 	spec := service.WithCronjobCapabilities(s.Spec)
+	if c.rights == nil {
+		return api.PrivilegesOf(&spec) // No object is foreign to a caller without limits.
+	}
 	return slices.Concat(api.PrivilegesOf(&spec), c.foreignObjectPrivileges(v, s))
+}
+
+// GainedPrivileges returns the privileges that the next version of a service has and the old version does not have. For a
+// limited caller, they include the objects of other stacks, which that caller needs a privilege for.
+func (c *Control) GainedPrivileges(v *store.View, old, next *api.Service) []api.Privilege {
+	had := c.requiredPrivileges(v, old)
+	return slices.DeleteFunc(c.requiredPrivileges(v, next), func(p api.Privilege) bool { return slices.Contains(had, p) })
 }
 
 // sameTasks reports whether two service specs produce the same tasks in the same stack.

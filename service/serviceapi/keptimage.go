@@ -2,14 +2,12 @@ package serviceapi
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service"
 	"shoal/service/control"
 	"shoal/service/specs"
 )
@@ -23,8 +21,11 @@ func checkKeptImage(c *control.Control, s, old *api.Service, ch *change) error {
 	if !isDeployment || !keepsOtherImage(&old.Spec, &s.Spec) {
 		return nil
 	}
-	had := privilegesOf(old.Spec)
-	gained := slices.DeleteFunc(privilegesOf(s.Spec), func(p api.Privilege) bool { return slices.Contains(had, p) })
+	author, err := c.AsRequester(old)
+	if err != nil {
+		author = c // The author's rights are no longer known, but privileges on the host are the same for every caller.
+	}
+	gained := author.GainedPrivileges(c.View(), old, s)
 	if len(gained) == 0 || authorMayRun(c, old, s) {
 		return nil
 	}
@@ -67,9 +68,4 @@ func keepsOtherImage(old, next *swarm.ServiceSpec) bool {
 func withoutDigest(image string) string {
 	name, _, _ := strings.Cut(image, "@")
 	return name
-}
-
-func privilegesOf(spec swarm.ServiceSpec) []api.Privilege {
-	spec = service.WithCronjobCapabilities(spec)
-	return api.PrivilegesOf(&spec)
 }
