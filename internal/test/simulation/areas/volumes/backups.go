@@ -12,7 +12,7 @@ import (
 
 func (a *area) backupActions() []play.Action {
 	return []play.Action{
-		{Name: "volume-backup", Weight: 4, Draw: a.drawBackup, Do: a.backUp},
+		{Name: "volume-backup", Weight: 3, Draw: a.drawBackup, Do: a.backUp},
 		{Name: "volume-restore", Weight: 4, Draw: a.drawRestore, Do: a.restore},
 		{Name: "backup-rm", Weight: 1, Draw: a.drawBackedUp, Do: a.removeBackup},
 		{Name: "backup-damage", Weight: 1, Draw: a.drawBackedUp, Do: a.damageBackup},
@@ -51,12 +51,11 @@ func (a *area) backUp(r *play.Run, args story.Args) {
 
 // drawBackedUp chooses a volume, and adds a step that backs it up if there is none yet.
 func (a *area) drawBackedUp(d *play.Draft) (story.Args, bool) {
-	args, ok := drawVolume(d)
-	if ok && !slices.Contains(a.planned.backedUp, args.Get("volume")) {
-		a.planned.backedUp = append(a.planned.backedUp, args.Get("volume"))
-		d.Add("volume-backup", args)
+	s, ok := d.Service(hasVolume)
+	if ok {
+		a.needBackup(d, s)
 	}
-	return args, ok
+	return story.NewArgs("volume", s.Volume), ok
 }
 
 func (a *area) drawRestore(d *play.Draft) (story.Args, bool) {

@@ -50,8 +50,13 @@ func (a *area) opened(r *play.Run, h *world.Host, event engine.Event) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	mount := mountOf{c.ID, event.Volume}
-	if !hasHome && !a.writers[mount] && !a.promised[mountOf{c.Labels[serviceIDLabel], event.Volume}] {
+	isPromised := a.promised[mountOf{c.Labels[serviceIDLabel], event.Volume}]
+	if !hasHome && !a.writers[mount] && !isPromised {
 		return
+	}
+	// A restored cluster may not know yet where the volume is.
+	if isPromised && isKnown && !hasHome && !hasHappened(r, play.StateReplaced) {
+		r.Violationf(dataChecker, "container %s writes volume %s on %s, but the volume has no home node", c.Name, event.Volume, h.Name)
 	}
 	a.writers[mount] = true
 	l := a.ledger(event.Volume)

@@ -24,30 +24,49 @@ import (
 
 func (a *area) faultActions() []play.Action {
 	return []play.Action{
-		{Name: "volume-wipe", Weight: 4, Draw: drawWipe, Do: a.wipe},
-		{Name: "replica-wipe", Weight: 2, Draw: a.drawReplicaWipe, Do: a.wipeReplica},
-		{Name: "docker-prune", Weight: 2, Draw: drawPrune, Do: a.prune},
-		{Name: "home-lost", Weight: 5, Draw: a.drawHomeLost, Do: loseHome},
+		{Name: "volume-wipe", Weight: 9, Draw: a.drawWipe, Do: a.wipe},
+		{Name: "replica-wipe", Weight: 4, Draw: a.drawReplicaWipe, Do: a.wipeReplica},
+		{Name: "docker-prune", Weight: 3, Draw: drawPrune, Do: a.prune},
+		{Name: "home-lost", Weight: 6, Draw: a.drawHomeLost, Do: loseHome},
 	}
 }
 
-func drawWipe(d *play.Draft) (story.Args, bool) {
-	s, ok := d.Service(hasVolume)
-	args := story.NewArgs("volume", s.Volume, "how", play.OneOf(d, emptied, emptied, replaced, removed))
-	switch when := play.OneOf(d, "running", "stopped", "off"); {
-	case when == "stopped" || args.Get("how") == removed:
-		args = args.With("stop", s.Name)
-	case when == "off":
-		args = args.With("reboot", true)
-	}
-	if ok && !args.Has("stop") && d.Chance(0.4) { // The backups from before and after the loss meet when old ones are pruned.
-		backup := story.NewArgs("volume", s.Volume, "keep", 1)
-		d.Add("volume-backup", backup)
-		d.Add("volume-wipe", args)
-		d.AddStep(story.Step{Wait: d.Between(0, 5*time.Second), Action: "volume-backup", Args: backup})
+// drawWipe adds the loss of a volume's data, and then some of the operations that could spread the loss.
+func (a *area) drawWipe(d *play.Draft) (story.Args, bool) {
+	s, ok := preferring(d, a.planned.isLarge)
+	if !ok {
 		return nil, false
 	}
-	return args, ok
+	args := story.NewArgs("volume", s.Volume)
+	switch play.OneOf(d, "running", "running", "running", "stopped", "stopped", "off") {
+	case "running": // The database writes again at once, so the volume is small but not empty.
+		args = args.With("how", play.OneOf(d, emptied, emptied, emptied, emptied, replaced))
+	case "stopped":
+		args = args.With("how", play.OneOf(d, emptied, replaced, removed)).With("stop", s.Name)
+	case "off":
+		args = args.With("how", play.OneOf(d, emptied, replaced)).With("reboot", true)
+	}
+	meetsBackup, meetsTransfer := d.Chance(0.5), hasSeveralHosts(d) && d.Chance(0.6)
+	if meetsBackup {
+		a.needBackup(d, s)
+	}
+	if meetsTransfer {
+		a.needReplica(d, s)
+	}
+	addSoon(d, "volume-wipe", args)
+	if meetsBackup {
+		d.AddStep(story.Step{Wait: d.Between(time.Second, 4*time.Second), Action: "volume-backup", Args: story.NewArgs("volume", s.Volume, "keep", 1)})
+	}
+	if meetsTransfer {
+		d.Add("replica-wait", story.NewArgs("volume", s.Volume, "next", true))
+	}
+	switch {
+	case d.Chance(0.15) && !s.Job && !s.Global:
+		addSoon(d, "db-restart", restartArgs(d, s))
+	case d.Chance(0.15) && hasSeveralHosts(d):
+		addSoon(d, "volume-move", moveArgs(d, s))
+	}
+	return nil, false
 }
 
 // wipe destroys the data of a volume on its home node. With "stop", that service is stopped meanwhile. With "reboot",
@@ -74,14 +93,20 @@ func (a *area) wipe(r *play.Run, args story.Args) {
 }
 
 func (a *area) drawReplicaWipe(d *play.Draft) (story.Args, bool) {
-	s, ok := d.Service(a.planned.isReplicated)
-	args := story.NewArgs("volume", s.Volume, "how", play.OneOf(d, emptied, replaced, removed))
-	if ok && d.Chance(0.6) { // The damage matters most if the replica is needed before the next transfer.
-		d.AddStep(story.Step{Wait: d.Between(0, 12*time.Second), Action: "replica-wipe", Args: args})
-		d.Add("home-lost", story.NewArgs("volume", s.Volume, "for", d.Between(20*time.Second, 40*time.Second)))
+	s, ok := preferring(d, a.planned.isReplicated)
+	if !ok || !hasSeveralHosts(d) {
 		return nil, false
 	}
-	return args, ok
+	args := story.NewArgs("volume", s.Volume, "how", play.OneOf(d, emptied, replaced, removed))
+	if d.Chance(0.2) {
+		a.needReplica(d, s)
+		return args, true
+	}
+	// The damage matters most if the replica is needed before the next transfer.
+	a.needFailover(d, s)
+	addSoon(d, "replica-wipe", args)
+	d.Add("home-lost", homeLostArgs(d, s))
+	return nil, false
 }
 
 // wipeReplica destroys the first replica of a volume.
@@ -187,18 +212,20 @@ func (a *area) pruned(r *play.Run, h *world.Host, name string, records []string)
 }
 
 func (a *area) drawHomeLost(d *play.Draft) (story.Args, bool) {
-	s, ok := d.Service(a.planned.isReplicated)
-	if !ok {
-		s, ok = d.Service(hasVolume)
+	s, ok := preferring(d, a.planned.isReplicated)
+	if ok && hasSeveralHosts(d) && d.Chance(0.75) {
+		a.needFailover(d, s)
+		if d.Chance(0.4) {
+			d.Add("db-stay", story.NewArgs("name", s.Name))
+		}
 	}
-	args := story.NewArgs("volume", s.Volume, "for", d.Between(15*time.Second, 45*time.Second))
-	if d.Chance(0.5) {
-		args = args.With("cut", true)
-	}
-	if d.Chance(0.4) {
-		args = args.With("failover", d.Between(3*time.Second, 12*time.Second))
-	}
-	return args, ok
+	return homeLostArgs(d, s), ok
+}
+
+func homeLostArgs(d *play.Draft, s play.Service) story.Args {
+	args := story.NewArgs("volume", s.Volume, "for", d.Between(12*time.Second, play.OneOf(d, 20*time.Second, 40*time.Second)))
+	args = sometimes(d, args, 0.5, "cut", true)
+	return sometimes(d, args, 0.35, "failover", d.Between(3*time.Second, 12*time.Second))
 }
 
 // loseHome cuts the power of a volume's home node, or with "cut" its network. With "failover", the operator asks

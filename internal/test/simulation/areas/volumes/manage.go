@@ -3,8 +3,10 @@ package volumes
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
@@ -18,6 +20,7 @@ func (a *area) manageActions() []play.Action {
 		{Name: "volume-look", Weight: 1, Draw: drawVolume, Do: look},
 		{Name: "volume-undelete", Weight: 3, Draw: drawUndelete, Do: undelete},
 		{Name: "trash-rm", Weight: 1, Draw: drawVolume, Do: removeFromTrash},
+		{Name: "replica-wait", Do: awaitReplica},
 	}
 }
 
@@ -38,12 +41,17 @@ func (a *area) drawLabel(d *play.Draft) (story.Args, bool) {
 	return args.With("add", added), ok
 }
 
+// label removes a label of a volume, or adds labels that are separated by commas.
 func label(r *play.Run, args story.Args) {
 	if args.Has("rm") {
 		run(r, "volume", "update", "--label-rm", api.SettingPrefix+args.Get("rm"), args.Get("volume"))
 		return
 	}
-	run(r, "volume", "update", "--label-add", api.SettingPrefix+args.Get("add"), args.Get("volume"))
+	command := []string{"volume", "update", args.Get("volume")}
+	for added := range strings.SplitSeq(args.Get("add"), ",") {
+		command = append(command, "--label-add", api.SettingPrefix+added)
+	}
+	run(r, command...)
 }
 
 func drawHome(d *play.Draft) (story.Args, bool) {
@@ -91,4 +99,32 @@ func removeFromTrash(r *play.Run, args story.Args) {
 func trashOf(r *play.Run, volume string) []string {
 	listed := r.Manager().Run(world.Command{Args: []string{"volume", "ls", "--trash", "--quiet"}, Timeout: commandTimeout, Quiet: true})
 	return slices.DeleteFunc(strings.Fields(listed.Stdout), func(name string) bool { return !strings.HasPrefix(name, api.TrashPrefix+volume+".") })
+}
+
+// replicaWait is long enough for a transfer of a volume whose label shoal.copies.every is 20s or less.
+const replicaWait = 22 * time.Second
+
+// awaitReplica waits until a volume has a replica with records. With "next", it waits for the next transfer instead,
+// whether or not that succeeds.
+func awaitReplica(r *play.Run, args story.Args) {
+	began := time.Now()
+	world.Until(replicaWait, func() bool {
+		v, ok := r.State().Volumes.One(store.ByName, args.Get("volume"))
+		if !ok || v.Lost != "" || v.Settings().Copies == 1 {
+			return true
+		}
+		return slices.ContainsFunc(v.Copies, func(c api.VolumeCopy) bool {
+			h := r.HostOfNode(c.NodeID)
+			switch {
+			case h == nil || c.Unwanted:
+				return false
+			case !c.TriedAt.IsZero() && c.TriedAt.Add(v.Settings().CopyEvery).After(began.Add(replicaWait)):
+				return true // The next transfer is too far away.
+			case args.Bool("next"):
+				return c.TriedAt.After(began)
+			}
+			awaitQuiet()
+			return !c.At.IsZero() && len(recordsIn(replicaDir(h, v.Name))) > 0
+		})
+	})
 }

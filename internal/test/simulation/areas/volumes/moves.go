@@ -23,18 +23,25 @@ func (a *area) moveActions() []play.Action {
 
 func drawMove(d *play.Draft) (story.Args, bool) {
 	s, ok := d.Service(hasVolume)
+	return moveArgs(d, s), ok && hasSeveralHosts(d)
+}
+
+func moveArgs(d *play.Draft, s play.Service) story.Args {
 	args := story.NewArgs("volume", s.Volume)
 	args = sometimes(d, args, 0.4, "to", d.Host())
 	args = sometimes(d, args, 0.6, "all", true)
 	args = sometimes(d, args, 0.1, "force", true)
 	args = sometimes(d, args, 0.25, "limit", "100kB/s")
-	args = sometimes(d, args, 0.2, "cancel", d.Between(0, 4*time.Second))
-	return args, ok && d.Managers+d.Workers > 1
+	return sometimes(d, args, 0.2, "cancel", d.Between(0, 4*time.Second))
 }
 
-// move moves a volume. With "cancel", the operator cancels the move after that time.
+// move moves a volume. With "cancel", the operator cancels the move after that time. With "from", the volume only
+// moves if that host is its home.
 func move(r *play.Run, args story.Args) {
 	volume := args.Get("volume")
+	if args.Has("from") && homeOf(r, volume) != r.Pick(args.Get("from")) {
+		return
+	}
 	command := append([]string{"volume", "move", volume}, flags(args, "all", "force", "limit")...)
 	if args.Has("to") {
 		command = append(command, args.Get("to"))
@@ -82,7 +89,7 @@ func checkRefusals(r *play.Run, home *world.Host, args story.Args, containers []
 func drawDrain(d *play.Draft) (story.Args, bool) {
 	s, ok := d.Service(hasVolume)
 	args := story.NewArgs("runs", s.Name, "for", d.Between(3*time.Second, 10*time.Second))
-	return sometimes(d, args, 0.6, "move-volumes", true), ok && d.Managers+d.Workers > 1
+	return sometimes(d, args, 0.6, "move-volumes", true), ok && hasSeveralHosts(d)
 }
 
 // drainHome drains the node of a service for a while.

@@ -18,17 +18,6 @@ import (
 // commandTimeout is how long the operator watches a command.
 const commandTimeout = 30 * time.Second
 
-// plans is what the steps of a story that is being generated intend to do with volumes.
-type plans struct {
-	services   int
-	replicated []string
-	backedUp   []string
-}
-
-func (p *plans) isReplicated(s play.Service) bool { return slices.Contains(p.replicated, s.Volume) }
-
-func hasVolume(s play.Service) bool { return s.Volume != "" }
-
 // run runs a command on a manager.
 func run(r *play.Run, args ...string) world.Outcome {
 	return r.Manager().Run(world.Command{Args: args, Timeout: commandTimeout})
@@ -59,8 +48,9 @@ func (a *area) serviceActions() []play.Action {
 	return []play.Action{
 		{Name: "db-create", Weight: 1, Draw: a.drawDatabase, Do: a.createDatabase},
 		{Name: "db-restart", Weight: 3, Draw: drawRestart, Do: restartDatabase},
-		{Name: "db-replace", Weight: 2, Draw: a.drawReplacement, Do: a.replaceDatabase},
-		{Name: "db-reader", Weight: 1, Draw: drawReader, Do: runReader},
+		{Name: "db-replace", Weight: 3, Draw: a.drawReplacement, Do: a.replaceDatabase},
+		{Name: "db-reader", Weight: 3, Draw: drawReader, Do: runReader},
+		{Name: "db-stay", Do: stay},
 	}
 }
 
@@ -74,15 +64,15 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 	a.planned.services++
 	s := play.Service{Name: fmt.Sprint("db", a.planned.services), Volume: fmt.Sprint("data", a.planned.services)}
 	args := story.NewArgs("name", s.Name, "volume", s.Volume)
-	if d.Managers+d.Workers > 1 && d.Chance(0.65) {
+	if hasSeveralHosts(d) && d.Chance(0.65) {
 		args = args.With("copies", play.OneOf(d, 2, 2, 2, 3))
 		args = sometimes(d, args, 0.8, "copies.every", "10s", "20s")
 		args = sometimes(d, args, 0.7, "copies.failover", "5s", "10s", "10s", "manual")
 		args = sometimes(d, args, 0.1, "copies.limit", "100kB/s")
 	}
-	args = sometimes(d, args, 0.6, "large", true)
-	args = sometimes(d, args, 0.4, "with", "start-first", "start-first", "sleep", "sleep", "stay", "stay", "exclusive")
-	args = sometimes(d, args, 0.3, "mounts", "second", "second", "bind", "image", "slots")
+	args = sometimes(d, args, 0.8, "large", true)
+	args = sometimes(d, args, 0.45, "with", "start-first", "start-first", "sleep", "sleep", "stay", "exclusive")
+	args = sometimes(d, args, 0.4, "mounts", "second", "second", "bind", "image", "image", "slots")
 	args = sometimes(d, args, 0.3, "stop", "3s")
 	args = sometimes(d, args, 0.15, "label", "home=true", "pause=false", "backup.before=echo", "backup.after=echo", "overlap=true", "trash=0")
 	if args.Get("mounts") == "slots" {
@@ -90,6 +80,12 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 	}
 	if args.Has("copies") {
 		a.planned.replicated = append(a.planned.replicated, s.Volume)
+	}
+	if args.Has("large") {
+		a.planned.large = append(a.planned.large, s.Volume)
+	}
+	if args.Has("copies.failover") && args.Get("copies.failover") != "manual" {
+		a.planned.failsOverSoon = append(a.planned.failsOverSoon, s.Volume)
 	}
 	d.Services = append(d.Services, s)
 	return args, true
@@ -103,7 +99,8 @@ func (a *area) createDatabase(r *play.Run, args story.Args) {
 	case "start-first":
 		command = append(command, "--update-order", with)
 	case "sleep":
-		command = append(command, "--label", api.AutoscaleLabel+"=0-1")
+		// Only a service that clients can reach may scale to zero.
+		command = append(command, "--label", api.AutoscaleLabel+"=0-1", "--publish", "80")
 	case "stay", "exclusive":
 		command = append(command, "--label", api.SettingPrefix+with+"=true")
 	}
@@ -158,7 +155,11 @@ func assignsHomes(view *store.View) bool {
 
 func drawRestart(d *play.Draft) (story.Args, bool) {
 	s, ok := d.Service(func(s play.Service) bool { return hasVolume(s) && !s.Job && !s.Global })
-	return story.NewArgs("name", s.Name, "how", play.OneOf(d, "update", "start-first", "stop")), ok
+	return restartArgs(d, s), ok
+}
+
+func restartArgs(d *play.Draft, s play.Service) story.Args {
+	return story.NewArgs("name", s.Name, "how", play.OneOf(d, "update", "start-first", "stop"))
 }
 
 // restartDatabase replaces the task of a service, so that a new task shows which data the volume has.
@@ -171,6 +172,11 @@ func restartDatabase(r *play.Run, args story.Args) {
 	default:
 		run(r, "service", "update", "--detach", "--force", name)
 	}
+}
+
+// stay asks that the task of a service keeps serving while its node is cut off.
+func stay(r *play.Run, args story.Args) {
+	run(r, "service", "update", "--detach", "--label-add", api.StayLabel+"=true", args.Get("name"))
 }
 
 // stopService stops a service until the returned function is called.
@@ -235,11 +241,11 @@ func removeVolume(r *play.Run, volume, how string) {
 
 func drawReader(d *play.Draft) (story.Args, bool) {
 	s, ok := d.Service(hasVolume)
-	if !ok {
+	if !ok || !hasSeveralHosts(d) {
 		return nil, false
 	}
-	d.AddStep(story.Step{Action: "db-reader", Args: story.NewArgs("volume", s.Volume, "for", d.Between(15*time.Second, 30*time.Second)), Background: true})
-	d.AddStep(story.Step{Wait: d.Between(2*time.Second, 8*time.Second), Action: "volume-move", Args: story.NewArgs("volume", s.Volume)})
+	d.AddStep(story.Step{Action: "db-reader", Args: story.NewArgs("volume", s.Volume, "for", d.Between(18*time.Second, 28*time.Second)), Background: true})
+	d.AddStep(story.Step{Wait: d.Between(3*time.Second, 7*time.Second), Action: "volume-move", Args: story.NewArgs("volume", s.Volume, "all", true)})
 	return nil, false
 }
 

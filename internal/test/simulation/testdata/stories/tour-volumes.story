@@ -2,7 +2,9 @@
 seed 1
 cluster managers=1 workers=1
 db-create name=db1 volume=data1 copies=2 copies.every=10s copies.failover=manual copies.limit=100kB/s large=true
-+12s volume-look volume=data1
+replica-wait volume=data1
+db-stay name=db1
+volume-look volume=data1
 volume-label volume=data1 add=may-shrink=true
 volume-label volume=data1 add=pause=false
 volume-label volume=data1 add=trash=1h
@@ -18,7 +20,7 @@ volume-move volume=data1 cancel=0s limit=100kB/s
 +12s volume-failover volume=data1 force=true
 volume-confirm volume=data1
 db-replace old=db1 name=db2 volume=data1 rm=data
-db-create name=db3 volume=data3 label=home=true
+db-create name=db3 volume=data3 label=home=true with=sleep
 db-create name=db4 volume=data4 label=backup.before=echo
 db-create name=db5 volume=data5 label=backup.after=echo
 db-create name=db6 volume=data6 label=overlap=true
