@@ -28,12 +28,16 @@ func begin(d *play.Draft) {
 	}
 }
 
-// drawCreate draws a new service. Its name says what kind it is, and may be that of a removed service.
 func drawCreate(d *play.Draft) (story.Args, bool) {
+	args, ok := drawService(d, play.OneOf(d, "web", "web", "web", "web", "site", "agent", "single", "single", "job", "cron", "auto", "sleepy"))
+	return maybeDetach(d, args), ok
+}
+
+// drawService draws a new service of a kind. Its name says what kind it is, and may be that of a removed service.
+func drawService(d *play.Draft, kind string) (story.Args, bool) {
 	if len(d.Services) >= maxServices {
 		return nil, false
 	}
-	kind := play.OneOf(d, "web", "web", "web", "web", "web", "agent", "single", "single", "job", "cron", "auto", "sleepy")
 	s := play.Service{Global: kind == "agent", Job: kind == "job" || kind == "cron"}
 	for number := 1; s.Name == "" || slices.ContainsFunc(d.Services, func(o play.Service) bool { return o.Name == s.Name }); number++ {
 		s.Name = fmt.Sprint(kind, number)
@@ -42,6 +46,8 @@ func drawCreate(d *play.Draft) (story.Args, bool) {
 	switch kind {
 	case "web":
 		args = drawUpdateSettings(d, args.With("replicas", play.OneOf(d, 1, 1, 2, 3)))
+	case "site": // A site always has clients, so its nodes check its port.
+		args = withOneOf(d, args.With("replicas", play.OneOf(d, 1, 2)), []any{"port", 8100 + d.IntN(900)}, []any{"shoal.http", s.Name + ".test"})
 	case "agent":
 		args = drawUpdateSettings(d, args.With("mode", "global"))
 	case "single":
@@ -59,11 +65,11 @@ func drawCreate(d *play.Draft) (story.Args, bool) {
 			args = args.With("shoal.wake.except", "192.0.2.7")
 		}
 	}
-	if !s.Job {
+	if !s.Job && kind != "site" {
 		args = drawClients(d, args)
 	}
 	d.Services = append(d.Services, s)
-	return maybeDetach(d, drawPlacement(d, args)), true
+	return drawPlacement(d, args), true
 }
 
 func drawJob(d *play.Draft, s *play.Service, args story.Args, scheduled bool) story.Args {

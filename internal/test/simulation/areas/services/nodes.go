@@ -1,10 +1,13 @@
 package services
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
 )
 
 func (a *area) nodeActions() []play.Action {
@@ -13,6 +16,7 @@ func (a *area) nodeActions() []play.Action {
 		{Name: "node-pause", Weight: 1, Draw: drawAvailability, Do: pause},
 		{Name: "node-zone", Weight: 1, Draw: drawZone, Do: setZone},
 		{Name: "rebalance", Weight: 2, Draw: func(*play.Draft) (story.Args, bool) { return nil, true }, Do: rebalance},
+		{Name: "node-offline", Weight: 6, Draw: drawOffline, Do: takeOffline},
 		{Name: "container-exit", Weight: 3, Draw: onService(isLongRunning, drawExit), Do: exitContainer},
 	}
 }
@@ -64,6 +68,42 @@ func setZone(r *play.Run, step story.Args) {
 func rebalance(r *play.Run, _ story.Args) {
 	shoal(r, "rebalance", "--dry-run")
 	shoal(r, "rebalance")
+}
+
+// drawOffline draws an outage of a node that runs a service. The step before it starts new tasks of the service. These
+// are often the tasks of a job, because a job runs too briefly to meet many of the adversary's faults.
+func drawOffline(d *play.Draft) (story.Args, bool) {
+	if d.Managers+d.Workers == 1 {
+		return nil, false
+	}
+	args := story.NewArgs("for", d.Between(8*time.Second, 25*time.Second))
+	if d.Chance(0.7) {
+		if creation, ok := drawService(d, "job"); ok {
+			run := fmt.Sprint("run=", d.Between(2*time.Second, 12*time.Second), ",exit=", play.OneOf(d, 0, 0, 0, 1))
+			d.Add("service-create", creation.With("app", run).With("detach", true))
+			return args.With("name", creation.Get("name")), true
+		}
+	}
+	s, found := d.Service(nil)
+	if found {
+		d.Add("service-restart", story.NewArgs("name", s.Name, "detach", true))
+	}
+	return args.With("name", s.Name), found
+}
+
+// takeOffline cuts off a host that runs a service. It waits a moment for a container, and prefers a host that is not the leader.
+func takeOffline(r *play.Run, step story.Args) {
+	var running []play.Container
+	world.Until(3*time.Second, func() bool {
+		running = r.Running(step.Get("name"))
+		return len(running) > 0
+	})
+	if len(running) == 0 {
+		return
+	}
+	i := slices.IndexFunc(running, func(c play.Container) bool { return c.Host != r.Leader() })
+	defer r.CutOff(running[max(i, 0)].Host)()
+	time.Sleep(step.Duration("for"))
 }
 
 func drawExit(d *play.Draft, _ play.Service, args story.Args) story.Args {

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -50,6 +51,9 @@ func (a *area) run(r *play.Run, step story.Args, c change) {
 	if a.changesSince(c.service, outcome.Began) > 1 || r.Facts.HeldSince(outcome.Began, play.Fact{Kind: play.StateReplaced}) {
 		return
 	}
+	if serving == nil && s.Service != nil {
+		serving = a.checkListening(s.Service, outcome.Began)
+	}
 	line := strings.Join(args, " ")
 	switch {
 	case step.Bool("detach") && existed: // The update may have been rolled back already.
@@ -61,6 +65,29 @@ func (a *area) run(r *play.Run, step story.Args, c change) {
 	default:
 		r.Reach("checked: a command reported success")
 	}
+}
+
+// checkListening returns an error if a task that was created since a time does not accept connections, although all
+// earlier tasks of its service did, on the same ports. play.CheckServing cannot know that, because it has no history.
+func (a *area) checkListening(s *api.Service, since time.Time) error {
+	earlier := a.tasksWhere(func(t *task) bool { return t.ServiceID == s.ID && t.Revision != s.Revision })
+	notYet := func(at time.Time) bool { return at.IsZero() || at.After(since) }
+	servedThen := func(t *task) bool {
+		return t.wasRunning && t.served.Before(since) && notYet(t.exited) && notYet(t.toldToStop)
+	}
+	differs := func(t *task) bool {
+		return t.ranDeaf || t.hasHealthCheck || !play.PortsAreChecked(t.spec) || !slices.Equal(api.ClientPorts(t.spec), api.ClientPorts(&s.Spec))
+	}
+	if !play.PortsAreChecked(&s.Spec) || !slices.ContainsFunc(earlier, servedThen) || slices.ContainsFunc(earlier, differs) {
+		return nil
+	}
+	deaf := a.tasksWhere(func(t *task) bool {
+		return t.Revision == s.Revision && isWanted(t.Task) && t.runs() && t.started.After(since) && t.served.IsZero() && !t.hasHealthCheck
+	})
+	if len(deaf) > 0 {
+		return fmt.Errorf("%s does not accept connections, although the tasks before it did", deaf[0])
+	}
+	return nil
 }
 
 // isUnsteady reports whether something has happened to a service that a waiting command could not know of yet.

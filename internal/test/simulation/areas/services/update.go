@@ -18,6 +18,7 @@ func (a *area) updateActions() []play.Action {
 	detach := func(d *play.Draft, _ play.Service, args story.Args) story.Args { return maybeDetach(d, args) }
 	return []play.Action{
 		{Name: "service-update", Weight: 12, Draw: onService(nil, drawUpdate), Do: a.updateService},
+		{Name: "service-release", Weight: 14, Draw: drawRelease, Do: a.updateService},
 		{Name: "service-rollback", Weight: 3, Draw: onService(isLongRunning, drawRollback), Do: a.rollBack},
 		{Name: "service-scale", Weight: 4, Draw: onService(isReplicated, drawScale), Do: a.scale},
 		{Name: "service-restart", Weight: 2, Draw: onService(nil, detach), Do: a.restart},
@@ -48,6 +49,30 @@ func drawUpdate(d *play.Draft, s play.Service, args story.Args) story.Args {
 		args = args.With("replicas", 1+d.IntN(3))
 	}
 	return maybeDetach(d, args)
+}
+
+// drawRelease draws an update of a site to a version that is broken or slow, with any order and failure action. The
+// command waits for the result. If the story has no site yet, a step that creates one comes first.
+func drawRelease(d *play.Draft) (story.Args, bool) {
+	s, found := d.Service(hasPrefix("site"))
+	if !found {
+		creation, ok := drawService(d, "site")
+		if !ok {
+			return nil, false
+		}
+		d.Add("service-create", creation)
+		s.Name = creation.Get("name")
+	}
+	image := func(kind string) string { return fmt.Sprint(kind, ":", 2+d.IntN(3)) }
+	args := withOneOf(d, story.NewArgs("name", s.Name, "app", "ready=1s"),
+		[]any{"image", image("crash")},
+		[]any{"image", image("crash"), "app", fmt.Sprint("run=", d.Between(0, 4*time.Second))},
+		[]any{"image", image("missing")},
+		[]any{"image", image(play.OneOf(d, "deaf", "deaf", "errors"))},
+		[]any{"image", image("web"), "app", fmt.Sprint("ready=", d.Between(4*time.Second, 15*time.Second))},
+	)
+	args = args.With("update-order", play.OneOf(d, "start-first", "stop-first"))
+	return args.With("update-failure-action", play.OneOf(d, "pause", "rollback", "rollback", "continue", "continue")), true
 }
 
 func (a *area) updateService(r *play.Run, step story.Args) {
