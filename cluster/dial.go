@@ -120,7 +120,7 @@ func (p *Port) RaftTransport(resolve Resolver) func() (raft.Transport, error) {
 			// raft library can block forever on its own pipeline. The follower then gets no new entries, and
 			// the leader cannot shut down.
 			MaxRPCsInFlight: 1,
-			Logger:          newRaftLogger(p.log.Named("raft").WithOptions(zap.IncreaseLevel(zap.WarnLevel))),
+			Logger:          newRaftLogger(p.log.Named("raft").WithOptions(zap.IncreaseLevel(max(p.log.Level(), zap.WarnLevel)))),
 		}), raft.ServerAddress(p.cfg.Credentials.Identity().NodeID)}, nil
 	}
 }
