@@ -169,7 +169,7 @@ func (a *assembly) addRemote() {
 	a.remote = &remote.Node{
 		Engine:       a.engine,
 		PortOwner:    portOwnerOutsideMesh(a.mesh.ServesIPv6, a.mesh.user, a.mesh.http),
-		Listeners:    listenersOutside(a.mesh.ServesIPv6, a.mesh.user),
+		Listeners:    listenersOutside(a.platform, a.mesh.ServesIPv6, a.mesh.user),
 		Usage:        a.local.usage,
 		FileSystem:   a.disk.measure,
 		Canary:       canaryMetrics(a.mesh.http),

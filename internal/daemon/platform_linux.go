@@ -38,6 +38,8 @@ type Platform struct {
 	Machine    func() api.Machine
 	// Booted returns when the host booted, or the zero time if that is unknown.
 	Booted func() time.Time
+	// HeldPorts lists the ports of a protocol that the host's processes listen on.
+	HeldPorts func(protocol string, families ...netkit.Family) ([]uint16, error)
 	// RunDir is a directory in memory, which is empty after a reboot.
 	RunDir string
 	// PluginSocket and PluginSpec are the paths at which Docker Engine looks for the network driver.
@@ -103,6 +105,7 @@ func hostPlatform(log *zap.Logger) Platform {
 		Hostname:     hostname,
 		Machine:      thisMachine,
 		Booted:       func() time.Time { return booted(time.Now()) },
+		HeldPorts:    netkit.HeldPorts,
 		RunDir:       "/run/shoal",
 		PluginSocket: plugin.DefaultSocket,
 		PluginSpec:   plugin.DefaultSpec,

@@ -40,7 +40,7 @@ func portOwnerOutsideMesh(ipv6 func() bool, mesh ...portListener) func(api.Port)
 // listenersOutside returns a function that lists the ports that processes on this host listen on, except for
 // the ports of the given routing mesh component. The ports of the built-in reverse proxy stay in the list,
 // because they rarely change and excluding them would need a request to its process each time.
-func listenersOutside(ipv6 func() bool, mesh portListener) func() (api.HeldPorts, error) {
+func listenersOutside(host Platform, ipv6 func() bool, mesh portListener) func() (api.HeldPorts, error) {
 	return func() (api.HeldPorts, error) {
 		first, last, err := netkit.OutgoingPorts()
 		if err != nil {
@@ -52,7 +52,7 @@ func listenersOutside(ipv6 func() bool, mesh portListener) func() (api.HeldPorts
 			families = append(families, netkit.IPv6)
 		}
 		for _, protocol := range []string{"tcp", "udp"} {
-			ports, err := netkit.HeldPorts(protocol, families...)
+			ports, err := host.HeldPorts(protocol, families...)
 			if err != nil {
 				return api.HeldPorts{}, err
 			}

@@ -137,8 +137,10 @@ func environment(mutant string) []string {
 	return []string{
 		"PATH=" + os.Getenv("PATH"),
 		"GOMAXPROCS=1",
-		// The process is short-lived, so it trades memory for fewer garbage collections.
-		"GOGC=400",
+		// The process is short-lived, so it trades memory for fewer garbage collections. A still larger heap costs
+		// more in page faults than it saves. Stacks that were shrunk would only grow again.
+		"GOGC=200",
+		"GODEBUG=gcshrinkstackoff=1",
 		"GOMEMLIMIT=1GiB",
 		MutantVariable + "=" + mutant,
 	}

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/daemon"
+	"shoal/network/netkit"
 )
 
 // platform returns the simulated host as this daemon sees it.
@@ -25,6 +26,7 @@ func (p *process) platform() daemon.Platform {
 		Hostname:     func() string { return h.Name },
 		Machine:      func() api.Machine { return api.Machine{Boot: fmt.Sprint(h.Name, booted.UnixNano()), Hardware: h.Name} },
 		Booted:       func() time.Time { return booted },
+		HeldPorts:    func(string, ...netkit.Family) ([]uint16, error) { return nil, nil },
 		RunDir:       h.runDir(),
 		PluginSocket: filepath.Join(h.runDir(), "plugin.sock"),
 		PluginSpec:   filepath.Join(h.runDir(), "plugin.spec"),
