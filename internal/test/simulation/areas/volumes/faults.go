@@ -33,12 +33,12 @@ func (a *area) faultActions() []play.Action {
 
 // drawWipe adds the loss of a volume's data, and then some of the operations that could spread the loss.
 func (a *area) drawWipe(d *play.Draft) (story.Args, bool) {
-	s, ok := preferring(d, a.planned.isLarge)
+	s, ok := a.needData(d)
 	if !ok {
 		return nil, false
 	}
 	args := story.NewArgs("volume", s.Volume)
-	switch play.OneOf(d, "running", "running", "running", "stopped", "stopped", "off") {
+	switch play.OneOf(d, "running", "running", "running", "running", "stopped", "stopped", "off") {
 	case "running": // The database writes again at once, so the volume is small but not empty.
 		args = args.With("how", play.OneOf(d, emptied, emptied, emptied, emptied, replaced))
 	case "stopped":
@@ -46,13 +46,14 @@ func (a *area) drawWipe(d *play.Draft) (story.Args, bool) {
 	case "off":
 		args = args.With("how", play.OneOf(d, emptied, replaced)).With("reboot", true)
 	}
-	meetsBackup, meetsTransfer := d.Chance(0.5), hasSeveralHosts(d) && d.Chance(0.6)
+	meetsBackup, meetsTransfer := d.Chance(0.5), hasSeveralHosts(d) && d.Chance(0.7)
 	if meetsBackup {
 		a.needBackup(d, s)
 	}
 	if meetsTransfer {
 		a.needReplica(d, s)
 	}
+	a.planned.destroyed(s)
 	addSoon(d, "volume-wipe", args)
 	if meetsBackup {
 		d.AddStep(story.Step{Wait: d.Between(time.Second, 4*time.Second), Action: "volume-backup", Args: story.NewArgs("volume", s.Volume, "keep", 1)})

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"shoal/internal/test/simulation/play"
@@ -16,7 +17,10 @@ type plans struct {
 	services   int
 	replicated []string
 	backedUp   []string
-	large      []string
+	// large has the volumes that have ballast, and whose data no step has destroyed.
+	large []string
+	// replicatedOften has the volumes whose next transfer is only seconds away.
+	replicatedOften []string
 	// failsOverSoon has the volumes whose automatic failover begins before a fault ends.
 	failsOverSoon []string
 }
@@ -24,6 +28,11 @@ type plans struct {
 func (p *plans) isReplicated(s play.Service) bool { return slices.Contains(p.replicated, s.Volume) }
 
 func (p *plans) isLarge(s play.Service) bool { return slices.Contains(p.large, s.Volume) }
+
+// destroyed notes that a step deletes the data of a volume.
+func (p *plans) destroyed(s play.Service) {
+	p.large = slices.DeleteFunc(p.large, func(volume string) bool { return volume == s.Volume })
+}
 
 func hasVolume(s play.Service) bool { return s.Volume != "" }
 
@@ -42,6 +51,16 @@ func addSoon(d *play.Draft, action string, args story.Args) {
 	d.AddStep(story.Step{Wait: d.Between(0, play.OneOf(d, time.Second, 4*time.Second)), Action: action, Args: args})
 }
 
+// needData chooses a service with a volume, and usually one with much data to lose. It may add steps that create the service.
+func (a *area) needData(d *play.Draft) (play.Service, bool) {
+	if _, ok := d.Service(a.planned.isLarge); !ok && d.Chance(0.7) {
+		args, _ := a.drawDatabase(d)
+		d.Add("db-create", args)
+		d.AddStep(story.Step{Wait: d.Between(3*time.Second, 5*time.Second), Action: "wait"})
+	}
+	return preferring(d, a.planned.isLarge)
+}
+
 // needBackup adds a step that backs up a volume, unless the story has one.
 func (a *area) needBackup(d *play.Draft, s play.Service) {
 	if !slices.Contains(a.planned.backedUp, s.Volume) {
@@ -52,9 +71,17 @@ func (a *area) needBackup(d *play.Draft, s play.Service) {
 
 // needReplica adds the steps after which a volume has a replica with data.
 func (a *area) needReplica(d *play.Draft, s play.Service) {
+	var labels []string
 	if !a.planned.isReplicated(s) {
 		a.planned.replicated = append(a.planned.replicated, s.Volume)
-		d.Add("volume-label", story.NewArgs("volume", s.Volume, "add", "copies=2,copies.every=10s"))
+		labels = append(labels, "copies=2")
+	}
+	if !slices.Contains(a.planned.replicatedOften, s.Volume) {
+		a.planned.replicatedOften = append(a.planned.replicatedOften, s.Volume)
+		labels = append(labels, "copies.every=10s")
+	}
+	if len(labels) > 0 {
+		d.Add("volume-label", story.NewArgs("volume", s.Volume, "add", strings.Join(labels, ",")))
 	}
 	d.Add("replica-wait", story.NewArgs("volume", s.Volume))
 }

@@ -70,9 +70,9 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 		args = sometimes(d, args, 0.7, "copies.failover", "5s", "10s", "10s", "manual")
 		args = sometimes(d, args, 0.1, "copies.limit", "100kB/s")
 	}
-	args = sometimes(d, args, 0.8, "large", true)
+	args = sometimes(d, args, 0.85, "large", true)
 	args = sometimes(d, args, 0.45, "with", "start-first", "start-first", "sleep", "sleep", "stay", "exclusive")
-	args = sometimes(d, args, 0.4, "mounts", "second", "second", "bind", "image", "image", "slots")
+	args = sometimes(d, args, 0.45, "mounts", "second", "second", "bind", "image", "image", "slots")
 	args = sometimes(d, args, 0.3, "stop", "3s")
 	args = sometimes(d, args, 0.15, "label", "home=true", "pause=false", "backup.before=echo", "backup.after=echo", "overlap=true", "trash=0")
 	if args.Get("mounts") == "slots" {
@@ -80,6 +80,9 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 	}
 	if args.Has("copies") {
 		a.planned.replicated = append(a.planned.replicated, s.Volume)
+	}
+	if args.Has("copies.every") {
+		a.planned.replicatedOften = append(a.planned.replicatedOften, s.Volume)
 	}
 	if args.Has("large") {
 		a.planned.large = append(a.planned.large, s.Volume)
@@ -204,7 +207,11 @@ func (a *area) drawReplacement(d *play.Draft) (story.Args, bool) {
 	if a.planned.isReplicated(s) {
 		args = args.With("copies", 2).With("copies.every", "10s")
 	}
-	return sometimes(d, args, 0.4, "rm", "data", "data", "keep-data", "force"), true
+	args = sometimes(d, args, 0.4, "rm", "data", "data", "keep-data", "force")
+	if args.Has("rm") {
+		a.planned.destroyed(s)
+	}
+	return args, true
 }
 
 // replaceDatabase removes a service, and creates another one with the same volume. With "rm", the volume is removed
