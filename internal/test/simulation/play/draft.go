@@ -16,6 +16,8 @@ const FaultsArea = "faults"
 type Draft struct {
 	*rand.Rand
 	Managers, Workers int
+	// Theme is the name of the area that the story is mainly about.
+	Theme string
 	// Services lists the services that the steps so far create. All areas share the list, so that the actions
 	// of one area meet the services of the others.
 	Services []Service
@@ -112,6 +114,7 @@ func (d *Draft) chooseAreas(theme string, areas []Area) ([]usedArea, error) {
 	if !slices.ContainsFunc(areas, func(a Area) bool { return a.Name == theme }) {
 		return nil, fmt.Errorf("the theme %q is not the name of an area", theme)
 	}
+	d.Theme = theme
 	var used []usedArea
 	for _, area := range areas {
 		weight := OneOf(d, 0, 0, 2, 3)

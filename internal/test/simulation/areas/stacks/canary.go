@@ -4,13 +4,34 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
 )
+
+// canaryTimeout is how long the operator waits for the end of a canary.
+const canaryTimeout = time.Minute
+
+func (a *area) canaryActions() []play.Action {
+	return []play.Action{{Name: "stack-await-canary", Weight: 4, Do: a.awaitCanary, Draw: func(d *play.Draft) (story.Args, bool) {
+		name, ok := a.drawStack(d, func(name string) bool { return a.lastDraft(name).has(withCanary) })
+		return story.NewArgs("stack", name), ok
+	}}}
+}
+
+// awaitCanary waits until the canary of a stack has been promoted or aborted, and checks the result.
+func (a *area) awaitCanary(r *play.Run, args story.Args) {
+	name := args.Get("stack")
+	if world.Until(canaryTimeout, func() bool { return !isBeingPromoted(r.State(), name+"_web") }) {
+		a.checkPromotion(r, name)
+	}
+}
 
 // isCanaryOfFile reports whether a service is the canary of one of this area's stack files.
 func isCanaryOfFile(s *api.Service) bool {
@@ -37,21 +58,25 @@ func canariesSettled(r *play.Run) error {
 	return nil
 }
 
-// checkPromotions requires that the canary of a successful last deployment was promoted, if nothing has interfered.
 func (a *area) checkPromotions(r *play.Run) {
 	for _, name := range a.stackNames() {
-		last := a.known(name).last
-		if last == nil {
-			continue
-		}
-		if f := a.status(last).deployed; f == nil || !f.has(withCanary) || !a.isCalm(r, name) || a.isExcused(r, last) {
-			continue
-		}
-		r.Reach("check: the canary of a file is promoted")
-		for _, c := range containersOf(r, name+"_web") {
-			if !slices.Contains(c.Env, canaryVariable) {
-				r.Violationf(deploymentChecker, "the canary of stack %s was deployed without a fault, but was not promoted to container %s", name, c.Name)
-			}
+		a.checkPromotion(r, name)
+	}
+}
+
+// checkPromotion requires that the canary of a stack's successful last deployment was promoted, if nothing has interfered.
+func (a *area) checkPromotion(r *play.Run, name string) {
+	last := a.known(name).last
+	if last == nil {
+		return
+	}
+	if f := a.status(last).deployed; f == nil || !f.has(withCanary) || !a.isCalm(r, name) || a.isExcused(r, last) {
+		return
+	}
+	r.Reach("check: the canary of a file is promoted")
+	for _, c := range containersOf(r, name+"_web") {
+		if !slices.Contains(c.Env, canaryVariable) {
+			r.Violationf(deploymentChecker, "the canary of stack %s was deployed without a fault, but was not promoted to container %s", name, c.Name)
 		}
 	}
 }

@@ -202,11 +202,19 @@ func (a *area) drawOverlap(d *play.Draft) (story.Args, bool) {
 	if !ok {
 		return nil, false
 	}
+	return a.drawOverlapOf(d, name), true
+}
+
+func (a *area) drawOverlapOf(d *play.Draft, name string) story.Args {
 	f := a.lastDraft(name)
-	if f.flaw != "" || f.has(withCanary) || d.Chance(0.5) {
+	if f.flaw != "" || f.has(withCanary) || d.Chance(0.4) {
 		f = a.drawFile(d, name)
 	}
-	return f.args().With("earlier", a.newVersion()).With("by", d.Between(orderedAfter, 4*time.Second)), true
+	earlier := a.newVersion()
+	if !buildsSlowly(earlier) && d.Chance(0.8) {
+		earlier = a.newVersion()
+	}
+	return f.args().With("earlier", earlier).With("by", d.Between(orderedAfter, 4*time.Second))
 }
 
 // deployTwice deploys a file while the deployment of another version of it is in progress.

@@ -20,7 +20,7 @@ func (a *area) drawStack(d *play.Draft, accept func(name string) bool) (string, 
 // lastDraft returns the newest file of a stack, which must have one.
 func (a *area) lastDraft(name string) file { return a.drafts[name][len(a.drafts[name])-1] }
 
-// drawFile returns the next file of a stack, and tells the other areas about its services.
+// drawFile returns the next file of a stack, and records it.
 func (a *area) drawFile(d *play.Draft, name string) file {
 	var f file
 	if len(a.drafts[name]) == 0 {
@@ -31,6 +31,13 @@ func (a *area) drawFile(d *play.Draft, name string) file {
 	if len(a.drafts[name]) > 0 && f.has(withLatest) && d.Chance(0.4) { // CI pushes an image between two changes of the files.
 		d.Add("stack-image-push", a.drawLatest(d, name).args().With("webhook", true))
 	}
+	a.recordDraft(d, f)
+	return f
+}
+
+// recordDraft makes a file the newest of its stack, and tells the other areas about its services.
+func (a *area) recordDraft(d *play.Draft, f file) {
+	name := f.stack
 	a.drafts[name] = append(a.drafts[name], f)
 	d.Forget(func(s play.Service) bool { return s.Stack == name })
 	for _, key := range f.serviceKeys() {
@@ -42,7 +49,6 @@ func (a *area) drawFile(d *play.Draft, name string) file {
 			d.Services = append(d.Services, s)
 		}
 	}
-	return f
 }
 
 func (a *area) newVersion() int {
@@ -57,18 +63,20 @@ func (a *area) drawFirstFile(d *play.Draft, name string) file {
 		return f
 	}
 	chosen := []string{play.OneOf(d, "", "", withBuild, withBuild, withLatest), play.OneOf(d, "", withJob, withBefore)}
-	if name == gitStack && d.Chance(0.3) {
+	if name == gitStack && d.Chance(0.4) {
 		chosen[0] = withLatest
 	}
 	for _, part := range []string{withWorker, withDB, withSecret, withConfig, withRoute, withRollback, withStartFirst} {
-		if d.Chance(0.3) || part == withWorker && d.Chance(0.3) || part == withRollback && chosen[0] == withLatest {
+		// A migration concerns all services with the same code, and a tag that moves may get a broken image.
+		goesWithOthers := part == withWorker && chosen[1] != "" && d.Chance(0.7) || part == withRollback && chosen[0] == withLatest
+		if goesWithOthers || d.Chance(0.3) {
 			chosen = append(chosen, part)
 		}
 	}
 	switch {
 	case chosen[0] == withLatest && d.Chance(0.3):
 		chosen = append(chosen, withFollow)
-	case chosen[0] != withLatest && d.Chance(0.15):
+	case chosen[0] != withLatest && d.Chance(0.3):
 		chosen = append(chosen, withCanary)
 	}
 	f.parts = joinParts(chosen)
@@ -85,6 +93,16 @@ func (a *area) drawNextFile(d *play.Draft, name string) file {
 		f.readme++
 		return f
 	}
+	if d.Chance(0.35) {
+		f = a.drawChange(d, name)
+		return a.withFlaw(f, f.drawFlaw(d))
+	}
+	return a.drawChange(d, name)
+}
+
+// drawChange returns a successor of a stack's last file that has no flaw.
+func (a *area) drawChange(d *play.Draft, name string) file {
+	f := a.lastDraft(name)
 	if f.has(withCanary) {
 		f = f.toggle(withCanary)
 	}
@@ -101,19 +119,30 @@ func (a *area) drawNextFile(d *play.Draft, name string) file {
 		f = f.toggle(play.OneOf(d, withWorker, withWorker, withDB, withSecret, withConfig, withRoute, withRollback, withStartFirst, withCanary))
 	}
 	f.flaw = ""
-	if d.Chance(0.35) {
-		f.code, f.flaw = a.newVersion(), f.drawFlaw(d)
-	}
-	if f.has(withCanary) && (f.flaw != "" || f.has(withLatest)) {
+	if f.has(withCanary) && f.has(withLatest) {
 		f = f.toggle(withCanary)
 	}
+	return f
+}
+
+// withFlaw returns a new version of a file that has a flaw, and no canary.
+func (a *area) withFlaw(f file, flaw string) file {
+	if flaw == flawSettings {
+		f.settings = a.newVersion()
+	} else {
+		f.code = a.newVersion()
+	}
+	if f.has(withCanary) {
+		f = f.toggle(withCanary)
+	}
+	f.flaw = flaw
 	return f
 }
 
 func (f file) drawFlaw(d *play.Draft) string {
 	var flaws []string
 	if f.stack != folderStack {
-		flaws = append(flaws, play.OneOf(d, flawSyntax, flawSecret, flawLabel))
+		flaws = append(flaws, play.OneOf(d, flawSyntax, flawSecret, flawLabel), flawSettings)
 	}
 	if !f.has(withLatest) {
 		flaws = append(flaws, flawCrash, flawMissing)
@@ -121,7 +150,7 @@ func (f file) drawFlaw(d *play.Draft) string {
 	if f.has(withBuild) {
 		flaws = append(flaws, flawBuild)
 	}
-	if f.has(withJob) || f.has(withBefore) {
+	if f.migrates() {
 		flaws = append(flaws, flawMigration, flawMigration, flawMigration)
 	}
 	return play.OneOf(d, flaws...)

@@ -37,6 +37,7 @@ const (
 // The flaws of a stack file.
 const (
 	flawCrash     = "crash"     // the image crashes
+	flawSettings  = "settings"  // a variable makes the application crash
 	flawMissing   = "missing"   // the image is not pushed, unless a later step does that
 	flawMigration = "migration" // the migration fails
 	flawSyntax    = "syntax"    // the client cannot read the file
@@ -129,6 +130,12 @@ func withIf(args story.Args, condition bool, key string, value any) story.Args {
 
 func (f file) has(part string) bool { return slices.Contains(strings.Split(f.parts, ","), part) }
 
+func (f file) migrates() bool { return f.has(withJob) || f.has(withBefore) }
+
+// buildsSlowly reports whether the image with a number takes long to build. Builds of different lengths let a later
+// deployment finish before an earlier one.
+func buildsSlowly(code int) bool { return code%2 == 0 }
+
 // isRefused reports whether the file must be refused before anything is changed.
 func (f file) isRefused() bool {
 	return f.flaw == flawSyntax || f.flaw == flawSecret || f.flaw == flawLabel || f.flaw == flawBuild && f.has(withBuild)
@@ -186,7 +193,7 @@ func (f file) dockerfile(base string) string {
 	switch {
 	case f.flaw == flawBuild:
 		lines = append(lines, "RUN false")
-	case f.code%2 == 0: // Builds of different lengths let a later deployment finish before an earlier one.
+	case buildsSlowly(f.code):
 		lines = append(lines, "RUN sleep 8")
 	}
 	return strings.Join(lines, "\n") + "\n"
@@ -278,8 +285,11 @@ func (f file) application(image string, replicas int, labels object) object {
 
 func (f file) environment() []string {
 	env := []string{fmt.Sprint(settingsVariable, "=", f.settings)}
-	if f.flaw == flawMigration && (f.has(withJob) || f.has(withBefore)) {
+	if f.flaw == flawMigration && f.migrates() {
 		env = append(env, fmt.Sprint(migrationVariable, "=", f.code, ".", f.settings))
+	}
+	if f.flaw == flawSettings {
+		env = append(env, engine.AppVariable+"=kind="+string(engine.Crash))
 	}
 	return env
 }

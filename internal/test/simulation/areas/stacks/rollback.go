@@ -58,12 +58,7 @@ func (a *area) drawRollback(d *play.Draft) (story.Args, bool) {
 	}
 	// Most rollbacks follow deployments that ran alone, because only then is the target of the rollback known.
 	if isDeployedByHand(name) && d.Chance(0.6) {
-		f := a.drawFile(d, name)
-		d.Add("stack-deploy", f.args())
-		if f.has(withBuild) && d.Chance(0.5) {
-			f.readme++
-			d.Add("stack-deploy", f.args())
-		}
+		a.addRebuiltRelease(d, a.drawNextFile(d, name))
 	}
 	args := story.NewArgs("stack", name)
 	switch d.IntN(10) {

@@ -15,6 +15,8 @@ import (
 	"shoal/internal/test/simulation/play"
 )
 
+const areaName = "stacks"
+
 // The names of the checkers.
 const (
 	deploymentChecker = "deployment"
@@ -55,9 +57,10 @@ type area struct {
 func New() play.Area {
 	a := &area{drafts: map[string][]file{}, stacks: map[string]*stack{}, ran: map[string][]version{}, webhooks: map[string]webhook{}}
 	return play.Area{
-		Name: "stacks",
+		Name: areaName,
 		Actions: slices.Concat(
 			a.deployActions(), a.rollbackActions(), a.removeActions(), a.statusActions(), a.gitActions(), a.webhookActions(), a.imageActions(),
+			a.canaryActions(),
 		),
 		Begin: a.begin,
 		Watch: func(r *play.Run) {
@@ -81,11 +84,16 @@ func New() play.Area {
 
 // begin deploys the first stack of a story.
 func (a *area) begin(d *play.Draft) {
-	switch name := play.OneOf(d, "shop", "shop", "shop", gitStack, gitStack, projectStack, folderStack); name {
+	name := play.OneOf(d, "shop", "shop", "shop", gitStack, gitStack, projectStack, folderStack)
+	switch name {
 	case gitStack:
 		d.Add("git-commit", a.drawFile(d, name).args())
 		d.Add("git-follow", a.drawFollowFlags(d))
 	default:
 		d.Add("stack-deploy", a.drawFile(d, name).args())
+	}
+	// The checker "deployment" demands most of a stack that no fault has affected yet.
+	if d.Theme == areaName {
+		a.addFollowUps(d, name, 2)
 	}
 }

@@ -14,6 +14,9 @@ import (
 func (a *area) statusActions() []play.Action {
 	return []play.Action{{Name: "stack-status", Weight: 3, Do: a.showStatus, Draw: func(d *play.Draft) (story.Args, bool) {
 		name, ok := a.drawStack(d, nil)
+		if ok && d.Chance(0.6) { // The operator looks at a stack after working on it.
+			a.addFollowUps(d, name, 1)
+		}
 		return story.NewArgs("stack", name), ok
 	}}}
 }

@@ -6,7 +6,8 @@ stack-deploy stack=shop v=2 set=2 with=config,secret via=plan
 stack-rollback stack=shop
 stack-preview stack=shop v=3 preview=pr ttl=25s
 stack-status stack=shop
-stack-deploy stack=proj v=5 with=build,config
+stack-deploy stack=proj v=5 with=build,canary,config
+stack-await-canary stack=proj
 git-commit stack=repo v=7
 git-follow
 git-commit stack=repo v=9 webhook=true
