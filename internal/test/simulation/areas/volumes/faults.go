@@ -24,7 +24,7 @@ import (
 
 func (a *area) faultActions() []play.Action {
 	return []play.Action{
-		{Name: "volume-wipe", Weight: 9, Draw: a.drawWipe, Do: a.wipe},
+		{Name: "volume-wipe", Weight: 12, Draw: a.drawWipe, Do: a.wipe},
 		{Name: "replica-wipe", Weight: 4, Draw: a.drawReplicaWipe, Do: a.wipeReplica},
 		{Name: "docker-prune", Weight: 3, Draw: drawPrune, Do: a.prune},
 		{Name: "home-lost", Weight: 6, Draw: a.drawHomeLost, Do: loseHome},

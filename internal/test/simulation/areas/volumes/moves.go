@@ -15,7 +15,7 @@ import (
 
 func (a *area) moveActions() []play.Action {
 	return []play.Action{
-		{Name: "volume-move", Weight: 7, Draw: drawMove, Do: move},
+		{Name: "volume-move", Weight: 6, Draw: drawMove, Do: move},
 		{Name: "volume-drain", Weight: 2, Draw: drawDrain, Do: drainHome},
 		{Name: "volume-failover", Weight: 2, Draw: a.drawFailover, Do: failOver},
 	}

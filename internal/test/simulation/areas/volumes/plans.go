@@ -54,9 +54,7 @@ func addSoon(d *play.Draft, action string, args story.Args) {
 // needData chooses a service with a volume, and usually one with much data to lose. It may add steps that create the service.
 func (a *area) needData(d *play.Draft) (play.Service, bool) {
 	if _, ok := d.Service(a.planned.isLarge); !ok && d.Chance(0.7) {
-		args, _ := a.drawDatabase(d)
-		d.Add("db-create", args)
-		d.AddStep(story.Step{Wait: d.Between(3*time.Second, 5*time.Second), Action: "wait"})
+		a.addDatabase(d, d.Between(3*time.Second, 5*time.Second))
 	}
 	return preferring(d, a.planned.isLarge)
 }

@@ -54,10 +54,18 @@ func (a *area) serviceActions() []play.Action {
 	}
 }
 
-func (a *area) begin(d *play.Draft) {
+func (a *area) begin(d *play.Draft) { a.addDatabase(d, d.Between(2*time.Second, 15*time.Second)) }
+
+// addDatabase adds the steps that create a database, and let it run for a while.
+func (a *area) addDatabase(d *play.Draft, wait time.Duration) {
 	args, _ := a.drawDatabase(d)
 	d.Add("db-create", args)
-	d.AddStep(story.Step{Wait: d.Between(2*time.Second, 15*time.Second), Action: "wait"})
+	d.AddStep(story.Step{Wait: wait, Action: "wait"})
+	// A move must take the other mounts of a service along, or say that it cannot.
+	if args.Has("mounts") && hasSeveralHosts(d) && d.Chance(0.7) {
+		volume := d.Services[len(d.Services)-1].Volume
+		addSoon(d, "volume-move", sometimes(d, story.NewArgs("volume", volume), 0.7, "all", true))
+	}
 }
 
 func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
