@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 )
 
 // clockStep is a value of the leader's clock, with the job runs that are expected afterwards.
@@ -98,5 +99,107 @@ func TestBackoffClock(t *testing.T) {
 		if waiting() != 0 {
 			t.Errorf("it still waits%s", w.dump())
 		}
+	})
+}
+
+// leadBehind replaces the leader with one whose clock is behind all stored times. The returned function lets time pass
+// under that leader.
+func (w *world) leadBehind(by time.Duration) (wait func(time.Duration)) {
+	w.depose()
+	l := newLeaderState(w.store, zap.NewNop())
+	feed := w.store.Watch(api.KindService, api.KindTask)
+	w.t.Cleanup(feed.Close)
+	return func(d time.Duration) {
+		for end := time.Now().Add(d); time.Now().Before(end); w.wait(100 * time.Millisecond) {
+			v, dirty, all := feed.TakeView()
+			if all {
+				l.rebuild(v)
+			} else {
+				l.applyChanges(v, dirty)
+			}
+			l.round(w.t.Context(), v, time.Now().Add(-by))
+		}
+	}
+}
+
+func crashesAfter(d time.Duration) func(*api.Task, string) string {
+	return func(_ *api.Task, image string) string {
+		if image == "bad" {
+			return "crash " + d.String()
+		}
+		return ""
+	}
+}
+
+// TestMonitorClock checks that an update still monitors a new task whose start lies in the future.
+func TestMonitorClock(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.fate = crashesAfter(8 * time.Second)
+		w.create(1, "v1", updating(swarm.UpdateConfig{Monitor: 10 * time.Second}))
+		w.wait(time.Second)
+		w.change("bad")
+		w.wait(2 * time.Second)
+		w.expectRunning("1:2")
+		w.leadBehind(2 * time.Hour)(15 * time.Second)
+		w.expectUpdate(swarm.UpdateStatePaused, "failure or early termination")
+	})
+}
+
+// TestDelayClock checks that a delay whose start lies in the future is not skipped, and takes no longer than usual.
+func TestDelayClock(t *testing.T) {
+	for _, behind := range []time.Duration{50 * time.Second, 2 * time.Hour} {
+		inWorld(t, 1, func(w *world) {
+			w.create(2, "v1", updating(swarm.UpdateConfig{Parallelism: 1, Delay: 20 * time.Second}))
+			w.wait(time.Second)
+			w.change("v2")
+			w.wait(2 * time.Second)
+			wait := w.leadBehind(behind)
+			wait(19 * time.Second)
+			w.expectRunning("1:2 2:1")
+			wait(10 * time.Second)
+			w.expectRunning("1:2 2:2")
+			w.expectUpdate(swarm.UpdateStateCompleted, "update completed")
+		})
+	}
+}
+
+// TestUpdateStartClock checks that an update whose start lies in the future notices the failure of a task that it creates later.
+func TestUpdateStartClock(t *testing.T) {
+	for _, ahead := range []time.Duration{30 * time.Second, 2 * time.Hour} {
+		inWorld(t, 1, func(w *world) {
+			w.fate = crashesAfter(2 * time.Second)
+			w.create(1, "v1", func(s *swarm.ServiceSpec) {
+				s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+			})
+			w.wait(time.Second)
+			w.depose()
+			w.change("bad")
+			w.update(func(tx *store.Tx) error {
+				s := api.Clone(w.service())
+				status := &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now().Add(ahead)), Message: "update in progress"}
+				s.SetUpdate(status, api.Reason{Code: api.ReasonUpdating})
+				return tx.Put(s)
+			})
+			w.lead()
+			w.wait(10 * time.Second)
+			w.expectUpdate(swarm.UpdateStatePaused, "failure or early termination")
+			w.expectQuiet()
+		})
+	}
+}
+
+// TestStartTimeoutClock checks that a start timeout takes no longer than usual if its deadline comes from a clock that was ahead.
+func TestStartTimeoutClock(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.fate = func(_ *api.Task, image string) string { return map[string]string{"stuck": "never"}[image] }
+		w.create(1, "v1", timeout("10s"))
+		w.wait(time.Second)
+		w.change("stuck")
+		w.wait(time.Second)
+		wait := w.leadBehind(2 * time.Hour)
+		wait(9 * time.Second)
+		w.expectUpdate(swarm.UpdateStateUpdating, "")
+		wait(3 * time.Second)
+		w.expectUpdate(swarm.UpdateStatePaused, "shoal.start-timeout")
 	})
 }

@@ -32,6 +32,7 @@ type leaderState struct {
 	// running holds, by task ID, when each task was first seen running. It contains only tasks that have
 	// changed after they started; see runningSince.
 	running map[string]time.Time
+	future  futureTimes
 	// slots holds, by service ID, the replica slots that the service's next plan must examine. For a service
 	// without an entry, the next plan examines all slots.
 	slots  map[string]*openSlots
@@ -59,7 +60,10 @@ const retryWaiting = time.Second
 const waitingID = ""
 
 func newLeaderState(s *store.Store, log *zap.Logger) *leaderState {
-	return &leaderState{store: s, log: log, atOnce: maxOpenedAtOnce, renewals: &renewals{}, removed: map[string]string{}, homesChosen: map[string]bool{}}
+	return &leaderState{
+		store: s, log: log, atOnce: maxOpenedAtOnce,
+		renewals: &renewals{}, removed: map[string]string{}, homesChosen: map[string]bool{}, future: futureTimes{},
+	}
 }
 
 // rebuild reloads the whole leader state from the store.
@@ -258,6 +262,7 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 	t.wakeWaiting(now)
 	t.followRemoved(v)
 	t.renewals.prune(v)
+	t.future.prune(now)
 	ids := slices.Sorted(maps.Keys(t.dirty))
 	clear(t.dirty)
 	b := &batch{leader: t}
@@ -326,6 +331,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 		node:         t.nodes.Node,
 		nodes:        v.Nodes.All(),
 		runningSince: func(id string) time.Time { return t.runningSince(v, id) },
+		noticed:      func(future time.Time) time.Time { return t.future.noticed(future, now) },
 		ports: func(spec *swarm.EndpointSpec) ([]swarm.PortConfig, error) {
 			return PlanPorts(v, id, spec, s, nil, PortsOfStack(v, s))
 		},

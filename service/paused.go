@@ -44,5 +44,6 @@ func (p *planner) revisionToAdd() string {
 // time. Being in the running state is not enough, because a crash-looping task also runs briefly.
 func (p *planner) proven(t *task) bool {
 	since := p.runningSince(t.ID)
-	return t.Passed || !since.IsZero() && p.now.Sub(since) >= p.config().Monitor
+	_, waits := p.periodEnd(since, p.config().Monitor)
+	return t.Passed || !since.IsZero() && !waits
 }

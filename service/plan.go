@@ -23,6 +23,8 @@ type input struct {
 	// runningSince returns when a task was first seen running, even if it has exited since. It returns zero
 	// if the task never ran.
 	runningSince func(taskID string) time.Time
+	// noticed returns when the leader first saw that a stored time lies in the future; see futureTimes.
+	noticed func(future time.Time) time.Time
 	// ports returns the ports that the service would publish with another spec; see
 	// PlanPorts.
 	ports func(*swarm.EndpointSpec) ([]swarm.PortConfig, error)
@@ -141,6 +143,7 @@ func plan(in *input) *planner {
 		p.cleanUp()
 		return p
 	}
+	p.followClock()
 	p.followHold()
 	if p.service.Settings().Stopped || api.Replicas(p.service.Spec.Mode) == 0 {
 		p.rememberPorts()

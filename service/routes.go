@@ -133,13 +133,13 @@ func (p *planner) heldByRouteErrors(c swarm.UpdateConfig) bool {
 	if e == nil || e.Blame == nil || !e.Blame.Update.Equal(*p.service.UpdateStatus.StartedAt) {
 		return false
 	}
-	due := e.Blame.Since.Add(health.BlameTimeout)
+	due, waits := p.periodEnd(e.Blame.Since, health.BlameTimeout)
 	switch {
 	case c.FailureAction == swarm.UpdateFailureActionContinue:
 		return false
 	case e.Blame.Final:
 		p.applyFailureAction(c.FailureAction, api.Reason{Code: api.ReasonTaskFailed, Task: e.Blame.Task}, health.DescribeErrors(e))
-	case !due.After(p.now):
+	case !waits:
 		return false
 	default:
 		p.replanAt(due)

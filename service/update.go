@@ -371,13 +371,6 @@ func (p *planner) inFlight(s *slot, t *task, c swarm.UpdateConfig) bool {
 	return waits
 }
 
-// periodEnd returns the end of a delay or monitor period, and whether the plan has to wait for that end. A start
-// far in the future means that the clock was set back. The plan does not wait then, because that could take hours.
-func (p *planner) periodEnd(start time.Time, length time.Duration) (end time.Time, waits bool) {
-	end = start.Add(length)
-	return end, end.After(p.now) && start.Sub(p.now) <= clockSkew
-}
-
 // finish completes the update once every slot has the new revision and has been watched for the monitor
 // period. As in Swarm, a slot with a tolerated failure also counts as done, and the old task that still runs
 // in that slot is stopped. Otherwise a new task that never runs would keep the update open forever. The
