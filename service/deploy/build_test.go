@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/service/compose"
 )
 
@@ -37,6 +39,36 @@ func TestBuildWithoutFiles(t *testing.T) {
 			if len(builds) > 0 || !strings.HasPrefix(got, want) {
 				t.Errorf("%s from %q: %d builds, %s", service, source, len(builds), got)
 			}
+		}
+	}
+}
+
+func TestNoBuildSaysWhyThereIsNoImage(t *testing.T) {
+	const built = "shoal.internal/st/web:1"
+	running := func(image string) []swarm.Service {
+		var s swarm.Service
+		s.Spec.Name, s.Spec.Labels = "st_web", map[string]string{compose.LabelImage: built}
+		s.Spec.TaskTemplate = swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}, Placement: &swarm.Placement{}}
+		return []swarm.Service{s}
+	}
+	for want, services := range map[string][]swarm.Service{
+		"<nil>": running(built),
+		"service st_web has no image and has never been built":                  nil,
+		"service st_web has no build to keep, because it now runs image web:2:": running("web:2@sha256:abc"),
+	} {
+		project, err := compose.Load(t.Context(), compose.Input{
+			Name: "st", Files: []string{"-"}, Stdin: strings.NewReader("services: {web: {build: .}}"), Dir: t.TempDir(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stack, err := project.Stack("st")
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := &deployment{stack: stack}
+		if got := fmt.Sprint(d.keepEarlierBuilds([]*imageBuild{d.newBuild(&stack.Services[0])}, services)); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -190,12 +190,15 @@ func serviceToBuild(group []*imageBuild) *imageBuild {
 }
 
 // keepEarlierBuilds sets the images for a deployment that must not build. A service keeps its last build, as it would
-// keep the local image with Docker Compose. A service that was never built runs the image that it names.
+// keep the local image with Docker Compose. A service that does not run a build gets the image that it names.
 func (d *deployment) keepEarlierBuilds(builds []*imageBuild, services []swarm.Service) (wrong error) {
-	running := map[string]*swarm.ServiceSpec{}
+	running, otherImages := map[string]*swarm.ServiceSpec{}, map[string]string{}
 	for i := range services {
-		if spec := &services[i].Spec; runsPlannedBuild(spec, api.BuildPlan{}) && spec.TaskTemplate.Placement != nil {
+		switch spec := &services[i].Spec; {
+		case runsPlannedBuild(spec, api.BuildPlan{}) && spec.TaskTemplate.Placement != nil:
 			running[spec.Name] = spec
+		case spec.TaskTemplate.ContainerSpec != nil:
+			otherImages[spec.Name], _, _ = strings.Cut(spec.TaskTemplate.ContainerSpec.Image, "@")
 		}
 	}
 	for _, b := range slices.Concat(builds, d.buildsOfUsers(builds)) {
@@ -204,7 +207,12 @@ func (d *deployment) keepEarlierBuilds(builds []*imageBuild, services []swarm.Se
 			CopyBuiltImage(b.spec, *running[name])
 		case b.owner != nil && running[b.owner.spec.Name] != nil:
 			CopyBuiltImage(b.spec, *running[b.owner.spec.Name])
-		case b.spec.Labels[compose.LabelImage] == "":
+		case b.spec.Labels[compose.LabelImage] != "":
+		case otherImages[name] != "":
+			// The service's label may still name its last build, but anyone who may update the service can write that label.
+			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s has no build to keep, because it now runs image %s: "+
+				"deploy it without --no-build", name, otherImages[name]))
+		default:
 			wrong = errors.Join(wrong, d.stack.ErrorAt("build", name, "service %s has no image and has never been built: deploy it without --no-build", name))
 		}
 	}
