@@ -120,7 +120,16 @@ func (w *waiter) removePostponed(ctx context.Context) error {
 
 // warnNotRemoved names the pruned services that still exist when the deployment ends.
 func (w *waiter) warnNotRemoved() {
-	for _, o := range w.postponed {
-		w.warn("service " + o.Name + " was not removed, because a migration has not succeeded and the old version may need the service")
+	why := "the deployment has ended without a result of its migrations: deploy again to remove the service"
+	if slices.ContainsFunc(w.migrations, w.hasFailed) {
+		why = "a migration has not succeeded and the old version may need the service"
 	}
+	for _, o := range w.postponed {
+		w.warn("service " + o.Name + " was not removed, because " + why)
+	}
+}
+
+// hasFailed reports whether the deployment has seen the service of a condition end without meeting the condition.
+func (w *waiter) hasFailed(d compose.Dependency) bool {
+	return slices.ContainsFunc(w.followers, func(f *follower) bool { return f.service.Key == d.Key && f.Done() && !f.meets(d) })
 }

@@ -1,0 +1,32 @@
+package deploy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// A deployment that loses its daemon does not know how a migration ends, so it must not say that the migration has failed.
+func TestKeptServiceBlamesOnlyFailedMigration(t *testing.T) {
+	for result, want := range map[health.Result]string{
+		health.Pending: "service st_old was not removed, because the deployment has ended without a result of its migrations",
+		health.Failed:  "service st_old was not removed, because a migration has not succeeded",
+	} {
+		var warnings strings.Builder
+		job := newFollower(&compose.Service{Key: "migrate"}, applied{changed: true}, nil)
+		job.Result = result
+		w := &waiter{
+			applier:    &applier{deployment: &deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}}},
+			followers:  []*follower{job},
+			postponed:  []Object{{Name: "st_old"}},
+			migrations: []compose.Dependency{{Key: "migrate", Condition: compose.Completed}},
+		}
+		w.warnNotRemoved()
+		if !strings.Contains(warnings.String(), want) {
+			t.Errorf("got %q, want %q", warnings.String(), want)
+		}
+	}
+}
