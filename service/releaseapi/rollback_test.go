@@ -50,6 +50,13 @@ func TestDefaultTarget(t *testing.T) {
 			w.record(api.Deployment{ID: "lost", Result: api.ReleaseDeploying, RollbackTo: 2})
 			w.remove("db")
 		}, 2},
+		"half rolled back, and then refused": {func(w *world) {
+			w.deploy(ok, func() { w.set("db"); w.set("cache") })
+			w.record(api.Deployment{ID: "lost", Result: api.ReleaseDeploying, RollbackTo: 2})
+			w.remove("db")
+			w.record(api.Deployment{ID: "refused", Result: api.ReleaseDeploying})
+			w.record(api.Deployment{ID: "refused", Result: failed, RollbackTo: 2})
+		}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
