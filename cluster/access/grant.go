@@ -154,6 +154,17 @@ func (g *Grant) For(k Kind, stack string) *Grant {
 	return part
 }
 
+// Bindings returns the roles that a grant consists of, in the form in which they are stored.
+func (g *Grant) Bindings() (all []api.RoleBinding) {
+	if g.any == nil {
+		return []api.RoleBinding{{Role: g.Role, Stacks: g.Stacks, Allow: g.Allow}}
+	}
+	for _, one := range g.any {
+		all = append(all, one.Bindings()...)
+	}
+	return all
+}
+
 // has reports whether any of the grants that this grant combines satisfies a condition.
 func (g *Grant) has(condition func(*Grant) bool) bool { return slices.ContainsFunc(g.any, condition) }
 

@@ -383,6 +383,8 @@ type Revision struct {
 	// this revision restores them.
 	Scope         *Scope `json:",omitempty"`
 	GuardedImages bool   `json:",omitempty"`
+	// ImageAuthor is the caller who chose the spec's image; see Requester.ImageAuthor.
+	ImageAuthor *ImageAuthor `json:",omitempty"`
 }
 
 // SameExceptPlacement reports whether two revisions of a service differ only in where

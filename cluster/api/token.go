@@ -137,6 +137,28 @@ type Requester struct {
 	// network (PrivilegeHostNetwork). Connections to those registries are then blocked from reaching
 	// node-local IP addresses; see OutboundLimit.
 	GuardedImages bool `json:",omitempty"`
+	// ImageAuthor is the caller who chose the spec's image, who may be an earlier requester. It is nil if an
+	// earlier release stored the spec.
+	ImageAuthor *ImageAuthor `json:",omitempty"`
+}
+
+// ImageAuthor describes the permissions of the caller who chose a service's image. The zero value stands for an
+// administrator. It has no personal data, because it is sent to the nodes as part of a revision.
+type ImageAuthor struct {
+	// ID is the ID of the caller's token or certificate. While that exists, its current permissions apply.
+	ID string `json:",omitempty"`
+	// Roles lists the roles that the caller had. They apply to a login, and after the token was removed.
+	Roles []RoleBinding `json:",omitempty"`
+}
+
+// IsAdmin reports whether the caller had all permissions.
+func (a *ImageAuthor) IsAdmin() bool { return len(a.Roles) == 0 }
+
+// RoleBinding is a role as one caller has it. The fields have the same meaning as in Token.
+type RoleBinding struct {
+	Role   string
+	Stacks []string `json:",omitempty"`
+	Allow  []string `json:",omitempty"`
 }
 
 // Scope returns the restriction on which objects the names in the service's spec may refer to. It returns nil

@@ -181,13 +181,6 @@ func (c *Control) requiredPrivileges(v *store.View, s *api.Service) []api.Privil
 	return slices.Concat(api.PrivilegesOf(&spec), c.foreignObjectPrivileges(v, s))
 }
 
-// GainedPrivileges returns the privileges that the next version of a service has and the old version does not have. For a
-// limited caller, they include the objects of other stacks, which that caller needs a privilege for.
-func (c *Control) GainedPrivileges(v *store.View, old, next *api.Service) []api.Privilege {
-	had := c.requiredPrivileges(v, old)
-	return slices.DeleteFunc(c.requiredPrivileges(v, next), func(p api.Privilege) bool { return slices.Contains(had, p) })
-}
-
 // sameTasks reports whether two service specs produce the same tasks in the same stack.
 func sameTasks(a, b *swarm.ServiceSpec) bool {
 	was, is := specs.InputsOf(a), specs.InputsOf(b)

@@ -6,4 +6,5 @@ var (
 	DockerService = dockerService
 	DockerTask    = dockerTask
 	Reask         = maxRechecks
+	UpdateImage   = updateImage
 )

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/specs"
 )
@@ -16,17 +17,13 @@ import (
 // the file's image and that a less privileged caller chose. This can happen because clients that do not query
 // the registry keep a service's image if api.StackImageLabel is unchanged, and anyone who may update the
 // service can write that label.
-func checkKeptImage(c *control.Control, s, old *api.Service, ch *change) error {
+func checkKeptImage(c *control.Control, v *store.View, s, old *api.Service, ch *change) error {
 	isDeployment := old != nil && !ch.Rollback && ch.restored == nil && ch.promotes == "" && !wasRead(&ch.Spec)
 	if !isDeployment || !keepsOtherImage(&old.Spec, &s.Spec) {
 		return nil
 	}
-	author, err := c.AsRequester(old)
-	if err != nil {
-		author = c // The author's rights are no longer known, but privileges on the host are the same for every caller.
-	}
-	gained := author.GainedPrivileges(c.View(), old, s)
-	if len(gained) == 0 || authorMayRun(c, old, s) {
+	gained := c.GainedBeyond(v, c.ImageAuthorOf(&old.Spec, old.Requester), old, s)
+	if len(gained) == 0 {
 		return nil
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
@@ -34,17 +31,57 @@ func checkKeptImage(c *control.Control, s, old *api.Service, ch *change) error {
 		s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec.Image, gained[0].Field, s.Spec.Labels[api.StackImageLabel]))
 }
 
-// authorMayRun reports whether the author of a service's current spec would be allowed to give the service
-// everything that the next spec has.
-func authorMayRun(c *control.Control, old, next *api.Service) bool {
-	requester, err := c.AsRequester(old)
-	if err != nil {
-		return false
+// setImageAuthor records who chose the image of a changed service. The record is part of the requester, so it also
+// returns with the previous spec in an automatic rollback, and is saved in the stack's releases.
+func setImageAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *change) {
+	if s.Requester == nil {
+		return
 	}
-	// If an administrator has since changed another field, the administrator is now the requester, but the
-	// original author's scope still applies.
-	hasOtherAuthor := old.Scope() != nil && requester.Grant().Scope(old.Scope().Stack) == nil
-	return !hasOtherAuthor && requester.MayReach(c.View(), next) == nil
+	s.Requester = api.Clone(s.Requester) // The stored service may share the same Requester.
+	s.Requester.ImageAuthor = imageAuthor(c, v, s, old, ch)
+}
+
+// imageAuthor returns who counts as having chosen the image that a service has after a change.
+func imageAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *change) *api.ImageAuthor {
+	if old != nil && specs.ImageOf(&old.Spec) == specs.ImageOf(&s.Spec) {
+		return c.ImageAuthorOf(&old.Spec, old.Requester)
+	}
+	// A limited caller who picks one of an administrator's images has still made the choice.
+	if earlier := earlierImageAuthor(c, v, s, old, ch); earlier != nil && !earlier.IsAdmin() {
+		return earlier
+	}
+	return c.AsImageAuthor()
+}
+
+// earlierImageAuthor returns who chose an image that a change only brings back, promotes or refreshes. It returns nil if
+// the request itself names the image, or if a release does not say who chose it.
+func earlierImageAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *change) *api.ImageAuthor {
+	switch {
+	case ch.restored != nil:
+		if ch.restored.Requester != nil {
+			return c.ImageAuthorOf(&s.Spec, ch.restored.Requester)
+		}
+	case ch.Rollback && ch.To == "":
+		return c.ImageAuthorOf(&s.Spec, old.PreviousRequester)
+	case ch.Rollback:
+		if r, err := findRevision(v, old, ch.To); err == nil {
+			return c.ImageAuthorOf(&s.Spec, &api.Requester{Scope: r.Scope, ImageAuthor: r.ImageAuthor})
+		}
+	case ch.promotes != "":
+		if canary, err := control.FindService(c.Sees(v), ch.promotes); err == nil {
+			return c.ImageAuthorOf(&s.Spec, canary.Requester)
+		}
+	case ch.followed != nil || old != nil && keepsImage(&old.Spec, &s.Spec):
+		return c.ImageAuthorOf(&old.Spec, old.Requester)
+	}
+	return nil
+}
+
+// keepsImage reports whether a spec has the image of an earlier spec. A policy, or a deployment that finds a rebuilt
+// image on the nodes, may have added a digest.
+func keepsImage(old, next *swarm.ServiceSpec) bool {
+	was, is := specs.ImageOf(old), specs.ImageOf(next)
+	return was == is || was == specs.ImageName(withoutDigest(is))
 }
 
 // keepsOtherImage reports whether a spec keeps the service's current image although its stack file names a
@@ -52,7 +89,7 @@ func authorMayRun(c *control.Control, old, next *api.Service) bool {
 func keepsOtherImage(old, next *swarm.ServiceSpec) bool {
 	named := specs.ImageName(withoutDigest(next.Labels[api.StackImageLabel]))
 	image := next.TaskTemplate.ContainerSpec.Image
-	if named == "" || image != old.TaskTemplate.ContainerSpec.Image {
+	if named == "" || !keepsImage(old, next) {
 		return false
 	}
 	kept := specs.ImageName(withoutDigest(image))

@@ -71,6 +71,9 @@ const maxChanges = 20
 func newRevision(tx *store.Tx, s *api.Service, found []api.NodeImage) (*api.Revision, error) {
 	r := &api.Revision{Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Number: 1, Images: api.FirstImages(found)}
 	r.Scope, r.GuardedImages = s.Scope(), s.Requester.HasGuardedImages()
+	if s.Requester != nil {
+		r.ImageAuthor = s.Requester.ImageAuthor
+	}
 	r.Spec = service.WithCronjobCapabilities(s.Spec)
 	rebuilt := false
 	if o, ok := tx.Revisions.Get(s.Revision); ok && specs.ImageOf(&o.Spec) == specs.ImageOf(&s.Spec) {

@@ -282,6 +282,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	c.SetRequester(&tx.View, s, old) // must come after resolveNetworks, because it compares specs that refer to networks by ID
 	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)
+	setImageAuthor(c, &tx.View, s, old, ch)
 	var err error
 	if s.Homes, err = volumeapi.Homes(&tx.View, s, old); err != nil {
 		return err
@@ -321,7 +322,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	if err := checkBuiltImages(&tx.View, s, old); err != nil {
 		return err
 	}
-	if err := checkKeptImage(c, s, old, ch); err != nil {
+	if err := checkKeptImage(c, &tx.View, s, old, ch); err != nil {
 		return err
 	}
 	starts := false // whether the change starts a run of a job
