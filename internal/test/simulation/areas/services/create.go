@@ -72,6 +72,18 @@ func drawService(d *play.Draft, kind string) (story.Args, bool) {
 	return drawPlacement(d, args), true
 }
 
+// needSite returns the name of a site. If the story has none yet, it adds a step that creates one.
+func needSite(d *play.Draft) (name string, ok bool) {
+	if s, found := d.Service(hasPrefix("site")); found {
+		return s.Name, true
+	}
+	args, ok := drawService(d, "site")
+	if ok {
+		d.Add("service-create", args)
+	}
+	return args.Get("name"), ok
+}
+
 func drawJob(d *play.Draft, s *play.Service, args story.Args, scheduled bool) story.Args {
 	s.Global = d.Chance(0.25)
 	args = args.With("image", "job:1").With("app", play.OneOf(d, "run=1s", "run=4s", "run=12s", "run=12s", "run=2s,exit=1"))

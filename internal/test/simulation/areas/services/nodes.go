@@ -17,6 +17,7 @@ func (a *area) nodeActions() []play.Action {
 		{Name: "node-zone", Weight: 1, Draw: drawZone, Do: setZone},
 		{Name: "rebalance", Weight: 2, Draw: func(*play.Draft) (story.Args, bool) { return nil, true }, Do: rebalance},
 		{Name: "node-offline", Weight: 6, Draw: drawOffline, Do: takeOffline},
+		{Name: "node-lag", Weight: 7, Draw: drawLag, Do: lag},
 		{Name: "container-exit", Weight: 3, Draw: onService(isLongRunning, drawExit), Do: exitContainer},
 	}
 }
@@ -103,6 +104,43 @@ func takeOffline(r *play.Run, step story.Args) {
 	}
 	i := slices.IndexFunc(running, func(c play.Container) bool { return c.Host != r.Leader() })
 	defer r.CutOff(running[max(i, 0)].Host)()
+	time.Sleep(step.Duration("for"))
+}
+
+// drawLag adds two steps: a node falls behind, and meanwhile a command stops tasks of a site. Without such a node, all
+// routing meshes drop a task sooner than an engine can signal it.
+func drawLag(d *play.Draft) (story.Args, bool) {
+	if d.Managers+d.Workers == 1 {
+		return nil, false
+	}
+	name, ok := needSite(d)
+	if !ok {
+		return nil, false
+	}
+	args, length := story.NewArgs("name", name), d.Between(time.Second, 12*time.Second)
+	d.AddStep(story.Step{Action: "node-lag", Args: args.With("for", length), Background: true})
+	switch d.IntN(3) {
+	case 0:
+		d.Add("service-restart", maybeDetach(d, args))
+	case 1:
+		d.Add("service-update", maybeDetach(d, args.With("image", "web:2")))
+	default:
+		d.Add("service-stop", drawStop(d, play.Service{}, args))
+	}
+	return nil, false
+}
+
+// lag pauses the daemon of a host that is not the leader. It prefers a host that runs no task of a service.
+func lag(r *play.Run, step story.Args) {
+	hosts, running := r.HostsExcept(r.Leader()), r.Running(step.Get("name"))
+	if len(hosts) == 0 {
+		return
+	}
+	i := slices.IndexFunc(hosts, func(h *world.Host) bool {
+		return !slices.ContainsFunc(running, func(c play.Container) bool { return c.Host == h })
+	})
+	h := hosts[max(i, 0)]
+	defer r.BeginFault(h, h.KeepDaemonPaused)()
 	time.Sleep(step.Duration("for"))
 }
 

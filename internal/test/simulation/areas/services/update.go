@@ -52,19 +52,14 @@ func drawUpdate(d *play.Draft, s play.Service, args story.Args) story.Args {
 }
 
 // drawRelease draws an update of a site to a version that is broken or slow, with any order and failure action. The
-// command waits for the result. If the story has no site yet, a step that creates one comes first.
+// command waits for the result.
 func drawRelease(d *play.Draft) (story.Args, bool) {
-	s, found := d.Service(hasPrefix("site"))
-	if !found {
-		creation, ok := drawService(d, "site")
-		if !ok {
-			return nil, false
-		}
-		d.Add("service-create", creation)
-		s.Name = creation.Get("name")
+	name, ok := needSite(d)
+	if !ok {
+		return nil, false
 	}
 	image := func(kind string) string { return fmt.Sprint(kind, ":", 2+d.IntN(3)) }
-	args := withOneOf(d, story.NewArgs("name", s.Name, "app", "ready=1s"),
+	args := withOneOf(d, story.NewArgs("name", name, "app", "ready=1s"),
 		[]any{"image", image("crash")},
 		[]any{"image", image("crash"), "app", fmt.Sprint("run=", d.Between(0, 4*time.Second))},
 		[]any{"image", image("missing")},

@@ -28,6 +28,8 @@ service-follow name=web2 follow=^1.0 push=web
 service-create name=site1 image=web:1 port=8103 on=h2
 service-release name=site1 image=crash:2 update-order=start-first update-failure-action=rollback
 node-offline name=site1 for=8s
+node-lag name=site1 for=2s &
+service-stop name=site1 for=1s
 service-remove name=site1
 
 service-create name=single1 image=web:1 shoal.exclusive=true shoal.exclusive.lease=4s port=8101 shoal.proxy-protocol=v2 limit-memory=256m shoal.memory-swap=64m shoal.memory-swappiness=10
