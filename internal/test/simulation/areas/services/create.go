@@ -26,6 +26,18 @@ func begin(d *play.Draft) {
 			d.Add("service-create", args)
 		}
 	}
+	if d.Theme != areaName || d.Chance(0.2) {
+		return
+	}
+	// The checkers excuse much after faults and failed updates, so these actions show the most in a cluster that is still healthy.
+	opening := play.OneOf(d,
+		play.Action{Name: "service-release", Draw: drawRelease},
+		play.Action{Name: "node-offline", Draw: drawOffline},
+		play.Action{Name: "node-lag", Draw: drawLag},
+	)
+	if args, ok := opening.Draw(d); ok {
+		d.Add(opening.Name, args)
+	}
 }
 
 func drawCreate(d *play.Draft) (story.Args, bool) {

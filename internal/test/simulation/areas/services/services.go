@@ -15,6 +15,8 @@ import (
 	"shoal/internal/test/simulation/world"
 )
 
+const areaName = "services"
+
 // area is the state of this area in one story.
 type area struct {
 	// serial makes the values of variables, secrets and configs unique.
@@ -36,7 +38,7 @@ func New() play.Area {
 		nodeChanged: map[string]time.Time{},
 	}
 	return play.Area{
-		Name:    "services",
+		Name:    areaName,
 		Actions: slices.Concat(a.createActions(), a.updateActions(), a.featureActions(), a.nodeActions(), a.clientActions()),
 		Begin:   begin,
 		Watch:   a.watch,
