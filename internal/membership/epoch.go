@@ -133,10 +133,21 @@ func (a FollowedEpoch) AnswerEpoch(known *rpc.Managers) func(*http.Request, Epoc
 			if by.NodeID == id.NodeID && !e.ReplacedBy(highest) {
 				known.Announced(id.NodeID, addr.String())
 			}
+		} else if err == nil && a.isNewLeaderOfFirstEpoch(known, id, g) && reaches(r.Context(), a.network, addr) {
+			known.Announced(id.NodeID, addr.String())
 		}
 		_, claim := a.record.followedEpoch()
 		return EpochMessage{Claim: claim}, nil
 	}
+}
+
+// isNewLeaderOfFirstEpoch reports whether a leader that has no claim became a manager while this node had no
+// session. If the managers that this node knows have all been demoted or removed since, no other node names
+// that leader. A known manager does not count, because a clone of that manager would take the nodes away.
+func (a FollowedEpoch) isNewLeaderOfFirstEpoch(known *rpc.Managers, id ca.Identity, g EpochMessage) bool {
+	highest, _ := a.record.followedEpoch()
+	_, isKnown := known.Addr(id.NodeID)
+	return id.Role == ca.RoleManager && len(g.Claim) == 0 && highest == 0 && !isKnown
 }
 
 // reachTime is the timeout for connecting to a manager. It is shorter than askTime, which is how long the

@@ -181,3 +181,33 @@ func TestManagerOutOfReach(t *testing.T) {
 		t.Error("the node did not follow the new manager")
 	}
 }
+
+// TestLeaderWithoutClaim checks when a node accepts the address of a leader of the first epoch, which has no claim.
+func TestLeaderWithoutClaim(t *testing.T) {
+	id, creds := newManager(t)
+	p := Plan{Record: NewRecord(t.TempDir(), id), Credentials: creds}
+	node := p.FollowedEpoch(zap.NewNop())
+	there, away := thereAndAway(t)
+	addrAfter := func(at netip.AddrPort, known ...swarm.Peer) string {
+		t.Helper()
+		managers, message := rpc.NewManagers(known), EpochMessage{Addr: at.String()}
+		if _, err := node.AnswerEpoch(managers)(asManager(t, creds, EpochCall.Path, message), message); err != nil {
+			t.Fatal(err)
+		}
+		addr, _ := managers.Addr(id.NodeID)
+		return addr
+	}
+	if got := addrAfter(there); got != there.String() {
+		t.Errorf("a new leader has the address %q, want %s", got, there)
+	}
+	if got := addrAfter(away); got != "" {
+		t.Errorf("the node accepted a leader at %s, which it cannot reach", got)
+	}
+	if got := addrAfter(there, swarm.Peer{NodeID: id.NodeID, Addr: away.String()}); got != away.String() {
+		t.Errorf("a clone changed the address of a known manager to %s", got)
+	}
+	node.Receive(node.claim(uint64(cluster.NextEpoch(time.Now())) << 28))
+	if got := addrAfter(there); got != "" {
+		t.Errorf("the node accepted a replaced leader at %s", got)
+	}
+}
