@@ -201,7 +201,7 @@ func (a *area) jobSettled(s *api.Service, slots map[string][]*task) error {
 	if s.Schedule != nil || s.Settings().Stopped {
 		return nil
 	}
-	completed, isBlocked := 0, false
+	isBlocked := false
 	for _, tasks := range slots {
 		for _, t := range tasks {
 			neverSucceeds := func(o *task) bool {
@@ -210,7 +210,6 @@ func (a *area) jobSettled(s *api.Service, slots map[string][]*task) error {
 			n, isMember := a.state.Nodes.Get(t.NodeID)
 			switch {
 			case t.Status.State == swarm.TaskStateComplete:
-				completed++
 			case a.cannotServe(t) || len(a.tasksWhere(neverSucceeds)) > 0 || isMember && n.Status.State == swarm.NodeStateDown:
 				isBlocked = true
 			default:
@@ -218,8 +217,22 @@ func (a *area) jobSettled(s *api.Service, slots map[string][]*task) error {
 			}
 		}
 	}
+	completed := a.completedSlots(s)
 	if total, _ := api.JobSize(s.Spec.Mode); s.Spec.Mode.ReplicatedJob != nil && !isBlocked && completed < int(total) {
 		return fmt.Errorf("%d of its %d tasks have completed, and no other is wanted", completed, total)
 	}
 	return nil
+}
+
+// completedSlots returns how many slots have completed in the current run of a job. A task that is no longer wanted also
+// counts, because a node that was down may report that the task had completed before it was told to stop.
+func (a *area) completedSlots(s *api.Service) int {
+	slots := map[string]bool{}
+	for t := range a.state.Tasks.By(store.ByService, s.ID) {
+		isCurrent := t.Iteration != nil && s.JobStatus != nil && *t.Iteration == s.JobStatus.JobIteration.Index
+		if t.OneOff == nil && t.Status.State == swarm.TaskStateComplete && (isWanted(t) || isCurrent) {
+			slots[play.SlotOf(t)] = true
+		}
+	}
+	return len(slots)
 }
