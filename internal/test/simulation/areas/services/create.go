@@ -3,6 +3,7 @@ package services
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -26,17 +27,26 @@ func begin(d *play.Draft) {
 			d.Add("service-create", args)
 		}
 	}
-	if d.Theme != areaName || d.Chance(0.2) {
-		return
+	if d.Theme == areaName {
+		addOpening(d)
 	}
-	// The checkers excuse much after faults and failed updates, so these actions show the most in a cluster that is still healthy.
+}
+
+// addOpening adds actions that show the most in a healthy cluster, because the checkers excuse much after faults and failed updates.
+func addOpening(d *play.Draft) {
 	opening := play.OneOf(d,
 		play.Action{Name: "service-release", Draw: drawRelease},
 		play.Action{Name: "node-offline", Draw: drawOffline},
 		play.Action{Name: "node-lag", Draw: drawLag},
+		play.Action{Name: "node-drain", Draw: drawAvailability},
 	)
 	if args, ok := opening.Draw(d); ok {
 		d.Add(opening.Name, args)
+	}
+	// An only manager stays the leader while its link is down, and must not blame its workers.
+	if d.Managers == 1 && d.Workers > 1 && d.Chance(0.5) {
+		args := story.NewArgs("host", "leader", "for", d.Between(2*time.Second, 12*time.Second))
+		d.AddStep(story.Step{Wait: d.Between(4*time.Second, 8*time.Second), Action: "blip", Args: args})
 	}
 }
 

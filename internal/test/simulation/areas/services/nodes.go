@@ -27,6 +27,13 @@ func drawAvailability(d *play.Draft) (story.Args, bool) {
 	if s, found := d.Service(nil); found && d.Chance(0.7) {
 		host = "runs:" + s.Name
 	}
+	// Sometimes the host has a service that can run nowhere else.
+	if d.Chance(0.4) {
+		if creation, ok := drawService(d, "web"); ok {
+			host = d.Host()
+			d.Add("service-create", creation.With("on", host))
+		}
+	}
 	return maybeDetach(d, story.NewArgs("host", host, "for", d.Between(0, 12*time.Second))), true
 }
 
