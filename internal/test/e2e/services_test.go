@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,48 +30,14 @@ func TestServices(t *testing.T) {
 	}
 	d := docker{host: h, binary: binary}
 	t.Run("global", func(t *testing.T) { globalService(t, bed, d) })
+	// The schedule mostly waits, so it runs next to the parts that drain no node.
+	var scheduled sync.WaitGroup
+	scheduled.Go(func() { t.Run("schedule", func(t *testing.T) { schedule(t, h, d) }) })
 	t.Run("jobs", func(t *testing.T) { jobs(t, h, d) })
-	t.Run("schedule", func(t *testing.T) { schedule(t, h, d) })
 	t.Run("stop and start", func(t *testing.T) { stopAndStart(t, h, d) })
-	t.Run("history", func(t *testing.T) { goBack(t, h, d) })
-	t.Run("explain", func(t *testing.T) { explain(t, h) })
+	scheduled.Wait()
 	t.Run("rebalance", func(t *testing.T) { rebalance(t, bed) })
 	t.Run("zones", func(t *testing.T) { zones(t, bed) })
-}
-
-// goBack rolls back to a revision that is not the previous one.
-func goBack(t *testing.T, h *testbed.Host, d docker) {
-	create(t, h, "--name", "web", "--label", "shoal.revision=first", "--env", "A=1", testbed.WebV1)
-	update(t, h, "--image", testbed.WebV2, "--env-rm", "A", "--label-rm", "shoal.revision", "web")
-	update(t, h, "--env-add", "B=1", "web")
-	d.must(t, "service", "scale", "-d", "web=2")
-	contains(t, testbed.Must(t, h.Shoal("service", "history", "web")), "first", "created with image "+testbed.WebV1,
-		"image "+testbed.WebV1+" -> "+testbed.WebV2+", -env A", "+env B")
-	refused(t, h.Shoal("service", "rollback", "--to", "9", "web"), "revision 9 of service web not found")
-	testbed.Must(t, h.Shoal("service", "rollback", "-q", "--to", "first", "web"))
-	s := service(t, h, "web")
-	if c := s.Spec.TaskTemplate.ContainerSpec; c.Image != testbed.WebV1 || *s.Spec.Mode.Replicated.Replicas != 2 {
-		t.Errorf("after going back: %s, %d replicas", c.Image, *s.Spec.Mode.Replicated.Replicas)
-	}
-	testbed.Eventually(t, patience, running(t, h, "web", 2))
-	testbed.Must(t, h.Shoal("service", "rm", "web"))
-}
-
-// explain checks that all commands report the same reason for a pending task, and that the task starts as
-// soon as a node can run it.
-func explain(t *testing.T, h *testbed.Host) {
-	create(t, h, "--name", "holder", "--publish", "mode=host,target=80,published=8085", "--replicas", "3", testbed.WebV1)
-	create(t, h, "--detach", "--name", "waiter", "--publish", "mode=host,target=80,published=8085", testbed.WebV1)
-	const why = "no suitable node (host-mode port 8085/tcp already in use on 3 nodes)"
-	says(t, h, "waiter", why)
-	contains(t, testbed.Must(t, h.Shoal("explain", "waiter")), "waiter.1", why, "h1", "h2", "h3", "no: host-mode port 8085/tcp already in use")
-	id := strings.TrimSpace(testbed.Must(t, h.Shoal("service", "ps", "-q", "waiter")))
-	contains(t, testbed.Must(t, h.Shoal("service", "explain", id)), "waiter.1", why)
-	testbed.Must(t, h.Shoal("service", "rm", "holder"))
-	testbed.Eventually(t, patience, running(t, h, "waiter", 1))
-	contains(t, testbed.Must(t, h.Shoal("explain", "waiter")), "all tasks are running (1)")
-	refused(t, h.Shoal("explain", "nothing"), "no service or task nothing")
-	testbed.Must(t, h.Shoal("service", "rm", "waiter"))
 }
 
 // rebalance moves tasks to a node that is active again. No request may fail.
@@ -240,6 +207,15 @@ func schedule(t *testing.T, h *testbed.Host, d docker) {
 	}
 	d.watch(t, "stack", "deploy", "--detach=false", "--resolve-image", "never", "-c", file, "jobs")
 	testbed.Must(t, h.Shoal("stack", "deploy", "--resolve-image", "never", "-c", file, "jobs"))
+	// The first two runs take up to ten seconds, and the API is cheaper to poll than a command.
+	daemon := dialed(t, h.API)
+	testbed.Eventually(t, patience, func() error {
+		all, err := daemon.TaskList(t.Context(), swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", "jobs_often"))})
+		if err == nil && len(all) < 2 {
+			return fmt.Errorf("jobs_often has had %d tasks, want 2", len(all))
+		}
+		return err
+	})
 	testbed.Eventually(t, patience, func() error {
 		runs := testbed.Must(t, h.Shoal("service", "runs", "--format", "{{.Run}} {{.Result}}", "jobs_often"))
 		if strings.Count(runs, "complete") < 2 { // the earliest runs are dropped from the run history after a while
@@ -261,7 +237,7 @@ func stopAndStart(t *testing.T, h *testbed.Host, d docker) {
 	if got := replicas(t, h, "web"); got != "0/2 (stopped)" {
 		t.Errorf("service ls says %s", got)
 	}
-	contains(t, d.must(t, "service", "ls"), "0/0")
+	contains(t, d.must(t, "service", "ls", "--filter", "name=web"), "0/0")
 	contains(t, d.must(t, "service", "inspect", "--pretty", "web"), "service stopped", "Replicas:\t2")
 	// An update through the Docker CLI must keep the service stopped, and must not hang.
 	d.watch(t, "service", "update", "--image", testbed.WebV2, "--no-resolve-image", "web")

@@ -30,7 +30,7 @@ services:
       FOLDED: >
         one \
           two
-    healthcheck: {test: [CMD, webapp, healthcheck], interval: 1s, retries: 50}
+    healthcheck: {test: [CMD, webapp, healthcheck], interval: 2s, retries: 50}
     deploy:
       placement: {constraints: [node.role == manager]}
       update_config: *quick
@@ -156,9 +156,9 @@ func TestStack(t *testing.T) {
 		contains(t, testbed.Must(t, m.Shoal("quota", "ls")), "5 / 6", "8080-8089")
 		testbed.Must(t, m.Shoal("quota", "rm", "app"))
 	})
-	t.Run("Codes", func(t *testing.T) { s.codes(t) })
+	t.Run("Fails", s.fails)
 
-	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "app", "failing", "nowhere", "late"))
+	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "app", "failing"))
 	for _, kind := range []string{"stack", "service", "secret", "config"} {
 		if left := lines(testbed.Must(t, m.Shoal(kind, "ls", "--format", "{{.Name}}"))); len(left) > 0 {
 			t.Errorf("%s ls after rm: %q", kind, left)
@@ -207,44 +207,16 @@ func (s stack) tasks(t *testing.T) map[string]string {
 	return out
 }
 
-// codes tests the exit codes of stack deploy, and the reasons that it prints.
-func (s stack) codes(t *testing.T) {
-	service := func(more string) string {
-		return fmt.Sprintf("services:\n  it:\n    image: %s\n    stop_grace_period: 0s\n%s", testbed.WebV1, more)
-	}
-	s.write(t, "failing.yml", service(`
+// fails checks that a deployment whose task fails exits with 1, and shows the output of the container. The simulation's
+// action try-exit-codes checks the other exit codes.
+func (s stack) fails(t *testing.T) {
+	s.write(t, "failing.yml", `
+services:
+  it:
+    image: `+testbed.WebV1+`
+    stop_grace_period: 0s
     command: [sh, -c, "echo why it fails; exit 3"]
     deploy: {restart_policy: {condition: none}}
-`))
+`)
 	contains(t, s.deploy(t, 1, "failing.yml", "failing"), "failing_it.1", "non-zero exit (3)", "| why it fails")
-
-	s.write(t, "nowhere.yml", service(`
-    deploy: {placement: {constraints: [node.labels.gpu == yes]}}
-`))
-	contains(t, s.deploy(t, 3, "nowhere.yml", "nowhere", "--timeout", "2s"), "nowhere_it.1 is pending: no suitable node", "node.labels.gpu==yes not satisfied on 2 nodes")
-
-	s.write(t, "late.yml", service(`
-    healthcheck: {test: [CMD, "false"], interval: 60s, start_period: 600s}
-  after:
-    image: `+testbed.WebV1+`
-    depends_on: {it: {condition: service_healthy}}
-`))
-	contains(t, s.deploy(t, 4, "late.yml", "late", "--timeout", "2s"), "late_it: not converged after 2s", "skipped these services", "late_after")
-
-	// A deployment that would be rejected must be rejected before any of its objects is created.
-	s.write(t, "halfway.yml", service(`
-    networks: [back]
-    deploy: {labels: {shoal.http: same.test}}
-  other:
-    image: `+testbed.WebV1+`
-    networks: [back]
-    deploy: {labels: {shoal.http: same.test}}
-networks: {back: {}}
-`))
-	contains(t, s.deploy(t, 1, "halfway.yml", "halfway"), "same.test")
-	for _, kind := range []string{"network", "service"} {
-		if left := testbed.Must(t, s.m.Shoal(kind, "ls", "-q", "--filter", "name=halfway")); left != "" {
-			t.Errorf("a refused deployment leaves a %s: %s", kind, left)
-		}
-	}
 }

@@ -35,7 +35,7 @@ type action struct {
 func New() play.Area {
 	a := &area{}
 	var actions []play.Action
-	for _, one := range slices.Concat(monitoringActions(), taskActions(), imageActions(), objectActions(), ruleActions(), settingActions()) {
+	for _, one := range slices.Concat(monitoringActions(), taskActions(), imageActions(), objectActions(), ruleActions(), settingActions(), scenarios()) {
 		actions = append(actions, a.bind(one))
 	}
 	return play.Area{Name: "coverage", Actions: actions, Watch: watch}
@@ -58,6 +58,7 @@ func (a *area) bind(one action) play.Action {
 		}
 		a.steps++
 		t := newTrial(r, a.steps, a.receiver)
+		t.isScenario = one.weight == 0
 		defer t.end()
 		one.do(t, step)
 	}

@@ -35,6 +35,8 @@ type trial struct {
 	name string
 	// receiver stands for all servers outside the cluster that the cluster sends requests to.
 	receiver *outside.Webhooks
+	// isScenario is true for an action that only written stories use. Nothing excuses its failure.
+	isScenario bool
 
 	began    time.Time
 	nodes    string // see nodeStates
@@ -117,7 +119,7 @@ func (t *trial) expect(holds bool, format string, args ...any) {
 	case t.gaveUp:
 	case holds:
 		t.Reach("checked: the result of a feature")
-	case t.isUndisturbed():
+	case t.isScenario || t.isUndisturbed():
 		t.Violationf(checker, format, args...)
 	default:
 		t.Tracef("not a violation, because the cluster was disturbed: "+format, args...)
