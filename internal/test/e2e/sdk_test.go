@@ -65,7 +65,7 @@ func TestFromOutside(t *testing.T) {
 	shoal := func(command string) testbed.Result {
 		return run("shoal --host "+addr+" "+command, "SHOAL_CERT_PATH="+certs)
 	}
-	testbed.Must(t, shoal("service create -q --name near --no-resolve-image --update-monitor 300ms --env A=b "+testbed.WebV1))
+	testbed.Must(t, shoal("service create -q --name near --no-resolve-image --update-monitor 300ms --rollback-monitor 300ms --env A=b "+testbed.WebV1))
 	for command, want := range map[string]string{ // commands that need shoal's extensions to the Docker API
 		"node ls": "h1", "info": "Data Plane: nft", "explain near": "near", "service history near": "created with image",
 		"exec near.1 env": "A=b", "rebalance --dry-run": "",

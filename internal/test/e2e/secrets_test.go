@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -302,19 +303,20 @@ func registryLogins(t *testing.T, bed *testbed.Bed, m, w *testbed.Host) {
 // engine.
 func secretsNowhere(t *testing.T, _ *testbed.Bed, m, w *testbed.Host) {
 	testbed.Eventually(t, patience, running(t, m, "keep", 1))
+	var needles []string
 	for _, c := range []string{canary, canary2} {
-		needles := []string{c, base64.StdEncoding.EncodeToString([]byte(c))}
-		for _, h := range []*testbed.Host{m, w} {
-			for _, file := range filesWith(t, h.Dir(), needles...) {
-				t.Errorf("%s holds a secret", file)
-			}
+		needles = append(needles, c, base64.StdEncoding.EncodeToString([]byte(c)))
+	}
+	for _, h := range []*testbed.Host{m, w} {
+		for _, file := range filesWith(t, h.Dir(), needles...) {
+			t.Errorf("%s holds a secret", file)
 		}
-		all := testbed.Must(t, w.Run(t.Context(), "sh", "-c", "docker -H unix:///run/docker.sock inspect $(docker -H unix:///run/docker.sock ps -aq)")) +
-			testbed.Must(t, m.Docker("service", "inspect", "keep")) + testbed.Must(t, m.Docker("secret", "inspect", "key"))
-		for _, n := range needles {
-			if strings.Contains(all, n) {
-				t.Error("an inspection shows a secret")
-			}
+	}
+	all := testbed.Must(t, w.Run(t.Context(), "sh", "-c", "docker -H unix:///run/docker.sock inspect $(docker -H unix:///run/docker.sock ps -aq)")) +
+		testbed.Must(t, m.Docker("service", "inspect", "keep")) + testbed.Must(t, m.Docker("secret", "inspect", "key"))
+	for _, n := range needles {
+		if strings.Contains(all, n) {
+			t.Error("an inspection shows a secret")
 		}
 	}
 	// As a control, the search must find a text that is known to be in the logs.
@@ -336,7 +338,7 @@ func filesWith(t *testing.T, dir string, texts ...string) []string {
 			return nil
 		}
 		for _, text := range texts {
-			if strings.Contains(string(data), text) {
+			if bytes.Contains(data, []byte(text)) {
 				found = append(found, path)
 			}
 		}

@@ -24,7 +24,8 @@ func TestSharedImage(t *testing.T) {
 	if err := m.Push(t.Context(), "app:v1", image); err != nil {
 		t.Fatal(err)
 	}
-	testbed.Must(t, m.Shoal("service", "create", "--name", "app", "--mode", "global", "--constraint", "node.role==worker", image))
+	testbed.Must(t, m.Shoal("service", "create", "--name", "app", "--update-monitor", "300ms",
+		"--mode", "global", "--constraint", "node.role==worker", image))
 	testbed.Eventually(t, patience, running(t, m, "app", 2))
 	contains(t, service(t, m, "app").Spec.TaskTemplate.ContainerSpec.Image, image+"@sha256:")
 	log, err := os.ReadFile(filepath.Join(bed.Client().Dir(), "log", "registry.log"))

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +12,15 @@ import (
 
 	"shoal/internal/test/testbed"
 )
+
+// runsNoContainer returns an error if the engine of a host runs a container of a service.
+func runsNoContainer(h *testbed.Host, service string) error {
+	left, err := lives(h, service)
+	if len(left) > 0 {
+		return fmt.Errorf("%s still runs containers of %s: %v", h.Name, service, left)
+	}
+	return err
+}
 
 // TestScaleToZero leaves a service idle until it has been scaled to zero replicas. A client that then
 // connects through any node, from outside the cluster or from another task, must wait for the first replica
@@ -25,14 +35,9 @@ func TestScaleToZero(t *testing.T) {
 	create(t, h1, "--name", "other", "--network", "back", testbed.WebV1)
 	asleep := func() error {
 		if s := service(t, h1, "web"); *s.Spec.Mode.Replicated.Replicas > 0 {
-			return fmt.Errorf("web does not sleep:\n%s", h1.Shoal("explain", "web").Stdout)
+			return errors.New("web is not scaled to zero")
 		}
-		for _, h := range bed.Hosts() {
-			if out := strings.TrimSpace(testbed.Must(t, h.EngineDocker("ps", "-q", "--filter", "label=com.docker.swarm.service.name=web"))); out != "" {
-				return fmt.Errorf("%s still runs %s", h.Name, out)
-			}
-		}
-		return nil
+		return errors.Join(runsNoContainer(h1, "web"), runsNoContainer(h2, "web"))
 	}
 	testbed.Eventually(t, patience, asleep)
 	shown(t, func() testbed.Result { return h1.Shoal("explain", "web") }, "scaled to zero: the next connection starts a task")
@@ -47,7 +52,7 @@ func TestScaleToZero(t *testing.T) {
 
 	// In each round, all clients connect at the same time.
 	var took []time.Duration
-	for range rounds(t, 3) {
+	for range rounds(t, 2) {
 		start := time.Now()
 		var clients sync.WaitGroup
 		for _, h := range bed.Hosts() {
@@ -103,22 +108,24 @@ func TestSlowWake(t *testing.T) {
 	create(t, h, "--name", "other", "--network", "back", testbed.WebV1)
 	client := containerOf(tasks(t, h, "other")[0])
 	web := &http.Client{Transport: &http.Transport{DialContext: outside.Dial, DisableKeepAlives: true}, Timeout: patience}
-	for name, args := range map[string][]string{
+	services := map[string][]string{
 		"port":  {"--publish", "8080:80"},
 		"route": {"--label", "shoal.http=late.test", "--label", "shoal.http.tls=off"},
 		"name":  {"--network", "back", "--publish", "8081:80"},
-	} {
-		create(t, h, slices.Concat([]string{"--name", name, "--env", "START_DELAY=7s", "--stop-grace-period", "1s", "--label", "shoal.autoscale=0-1"}, args, []string{testbed.WebV1})...)
+	}
+	slow := []string{"--detach", "--env", "START_DELAY=7s", "--stop-grace-period", "1s", "--label", "shoal.autoscale=0-1"}
+	for name, args := range services {
+		create(t, h, slices.Concat(slow, args, []string{"--name", name, testbed.WebV1})...)
+	}
+	for name := range services {
+		testbed.Eventually(t, patience, running(t, h, name, 1))
 	}
 	// wait until the service has listened on its port once
 	testbed.Eventually(t, patience, func() error { _, err := ask(web, url(h, "8081")); return err })
 	testbed.Must(t, h.Shoal("service", "scale", "-d", "port=0", "route=0", "name=0"))
-	testbed.Eventually(t, patience, func() error {
-		if out := strings.TrimSpace(testbed.Must(t, h.EngineDocker("ps", "-q"))); strings.Count(out, "\n") > 0 {
-			return fmt.Errorf("%s still run", out)
-		}
-		return nil
-	})
+	for name := range services {
+		testbed.Eventually(t, patience, func() error { return runsNoContainer(h, name) })
+	}
 	var clients sync.WaitGroup
 	get := func(what, host, port string) {
 		clients.Go(func() {

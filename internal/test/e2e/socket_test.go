@@ -16,11 +16,17 @@ func mountedClient(h *testbed.Host, container string, command ...string) testbed
 	return h.Exec(context.Background(), nil, container, append([]string{"/shoal", "--host", "unix:///var/run/docker.sock"}, command...)...)
 }
 
-// TestMountedSocket checks that containers that mount the API socket, as Traefik, Portainer's agent and
-// others do, can still reach the daemon after every daemon restart.
-func TestMountedSocket(t *testing.T) {
+// TestSockets tests the API socket at its usual path, and then at Docker's path.
+func TestSockets(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
+	t.Run("mounted", func(t *testing.T) { mountedSocket(t, h) })
+	t.Run("as Docker", func(t *testing.T) { dockerSocket(t, h) })
+}
+
+// mountedSocket checks that containers that mount the API socket, as Traefik, Portainer's agent and
+// others do, can still reach the daemon after every daemon restart.
+func mountedSocket(t *testing.T, h *testbed.Host) {
 	binary := h.ShoalBinary()
 	testbed.Must(t, h.Docker("run", "-d", "--name", "agent", "-v", "/run/shoal.sock:/var/run/docker.sock", "-v", binary+":/shoal:ro", testbed.WebV1))
 	create(t, h, "--name", "agents", "--mount", "type=bind,source=/run/shoal.sock,target=/var/run/docker.sock", "--mount", "type=bind,source="+binary+",target=/shoal", testbed.WebV1)
@@ -50,6 +56,7 @@ services:
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock
       - BINARY:/shoal:ro
+    deploy: {update_config: {monitor: 300ms}}
 `
 
 // moveEngine makes shoal serve Docker's default socket path. It renames the engine's socket, which keeps
@@ -68,10 +75,8 @@ func startAsDocker(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// TestDockerSocket tests running shoal on Docker's default socket path, with the engine on a different socket.
-func TestDockerSocket(t *testing.T) {
-	t.Parallel()
-	h, _ := node(t)
+// dockerSocket tests running shoal on Docker's default socket path, with the engine on a different socket.
+func dockerSocket(t *testing.T, h *testbed.Host) {
 	do(t, h.StopShoal)
 	refused(t, h.Run(t.Context(), h.ShoalBinary(), "daemon", "--socket", "/var/run/docker.sock"), "are both /var/run/docker.sock", "shoal system docker-socket on")
 	refused(t, h.Run(t.Context(), "env", "DOCKER_HOST=unix:///run/shoal.sock", h.ShoalBinary(), "daemon"), "are both /run/shoal.sock")

@@ -99,13 +99,19 @@ func TestReleases(t *testing.T) {
 	contains(t, testbed.Must(t, h.Docker("volume", "ls")), "shop--pr-42_-shop-data", "shop--pr-42_cache")
 
 	s.deploy(t, 0, "stack.yml", "shop", "--preview", "pr-42", "--ttl", "2s", "--detach")
-	testbed.Eventually(t, patience, func() error {
-		left := shoal("service ls") + shoal("secret ls") + shoal("network ls") + shoal("quota ls") + testbed.Must(t, h.Docker("volume", "ls"))
-		if strings.Contains(left, "pr-42") {
-			return errors.New(left)
-		}
-		return nil
-	})
+	previewLeaves := func(run func(...string) testbed.Result, kind string) {
+		t.Helper()
+		testbed.Eventually(t, patience, func() error {
+			if left := testbed.Must(t, run(kind, "ls")); strings.Contains(left, "pr-42") {
+				return errors.New(left)
+			}
+			return nil
+		})
+	}
+	for _, kind := range []string{"service", "secret", "network", "quota"} {
+		previewLeaves(h.Shoal, kind)
+	}
+	previewLeaves(h.Docker, "volume")
 	contains(t, testbed.Must(t, h.Docker("volume", "ls")), "shop-data", "shop_cache")
 	shoal("stack rm shop")
 	refused(t, h.Shoal("stack", "history", "shop"), "stack shop has no releases")

@@ -63,19 +63,27 @@ func TestTaskFails(t *testing.T) {
 	// Once the cause of the failure is fixed, the task must start automatically. An update must not wait for
 	// the restart backoff.
 	testbed.Must(t, h.EngineDocker("tag", testbed.WebV1, testbed.Web+":none"))
-	testbed.Eventually(t, patience, running(t, h, "noimage", 1))
+	testbed.Must(t, h.Shoal("service", "rm", "nocommand", "sick")) // Their restarts would cost processor time during the wait.
 	testbed.Must(t, h.Shoal("service", "update", "--update-monitor", "300ms", "--env-rm", "CRASH_AFTER", "crash"))
 	if err := running(t, h, "crash", 1)(); err != nil {
 		t.Error(err)
 	}
+	testbed.Eventually(t, patience, running(t, h, "noimage", 1))
 }
 
-// TestContainerLost: a container that is stopped, killed or removed outside of
-// shoal must be replaced, and its task must report what happened.
-func TestContainerLost(t *testing.T) {
+// TestTaskEnds tests the ways in which a running task ends, on one node.
+func TestTaskEnds(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
-	create(t, h, "--name", "web", "--replicas", "2", "--publish", "8080:80", "--restart-delay", "100ms", testbed.WebV1)
+	t.Run("grace period", func(t *testing.T) { gracePeriod(t, h, outside) }) // This part needs a node without other tasks.
+	t.Run("container lost", func(t *testing.T) { containerLost(t, h, outside) })
+	t.Run("unhealthy", func(t *testing.T) { becomesUnhealthy(t, h, outside) })
+}
+
+// containerLost checks that a container that is stopped, killed or removed outside of shoal is replaced, and that its
+// task reports what happened.
+func containerLost(t *testing.T, h, outside *testbed.Host) {
+	create(t, h, "--name", "web", "--replicas", "2", "--publish", "8081:80", "--restart-delay", "100ms", testbed.WebV1)
 	for _, c := range []struct {
 		do    []string
 		words []string
@@ -104,41 +112,38 @@ func TestContainerLost(t *testing.T) {
 				t.Errorf("after %s: slot %d has a new task, too", c.do[0], task.Slot)
 			}
 		}
-		served(t, outside, url(h, "8080"), 2)
+		served(t, outside, url(h, "8081"), 2)
 	}
 }
 
-// TestHealth: a task must get connections only while it is healthy, and be
-// replaced once it is unhealthy.
-func TestHealth(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	args := append([]string{"-d", "--name", "web", "--replicas", "2", "--publish", "8080:80", "--env", "HEALTHY_AFTER=1500ms"}, healthy...)
+// becomesUnhealthy checks that a task gets connections only while it is healthy, and is replaced once it is unhealthy.
+func becomesUnhealthy(t *testing.T, h, outside *testbed.Host) {
+	args := append([]string{"-d", "--name", "checked", "--replicas", "2", "--publish", "8082:80", "--env", "HEALTHY_AFTER=1500ms"}, healthy...)
 	create(t, h, append(args, "--health-retries", "8", testbed.WebV1)...)
 	testbed.Eventually(t, patience, func() error {
-		for _, task := range tasks(t, h, "web") {
+		for _, task := range tasks(t, h, "checked") {
 			if task.Status.State != swarm.TaskStateStarting {
 				return fmt.Errorf("task %s is %s", task.ID, task.Status.State)
 			}
 		}
 		return nil
 	})
-	if err := reach(outside, h.IP.String()+":8080"); err == nil {
+	if err := reach(outside, h.IP.String()+":8082"); err == nil {
 		t.Error("tasks that are not healthy yet answer")
 	}
-	testbed.Eventually(t, patience, running(t, h, "web", 2))
-	both := served(t, outside, url(h, "8080"), 2)
+	testbed.Eventually(t, patience, running(t, h, "checked", 2))
+	both := served(t, outside, url(h, "8082"), 2)
 
 	// A request through the routing mesh makes one task unhealthy.
-	a, err := outside.Get(url(h, "8080") + "health/fail")
+	a, err := outside.Get(url(h, "8082") + "health/fail")
 	if err != nil || both[a.Task].Task == "" {
 		t.Fatalf("%v, %v", a, err)
 	}
-	said := says(t, h, "web", "Failed", "unhealthy container")
+	said := says(t, h, "checked", "Failed", "unhealthy container")
 	t.Log(said)
-	testbed.Eventually(t, patience, running(t, h, "web", 2))
+	testbed.Eventually(t, patience, running(t, h, "checked", 2))
 	testbed.Eventually(t, patience, func() error {
-		now, err := answers(outside, url(h, "8080"), 2)
+		now, err := answers(outside, url(h, "8082"), 2)
 		if _, still := now[a.Task]; still {
 			return fmt.Errorf("the task that fell ill answers")
 		}
@@ -146,11 +151,9 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestGrace checks that a task gets its stop signal and its stop grace period. A task that ignores the signal
+// gracePeriod checks that a task gets its stop signal and its stop grace period. A task that ignores the signal
 // must be killed when the grace period ends.
-func TestGrace(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
+func gracePeriod(t *testing.T, h, outside *testbed.Host) {
 	create(t, h, "--name", "slow", "--publish", "8080:80", "--stop-grace-period", "20s", testbed.WebV1)
 	create(t, h, "--name", "deaf", "--env", "IGNORE_TERM=1", "--stop-grace-period", "1s", testbed.WebV1)
 	served(t, outside, url(h, "8080"), 1)

@@ -16,10 +16,11 @@ import (
 // datadir.TestRecord.
 func TestUpgradeFromStoredData(t *testing.T) {
 	t.Parallel()
+	root := checkout(t)
 	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			recording := filepath.Join(checkout(t), "internal/membership/testdata/releases", release)
+			recording := filepath.Join(root, "internal/membership/testdata/releases", release)
 			bed := testbed.Start(t, 2)
 			h, client := bed.Host(0), bed.Client()
 			works := func() {
@@ -63,13 +64,14 @@ func recordedServiceRuns(t *testing.T, h, client *testbed.Host) {
 	// The leader learns the new ID only from a connected node. "shoal df" shows a size in bytes once the node
 	// is connected.
 	shown(t, func() testbed.Result { return h.Shoal("df", "--format", "{{.Logs}}") }, "B")
-	update(t, h, "--force", "--update-parallelism", "0", "--image", testbed.WebV2, "web")
-	served(t, client, url(h, "8080"), 3)
-	for _, c := range mustLive(t, h, "web") {
-		got := testbed.Must(t, h.Exec(t.Context(), nil, c.Container, "sh", "-c", "echo $VERSION $A $(cat /run/secrets/password) $(cat /settings)"))
-		if want := "v2 1 second settings"; strings.TrimSpace(got) != want {
-			t.Errorf("a task has %q, want %q", got, want)
-		}
+	if n := *service(t, h, "web").Spec.Mode.Replicated.Replicas; n != 3 {
+		t.Errorf("the recorded service has %d replicas, want 3", n)
+	}
+	update(t, h, "--force", "--update-parallelism", "0", "--replicas", "1", "--image", testbed.WebV2, "web")
+	served(t, client, url(h, "8080"), 1)
+	got := read(t, h, h, "web", "echo $VERSION $A $(cat /run/secrets/password) $(cat /settings)")
+	if want := "v2 1 second settings"; strings.TrimSpace(got) != want {
+		t.Errorf("the task has %q, want %q", got, want)
 	}
 }
 

@@ -1,8 +1,12 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +15,8 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
 	"shoal/internal/test/testbed"
 )
 
@@ -161,17 +167,24 @@ func (l *ledger) home() *testbed.Host {
 	return h
 }
 
-// volumeIs waits until the status of a volume meets a condition.
+// volumeIs waits until the status of a volume meets a condition. It sends the request of "shoal volume inspect",
+// because starting that command for each attempt would cost more than the operation that the test waits for.
 func volumeIs(t testing.TB, h *testbed.Host, name string, condition func(api.VolumeStatus) bool) (s api.VolumeStatus) {
 	t.Helper()
-	testbed.Eventually(t, patience, func() error {
-		r := h.Shoal("volume", "inspect", "--format", "{{json .}}", name)
-		s = api.VolumeStatus{}
-		if err := r.Err(); err != nil {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", h.Socket())
+	}
+	daemon := client.New("http://shoal", &http.Transport{DialContext: dial, DisableKeepAlives: true})
+	testbed.Eventually(t, patience, func() (err error) {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		s, err = daemon.Volume(ctx, name, endpoint.VolumeParams{Size: true})
+		if err != nil {
 			return err
 		}
-		if err := json.Unmarshal([]byte(r.Stdout), &s); err != nil || !condition(s) {
-			return fmt.Errorf("volume %s is not as expected (%v): %s", name, err, r.Stdout)
+		if !condition(s) {
+			text, err := json.Marshal(s)
+			return errors.Join(fmt.Errorf("volume %s is not as expected: %s", name, text), err)
 		}
 		return nil
 	})
