@@ -22,6 +22,9 @@ func (a *area) addFollowUps(d *play.Draft, name string, most int) {
 	if a.lastDraft(name).has(withCanary) && d.Chance(0.8) { // The next deployment would replace the canary.
 		d.Add("stack-await-canary", story.NewArgs("stack", name))
 	}
+	if a.lastDraft(name).has(withBuild) && d.Chance(0.8) {
+		d.Add("stack-await-copies", story.NewArgs("stack", name))
+	}
 	all := []followUp{
 		{fits: func(file) bool { return true }, chance: 0.55, add: a.addBrokenRelease},
 		{fits: file.migrates, chance: 0.7, add: a.addMigration},

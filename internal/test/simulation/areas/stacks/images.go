@@ -1,23 +1,16 @@
 package stacks
 
 import (
-	"cmp"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
-	"shoal/cluster/api"
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/outside"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
 )
 
 // followEvery is how often a service with automatic image updates asks the registry.
@@ -125,42 +118,4 @@ func (a *area) pushImage(r *play.Run, args story.Args) {
 	if args.Bool("webhook") {
 		a.callWebhook(r, story.NewArgs("stack", f.stack))
 	}
-}
-
-// spareCopiesSettled returns an error while a built image that runs is on only one of several nodes that could run it.
-func spareCopiesSettled(r *play.Run) error {
-	for s := range r.State().Services.All() {
-		placement := cmp.Or(s.Spec.TaskTemplate.Placement, &swarm.Placement{})
-		if !api.IsBuilt(imageOf(s)) || len(placement.Constraints) > 0 || s.UpdateStatus != nil && s.UpdateStatus.State != swarm.UpdateStateCompleted {
-			continue
-		}
-		running := containersOf(r, s.Spec.Name)
-		if len(running) == 0 {
-			continue
-		}
-		eligible, copies := 0, 0
-		for _, h := range r.Hosts() {
-			if !isRetired(r, h) && h.IsOn() && hasImage(h, running[0].ImageID) {
-				copies++
-			}
-			if takesCopies(r, h) {
-				eligible++
-			}
-		}
-		if eligible >= 2 && copies < 2 {
-			return fmt.Errorf("the built image of %s is on only one node, although %d nodes could run it", s.Spec.Name, eligible)
-		}
-	}
-	return nil
-}
-
-func takesCopies(r *play.Run, h *world.Host) bool {
-	n := h.Node()
-	return n != nil && !isRetired(r, h) && n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive && !n.Metered()
-}
-
-func hasImage(h *world.Host, id string) bool {
-	answer := httptest.NewRecorder()
-	h.Engine.Handler().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/images/"+id+"/json", nil))
-	return answer.Code == http.StatusOK
 }

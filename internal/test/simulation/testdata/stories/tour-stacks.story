@@ -7,6 +7,7 @@ stack-rollback stack=shop
 stack-preview stack=shop v=3 preview=pr ttl=25s
 stack-status stack=shop
 stack-deploy stack=proj v=5 with=build,canary,config
+stack-await-copies stack=proj
 stack-await-canary stack=proj
 git-commit stack=repo v=7
 git-follow
