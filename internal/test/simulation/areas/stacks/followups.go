@@ -25,12 +25,13 @@ func (a *area) addFollowUps(d *play.Draft, name string, most int) {
 	if a.lastDraft(name).has(withBuild) && d.Chance(0.8) {
 		d.Add("stack-await-copies", story.NewArgs("stack", name))
 	}
+	isBuiltByHand := func(f file) bool { return f.has(withBuild) && isDeployedByHand(f.stack) }
 	all := []followUp{
 		{fits: func(file) bool { return true }, chance: 0.55, add: a.addBrokenRelease},
 		{fits: file.migrates, chance: 0.7, add: a.addMigration},
 		{fits: func(f file) bool { return f.has(withLatest) }, chance: 0.9, add: a.addPushes},
-		{fits: func(f file) bool { return f.has(withBuild) && isDeployedByHand(f.stack) }, chance: 0.5, add: a.addOverlap},
-		{fits: func(f file) bool { return f.has(withBuild) && isDeployedByHand(f.stack) }, chance: 0.4, add: a.addRollback},
+		{fits: isBuiltByHand, chance: 0.7, add: a.addOverlap},
+		{fits: isBuiltByHand, chance: 0.8, add: a.addRollback},
 	}
 	for _, i := range d.Perm(len(all)) {
 		if next := all[i]; most > 0 && next.fits(a.lastDraft(name)) && d.Chance(next.chance) {
@@ -98,6 +99,10 @@ func (a *area) addOverlap(d *play.Draft, name string) {
 
 // addRollback adds a good deployment and its rollback.
 func (a *area) addRollback(d *play.Draft, name string) {
+	// The target of a rollback is only known after two good deployments in a row.
+	if len(a.drafts[name]) > 1 || a.lastDraft(name).has(withCanary) {
+		a.addRelease(d, a.drawChange(d, name))
+	}
 	a.addRebuiltRelease(d, a.drawChange(d, name))
 	d.Add("stack-rollback", story.NewArgs("stack", name))
 }
@@ -105,7 +110,7 @@ func (a *area) addRollback(d *play.Draft, name string) {
 // addRebuiltRelease adds a deployment, and often a second one whose build results in the same image.
 func (a *area) addRebuiltRelease(d *play.Draft, f file) {
 	a.addRelease(d, f)
-	if f.has(withBuild) && d.Chance(0.6) {
+	if f.has(withBuild) && d.Chance(0.8) {
 		f.readme++
 		a.addRelease(d, f)
 	}
