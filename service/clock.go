@@ -63,6 +63,11 @@ func (p *planner) followClock() {
 // moveUpdateStart gives the update an earlier start. An update evaluates only the tasks that were created since its
 // start, so it would otherwise ignore the failures of all tasks that it creates from now on.
 func (p *planner) moveUpdateStart(start time.Time) {
+	if p.settled.count() > 0 {
+		p.needsAll = true
+		return
+	}
+	p.excuseOlderTasks()
 	s := p.edit()
 	if e := s.RouteErrors; e != nil && e.Blame != nil && e.Blame.Update.Equal(*s.UpdateStatus.StartedAt) {
 		s.RouteErrors = api.Clone(e)
@@ -71,4 +76,18 @@ func (p *planner) moveUpdateStart(start time.Time) {
 	}
 	s.UpdateStatus = api.Clone(s.UpdateStatus)
 	s.UpdateStatus.StartedAt = &start
+}
+
+// excuseOlderTasks marks the serving tasks that were restarted before the update as having passed. With an earlier start,
+// the update would take those restarts for its own failures.
+func (p *planner) excuseOlderTasks() {
+	for _, s := range p.slots {
+		t, _ := s.split(p.service.Revision)
+		if t == nil || t.Passed || t.Attempts == 0 || !t.serves() || t.lacksPort() {
+			continue
+		}
+		if t.CreatedAt.Before(*p.service.UpdateStatus.StartedAt) {
+			t.edit().Passed = true
+		}
+	}
 }

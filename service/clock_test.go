@@ -203,3 +203,40 @@ func TestStartTimeoutClock(t *testing.T) {
 		w.expectUpdate(swarm.UpdateStatePaused, "shoal.start-timeout")
 	})
 }
+
+// TestEarlierRestartClock checks that a restart from before a rollback does not fail the rollback when its start moves back.
+func TestEarlierRestartClock(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.fate = func(task *api.Task, _ string) string {
+			if task.Attempts == 0 {
+				return "crash 1s"
+			}
+			return ""
+		}
+		w.create(1, "v1")
+		w.wait(time.Hour)
+		w.expectRunning("1:1")
+		w.depose()
+		w.editService(func(s *api.Service) {
+			status := &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(time.Now()), Message: "rollback in progress"}
+			s.SetUpdate(status, api.Reason{Code: api.ReasonUpdating})
+		})
+		w.leadBehind(2 * time.Hour)(10 * time.Second)
+		w.expectUpdate(swarm.UpdateStateRollbackCompleted, "")
+	})
+}
+
+// TestRunTimeClock checks that a task which started before the clock was set back can still pass its monitor period.
+func TestRunTimeClock(t *testing.T) {
+	now := time.Now()
+	noticed := now.Add(-10 * time.Minute)
+	p := &planner{input: &input{
+		now:          now,
+		runningSince: func(string) time.Time { return now.Add(time.Hour) },
+		noticed:      func(time.Time) time.Time { return noticed },
+	}}
+	exited := &task{Task: &api.Task{Meta: api.Meta{UpdatedAt: now}}}
+	if !p.ranFor(exited, 10*time.Minute) || p.ranFor(exited, 11*time.Minute) {
+		t.Error("the task's run time is not the ten minutes since the leader noticed the clock's change")
+	}
+}

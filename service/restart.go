@@ -138,6 +138,9 @@ func (p *planner) passed(t *task) bool { return t.Passed || p.ranFor(t, p.config
 
 func (p *planner) ranFor(t *task, d time.Duration) bool {
 	since := p.runningSince(t.ID)
+	if since.After(p.now) && since.After(t.UpdatedAt) { // The clock was set back while the task ran.
+		since = p.noticed(since)
+	}
 	return !since.IsZero() && t.UpdatedAt.Sub(since) >= d
 }
 
