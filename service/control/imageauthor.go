@@ -23,6 +23,16 @@ func (c *Control) AsImageAuthor() *api.ImageAuthor {
 	return author
 }
 
+// UnprivilegedImageAuthor returns an author who may deploy, but has no privileges. The author is limited to the stack,
+// unless that is "".
+func UnprivilegedImageAuthor(stack string) *api.ImageAuthor {
+	role := api.RoleBinding{Role: access.Deploy}
+	if stack != "" {
+		role.Stacks = []string{stack}
+	}
+	return &api.ImageAuthor{Roles: []api.RoleBinding{role}}
+}
+
 // ImageAuthorOf returns who chose the image of a spec with the given requester, which may be nil. Earlier releases did
 // not record that, so for their specs it assumes the requester.
 func (c *Control) ImageAuthorOf(spec *swarm.ServiceSpec, requester *api.Requester) *api.ImageAuthor {
@@ -34,9 +44,9 @@ func (c *Control) ImageAuthorOf(spec *swarm.ServiceSpec, requester *api.Requeste
 	switch scope := s.Scope(); {
 	case scope != nil && (err != nil || by.rights.Scope(scope.Stack) == nil):
 		// A caller who was limited to stacks wrote the spec, and has since lost access or is not the last requester.
-		return &api.ImageAuthor{Roles: []api.RoleBinding{{Role: access.Deploy, Stacks: []string{scope.Stack}}}}
+		return UnprivilegedImageAuthor(scope.Stack)
 	case err != nil:
-		return &api.ImageAuthor{Roles: []api.RoleBinding{{Role: access.Deploy}}}
+		return UnprivilegedImageAuthor("")
 	}
 	return by.AsImageAuthor()
 }

@@ -120,7 +120,7 @@ func (w *waiter) removePostponed(ctx context.Context) error {
 
 // warnNotRemoved names the pruned services that still exist when the deployment ends.
 func (w *waiter) warnNotRemoved() {
-	why := "the deployment has ended without a result of its migrations: deploy again to remove the service"
+	why := "the deployment stopped before its migrations finished: deploy again to remove the service"
 	if slices.ContainsFunc(w.migrations, w.hasFailed) {
 		why = "a migration has not succeeded and the old version may need the service"
 	}

@@ -12,7 +12,7 @@ import (
 // A deployment that loses its daemon does not know how a migration ends, so it must not say that the migration has failed.
 func TestKeptServiceBlamesOnlyFailedMigration(t *testing.T) {
 	for result, want := range map[health.Result]string{
-		health.Pending: "service st_old was not removed, because the deployment has ended without a result of its migrations",
+		health.Pending: "service st_old was not removed, because the deployment stopped before its migrations finished",
 		health.Failed:  "service st_old was not removed, because a migration has not succeeded",
 	} {
 		var warnings strings.Builder

@@ -139,7 +139,7 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 // user may remove the cause and repeat the command, which must not lead to another release.
 func cannotRollBack(stack string, release uint64, err error) error {
 	return fmt.Errorf("stack %s cannot be rolled back to release %d, and nothing was changed:\n%w\n"+
-		"remove the cause and repeat the command, or choose another release from 'shoal stack history %[1]s' with --to", stack, release, err)
+		"remove the cause and repeat the command, or choose another release with --to (see 'shoal stack history %[1]s')", stack, release, err)
 }
 
 // releasedServices converts the services that are stored in a stack's earlier release to the form that

@@ -1,7 +1,9 @@
 package serviceapi
 
 import (
+	"cmp"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -9,6 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service"
 	"shoal/service/control"
 	"shoal/service/specs"
 )
@@ -43,14 +46,18 @@ func setImageAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *
 
 // imageAuthor returns who counts as having chosen the image that a service has after a change.
 func imageAuthor(c *control.Control, v *store.View, s, old *api.Service, ch *change) *api.ImageAuthor {
-	if old != nil && specs.ImageOf(&old.Spec) == specs.ImageOf(&s.Spec) {
+	if old != nil && imageOrID(&old.Spec) == imageOrID(&s.Spec) {
 		return c.ImageAuthorOf(&old.Spec, old.Requester)
 	}
-	// A limited caller who picks one of an administrator's images has still made the choice.
-	if earlier := earlierImageAuthor(c, v, s, old, ch); earlier != nil && !earlier.IsAdmin() {
+	caller, earlier := c.AsImageAuthor(), earlierImageAuthor(c, v, s, old, ch)
+	switch {
+	case earlier == nil || earlier.IsAdmin(): // A limited caller who picks one of an administrator's images has still made the choice.
+		return caller
+	case caller.IsAdmin() || caller.ID != "" && caller.ID == earlier.ID || reflect.DeepEqual(caller, earlier):
 		return earlier
 	}
-	return c.AsImageAuthor()
+	// Two limited callers have had a part in the choice, so the privileges of neither one count.
+	return control.UnprivilegedImageAuthor(service.StackOf(v, s.Spec.Labels))
 }
 
 // earlierImageAuthor returns who chose an image that a change only brings back, promotes or refreshes. It returns nil if
@@ -80,7 +87,7 @@ func earlierImageAuthor(c *control.Control, v *store.View, s, old *api.Service, 
 // keepsImage reports whether a spec has the image of an earlier spec. A policy, or a deployment that finds a rebuilt
 // image on the nodes, may have added a digest.
 func keepsImage(old, next *swarm.ServiceSpec) bool {
-	was, is := specs.ImageOf(old), specs.ImageOf(next)
+	was, is := imageOrID(old), imageOrID(next)
 	return was == is || was == specs.ImageName(withoutDigest(is))
 }
 
@@ -100,6 +107,14 @@ func keepsOtherImage(old, next *swarm.ServiceSpec) bool {
 	}
 	_, digest, isPinned := strings.Cut(next.Labels[api.StackImageLabel], "@")
 	return kept != named || isPinned && !strings.HasSuffix(image, "@"+digest)
+}
+
+// imageOrID returns the name of a spec's image, or its ID if the spec refers to the image by ID.
+func imageOrID(spec *swarm.ServiceSpec) string {
+	if spec.TaskTemplate.ContainerSpec == nil {
+		return ""
+	}
+	return cmp.Or(specs.ImageOf(spec), spec.TaskTemplate.ContainerSpec.Image)
 }
 
 func withoutDigest(image string) string {

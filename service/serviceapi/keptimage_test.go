@@ -13,7 +13,6 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
-	"shoal/service/specs"
 )
 
 // keptImageWorld has a service that an administrator has deployed from a stack file with the image acme/web:1.
@@ -69,7 +68,8 @@ func (w *keptImageWorld) dropRecord() {
 // deploy sends what a deployment sends that keeps the service's image, and gives the service a mount.
 func (w *keptImageWorld) deploy(m mount.Mount, more ...func(*swarm.ServiceSpec)) error {
 	s := w.Service(w.id)
-	spec := controltest.Spec("shop_web", controltest.InStack("shop", api.StackImageLabel, "acme/web:1"), controltest.Image(specs.ImageOf(&s.Spec)), mounting(m))
+	image := s.Spec.TaskTemplate.ContainerSpec.Image
+	spec := controltest.Spec("shop_web", controltest.InStack("shop", api.StackImageLabel, "acme/web:1"), controltest.Image(image), mounting(m))
 	for _, change := range more {
 		change(&spec)
 	}
@@ -143,6 +143,19 @@ func TestKeptImageHasLimitsOfItsAuthor(t *testing.T) {
 			w.setImage(w.admin, "acme/web:debug")
 			w.setImage(w.admin, "acme/web:1")
 			w.rollBack(token, "")
+		},
+		"the token pins the image of a token with more rights": func(w *keptImageWorld, token *control.Control) {
+			w.setImage(w.LimitedTo("shop", "bind", "volume"), "other/image:2")
+			w.setImage(token, "other/image:2@"+controltest.DigestFor("a"))
+		},
+		"the token returns to the image of a token with more rights": func(w *keptImageWorld, token *control.Control) {
+			w.setImage(w.LimitedTo("shop", "bind", "volume"), "other/image:2")
+			w.setImage(w.admin, "acme/web:1")
+			w.rollBack(token, "")
+		},
+		"the token replaces an administrator's image ID": func(w *keptImageWorld, token *control.Control) {
+			w.setImage(w.admin, controltest.DigestFor("a"))
+			w.setImage(token, controltest.DigestFor("b"))
 		},
 		"no record, and the token was removed": func(w *keptImageWorld, token *control.Control) {
 			w.dropRecord()
