@@ -205,25 +205,45 @@ func promQL(h *testbed.Host, query string) (values []string, err error) {
 }
 
 func ansible(t *testing.T, h *testbed.Host, debian testbed.Debian) {
-	module := func(name, args string) string {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
-		command := append([]string{"env", "HOME=/run/ansible", "LC_ALL=C.UTF-8", "ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3"},
-			debian.Command("ansible", "localhost", "-m", "community.docker."+name, "-a", "docker_host=unix:///run/shoal.sock "+args)...)
-		return testbed.Must(t, h.Run(ctx, command...))
+	service := "docker_swarm_service: name=ans resolve_image=no image=" + testbed.WebV1 + ` args='{{["sleep","1000"]}}'`
+	results := playbook(t, h, debian,
+		"docker_swarm_info: nodes=yes",
+		service+" replicas=2",
+		service+" replicas=2",
+		service+" replicas=1",
+		"docker_swarm_service_info: name=ans",
+	)
+	contains(t, results[0], `"Hostname": "h1"`, `"docker_swarm_manager": true`)
+	contains(t, results[1], `"changed": true`)
+	contains(t, results[2], `"changed": false`)
+	contains(t, results[3], `"changed": true`)
+	contains(t, results[4], `"exists": true`, `"Replicas": 1`)
+	testbed.Eventually(t, patience, running(t, h, "ans", 1))
+	contains(t, playbook(t, h, debian, "docker_swarm_service: name=ans state=absent")[0], `"changed": true`)
+}
+
+// playbook runs modules of Ansible's Docker collection, and returns the result of each as JSON. One playbook is
+// much faster than one command for each module, because Ansible takes seconds to start.
+func playbook(t *testing.T, h *testbed.Host, debian testbed.Debian, modules ...string) (results []string) {
+	t.Helper()
+	text := "- hosts: localhost\n  gather_facts: false\n  tasks:\n"
+	for _, module := range modules {
+		text += "    - community.docker." + module + " docker_host=unix:///run/shoal.sock\n"
 	}
-	contains(t, module("docker_swarm_info", "nodes=yes"), `"Hostname": "h1"`, `"docker_swarm_manager": true`)
-	service := "name=ans replicas=2 resolve_image=no image=" + testbed.WebV1 + " args=" + `'{{["sleep","1000"]}}'`
-	for _, c := range []struct {
-		args    string
-		changed bool
-	}{{service, true}, {service, false}, {strings.Replace(service, "replicas=2", "replicas=1", 1), true}} {
-		if out := module("docker_swarm_service", c.args); !strings.Contains(out, fmt.Sprintf(`"changed": %t`, c.changed)) {
-			t.Errorf("%s: changed is not %t:\n%s", c.args, c.changed, out)
+	if err := os.WriteFile(filepath.Join(filepath.Dir(h.Socket()), "playbook.yml"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+	defer cancel()
+	env := []string{"env", "HOME=/run/ansible", "LC_ALL=C.UTF-8", "ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3", "ANSIBLE_PIPELINING=true"}
+	output := testbed.Must(t, h.Run(ctx, append(env, debian.Command("ansible-playbook", "--verbose", "/run/playbook.yml")...)...))
+	for _, line := range lines(output) {
+		if _, result, ok := strings.Cut(line, "[localhost] => "); ok {
+			results = append(results, result)
 		}
 	}
-	testbed.Eventually(t, patience, running(t, h, "ans", 1))
-	contains(t, module("docker_swarm_service_info", "name=ans"), `"exists": true`, `"Replicas": 1`)
-	contains(t, module("docker_swarm_service", "name=ans state=absent"), `"changed": true`)
+	if len(results) != len(modules) {
+		t.Fatalf("%d results for %d modules:\n%s", len(results), len(modules), output)
+	}
+	return results
 }

@@ -171,6 +171,10 @@ func (h *Host) environment() []string {
 		if strings.HasPrefix(kv, "DOCKER_") || strings.HasPrefix(kv, "SHOAL_") || strings.HasPrefix(kv, "PATH=") {
 			continue
 		}
+		// Unpacked Debian packages have no bytecode. Without a cache, Ansible and firewalld would be compiled at each start.
+		if strings.HasPrefix(kv, "PYTHONDONTWRITEBYTECODE=") {
+			continue
+		}
 		env = append(env, kv)
 	}
 	return env
