@@ -69,12 +69,12 @@ func reached(t *testing.T, bed *testbed.Bed, port string, n int) {
 	}
 }
 
-// TestAddressesChange restarts managers with new IP addresses, first one manager and then all at once, and
+// addressesChange restarts managers with new IP addresses, first one manager and then all at once, and
 // checks that the nodes reconnect automatically.
 //
-// It does not run in parallel with other tests, because the managers would consider a node that is slow to
-// restart as down and replace its tasks.
-func TestAddressesChange(t *testing.T) {
+// It needs an idle machine, because the managers would consider a node that is slow to restart as down and
+// replace its tasks.
+func addressesChange(t *testing.T) {
 	bed := swarmOf(t, 3, 1)
 	h1, worker := bed.Host(0), bed.Host(3)
 	managers := bed.Hosts()[:3]

@@ -32,6 +32,7 @@ const (
 
 // TestGarbage sends malformed data to the daemon's sockets.
 func TestGarbage(t *testing.T) {
+	t.Parallel()
 	h, outside := node(t)
 	quiet(t, h)
 	rnd, _ := seeded(t)

@@ -38,9 +38,9 @@ func TestStopAndStart(t *testing.T) {
 	}
 }
 
-// TestNetworkSettingsLost removes the daemon's network configuration from the
+// networkSettingsLost removes the daemon's network configuration from the
 // kernel.
-func TestNetworkSettingsLost(t *testing.T) {
+func networkSettingsLost(t *testing.T) {
 	h, outside := node(t)
 	quiet(t, h)
 	deploy(t, h, "web", 2, 8080)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,8 @@ type floating struct {
 	t    *testing.T
 	bed  *testbed.Bed
 	addr netip.Addr
+	// kernels has a netlink connection for each host. Entering a host's namespace for each look would start a thread each time.
+	kernels map[*testbed.Host]*netlink.Handle
 
 	mu   sync.Mutex
 	lost *testbed.Host // A host that is ignored as a holder of the floating IP, because the host is unreachable.
@@ -33,7 +36,16 @@ func startFloating(t *testing.T, bed *testbed.Bed) *floating {
 	t.Helper()
 	a := bed.Host(0).IP.As4()
 	a[3] = 150
-	f := &floating{t: t, bed: bed, addr: netip.AddrFrom4(a)}
+	f := &floating{t: t, bed: bed, addr: netip.AddrFrom4(a), kernels: map[*testbed.Host]*netlink.Handle{}}
+	for _, h := range bed.Hosts() {
+		if err := h.OnNetwork(func() (err error) {
+			f.kernels[h], err = netlink.NewHandle(unix.NETLINK_ROUTE)
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(f.kernels[h].Close)
+	}
 	contains(t, testbed.Must(t, bed.Host(0).Shoal("swarm", "update", "--address", f.addr.String()+"/24")), "holds floating IP "+f.addr.String())
 	ctx, stop := context.WithCancel(context.Background())
 	var watch sync.WaitGroup
@@ -75,15 +87,13 @@ func (f *floating) setLost(h *testbed.Host) {
 }
 
 // on reports whether the floating IP is configured on a host.
-func (f *floating) on(h *testbed.Host) (has bool) {
-	_ = h.OnNetwork(func() error { // Ignore the error, because the call fails while the host is down.
-		all, err := netlink.AddrList(nil, unix.AF_INET)
-		for _, a := range all {
-			has = has || a.IP.Equal(f.addr.AsSlice())
-		}
-		return err
-	})
-	return has
+func (f *floating) on(h *testbed.Host) bool {
+	// The only expected error says that the addresses changed while they were listed. The list is still usable then.
+	all, err := f.kernels[h].AddrList(nil, unix.AF_INET)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		f.t.Errorf("list the IP addresses of %s: %v", h.Name, err)
+	}
+	return slices.ContainsFunc(all, func(a netlink.Addr) bool { return a.IP.Equal(f.addr.AsSlice()) })
 }
 
 // holder waits until the floating IP is configured on the host that the managers report as its holder, and
@@ -128,10 +138,9 @@ func other(bed *testbed.Bed, not ...*testbed.Host) *testbed.Host {
 	return nil
 }
 
-// TestFloatingAddress checks that only one host at a time holds the cluster's floating IP, whatever happens
-// to that host or to the managers, and that clients reach the new holder. The test measures timing, so it
-// does not run in parallel with other tests.
-func TestFloatingAddress(t *testing.T) {
+// floatingAddress checks that only one host at a time holds the cluster's floating IP, whatever happens to that
+// host or to the managers, and that clients reach the new holder. It measures timing, so it needs an idle machine.
+func floatingAddress(t *testing.T) {
 	bed := swarmOf(t, 3, 0)
 	h1 := bed.Host(0)
 	create(t, h1, "--name", "web", "--mode", "global", "--publish", "8080:80", testbed.WebV1)
@@ -207,7 +216,7 @@ func TestFloatingAddress(t *testing.T) {
 // has the IP before the request is made. In the second case the client gets the IP only after the request.
 func (f *floating) taken(t *testing.T) {
 	h1, client := f.bed.Host(0), f.bed.Client()
-	second := &floating{t: t, bed: f.bed, addr: f.addr.Next()}
+	second := &floating{t: t, bed: f.bed, addr: f.addr.Next(), kernels: f.kernels}
 	prefix := second.addr.String() + "/24"
 	link := strings.Fields(testbed.Must(t, client.Run(t.Context(), "ip", "-o", "addr", "show", "to", client.IP.String())))[1]
 	mac := field(testbed.Must(t, client.Run(t.Context(), "ip", "link", "show", link)), "link/ether")
