@@ -97,6 +97,13 @@ func joinToken(t *testing.T, h *testbed.Host, role string) string {
 	return strings.TrimSpace(testbed.Must(t, h.Shoal("swarm", "join-token", "-q", role)))
 }
 
+const (
+	// minWrites is the number of writes that each host must have made during the rotations.
+	minWrites = 10
+	// writePause is the pause after each further write. Without it, the writes would keep all processors busy.
+	writePause = 20 * time.Millisecond
+)
+
 // writes sends API writes to each of the hosts until stop is called. The test
 // fails if a write fails.
 func writes(t *testing.T, hosts ...*testbed.Host) (stop func()) {
@@ -122,8 +129,11 @@ func writes(t *testing.T, hosts ...*testbed.Host) (stop func()) {
 					t.Errorf("write %d on %s: %v", n, h.Name, err)
 					return
 				}
+				if n >= minWrites {
+					time.Sleep(writePause)
+				}
 			}
-			if n < 10 {
+			if n < minWrites {
 				t.Errorf("%s: only %d writes in the whole rotation", h.Name, n)
 			}
 			t.Logf("%s: %d writes", h.Name, n)

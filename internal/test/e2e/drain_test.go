@@ -125,11 +125,16 @@ func TestNothingIsLost(t *testing.T) {
 		pages = append(pages, url(h, "8080"))
 		testbed.Eventually(t, patience, func() error { _, err := answers(bed.Client(), url(h, "8080"), 3); return err })
 	}
+	// The nodes together get as many requests as one node gets in other tests. A soak run sends that many to each node.
+	interval := 3 * loadInterval
+	if os.Getenv(soakEnv) != "" {
+		interval = loadInterval
+	}
 	under := func(t *testing.T, change func()) {
 		t.Helper()
 		var all []*load
 		for _, page := range pages {
-			all = append(all, startLoad(t, bed.Client(), page))
+			all = append(all, startLoadEvery(t, bed.Client(), page, interval))
 		}
 		long := startStreams(t, bed.Client(), 3, pages...)
 		change()

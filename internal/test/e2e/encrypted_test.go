@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -188,6 +189,10 @@ type asking struct {
 	failed []error
 }
 
+// askPause is the pause between two requests of a task. Each request starts a process in the container, so
+// without a pause the requests would keep a processor busy. The pause is far shorter than a request's timeout.
+const askPause = 300 * time.Millisecond
+
 func keepAsking(t *testing.T, from, to spot) *asking {
 	ctx, stop := context.WithCancel(t.Context())
 	a := &asking{stop: stop, done: make(chan struct{})}
@@ -200,6 +205,10 @@ func keepAsking(t *testing.T, from, to spot) *asking {
 				a.failed = append(a.failed, err)
 			}
 			a.mu.Unlock()
+			select {
+			case <-ctx.Done():
+			case <-time.After(askPause):
+			}
 		}
 	}()
 	t.Cleanup(a.end)

@@ -36,7 +36,7 @@ const (
 func TestLinearizable(t *testing.T) {
 	t.Parallel()
 	rnd, seed := seeded(t)
-	bed := swarmOf(t, 5, 0)
+	bed := swarmOf(t, 5, 0, testbed.WithoutImages())
 	hosts := bed.Hosts()
 	everybodyVotes(t, hosts)
 	for _, h := range hosts {

@@ -14,7 +14,7 @@ import (
 // unreachable workers from the cluster must end this hold.
 func TestRemovedDuringAHold(t *testing.T) {
 	t.Parallel()
-	bed := swarmOf(t, 1, 3)
+	bed := swarmOf(t, 1, 3, testbed.WithoutImages())
 	h1, workers := bed.Host(0), bed.Hosts()[1:]
 	ready := map[string]string{h1.Name: "Ready Leader"}
 	for _, h := range workers {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -208,10 +209,14 @@ func inspect(t testing.TB, h *testbed.Host, id string) container.InspectResponse
 	return info
 }
 
+// loadInterval is the default interval between the requests of a load generator on one kind of connection.
+const loadInterval = 10 * time.Millisecond
+
 // load is a load generator that sends HTTP requests continuously.
 type load struct {
-	stop context.CancelFunc
-	wait sync.WaitGroup
+	stop     context.CancelFunc
+	wait     sync.WaitGroup
+	interval time.Duration // The interval is loadInterval if this is zero.
 
 	mu     sync.Mutex
 	asked  int
@@ -222,8 +227,13 @@ type load struct {
 // startLoad requests a URL continuously, over new and keep-alive connections and over both IPv4 and IPv6,
 // until the load generator is stopped or the test ends.
 func startLoad(t testing.TB, from *testbed.Host, page string) *load {
+	return startLoadEvery(t, from, page, loadInterval)
+}
+
+// startLoadEvery is like startLoad, with the given interval between the requests of each kind of connection.
+func startLoadEvery(t testing.TB, from *testbed.Host, page string, interval time.Duration) *load {
 	ctx, stop := context.WithCancel(t.Context())
-	l := &load{stop: stop, seen: map[string]int{}}
+	l := &load{stop: stop, interval: interval, seen: map[string]int{}}
 	for _, keep := range []bool{false, true} {
 		for _, page := range []string{page, byIPv6(page)} {
 			transport := &http.Transport{DialContext: from.Dial, DisableKeepAlives: !keep}
@@ -245,7 +255,7 @@ func byIPv6(page string) string {
 }
 
 func (l *load) run(ctx context.Context, c *http.Client, page string) {
-	tick := time.NewTicker(10 * time.Millisecond)
+	tick := time.NewTicker(cmp.Or(l.interval, loadInterval))
 	defer tick.Stop()
 	for {
 		select {
