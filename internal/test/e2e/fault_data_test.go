@@ -86,7 +86,7 @@ func TestDamagedData(t *testing.T) {
 		restore(".", ours)
 	})
 	t.Run("log damaged anywhere", func(t *testing.T) {
-		for range 7 {
+		for range rounds(t, 3) {
 			at := rnd.Int64N(written(t, path(log)))
 			scribble(t, path(log), at, 512)
 			if r := runDaemon(t, h); r.Code != 0 {

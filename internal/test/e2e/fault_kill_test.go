@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	kills   = 50
-	writers = 3
+	// killsPerRound is how often the daemon is killed. SHOAL_SOAK multiplies this number.
+	killsPerRound = 15
+	writers       = 3
 	// perWriter is the maximum number of services that one test client has at a time.
 	perWriter = 3
 )
@@ -54,6 +55,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		wg.Go(func() { ws[i].run(ctx) })
 	}
 
+	kills := killsPerRound * rounds(t, 1)
 	begin := time.Now()
 	for range kills {
 		killOnce(t, h, rnd)
@@ -74,7 +76,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 			}
 		}
 	}
-	if changes.Load() < kills {
+	if int(changes.Load()) < kills {
 		t.Errorf("only %d changes were acknowledged: the kills hit an idle daemon", changes.Load())
 	}
 	testbed.Eventually(t, patience, func() error { return onlyThese(h, want) })
