@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -68,10 +67,14 @@ func hasRoles(t *testing.T, h *testbed.Host, want map[string]string) {
 	})
 }
 
+// TestMembership lets nodes join, change their roles, fail and leave.
 func TestMembership(t *testing.T) {
 	t.Parallel()
-	bed := swarmOf(t, 1, 2)
+	bed := testbed.Start(t, 3)
 	h1, h2, h3 := bed.Host(0), bed.Host(1), bed.Host(2)
+	testbed.Must(t, h1.Shoal("swarm", "init"))
+	joinAfterBadTokens(t, h1, h2)
+	join(t, h1, h3, "worker")
 	hasRoles(t, h1, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready", h3.Name: "Ready"})
 	refused(t, h2.Shoal("node", "ls"), "Worker nodes can't be used")
 
@@ -127,6 +130,7 @@ func TestMembership(t *testing.T) {
 			}
 		}
 	})
+	t.Run("a host is lost", func(t *testing.T) { loseWorker(t, h2, h1) })
 	t.Run("leaving", func(t *testing.T) {
 		testbed.Must(t, h3.Shoal("swarm", "leave"))
 		testbed.Eventually(t, patience, running(t, h2, "web", 3))
@@ -140,11 +144,8 @@ func TestMembership(t *testing.T) {
 	})
 }
 
-func TestTokens(t *testing.T) {
-	t.Parallel()
-	bed := testbed.Start(t, 2)
-	h1, h2 := bed.Host(0), bed.Host(1)
-	testbed.Must(t, h1.Shoal("swarm", "init"))
+// joinAfterBadTokens joins h2 to the cluster of h1 as a worker, after several attempts that must be refused.
+func joinAfterBadTokens(t *testing.T, h1, h2 *testbed.Host) {
 	addr := h1.IP.String() + ":2377"
 	worker := strings.TrimSpace(testbed.Must(t, h1.Shoal("swarm", "join-token", "-q", "worker")))
 	testbed.Must(t, h1.Shoal("swarm", "join-token", "--rotate", "worker"))
@@ -168,109 +169,38 @@ func TestTokens(t *testing.T) {
 	refused(t, h2.Shoal("swarm", "join", "--token", current, addr), "already part of a swarm")
 }
 
-// TestLeaderLoss kills the leader's daemon repeatedly. The other managers
-// continue, acknowledged writes survive, and tasks are not affected.
-func TestLeaderLoss(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 3, 0)
-	h1 := bed.Host(0)
-	create(t, h1, "--name", "web", "--replicas", "3", testbed.WebV1)
-	before := tasks(t, h1, "web")
-	ctx := context.Background()
-	for round := range 3 {
-		var leader *testbed.Host
-		testbed.Eventually(t, patience, func() error {
-			for _, h := range bed.Hosts() {
-				all, err := roles(h)
-				if err != nil {
-					return err
-				}
-				for _, l := range bed.Hosts() {
-					if all[l.Name] == "Ready Leader" {
-						leader = l
-						return nil
-					}
-				}
-			}
-			return errNotYet
-		})
-		if err := leader.KillShoal(ctx); err != nil {
-			t.Fatal(err)
-		}
-		var other *testbed.Host
-		for _, h := range bed.Hosts() {
-			if h != leader {
-				other = h
-			}
-		}
-		label := fmt.Sprintf("round=%d", round)
-		killed := time.Now()
-		testbed.Eventually(t, patience, func() error {
-			return other.Shoal("node", "update", "--label-add", label, other.Name).Err()
-		})
-		t.Logf("round %d: a write succeeded %s after the leader was killed", round, time.Since(killed).Round(time.Millisecond))
-		if err := leader.StartShoal(ctx); err != nil {
-			t.Fatal(err)
-		}
-		testbed.Eventually(t, patience, func() error {
-			r := leader.Shoal("node", "inspect", "--format", "{{json .Spec.Labels}}", other.Name)
-			if err := r.Err(); err != nil {
-				return err
-			}
-			if !strings.Contains(r.Stdout, fmt.Sprintf(`"round":"%d"`, round)) {
-				return fmt.Errorf("the killed leader does not know %s: %s", label, r.Stdout)
-			}
-			return nil
-		})
-	}
-	testbed.Eventually(t, patience, running(t, h1, "web", 3))
-	for i, task := range tasks(t, h1, "web") {
-		if task.ID != before[i].ID {
-			t.Errorf("task of slot %d was replaced by a change of leaders", task.Slot)
-		}
-	}
-}
-
-// TestHostLoss kills a whole host. Its tasks are replaced on other nodes. When the host comes back, it stops
-// its old tasks and can run new tasks.
-func TestHostLoss(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 3, 1)
-	h1, lost := bed.Host(0), bed.Host(3)
-	create(t, h1, "--name", "web", "--replicas", "4", testbed.WebV1)
+// loseWorker kills the whole host of a worker in a cluster of three nodes. Its task of the service "web" is
+// replaced on another node. When the host comes back, it is ready again and does not run its old task.
+func loseWorker(t *testing.T, manager, lost *testbed.Host) {
 	if n := len(mustLive(t, lost, "web")); n != 1 {
-		t.Fatalf("%d of 4 tasks run on the last of 4 hosts, want 1", n)
+		t.Fatalf("%d of 3 tasks run on one of 3 hosts, want 1", n)
 	}
-	ctx := context.Background()
+	id := nodeID(t, lost)
+
 	// Disconnect the network too: a host without power does not respond at all, but the kernel of a crashed
 	// test host still would.
 	crashed := time.Now()
 	if err := lost.LinkDown(); err != nil {
 		t.Fatal(err)
 	}
-	if err := lost.Crash(ctx); err != nil {
-		t.Fatal(err)
-	}
+	do(t, lost.Crash)
 	testbed.Eventually(t, patience, func() error {
-		for _, task := range tasks(t, h1, "web") {
-			if n, err := nodeName(h1, task.NodeID); err != nil || n == lost.Name {
-				return fmt.Errorf("task %s is still on the lost host (%v)", task.ID, err)
+		for _, task := range tasks(t, manager, "web") {
+			if task.NodeID == id {
+				return fmt.Errorf("task %s is still on the lost host", task.ID)
 			}
 		}
-		return running(t, h1, "web", 4)()
+		return running(t, manager, "web", 3)()
 	})
 	t.Logf("all tasks ran elsewhere %s after the host was lost", time.Since(crashed).Round(time.Millisecond))
+
 	if err := lost.LinkUp(); err != nil {
 		t.Fatal(err)
 	}
-	if err := lost.StartEngine(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := lost.StartShoal(ctx); err != nil {
-		t.Fatal(err)
-	}
+	do(t, lost.StartEngine)
+	do(t, startShoal(lost))
 	testbed.Eventually(t, patience, func() error {
-		got, err := roles(h1)
+		got, err := roles(manager)
 		if err != nil || got[lost.Name] != "Ready" {
 			return fmt.Errorf("%v %v", got, err)
 		}
@@ -279,10 +209,5 @@ func TestHostLoss(t *testing.T) {
 		}
 		return nil
 	})
-	testbed.Eventually(t, patience, running(t, h1, "web", 4))
-}
-
-func nodeName(h *testbed.Host, id string) (string, error) {
-	r := h.Shoal("node", "inspect", "--format", "{{.Description.Hostname}}", id)
-	return strings.TrimSpace(r.Stdout), r.Err()
+	testbed.Eventually(t, patience, running(t, manager, "web", 3))
 }

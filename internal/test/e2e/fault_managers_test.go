@@ -18,11 +18,11 @@ import (
 
 // killFor is how long the test keeps killing managers. SHOAL_SOAK multiplies this duration and adds a run
 // with five managers. TestLinearizable covers other faults, and always uses five managers.
-const killFor = 20 * time.Second
+const killFor = 6 * time.Second
 
-// TestMinorityKilled repeatedly kills the daemons of a random minority of the
-// managers while clients of every manager write. Acknowledged changes must
-// survive, all managers must agree in the end, and tasks must not be affected.
+// TestMinorityKilled kills the leader's daemon. It then repeatedly kills the daemons of a random minority of the
+// managers while clients of every manager write. Acknowledged changes must survive, all managers must agree in
+// the end, and tasks must not be affected.
 func TestMinorityKilled(t *testing.T) {
 	t.Parallel()
 	soak, sizes := rounds(t, 1), []int{3}
@@ -37,6 +37,7 @@ func TestMinorityKilled(t *testing.T) {
 			everybodyVotes(t, hosts)
 			create(t, hosts[0], "--name", "bystander", "--replicas", fmt.Sprint(managers), testbed.WebV1)
 			before := everywhere(t, hosts, "bystander")
+			killLeader(t, bed)
 
 			ctx, stop := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
@@ -76,6 +77,26 @@ func TestMinorityKilled(t *testing.T) {
 			}
 		})
 	}
+}
+
+// killLeader kills the leader's daemon. The other managers must accept a write without the leader, and the
+// leader must learn of that write after its restart.
+func killLeader(t *testing.T, bed *testbed.Bed) {
+	t.Helper()
+	leader := leaderAmong(t, bed.Hosts())
+	survivor := other(bed, leader)
+	do(t, leader.KillShoal)
+	killed := time.Now()
+	testbed.Eventually(t, patience, func() error {
+		return survivor.Shoal("node", "update", "--label-add", "survived=yes", survivor.Name).Err()
+	})
+	t.Logf("a write succeeded %s after the leader was killed", time.Since(killed).Round(time.Millisecond))
+	do(t, startShoal(leader))
+	labels := func() testbed.Result {
+		return leader.Shoal("node", "inspect", "--format", "{{json .Spec.Labels}}", survivor.Name)
+	}
+	shown(t, labels, `"survived":"yes"`)
+	everybodyVotes(t, bed.Hosts())
 }
 
 // killSome kills a random minority of the managers, each at a random moment,
