@@ -22,8 +22,20 @@ type viewer struct {
 	base string
 }
 
-// view opens the web console of a host in a browser. flags are additional command line flags, such as a token.
-func view(t *testing.T, h *testbed.Host, flags ...string) *viewer {
+// newViewer starts a browser.
+func newViewer(t *testing.T) *viewer {
+	t.Helper()
+	tab, end, err := chromium.Start(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(end)
+	return &viewer{t: t, tab: tab}
+}
+
+// connect opens the web console of a host. flags are additional command line flags, such as a token.
+func (v *viewer) connect(h *testbed.Host, flags ...string) {
+	t := v.t
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	args := append([]string{"--host", "unix://" + h.Socket()}, flags...)
@@ -45,15 +57,8 @@ func view(t *testing.T, h *testbed.Host, flags ...string) *viewer {
 			address = text
 		}
 	}
-	tab, end, err := chromium.Start(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(end)
-	base, _, _ := strings.Cut(address, "?")
-	v := &viewer{t: t, tab: tab, base: base}
+	v.base, _, _ = strings.Cut(address, "?")
 	v.do(chromium.Desktop.Set, chromedp.Navigate(address))
-	return v
 }
 
 // do runs browser actions, and fails the test if an action fails.
@@ -72,6 +77,12 @@ func (v *viewer) do(first func(context.Context) error, more ...chromedp.Action[c
 }
 
 func (v *viewer) open(page string) { v.t.Helper(); v.do(nil, chromedp.Navigate(v.base+page)) }
+
+// leave closes the current page. A page reloads itself when its object is removed, which would cancel a navigation.
+func (v *viewer) leave() {
+	v.t.Helper()
+	v.do(nil, chromedp.Navigate("about:blank"))
+}
 
 // click clicks on an element by its selector instead of its screen position, because the page may change just
 // before a pointer click arrives.
@@ -118,8 +129,23 @@ func (v *viewer) usable(page string) {
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 2, 0)
-	h1 := bed.Host(0)
-	v := view(t, h1)
+	h1, h2 := bed.Host(0), bed.Host(1)
+	v := newViewer(t)
+	v.connect(h1)
+	manageService(t, v, h1)
+	v.leave()
+
+	// The next steps need the service's port, and show the pages of a worker.
+	testbed.Must(t, h1.Shoal("service", "rm", "web"))
+	testbed.Must(t, h1.Shoal("node", "demote", h2.Name))
+	hasRoles(t, h1, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready"})
+	visitPages(t, v, h1)
+	v.leave()
+	viewWithToken(t, v, h1)
+}
+
+// manageService scales a service, and rolls back its failed update.
+func manageService(t *testing.T, v *viewer, h1 *testbed.Host) {
 	v.sees("No services yet", "shoal service create")
 
 	create(t, h1, "--name", "web", "--replicas", "2", "--publish", "8080:80", testbed.WebV1)
@@ -146,13 +172,9 @@ func TestConsole(t *testing.T) {
 	})
 }
 
-// TestConsolePages uses the web console to deploy a stack from its file, follow its log and drain a node. It
-// also checks the accessibility of each page.
-func TestConsolePages(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
-	h1 := bed.Host(0)
-	v := view(t, h1)
+// visitPages deploys the stack "shop" from its file, follows its log and drains a node. It also checks the
+// accessibility of each page.
+func visitPages(t *testing.T, v *viewer, h1 *testbed.Host) {
 	v.open("deploy")
 	v.do(nil, chromium.Fill("input[name=stack]", "shop"))
 	write := func(file string) {
@@ -181,15 +203,11 @@ func TestConsolePages(t *testing.T) {
 	}
 }
 
-// TestConsoleRights opens the web console with a token that is limited to one stack, and then removes the token.
-func TestConsoleRights(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 0)
-	h := bed.Host(0)
-	create(t, h, "--name", "shop_web", "--label", "com.docker.stack.namespace=shop", testbed.WebV1)
+// viewWithToken opens the web console with a token that is limited to the stack "shop", and then removes the token.
+func viewWithToken(t *testing.T, v *viewer, h *testbed.Host) {
 	create(t, h, "--name", "secret_web", "--label", "com.docker.stack.namespace=secret", testbed.WebV1)
 	token := strings.TrimSpace(testbed.Must(t, h.Shoal("token", "create", "--role", "view", "--stack", "shop", "guest")))
-	v := view(t, h, "--token", token)
+	v.connect(h, "--token", token)
 	v.sees("shop_web", "guest")
 	if strings.Contains(v.text(), "secret_web") {
 		t.Errorf("the page shows a service of another stack:\n%s", v.text())
