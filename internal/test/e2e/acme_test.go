@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -56,6 +55,8 @@ func TestCertificateAuthority(t *testing.T) {
 		background(t, outside, filepath.Join(dir, filepath.Base(argv[0])+".log"), []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0"}, argv...)
 	}
 	authority := "https://" + outside.IP.String() + ":14000/dir"
+	// An order that is sent before the ACME server listens would be repeated only after a pause.
+	testbed.Eventually(t, patience, func() error { return reach(outside, outside.IP.String()+":14000") })
 	testbed.Must(t, h1.Shoal("swarm", "update", "--acme-url", authority, "--acme-root", root, "--acme-email", "admin@shop.test"))
 	create(t, h1, "--name", "shop", "--label", "shoal.http=shop.test", testbed.WebV1)
 
@@ -82,8 +83,11 @@ func TestCertificateAuthority(t *testing.T) {
 	failuresOutliveDaemon(t, h1, outside, filepath.Join(dir, "pebble.log"))
 }
 
-// failuresOutliveDaemon checks that after two failed certificate orders the next attempt is delayed by five
-// minutes, even if the daemon restarts in the meantime.
+// firstRetryPause is the shortest time between a failed certificate order and the next attempt.
+const firstRetryPause = 30 * time.Second
+
+// failuresOutliveDaemon checks that the attempt after a failed certificate order is delayed, even if the daemon
+// restarts in the meantime. TestFailuresAreCounted in cluster/acme checks the longer delays after more failures.
 func failuresOutliveDaemon(t *testing.T, manager, authority *testbed.Host, log string) {
 	t.Helper()
 	names := &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: authority.Dial}}
@@ -100,20 +104,18 @@ func failuresOutliveDaemon(t *testing.T, manager, authority *testbed.Host, log s
 		return strings.Count(string(text), `Value:"wrong.test"`) // The ACME server logs this text once per challenge.
 	}
 	problem := func() testbed.Result { return manager.Shoal("http", "ls") }
+	began := time.Now()
 	create(t, manager, "--name", "wrong", "--label", "shoal.http=wrong.test", testbed.WebV1)
-	testbed.Eventually(t, 2*patience, func() error {
-		if n := attempts(); n < 2 {
-			return fmt.Errorf("%d attempts", n)
-		}
-		return nil
-	})
 	shown(t, problem, "wrong.test: its DNS record")
 	before := attempts()
+	if before == 0 {
+		t.Fatal("the ACME server has logged no attempt")
+	}
 	if err := errors.Join(manager.StopShoal(t.Context()), manager.StartShoal(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	shown(t, problem, "wrong.test: its DNS record")
-	if n := attempts(); n != before {
+	if n := attempts(); n != before && time.Since(began) < firstRetryPause {
 		t.Errorf("%d attempts before the restart, %d after it", before, n)
 	}
 }
