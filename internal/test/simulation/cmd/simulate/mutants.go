@@ -54,7 +54,7 @@ type search struct {
 	// rate says how often the found story fails again with the mutant.
 	rate  story.Rate
 	seeds int
-	// unrelated counts the seeds that also fail without the mutant.
+	// unrelated counts the seeds that also fail without the mutant, or that do not fail again with it.
 	unrelated int
 	elapsed   time.Duration
 }
@@ -102,16 +102,6 @@ func (s simulator) searchAndReport(ctx context.Context, mutant mutants.Mutant) (
 	f := *result.found
 	violation, _ := f.outcome.Find(f.checker)
 	fmt.Fprintf(s.stdout, "%s: found by seed %d: %s\n", mutant.Name, f.request.Seed, firstLine(violation.String()))
-	for range controlReplays {
-		outcome, err := s.play(ctx, runner.Request{Story: f.outcome.Story, Mutant: mutant.Name})
-		if err != nil {
-			return result, err
-		}
-		result.rate.Replays++
-		if _, fails := outcome.Find(f.checker); fails {
-			result.rate.Failed++
-		}
-	}
 	report, err := s.investigate(ctx, f)
 	fmt.Fprint(s.stdout, report)
 	return result, err
@@ -132,19 +122,26 @@ func (s simulator) searchMutant(ctx context.Context, mutant mutants.Mutant) (sea
 			return err
 		}
 		caused, err := s.causedByMutant(ctx, outcome)
+		var rate story.Rate
+		if err == nil && len(caused) > 0 {
+			rate, err = s.failsAgain(ctx, runner.Request{Story: outcome.Story, Mutant: mutant.Name}, caused[0])
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil || result.found != nil {
 			return err
 		}
 		result.seeds++
-		if len(caused) > 0 {
+		// A failure that never repeats may be a rare one of shoal itself.
+		if rate.Failed > 0 {
 			result.found = new(newFailure(request, outcome, caused[0]))
+			result.rate = rate
 			result.elapsed = elapsed
 			return errFound
 		}
 		if len(outcome.Violations) > 0 {
 			result.unrelated++
+			fmt.Fprintf(s.stdout, "%s: seed %d fails, but not reliably because of the mutant: %s\n", mutant.Name, request.Seed, headline(outcome.Violations))
 		}
 		return nil
 	})
@@ -173,6 +170,22 @@ func (s simulator) causedByMutant(ctx context.Context, outcome runner.Outcome) (
 		})
 	}
 	return caused, nil
+}
+
+// failsAgain replays a story, and counts how often a checker fails.
+func (s simulator) failsAgain(ctx context.Context, request runner.Request, checker string) (story.Rate, error) {
+	var rate story.Rate
+	for range controlReplays {
+		outcome, err := s.play(ctx, request)
+		if err != nil {
+			return rate, err
+		}
+		rate.Replays++
+		if _, fails := outcome.Find(checker); fails {
+			rate.Failed++
+		}
+	}
+	return rate, nil
 }
 
 func endsEarly(checker string) bool {

@@ -141,6 +141,22 @@ func TestReplay(t *testing.T) {
 	}
 }
 
+func TestFailureThatNeverRepeatsFindsNoMutant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, output := fakeSimulator(t, "mutants -first 5 -parallel 1 -limit 5s")
+		s.play = func(ctx context.Context, request runner.Request) (runner.Outcome, error) {
+			if request.Story != "" {
+				request.Mutant = ""
+			}
+			return fakePlay(ctx, request)
+		}
+		if failed, err := s.findMutants(t.Context(), []mutants.Mutant{{Name: "visible"}}); !failed || err != nil {
+			t.Errorf("failed is %v and the error is %v, want true and none", failed, err)
+		}
+		expectText(t, output.String(), "visible: seed 5 fails, but not reliably", "found 0 of 1 mutants")
+	})
+}
+
 func TestMutantsCountOnlyTheirOwnFailures(t *testing.T) {
 	for args, wantFailed := range map[string]bool{"": true, "-need 1": false, "-need 2": true, "visible -need 1 invisible": true} {
 		synctest.Test(t, func(t *testing.T) {
