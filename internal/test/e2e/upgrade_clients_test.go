@@ -28,6 +28,7 @@ services:
     environment: [SETTING=%s]
     secrets: [password]
     deploy:
+      replicas: %d
       update_config: {monitor: 300ms}
       rollback_config: {monitor: 300ms}
 secrets:
@@ -53,11 +54,11 @@ func useClient(t *testing.T, binary string, h *testbed.Host, name string) {
 	contains(t, shoal("node", "inspect", "--pretty", h.Name), h.Name, "Ready")
 
 	createWithClient(t, binary, h, name+"-alone")
-	web := deployWithClient(t, binary, h, name)
+	web := deployWithClient(t, binary, h, name, 1)
 	contains(t, shoal("exec", web, "sh", "-c", "echo $SETTING $(cat /run/secrets/password)"), "three sesame")
 	contains(t, shoal("service", "logs", web), "listening on")
 	contains(t, shoal("service", "ps", web), web+".1", "Running")
-	contains(t, shoal("service", "ls"), web, "1/1")
+	contains(t, shoal("service", "ls", "--filter", "name="+web), web, "1/1")
 	contains(t, shoal("network", "ls"), name+"_default")
 	contains(t, shoal("df"), h.Name)
 
@@ -71,13 +72,13 @@ func useClient(t *testing.T, binary string, h *testbed.Host, name string) {
 	shoal("notify", "rm", name)
 	saved := shoal("backup", "save", "--passphrase-file", file("passphrase", datadir.Passphrase), filepath.Join(files.dir, "cluster.backup"))
 	contains(t, saved, "4 nodes")
-	contains(t, shoal("audit"), web)
+	contains(t, shoal("audit", "--tail", "all"), web)
 	removeWithClient(t, binary, h, name)
 }
 
 // deployWithClient plans, deploys, updates and rolls back a stack, and updates its service. It returns the name of
-// the service.
-func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string) string {
+// the service. The first release has the given number of replicas, and the second release has one.
+func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string, replicas int) string {
 	shoal := func(args ...string) string {
 		t.Helper()
 		return runClient(t, binary, h, args...)
@@ -86,7 +87,8 @@ func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string)
 	path, web := filepath.Join(files.dir, "stack.yml"), name+"_web"
 	files.write(t, "password", "sesame")
 	for _, setting := range []string{"one", "two"} {
-		files.write(t, "stack.yml", fmt.Sprintf(clientStack, setting))
+		files.write(t, "stack.yml", fmt.Sprintf(clientStack, setting, replicas))
+		replicas = 1
 		contains(t, shoal("stack", "plan", "--resolve-image", "never", "-c", path, name), web)
 		shoal("stack", "deploy", "--resolve-image", "never", "-c", path, name)
 	}
@@ -118,12 +120,13 @@ func removeWithClient(t *testing.T, binary string, h *testbed.Host, name string)
 
 // useAllClients runs the client of each release against the leader, and against a follower of the other release,
 // which forwards the requests. The client that differs from the leader runs all everyday commands there. The other
-// three combinations only work with stacks and services, and run concurrently to save time.
+// three combinations only work with stacks and services, and start fewer containers. All four run concurrently.
 func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 	same, other := leader.ShoalBinary(), follower.ShoalBinary()
-	t.Run("other client at the leader", func(t *testing.T) { useClient(t, other, leader, name) })
-
 	var running sync.WaitGroup
+	running.Go(func() {
+		t.Run("other client at the leader", func(t *testing.T) { useClient(t, other, leader, name+"-all") })
+	})
 	for i, c := range []struct {
 		title, binary string
 		host          *testbed.Host
@@ -135,7 +138,7 @@ func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 		running.Go(func() {
 			t.Run(c.title, func(t *testing.T) {
 				name := fmt.Sprint(name, i)
-				deployWithClient(t, c.binary, c.host, name)
+				deployWithClient(t, c.binary, c.host, name, 0)
 				removeWithClient(t, c.binary, c.host, name)
 				createWithClient(t, c.binary, c.host, name+"-alone")
 			})

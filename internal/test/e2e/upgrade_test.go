@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/test/datadir"
 	"shoal/internal/test/testbed"
@@ -28,7 +31,7 @@ func TestUpgrade(t *testing.T) {
 	create(t, managers[0], "--name", "web", "--replicas", "4", "--publish", "8080:80", testbed.WebV1)
 	create(t, managers[0], "--name", "scaled", "--update-parallelism", "0", testbed.WebV1)
 	u := &upgrade{hosts: bed.Hosts(), managers: managers, web: everywhere(t, bed.Hosts(), "web")}
-	var flows []*flow
+	var pages []string
 	for _, h := range bed.Hosts() {
 		// The first of these errors is logged while managers restart. The last release logs the second error
 		// when it transfers its leadership.
@@ -37,10 +40,11 @@ func TestUpgrade(t *testing.T) {
 			expected = append(expected, `this node was removed from the swarm`)
 		}
 		quiet(t, h, expected...)
-		flows = append(flows, startFlow(t, bed.Client(), url(h, "8080")))
+		pages = append(pages, url(h, "8080"))
 	}
 	served(t, bed.Client(), byIPv6(url(worker, "8080")), 4)
-	flows = append(flows, startFlow(t, bed.Client(), byIPv6(url(worker, "8080"))))
+	pages = append(pages, byIPv6(url(worker, "8080")))
+	u.request(t, bed.Client(), pages...)
 
 	old := leaderAmong(t, managers)
 	followers := slices.DeleteFunc(slices.Clone(managers), func(h *testbed.Host) bool { return h == old })
@@ -49,7 +53,13 @@ func TestUpgrade(t *testing.T) {
 	if leaderAmong(t, managers) != old {
 		t.Error("the leader changed while a follower was upgraded")
 	}
-	t.Run("old leader", func(t *testing.T) { useAllClients(t, "oldleader", old, first) })
+	// No daemon restarts while the clients work, so requests through one node of each version are enough.
+	useClients := func(title, name string, leader, follower *testbed.Host) {
+		u.request(t, bed.Client(), url(leader, "8080"), byIPv6(url(follower, "8080")))
+		t.Run(title, func(t *testing.T) { useAllClients(t, name, leader, follower) })
+		u.request(t, bed.Client(), pages...)
+	}
+	useClients("old leader", "oldleader", old, first)
 	// The new version must also work as the leader of managers that run the last release. A leader that stops
 	// transfers its leadership to another manager, so restart leaders until the upgraded manager leads.
 	for i := 0; leaderAmong(t, managers) != first; i++ {
@@ -58,39 +68,36 @@ func TestUpgrade(t *testing.T) {
 		}
 		u.restart(t, before, leaderAmong(t, managers))
 	}
-	t.Run("new leader", func(t *testing.T) { useAllClients(t, "newleader", first, old) })
+	useClients("new leader", "newleader", first, old)
 	// A manager of the last release would not understand this value.
 	refused(t, first.Shoal("service", "update", "--detach", "--label-add", "shoal.start-timeout=1d", "scaled"), `write "24h" instead`)
 	// A manager of the last release would send alerts to this receiver in the wrong format.
 	refused(t, first.Shoal("notify", "add", "--no-test", "discord", "http://127.0.0.1:9/"), "runs an older version")
-	u.to(t, before, worker)
-	u.to(t, now, followers[1])
+	u.restart(t, before, worker)
+	u.restart(t, now, followers[1])
+	u.works(t, worker, followers[1])
 	u.to(t, now, old, worker)
 	if leaderAmong(t, managers) != first {
 		t.Error("the leader changed while the others were upgraded")
 	}
 	t.Run("labels", func(t *testing.T) { acceptsLabels(t, first) })
-	u.to(t, before, worker)
-	u.to(t, now, worker)
 	t.Run("refused downgrade", func(t *testing.T) { u.refusesLaterFormat(t, old) })
 
 	// The data format has not changed, so a manager can be downgraded and keep its data.
 	u.to(t, before, old)
 	u.to(t, now, old)
 
-	// A manager can also be demoted to a worker, downgraded, and promoted again.
+	// A manager can also be demoted to a worker, downgraded like any other worker, and promoted again.
 	u.managers = slices.DeleteFunc(slices.Clone(managers), func(h *testbed.Host) bool { return h == old })
 	testbed.Must(t, first.Shoal("node", "demote", old.Name))
 	u.ready(t)
-	u.to(t, before, old)
+	u.to(t, before, old, worker)
 	testbed.Must(t, first.Shoal("node", "promote", old.Name))
 	u.managers = managers
 	u.ready(t)
-	u.to(t, now, old)
+	u.to(t, now, old, worker)
 
-	for _, f := range flows {
-		f.check(t)
-	}
+	u.request(t, bed.Client()) // ends the requests
 	t.Run("older worker joins", func(t *testing.T) { u.olderWorkerJoins(t, before, worker) })
 	t.Run("moves to WireGuard", func(t *testing.T) { u.movesToWireGuard(t, bed.Client(), worker) })
 	u.sameOnDisk(t) // stops the daemons
@@ -146,20 +153,50 @@ type upgrade struct {
 	hosts, managers []*testbed.Host
 	web             map[string]life
 	steps           int
+	flows           []*flow
+}
+
+// request sends requests to the given URLs until it is called again. It fails the test if a request to the URLs of
+// the previous call has failed.
+func (u *upgrade) request(t *testing.T, client *testbed.Host, pages ...string) {
+	t.Helper()
+	previous := u.flows
+	u.flows = nil
+	for _, page := range pages {
+		u.flows = append(u.flows, startFlow(t, client, page))
+	}
+	for _, f := range previous {
+		f.check(t)
+	}
 }
 
 // to installs another shoal binary on the given hosts, restarts their daemons one after the other, and then
 // checks that the cluster works.
 func (u *upgrade) to(t *testing.T, binary string, changed ...*testbed.Host) {
 	t.Helper()
-	begin := time.Now()
 	for _, h := range changed {
 		u.restart(t, binary, h)
 	}
+	u.works(t, changed...)
+}
+
+// works checks that the cluster accepts changes, and that the given hosts start new tasks.
+func (u *upgrade) works(t *testing.T, changed ...*testbed.Host) {
+	t.Helper()
+	begin := time.Now()
 	u.steps++
 	asked := u.managers[u.steps%len(u.managers)] // each step uses another manager
 	name, secret := fmt.Sprintf("s%d", u.steps), fmt.Sprintf("secret of step %d", u.steps)
 	pipe(t, asked, secret, "secret", "create", name, "-")
+
+	// The nodes whose version has changed must be able to run new tasks.
+	args := []string{"--detach", "--name", name, "--mode", "global", "--secret", name}
+	for _, h := range u.hosts {
+		if !slices.Contains(changed, h) {
+			args = append(args, "--constraint", "node.hostname!="+h.Name)
+		}
+	}
+	create(t, asked, append(args, testbed.WebV1)...)
 
 	// Modify objects that were created with a different mix of versions.
 	if u.steps > 1 {
@@ -167,19 +204,11 @@ func (u *upgrade) to(t *testing.T, binary string, changed ...*testbed.Host) {
 	}
 	testbed.Must(t, asked.Shoal("service", "scale", fmt.Sprintf("scaled=%d", 1+u.steps%2)))
 	update(t, asked, "--secret-add", name, "scaled")
-	// The nodes whose version has changed must be able to run new tasks.
-	args := []string{"--name", name, "--mode", "global", "--secret", name}
-	for _, h := range u.hosts {
-		if !slices.Contains(changed, h) {
-			args = append(args, "--constraint", "node.hostname!="+h.Name)
-		}
-	}
-	create(t, asked, append(args, testbed.WebV1)...)
+	testbed.Eventually(t, patience, running(t, asked, name, len(changed)))
 	u.haveSecret(t, asked, name, secret, "scaled", 1+u.steps%2)
 	u.haveSecret(t, asked, name, secret, name, len(changed))
 	u.untouched(t)
-	t.Logf("step %d, %s: %d hosts run %s", u.steps, time.Since(begin).Round(time.Millisecond), len(changed),
-		strings.TrimSpace(testbed.Must(t, changed[0].Run(t.Context(), binary, "--version"))))
+	t.Logf("step %d, %s: new tasks run on %s", u.steps, time.Since(begin).Round(time.Millisecond), names(changed...))
 }
 
 // restart installs another binary on a host, and restarts its daemon.
@@ -217,22 +246,42 @@ func (u *upgrade) ready(t *testing.T) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
 		for _, m := range u.managers {
-			got, err := roles(m)
-			if err != nil {
-				return err
-			}
-			for _, h := range u.hosts {
-				want := []string{"Ready Leader", "Ready Reachable"}
-				if !slices.Contains(u.managers, h) {
-					want = []string{"Ready"}
-				}
-				if !slices.Contains(want, strings.TrimSpace(got[h.Name])) {
-					return fmt.Errorf("%s says %v", m.Name, got)
-				}
+			if err := u.readyAt(t.Context(), m); err != nil {
+				return fmt.Errorf("ask %s: %w", m.Name, err)
 			}
 		}
 		return nil
 	})
+}
+
+// readyAt returns an error unless a manager reports all hosts as ready, and exactly the managers as reachable managers.
+func (u *upgrade) readyAt(ctx context.Context, m *testbed.Host) error {
+	daemon, err := m.API()
+	if err != nil {
+		return err
+	}
+	defer daemon.Close()
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	nodes, err := daemon.NodeList(ctx, swarm.NodeListOptions{})
+	if err != nil {
+		return err
+	}
+	for _, h := range u.hosts {
+		i := slices.IndexFunc(nodes, func(n swarm.Node) bool { return n.Description.Hostname == h.Name })
+		if i < 0 {
+			return fmt.Errorf("%s is not listed", h.Name)
+		}
+		state, manager := nodes[i].Status.State, nodes[i].ManagerStatus
+		hasItsRole := manager == nil
+		if slices.Contains(u.managers, h) {
+			hasItsRole = manager != nil && manager.Reachability == swarm.ReachabilityReachable
+		}
+		if state != swarm.NodeStateReady || !hasItsRole {
+			return fmt.Errorf("%s is %s, with the manager status %+v", h.Name, state, manager)
+		}
+	}
+	return nil
 }
 
 func (u *upgrade) untouched(t *testing.T) {
