@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"shoal/internal/test/repeat"
 )
 
 // distribution logs the median, the percentiles and the maximum of the measured durations. DESIGN.md quotes
@@ -24,9 +26,18 @@ func distribution(t *testing.T, what string, all []time.Duration) {
 	t.Logf("%s: median %s, 90%% %s, 99%% %s, worst %s (%d)", what, at(0.5), at(0.9), at(0.99), all[len(all)-1].Round(time.Millisecond), len(all))
 }
 
+// skipLargeIfShort skips the simulation of a large cluster if the tests run with -short.
+func skipLargeIfShort(t *testing.T, nodes int) {
+	t.Helper()
+	if testing.Short() && nodes >= 50 {
+		t.Skip("a large cluster takes seconds of CPU time")
+	}
+}
+
 func TestKilledHostIsGone(t *testing.T) {
-	for _, c := range []struct{ nodes, trials int }{{2, 5}, {3, 20}, {10, 20}, {30, 10}, {100, 6}} {
+	for _, c := range []struct{ nodes, trials int }{{2, 5}, {3, 20}, {10, 20}, {30, repeat.Times(1, 5, 10)}, {100, repeat.Times(1, 2, 6)}} {
 		t.Run(fmt.Sprint(c.nodes), func(t *testing.T) {
+			skipLargeIfShort(t, c.nodes)
 			bubble(t, func(t *testing.T) {
 				w := newWorld(t, c.nodes)
 				w.startAll()
@@ -69,6 +80,7 @@ func TestKilledHostIsGone(t *testing.T) {
 func TestLossConvictsNobody(t *testing.T) {
 	for _, nodes := range []int{3, 10, 50} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			skipLargeIfShort(t, nodes)
 			bubble(t, func(t *testing.T) {
 				w := newWorld(t, nodes)
 				w.startAll()

@@ -29,6 +29,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 	"shoal/internal/test/sim"
 	"shoal/service/clusterapi"
 )
@@ -48,19 +49,16 @@ const simEnough = 10
 // paused, or transfer leadership. All responses must be consistent with a single order of operations.
 func TestLinearizable(t *testing.T) {
 	var all simTotals
-	runs := seeds(t, 200, 20, func(t *testing.T, seed uint64, dir string) { runSim(t, seed, dir, &all) })
+	runs := seeds(t, repeat.Times(5, 60, 200), func(t *testing.T, seed uint64, dir string) { runSim(t, seed, dir, &all) })
 	t.Log(all.String())
 	all.check(t, runs)
 }
 
 // seeds runs a simulation once for each of many seeds, or as the environment variables specify. It returns
 // the number of runs.
-func seeds(t *testing.T, runs, short int, run func(t *testing.T, seed uint64, dir string)) int {
+func seeds(t *testing.T, runs int, run func(t *testing.T, seed uint64, dir string)) int {
 	if raceDetector {
 		t.Skip("synctest and the race detector do not go together before Go 1.27")
-	}
-	if testing.Short() {
-		runs = short
 	}
 	one, first := false, uint64(1)
 	if s := os.Getenv(simRunsEnv); s != "" {

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 	"shoal/internal/test/sim"
 	"shoal/service/serviceapi"
 )
@@ -23,7 +24,7 @@ import (
 func TestExclusive(t *testing.T) {
 	const seedsToRun, wanted = 44, 1000
 	all := map[string]int{}
-	runs := seeds(t, seedsToRun, 4, func(t *testing.T, seed uint64, dir string) {
+	runs := seeds(t, repeat.Times(2, seedsToRun, seedsToRun), func(t *testing.T, seed uint64, dir string) {
 		w := runExclusive(t, seed, dir, true, all)
 		if both := w.holders.overlap(); both != "" {
 			t.Errorf("%s\n%s", both, strings.Join(w.story, "\n"))
@@ -54,7 +55,7 @@ func TestExclusive(t *testing.T) {
 // service exclusive, the same faults cause two containers to run at the same time.
 func TestNotExclusive(t *testing.T) {
 	found := 0
-	runs := seeds(t, 4, 4, func(t *testing.T, seed uint64, dir string) {
+	runs := seeds(t, 4, func(t *testing.T, seed uint64, dir string) {
 		if runExclusive(t, seed, dir, false, map[string]int{}).holders.overlap() != "" {
 			found++
 		}
@@ -68,7 +69,7 @@ func TestNotExclusive(t *testing.T) {
 // TestRenewalNeedsQuorum checks that a leader stops renewing leases as soon as it is partitioned from the
 // other managers, even though it briefly still considers itself the leader.
 func TestRenewalNeedsQuorum(t *testing.T) {
-	seeds(t, 1, 1, func(t *testing.T, seed uint64, dir string) {
+	seeds(t, 1, func(t *testing.T, seed uint64, dir string) {
 		w, end := exclusiveWorld(t, seed, dir)
 		defer end()
 		if !(&simOwner{w: w, rng: w.rng, exclusive: true}).recovers() {

@@ -17,6 +17,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 	"shoal/internal/test/sim"
 )
 
@@ -76,7 +77,7 @@ func (w *simWorld) onWorker(do func(n *simWorker, d time.Duration)) string {
 // expect.
 func TestUpdatesUnderFaults(t *testing.T) {
 	all := map[string]int{}
-	runs := seeds(t, 30, 5, func(t *testing.T, seed uint64, dir string) { runUpdates(t, seed, dir, all) })
+	runs := seeds(t, repeat.Times(2, 30, 30), func(t *testing.T, seed uint64, dir string) { runUpdates(t, seed, dir, all) })
 	t.Log(all)
 	if runs < 30 || t.Failed() {
 		return

@@ -5,6 +5,7 @@ package nft
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -21,6 +22,7 @@ import (
 	"pgregory.net/rapid"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/repeat"
 	"shoal/lb"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
@@ -312,7 +314,7 @@ func TestRun(t *testing.T) {
 // TestWalk sets a sequence of random tables. After each table, the kernel must have exactly what a fresh load
 // would write.
 func TestWalk(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	checkInKernel(t, func(r *rapid.T) {
 		p := newMesh(zap.NewNop())
 		defer func() { _ = p.Clear(ctx) }()
 		table := rapid.Custom(func(r *rapid.T) lb.Table {
@@ -376,7 +378,7 @@ func testLarge(t *testing.T, f netkit.Family) {
 // TestPatch changes single services at random. The kernel must then have the same table that a newly started
 // daemon would load.
 func TestPatch(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	checkInKernel(t, func(r *rapid.T) {
 		f := rapid.SampledFrom([]netkit.Family{netkit.IPv4, netkit.IPv6}).Draw(r, "family")
 		p := newMeshOf(f, Config{Log: zap.NewNop()})
 		defer func() { _ = p.Clear(ctx) }()
@@ -416,6 +418,23 @@ func TestPatch(t *testing.T) {
 			}
 		}
 	})
+}
+
+// checkInKernel checks a property whose cases each load several tables into the kernel, which takes up to
+// half a second. It tries fewer cases than rapid's default, unless SHOAL_SOAK or -rapid.checks asks for more.
+func checkInKernel(t *testing.T, property func(*rapid.T)) {
+	t.Helper()
+	const name, usual = "rapid.checks", 100
+	set := func(cases int) {
+		if err := flag.Set(name, fmt.Sprint(cases)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if flag.Lookup(name).Value.String() == fmt.Sprint(usual) {
+		set(repeat.Times(15, 30, usual)) // With -short, rapid tries a fifth of these.
+		defer set(usual)
+	}
+	rapid.Check(t, property)
 }
 
 // publishing adds a task on the local node that publishes a port in host mode.

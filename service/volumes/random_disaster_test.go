@@ -2,9 +2,7 @@ package volumes_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -12,6 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 )
 
 // TestRandomDisasters is like TestRandom, but also restores the cluster from backups, makes machines rejoin,
@@ -19,8 +18,7 @@ import (
 // task may start with an empty volume. A task may start with outdated data only if a user has accepted that,
 // or if the nodes with newer data were unreachable.
 func TestRandomDisasters(t *testing.T) {
-	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
-	for seed := range uint64(100 * max(rounds, 1)) {
+	for seed := range uint64(repeat.Times(10, 100, 100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {

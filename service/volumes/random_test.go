@@ -3,8 +3,6 @@ package volumes_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 	"shoal/service/volumeapi"
 )
 
@@ -20,8 +19,7 @@ import (
 // volume data stays safe. SHOAL_SOAK=N tries N times as many seeds. IDs and goroutine scheduling are not
 // seeded, so a failing run prints its event history, and reproducing it may need -count.
 func TestRandom(t *testing.T) {
-	rounds, _ := strconv.Atoi(os.Getenv("SHOAL_SOAK"))
-	for seed := range uint64(150 * max(rounds, 1)) {
+	for seed := range uint64(repeat.Times(15, 150, 150)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {
