@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"net/netip"
@@ -20,6 +21,7 @@ import (
 
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
 
 	"shoal/cluster"
 	"shoal/cluster/ca"
@@ -98,7 +100,6 @@ type hosts struct {
 	tag  string
 	all  []*host
 	dirs string
-	nice int
 }
 
 type host struct {
@@ -202,7 +203,7 @@ func (h *host) start() {
 	if err != nil {
 		h.hosts.t.Fatal(err)
 	}
-	h.cmd = exec.Command("nice", "-n", strconv.Itoa(h.hosts.nice), "ip", "netns", "exec", h.ns, os.Args[0])
+	h.cmd = exec.Command("ip", "netns", "exec", h.ns, os.Args[0])
 	h.cmd.Env = append(os.Environ(), nodeEnv+"="+string(settings))
 	h.cmd.Stderr = os.Stderr
 	out, err := h.cmd.StdoutPipe()
@@ -412,16 +413,12 @@ func TestOnRealHosts(t *testing.T) {
 		neverGone(t)
 		t.Logf("daemons held for down: %d", hs.convicted(DaemonDown))
 	})
-	// The daemons run at the lowest priority alongside eight processes that use all available CPU time. This
-	// leaves the daemons 0.4% of a CPU.
+	// The daemons run at the lowest priority on one CPU, alongside four processes that use all of its time.
+	// This leaves the daemons 0.4% of a CPU.
 	whole("starvation", func(t *testing.T) {
-		hs.nice = 19
 		hs.restart(t)
-		defer func() {
-			hs.nice = 0
-			hs.restart(t)
-		}()
-		feed := starve(t, 8)
+		defer hs.restart(t)
+		feed := hs.starve(t, 4)
 		defer feed()
 		hs.pass(time.Duration(2**trials) * time.Second)
 		neverGone(t)
@@ -461,9 +458,11 @@ func TestOnRealHosts(t *testing.T) {
 	})
 }
 
-// starve starts processes that use all available CPU time, and returns a function that stops them.
-func starve(t *testing.T, hogs int) (feed func()) {
+// starve moves the daemons to one CPU at the lowest priority, and starts processes that use all the time of
+// that CPU. The other CPUs stay free for other tests. It returns a function that ends the starvation.
+func (hs *hosts) starve(t *testing.T, hogs int) (feed func()) {
 	t.Helper()
+	cpu := firstCPU(t)
 	var all []*exec.Cmd
 	feed = func() {
 		for _, hog := range all {
@@ -471,6 +470,9 @@ func starve(t *testing.T, hogs int) (feed func()) {
 			_ = hog.Wait()
 		}
 		all = nil
+		for _, h := range hs.all {
+			confine(t, h.cmd.Process.Pid, cpu, 0)
+		}
 	}
 	for range hogs {
 		hog := exec.Command(os.Args[0])
@@ -480,8 +482,49 @@ func starve(t *testing.T, hogs int) (feed func()) {
 			t.Fatal(err)
 		}
 		all = append(all, hog)
+		confine(t, hog.Process.Pid, cpu, 0)
+	}
+	for _, h := range hs.all {
+		confine(t, h.cmd.Process.Pid, cpu, 19)
 	}
 	return feed
+}
+
+// firstCPU returns a set with only the first of the CPUs that this process may use.
+func firstCPU(t *testing.T) *unix.CPUSet {
+	t.Helper()
+	var allowed, first unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		t.Fatal(err)
+	}
+	cpu := 0
+	for !allowed.IsSet(cpu) {
+		cpu++
+	}
+	first.Set(cpu)
+	return &first
+}
+
+// confine sets the CPUs and the nice value of all threads of a process. New threads inherit both.
+func confine(t *testing.T, pid int, cpus *unix.CPUSet, nice int) {
+	t.Helper()
+	// A thread that is not confined yet may start another thread, so repeat until there are no new threads.
+	done := map[int]bool{}
+	for before := -1; before < len(done); {
+		before = len(done)
+		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+		if err != nil {
+			t.Error(err)
+		}
+		for _, thread := range threads {
+			id, _ := strconv.Atoi(thread.Name()) // All names in this directory are numbers.
+			err := errors.Join(unix.SchedSetaffinity(id, cpus), unix.Setpriority(unix.PRIO_PROCESS, id, nice))
+			if err != nil && !errors.Is(err, unix.ESRCH) {
+				t.Errorf("confine thread %d: %v", id, err)
+			}
+			done[id] = true
+		}
+	}
 }
 
 // pass waits for the duration d, during which the test expects no state changes.
