@@ -103,6 +103,7 @@ func TestAccess(t *testing.T) {
 // TestAccessFollowed checks that following an access log first returns the latest requests in sorted order,
 // and then each new request exactly once, until the service is removed.
 func TestAccessFollowed(t *testing.T) {
+	t.Parallel()
 	h := withNodes(t, `"shoal.http":"web.test"`)
 	*h.logs = *requestsOf(routedNodes, logEntry{1, at(9), "new"})
 	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://shoal/shoal/services/web/access?follow=1&tail=3", nil)

@@ -64,6 +64,7 @@ func TestDeploymentRetriesOnlyFailedJobs(t *testing.T) {
 }
 
 func TestPruneWaitsForCommand(t *testing.T) {
+	t.Parallel()
 	const web = `web: {image: "app:%d", deploy: {labels: {shoal.before: migrate}}}`
 	for name, c := range map[string]struct {
 		// settings are those of the service that is pruned, and of the service that is added.

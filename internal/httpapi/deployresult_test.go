@@ -120,6 +120,7 @@ func once[E deploy.Event](do func()) func(deploy.Event) {
 func appVersion(n int) string { return fmt.Sprintf("services: {web: {image: 'app:%d'}}", n) }
 
 func TestLaterDeploymentWins(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		later func(s shop) error
 		want  string
@@ -184,6 +185,7 @@ func TestRefusedDeploymentStopsNoOther(t *testing.T) {
 }
 
 func TestFailedCommandKeepsOldVersions(t *testing.T) {
+	t.Parallel()
 	file := func(n int) string {
 		return strings.ReplaceAll(`
 services:

@@ -22,6 +22,7 @@ type cli struct {
 
 // TestDocker shares one Docker engine between its subtests, because starting an engine takes several seconds.
 func TestDocker(t *testing.T) {
+	t.Parallel()
 	engine := "unix://" + testbed.StartEngine(t).EngineSocket()
 	t.Run("SwarmCommands", func(t *testing.T) { testSwarmCommands(t, &cli{newHarness(t, engine)}) })
 	t.Run("EngineCommands", func(t *testing.T) { testEngineCommands(t, &cli{newHarness(t, engine)}) })

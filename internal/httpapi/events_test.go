@@ -78,6 +78,7 @@ func engineEvent(id string, at time.Time) string {
 // TestEvents checks that the event stream contains new cluster events and engine events, and that it
 // continues when the engine becomes unavailable and returns.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	say, gone := make(chan string), make(chan struct{})
 	e := newFakeEngine(t, "1.52", "1.44", func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()

@@ -169,6 +169,7 @@ func TestContentType(t *testing.T) {
 }
 
 func TestNotAManager(t *testing.T) {
+	t.Parallel()
 	h := newHarness(t, noEngine)
 	for _, c := range []struct {
 		name   string

@@ -13,6 +13,7 @@ import (
 // TestRemovedCertificateIsExplained checks that a client whose certificate was removed gets an explanation
 // instead of a TLS error, and that the rejection is recorded in the audit log.
 func TestRemovedCertificateIsExplained(t *testing.T) {
+	t.Parallel()
 	h := newHarness(t, noEngine)
 	h.found()
 	refusals := &journal{}

@@ -433,6 +433,7 @@ func (b begun) WriteHeader(status int) {
 // TestStreamsEndWithRights checks that removing permissions from a role closes the open streams that need
 // those permissions.
 func TestStreamsEndWithRights(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	r := httptest.NewRequestWithContext(withCaller(t.Context(), administrator()), "GET", "/events", nil)
 	r.Header.Set("Authorization", "Bearer "+w.token(api.TokenRequest{Name: "a", Role: "own"}))
@@ -456,6 +457,7 @@ func TestStreamsEndWithRights(t *testing.T) {
 
 // TestLogsSayWhyTheyEnd checks that a followed log ends with an error message when the client's token is removed.
 func TestLogsSayWhyTheyEnd(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	r := httptest.NewRequestWithContext(withCaller(t.Context(), administrator()), "GET", "/services/shop/logs?follow=1&stdout=1&stderr=1&details=1", nil)
 	r.Header.Set("Authorization", "Bearer "+w.token(api.TokenRequest{Name: "reader", Role: access.View}))

@@ -13,6 +13,7 @@ import (
 
 // TestServeEndsWithAStreamOpen checks that an endless stream does not prevent the daemon from stopping.
 func TestServeEndsWithAStreamOpen(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "api.sock")
 	l, err := net.Listen("unix", path)
 	if err != nil {

@@ -254,6 +254,7 @@ func TestRemovedServiceEndsItsLog(t *testing.T) {
 // TestStreamsEndWithTheManager checks that streams are closed when the manager is demoted, because a worker
 // cannot check the permissions of its clients.
 func TestStreamsEndWithTheManager(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	token := w.token(api.TokenRequest{Name: "reader", Role: access.View})
 	o := w.open(t, "events", token, "GET", serve(t, w.handler)+"/events", nil)
@@ -271,6 +272,7 @@ func TestStreamsEndWithTheManager(t *testing.T) {
 // TestEventsFollowTheRole checks that each event is sent only to clients that may see the event's object at
 // the time of the event. A client that may no longer see any events is told why.
 func TestEventsFollowTheRole(t *testing.T) {
+	t.Parallel()
 	say := make(chan string)
 	e := newFakeEngine(t, "1.50", "1.24", func(w http.ResponseWriter, r *http.Request) {
 		for _ = http.NewResponseController(w).Flush(); ; _ = http.NewResponseController(w).Flush() {
@@ -340,6 +342,7 @@ func TestEventsFollowTheRole(t *testing.T) {
 // TestAttachedConnectionsEnd checks that losing access also closes a hijacked connection that the API has
 // passed through to the Docker engine.
 func TestAttachedConnectionsEnd(t *testing.T) {
+	t.Parallel()
 	e := newFakeEngine(t, "1.50", "1.24", func(w http.ResponseWriter, _ *http.Request) {
 		conn, buf, err := http.NewResponseController(w).Hijack()
 		if err != nil {
