@@ -166,6 +166,9 @@ func newBed(t testing.TB, n int) *bed {
 // newBedOf starts a simulated cluster whose clients use the given IP version.
 func newBedOf(t testing.TB, v version, n int) *bed {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a process for each node, which takes seconds")
+	}
 	b := &bed{version: v, t: t, client: nettest.NewNS(t), networks: map[string]*api.Network{}, services: map[string]*api.Endpoint{}}
 	nettest.Switch(t, "lan")
 	b.client.Plug("lan", "client", netip.MustParsePrefix(clientAddr+"/24"), 1500)

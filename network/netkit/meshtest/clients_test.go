@@ -14,12 +14,15 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/network/netkit/nettest"
 )
 
 // TestAllowFrom checks that a task with the allow-from label accepts connections only from the services
 // listed in the label, whether they are on the same node or another node, and whichever address they connect
 // to.
-func TestAllowFrom(t *testing.T) {
+func TestAllowFrom(t *testing.T) { nettest.Parallel(t, testAllowFrom) }
+
+func testAllowFrom(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { allowFrom(t, func(*api.Network) {}) })
 	t.Run("encrypted", func(t *testing.T) { allowFrom(t, encrypted) })
 }

@@ -24,6 +24,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 	"shoal/network/overlay"
 	"shoal/network/plugin"
 )
@@ -202,7 +203,9 @@ func (e *engine) importBusybox() {
 
 // TestEngine attaches real containers to cluster networks through a real Docker engine, restarts the network
 // driver and the engine while the containers run, and removes everything.
-func TestEngine(t *testing.T) {
+func TestEngine(t *testing.T) { nettest.Parallel(t, testEngine) }
+
+func testEngine(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a Docker engine")
 	}

@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/network/netkit/nettest"
 )
 
 // TestExtensionHeaders checks that IPv6 packets with a routing header are dropped wherever that header
 // appears among the extension headers. Packets with other extension headers pass.
-func TestExtensionHeaders(t *testing.T) {
+func TestExtensionHeaders(t *testing.T) { nettest.Parallel(t, testExtensionHeaders) }
+
+func testExtensionHeaders(t *testing.T) {
 	h := newHostOf(t, ipv6)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
 	from, to := h.run("a", "10.1.0.7/24"), h.run("a", "10.1.0.8/24")

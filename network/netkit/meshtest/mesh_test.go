@@ -427,7 +427,9 @@ func (h *host) silent(from place, proto, addr string) {
 	}
 }
 
-func TestIsolation(t *testing.T) {
+func TestIsolation(t *testing.T) { nettest.Parallel(t, testIsolation) }
+
+func testIsolation(t *testing.T) {
 	h := newHost(t)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
 	h.network("b", "10.2.0.0/24", func(*api.Network) {})

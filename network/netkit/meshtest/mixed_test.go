@@ -20,7 +20,9 @@ import (
 )
 
 // TestMixedVersions covers an IPv6-only node that joins two nodes that use IPv4, and then leaves again.
-func TestMixedVersions(t *testing.T) {
+func TestMixedVersions(t *testing.T) { nettest.Parallel(t, testMixedVersions) }
+
+func testMixedVersions(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { mixed(t, ingress, 1430) })
 	t.Run("encrypted", func(t *testing.T) { mixed(t, func(n *api.Network) { ingress(n); encrypted(n) }, 1350) })
 }
@@ -120,6 +122,10 @@ func mixed(t *testing.T, kind func(*api.Network), mtu int) {
 // peer's IP address, even directly after a packet for a peer with the other IP version. Checking only that
 // traffic flows would not detect the bug, because WireGuard retries a lost handshake.
 func TestWireGuardPeersOfBothVersions(t *testing.T) {
+	nettest.Parallel(t, testWireGuardPeersOfBothVersions)
+}
+
+func testWireGuardPeersOfBothVersions(t *testing.T) {
 	ns := nettest.NewNS(t)
 	ns.Must(func() error { return sh("ip -6 route add local fd00::/16 dev lo") })
 	key := func() wireguard.Key {

@@ -15,12 +15,15 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/network/netkit/nettest"
 )
 
 func plain(*api.Network) {}
 
 // TestBetweenNodes checks which traffic from a task on one node to tasks on another node must be blocked.
-func TestBetweenNodes(t *testing.T) {
+func TestBetweenNodes(t *testing.T) { nettest.Parallel(t, testBetweenNodes) }
+
+func testBetweenNodes(t *testing.T) {
 	b := newBed(t, 3)
 	b.network("ing", "10.0.0.0/24", ingress)
 	b.network("a", "10.1.0.0/24", plain)
@@ -147,7 +150,9 @@ func dialAs(from place, as, to string) (net.Conn, error) {
 }
 
 // TestPeersChange covers nodes that join, leave and change their IP address.
-func TestPeersChange(t *testing.T) {
+func TestPeersChange(t *testing.T) { nettest.Parallel(t, testPeersChange) }
+
+func testPeersChange(t *testing.T) {
 	b := newBed(t, 3)
 	b.network("ing", "10.0.0.0/24", ingress)
 	for i, n := range b.nodes {
@@ -211,7 +216,9 @@ func TestPeersChange(t *testing.T) {
 
 // TestTwoBeds runs two clusters on the same physical network, with identical networks, tasks and VXLAN
 // network identifier (VNI).
-func TestTwoBeds(t *testing.T) {
+func TestTwoBeds(t *testing.T) { nettest.Parallel(t, testTwoBeds) }
+
+func testTwoBeds(t *testing.T) {
 	b := newBed(t, 2)
 	other := &bed{t: t, client: b.client, networks: b.networks, services: map[string]*api.Endpoint{}}
 	for i := range 2 {
@@ -242,7 +249,9 @@ func TestTwoBeds(t *testing.T) {
 
 // TestLarge transfers data that does not fit into one packet, in both directions and through each node. The
 // sizes are close to the MTU of the tunnel and the MTU of the physical network.
-func TestLarge(t *testing.T) {
+func TestLarge(t *testing.T) { nettest.Parallel(t, testLarge) }
+
+func testLarge(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { large(t, ingress, 1450) })
 	t.Run("encrypted", func(t *testing.T) {
 		large(t, func(n *api.Network) { ingress(n); encrypted(n) }, 1370)
@@ -309,8 +318,11 @@ func large(t *testing.T, kind func(*api.Network), mtu int) {
 				}
 				buf := make([]byte, 1<<16)
 				answered := false
-				for try := 0; try < 3 && !answered; try++ { // retry, because the first packet may only make the sender learn the path MTU
-					_ = u.SetDeadline(time.Now().Add(patient / 5))
+				// Retry, because the first packet may only make the sender learn the path MTU. A late answer
+				// to the first packet is read by the second try.
+				waits := []time.Duration{silence, patient / 5, patient / 2}
+				for try := 0; try < len(waits) && !answered; try++ {
+					_ = u.SetDeadline(time.Now().Add(waits[try]))
 					_, _ = u.Write(data[:size])
 					n, err := u.Read(buf)
 					answered = err == nil && n == size

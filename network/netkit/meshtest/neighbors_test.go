@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/network/netkit/nettest"
 )
 
 // TestNeighborDiscovery checks that packets that bypass connection tracking, such as IPv6 neighbor discovery,
 // also cannot leave their network.
-func TestNeighborDiscovery(t *testing.T) {
+func TestNeighborDiscovery(t *testing.T) { nettest.Parallel(t, testNeighborDiscovery) }
+
+func testNeighborDiscovery(t *testing.T) {
 	h := newHostOf(t, ipv6)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
 	h.network("b", "10.2.0.0/24", func(*api.Network) {})

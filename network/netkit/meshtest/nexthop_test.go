@@ -6,13 +6,16 @@ import (
 	"time"
 
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestNextHopReturnsWithCarrier checks that a container's IPv6 next hop is restored as soon as its interface
 // has a carrier again. Older kernels, such as 5.10, remove the neighbor proxy entries of an interface that
 // loses its carrier. The container must not have to wait for the periodic repair, which takes up to 30
 // seconds.
-func TestNextHopReturnsWithCarrier(t *testing.T) {
+func TestNextHopReturnsWithCarrier(t *testing.T) { nettest.Parallel(t, testNextHopReturnsWithCarrier) }
+
+func testNextHopReturnsWithCarrier(t *testing.T) {
 	b := newBedOf(t, ipv6, 1)
 	b.network("ing", "10.0.0.0/24", ingress)
 	n := b.nodes[0]

@@ -13,13 +13,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/network/netkit/nettest"
 )
 
 // TestOnePort covers a client that uses the same source port to connect to all nodes at once, as an external
 // load balancer does. All nodes forward the traffic to the same task. The task must see separate, independent
 // connections with the client's IP address, and each datagram must be answered by the node that it was sent
 // to.
-func TestOnePort(t *testing.T) {
+func TestOnePort(t *testing.T) { nettest.Parallel(t, testOnePort) }
+
+func testOnePort(t *testing.T) {
 	b := newBed(t, 4)
 	b.network("ing", "10.0.0.0/24", ingress)
 	home := b.nodes[2]

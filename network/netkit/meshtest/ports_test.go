@@ -40,7 +40,9 @@ func hostPort(t *testing.T, v version) {
 
 // TestDaemonPorts checks that containers cannot reach the shoal daemon's port on any node, but can reach
 // other ports on the same hosts.
-func TestDaemonPorts(t *testing.T) {
+func TestDaemonPorts(t *testing.T) { nettest.Parallel(t, testDaemonPorts) }
+
+func testDaemonPorts(t *testing.T) {
 	h := newHost(t)
 	h.network("a", "10.1.0.0/24", func(*api.Network) {})
 	a := h.run("a", "10.1.0.7/24")
@@ -73,7 +75,9 @@ func TestDaemonPorts(t *testing.T) {
 // TestPublishedNamesPort checks that a service that publishes port 53 receives the traffic that is sent to
 // this host's IP addresses. The service must not intercept the DNS queries of containers, or the host's
 // queries to its own DNS server, whether or not the service has tasks.
-func TestPublishedNamesPort(t *testing.T) {
+func TestPublishedNamesPort(t *testing.T) { nettest.Parallel(t, testPublishedNamesPort) }
+
+func testPublishedNamesPort(t *testing.T) {
 	h := newHost(t)
 	h.network("ing", "10.0.0.0/24", ingress)
 	web, other := h.run("ing", "10.0.0.7/24"), h.run("ing", "10.0.0.9/24")
@@ -140,7 +144,9 @@ func TestDaemonsPort(t *testing.T) {
 
 // TestSmallMTU covers an MTU between nodes that is too small for IPv6. IPv6 clients are then served only by
 // tasks on the node that they connect to, and are refused if that node has no tasks.
-func TestSmallMTU(t *testing.T) {
+func TestSmallMTU(t *testing.T) { nettest.Parallel(t, testSmallMTU) }
+
+func testSmallMTU(t *testing.T) {
 	b := newBedOf(t, ipv6, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
 	one, two := b.nodes[0], b.nodes[1]

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // dialAsRouter connects with the firewall mark that the built-in reverse proxy sets on its sockets.
@@ -48,7 +49,9 @@ func (n *node) tracksRouter() (found bool) {
 // TestRouterAddress checks that tasks see connections from every node's reverse proxy as coming from one IP
 // address range, including tasks that allow no clients. The proxy's connections must survive a restart of the
 // daemons, and no other client may appear to come from that range.
-func TestRouterAddress(t *testing.T) {
+func TestRouterAddress(t *testing.T) { nettest.Parallel(t, testRouterAddress) }
+
+func testRouterAddress(t *testing.T) {
 	for name, kind := range map[string]func(*api.Network){
 		"plain":     ingress,
 		"encrypted": func(n *api.Network) { ingress(n); encrypted(n) },

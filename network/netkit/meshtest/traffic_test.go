@@ -114,7 +114,9 @@ func trafficCounts(t *testing.T, v version) {
 
 // TestTrafficOfNodes checks that a connection is counted only by the node through which the client entered
 // the cluster.
-func TestTrafficOfNodes(t *testing.T) {
+func TestTrafficOfNodes(t *testing.T) { nettest.Parallel(t, testTrafficOfNodes) }
+
+func testTrafficOfNodes(t *testing.T) {
 	b := newBed(t, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
 	b.run(b.nodes[1], "ing", "10.0.0.12/24", "web")

@@ -10,11 +10,14 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/network/netkit/nettest"
 )
 
 // TestUnlistedClients checks that tasks on the ingress network can connect to published ports, including on
 // nodes that have not been told about these tasks and have no route to them.
-func TestUnlistedClients(t *testing.T) {
+func TestUnlistedClients(t *testing.T) { nettest.Parallel(t, testUnlistedClients) }
+
+func testUnlistedClients(t *testing.T) {
 	for name, filter := range map[string]int{"no reverse path check": 0, "strict": 1, "loose": 2} {
 		t.Run(name, func(t *testing.T) { unlistedClients(t, ingress, filter) })
 	}
@@ -67,7 +70,9 @@ func unlistedClients(t *testing.T, kind func(*api.Network), filter int) {
 // TestFalseSenders checks that a node drops tunnel packets with a spoofed source address. Another node must
 // not use the IP address of one of the receiving node's own tasks, or an unknown IP address in a network in
 // which every task has a route.
-func TestFalseSenders(t *testing.T) {
+func TestFalseSenders(t *testing.T) { nettest.Parallel(t, testFalseSenders) }
+
+func testFalseSenders(t *testing.T) {
 	b := newBed(t, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
 	b.network("a", "10.1.0.0/24", plain)
@@ -113,7 +118,9 @@ func TestFalseSenders(t *testing.T) {
 // TestRouteOfClient checks that a client's connections stay open while the node of the server task learns
 // about the client and then forgets the client again. This must hold whichever side sends first, and across
 // restarts of that node's daemon.
-func TestRouteOfClient(t *testing.T) {
+func TestRouteOfClient(t *testing.T) { nettest.Parallel(t, testRouteOfClient) }
+
+func testRouteOfClient(t *testing.T) {
 	b := newBed(t, 2)
 	b.network("ing", "10.0.0.0/24", ingress)
 	one, two := b.nodes[0], b.nodes[1]

@@ -9,6 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // The tests are written with IPv4 addresses. When a test runs with IPv6, each IPv4 address is translated to
@@ -22,10 +23,12 @@ const (
 	ipv6 version = true
 )
 
-// eachVersion runs a test once with IPv4 and once with IPv6.
+// eachVersion runs a top-level test once with IPv4 and once with IPv6, in parallel with other tests.
 func eachVersion(t *testing.T, test func(t *testing.T, v version)) {
-	t.Run("IPv4", func(t *testing.T) { test(t, ipv4) })
-	t.Run("IPv6", func(t *testing.T) { test(t, ipv6) })
+	nettest.Parallel(t, func(t *testing.T) {
+		t.Run("IPv4", func(t *testing.T) { test(t, ipv4) })
+		t.Run("IPv6", func(t *testing.T) { test(t, ipv6) })
+	})
 }
 
 var (

@@ -134,7 +134,9 @@ func raw(addr string) string { return string(netip.MustParseAddr(addr).AsSlice()
 
 // TestEncrypted captures the traffic between nodes while tasks communicate on an encrypted network and on an
 // unencrypted network.
-func TestEncrypted(t *testing.T) {
+func TestEncrypted(t *testing.T) { nettest.Parallel(t, testEncrypted) }
+
+func testEncrypted(t *testing.T) {
 	b := newClosedBed(t, 3)
 	b.network("open", "10.4.0.0/24", plain)
 	b.network("closed", "10.5.0.0/24", encrypted)
@@ -253,7 +255,9 @@ func TestEncrypted(t *testing.T) {
 
 // TestEncryptedFailsClosed removes parts of the encrypted tunnel while the node's process is suspended and
 // therefore cannot repair the tunnel. No packet may leave the node unencrypted.
-func TestEncryptedFailsClosed(t *testing.T) {
+func TestEncryptedFailsClosed(t *testing.T) { nettest.Parallel(t, testEncryptedFailsClosed) }
+
+func testEncryptedFailsClosed(t *testing.T) {
 	b := newClosedBed(t, 2)
 	b.network("open", "10.4.0.0/24", plain)
 	b.network("closed", "10.5.0.0/24", encrypted)
@@ -316,7 +320,9 @@ func TestEncryptedFailsClosed(t *testing.T) {
 
 // TestEncryptedIsRemoved removes an encrypted network while its tasks are still sending packets, as happens
 // when tasks are slow to stop.
-func TestEncryptedIsRemoved(t *testing.T) {
+func TestEncryptedIsRemoved(t *testing.T) { nettest.Parallel(t, testEncryptedIsRemoved) }
+
+func testEncryptedIsRemoved(t *testing.T) {
 	t.Run("the only one", func(t *testing.T) { removeEncrypted(t, false) })
 	t.Run("one of two", func(t *testing.T) { removeEncrypted(t, true) })
 }
@@ -382,7 +388,9 @@ func removeEncrypted(t *testing.T, another bool) {
 }
 
 // serving is a shell command that lists the userspace WireGuard processes of the host on which the command runs.
-const serving = "for p in $(pgrep -x -f '.*exe " + wireguardCommand + " " + netkit.WireGuard + "'); do [ $(readlink /proc/$p/ns/net) != $(readlink /proc/self/ns/net) ] || echo $p; done"
+// The process of another test may exit meanwhile, and then has no network namespace.
+const serving = "for p in $(pgrep -x -f '.*exe " + wireguardCommand + " " + netkit.WireGuard + "'); " +
+	`do [ "$(readlink /proc/$p/ns/net)" != "$(readlink /proc/self/ns/net)" ] || echo $p; done`
 
 // served returns the PID of the userspace process that runs the node's WireGuard device. It skips the test if
 // the kernel implements WireGuard.
@@ -502,7 +510,9 @@ func chat(t *testing.T, from *task, to *task, port int) *chatter {
 const losable = 500
 
 // TestKeysRotate rotates the WireGuard keys and restarts a node's process while traffic is flowing.
-func TestKeysRotate(t *testing.T) {
+func TestKeysRotate(t *testing.T) { nettest.Parallel(t, testKeysRotate) }
+
+func testKeysRotate(t *testing.T) {
 	b := newClosedBed(t, 3)
 	b.network("closed", "10.5.0.0/24", encrypted)
 	b.network("open", "10.4.0.0/24", plain)
