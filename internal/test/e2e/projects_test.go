@@ -16,34 +16,25 @@ import (
 // projectsAtOnce is how many Compose projects run at the same time. Each waits for much of its time.
 const projectsAtOnce = 3
 
-// TestComposeProjects runs projects that are written for "docker compose up" on two hosts, from folders that the hosts
-// cannot see. Each project must serve, get a changed file, and keep its data. SHOAL_ALL_PROJECTS=1 runs all projects.
-func TestComposeProjects(t *testing.T) {
-	t.Parallel()
+// runComposeProjects runs projects that are written for "docker compose up" on a cluster that has the images of debian,
+// from folders that the hosts cannot see. Each project must serve, get a changed file, and keep its data.
+// SHOAL_ALL_PROJECTS=1 runs all projects.
+func runComposeProjects(t *testing.T, bed *testbed.Bed, debian testbed.Debian) {
 	all := os.Getenv("SHOAL_ALL_PROJECTS") != ""
-	debian, err := testbed.MakeDebian(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
 	var apps testbed.Apps
 	if all {
+		var err error
 		if apps, err = testbed.MakeApps(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-	}
-	bed := testbed.Start(t, 2, testbed.WithoutImages())
-	imports, ctx := errgroup.WithContext(t.Context())
-	for _, h := range bed.Hosts() {
-		imports.Go(func() error { return debian.Import(ctx, h) })
-		if all {
+		imports, ctx := errgroup.WithContext(t.Context())
+		for _, h := range bed.Hosts() {
 			imports.Go(func() error { return apps.Import(ctx, h) })
 		}
+		if err := imports.Wait(); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err := imports.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	testbed.Must(t, bed.Host(0).Shoal("swarm", "init"))
-	join(t, bed.Host(0), bed.Host(1), "worker")
 
 	// Parallel subtests would queue behind all other tests, and keep the hosts up until then.
 	var runs errgroup.Group

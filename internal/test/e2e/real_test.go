@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +21,8 @@ import (
 
 // TestRealSoftware deploys stacks of nginx, redis and postgres on two hosts,
 // and uses them with their own clients: from outside through published ports,
-// and from tasks on the other host.
+// and from tasks on the other host. The Compose projects run on the same hosts,
+// because importing the images is expensive.
 func TestRealSoftware(t *testing.T) {
 	t.Parallel()
 	debian, err := testbed.MakeDebian(t.Context())
@@ -40,22 +42,41 @@ func TestRealSoftware(t *testing.T) {
 	join(t, m, w, "worker")
 	testbed.Must(t, m.Shoal("node", "update", "--label-add", "disk=ssd", w.Name))
 
-	r := real{stack: stack{dir: t.TempDir(), m: m}, bed: bed, debian: debian}
+	r := real{stack: stack{dir: t.TempDir(), m: m}, bed: bed, debian: debian, size: checkSize}
+	if os.Getenv(soakEnv) != "" {
+		r.size = measureSize
+	}
 	files, err := filepath.Glob("testdata/real/*")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
+	placeholders := strings.NewReplacer("@REQUESTS@", strconv.Itoa(r.size.redisRequests), "@SECONDS@", strconv.Itoa(r.size.pgbenchSeconds))
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.write(t, filepath.Base(file), string(text))
+		r.write(t, filepath.Base(file), placeholders.Replace(string(text)))
 	}
 	r.write(t, "password", password)
-	t.Run("Web", r.web)
-	t.Run("Cache", r.cache)
-	t.Run("Database", r.database)
+	subtestsAtOnce(t, map[string]func(*testing.T){
+		"Stacks": func(t *testing.T) {
+			t.Run("Web", r.web)
+			t.Run("Cache", r.cache)
+			t.Run("Database", r.database)
+		},
+		"Projects": func(t *testing.T) { runComposeProjects(t, bed, debian) },
+	})
+}
+
+// subtestsAtOnce runs subtests at the same time, and waits for them. Subtests that call t.Parallel would instead queue
+// behind all other tests, and keep the hosts up until then.
+func subtestsAtOnce(t *testing.T, subtests map[string]func(*testing.T)) {
+	var all sync.WaitGroup
+	for name, test := range subtests {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
 }
 
 const password = "correct horse"
@@ -65,7 +86,23 @@ type real struct {
 	stack
 	bed    *testbed.Bed
 	debian testbed.Debian
+	size   clientLoad
 }
+
+// clientLoad is how much work the servers' own benchmark clients do.
+type clientLoad struct {
+	redisRequests, pgbenchSeconds int
+	// wrkScript is a Lua script for wrk.
+	wrkScript string
+}
+
+var (
+	// checkSize shows that the clients work, without keeping the processors busy. Each of wrk's connections
+	// pauses for 40 ms between requests.
+	checkSize = clientLoad{redisRequests: 1000, pgbenchSeconds: 1, wrkScript: "function delay() return 40 end\n"}
+	// measureSize is for the results in docs/measurements.md.
+	measureSize = clientLoad{redisRequests: 20000, pgbenchSeconds: 3}
+)
 
 // outside runs a client program on a host that is in no swarm.
 func (r real) outside(t *testing.T, argv ...string) string {
@@ -137,11 +174,13 @@ func (r real) web(t *testing.T) {
 	}
 
 	before := r.tasksOf(t, "web_proxy")
+	r.write(t, "wrk.lua", r.size.wrkScript)
+	wrk := r.debian.CommandWith(r.dir, "wrk", "--script", filepath.Join(r.dir, "wrk.lua"), "--timeout", "60s", "-t", "1", "-c", "8", "-d", "10s", url(r.m, "8080"))
 	asked := make(chan string, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		res := r.bed.Client().Run(ctx, r.debian.Command("wrk", "--timeout", "60s", "-t", "1", "-c", "8", "-d", "10s", url(r.m, "8080"))...)
+		res := r.bed.Client().Run(ctx, wrk...)
 		asked <- res.Stdout + res.Stderr
 	}()
 	deploy("second")
@@ -171,15 +210,15 @@ func (r real) tasksOf(t *testing.T, service string) map[string]string { return i
 
 // cache checks that redis keeps its data when its password changes, which creates a new version of a secret.
 func (r real) cache(t *testing.T) {
-	r.deploy(t, 0, "cache.yml", "cache")
+	r.deploy(t, 0, "cache.yml", "sessions")
 	for _, op := range []string{"SET", "GET", "INCR"} {
-		rate(t, "redis between hosts, "+op, r.output(t, "cache_bench"), `"`+op+`","([\d.]+)"`)
+		rate(t, "redis between hosts, "+op, r.output(t, "sessions_bench"), `"`+op+`","([\d.]+)"`)
 	}
 	cli := func(pass string, args ...string) string {
 		t.Helper()
 		return r.outside(t, append([]string{"redis-cli", "-h", r.m.IP.String(), "--no-auth-warning", "-a", pass}, args...)...)
 	}
-	out := r.outside(t, "redis-benchmark", "-h", r.m.IP.String(), "-a", password, "-t", "set", "-n", "10000", "-c", "10", "--csv")
+	out := r.outside(t, "redis-benchmark", "-h", r.m.IP.String(), "-a", password, "-t", "set", "-n", strconv.Itoa(r.size.redisRequests/2), "-c", "10", "--csv")
 	rate(t, "redis through a published port", out, `"SET","([\d.]+)"`)
 	if got := cli(password, "set", "kept", "yes"); got != "OK\n" {
 		t.Fatalf("set: %q", got)
@@ -187,12 +226,12 @@ func (r real) cache(t *testing.T) {
 
 	r.write(t, "password", "another")
 	defer r.write(t, "password", password)
-	contains(t, r.deploy(t, 0, "cache.yml", "cache"), "Updating secret cache_password to version 2")
+	contains(t, r.deploy(t, 0, "cache.yml", "sessions"), "Updating secret sessions_password to version 2")
 	if got := cli("another", "get", "kept"); got != "yes\n" {
 		t.Errorf("after the password changed: %q", got)
 	}
 	contains(t, cli(password, "get", "kept"), "NOAUTH")
-	testbed.Must(t, r.m.Shoal("stack", "rm", "cache"))
+	testbed.Must(t, r.m.Shoal("stack", "rm", "sessions"))
 }
 
 // database runs pgbench, which creates its tables and then uses them from the other host. The data must

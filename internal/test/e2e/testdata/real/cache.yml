@@ -19,7 +19,7 @@ services:
       update_config: {order: stop-first, monitor: 500ms}
   bench:
     image: 127.0.0.1:9/redis
-    command: [sh, -c, 'redis-benchmark -h redis -a "$$(cat /run/secrets/password)" -t set,get,incr -n 20000 -c 20 --csv']
+    command: [sh, -c, 'redis-benchmark -h redis -a "$$(cat /run/secrets/password)" -t set,get,incr -n @REQUESTS@ -c 20 --csv']
     secrets: [password]
     depends_on: {redis: {condition: service_healthy}}
     deploy:
