@@ -26,12 +26,12 @@ func (b *netBed) allowFrom(t *testing.T) {
 		}
 		questions = append(questions, webapp.Question{"get", "http://both/"})
 		testbed.Eventually(t, patience, func() error {
-			for _, p := range b.spots[client] {
-				answers, err := p.talk(t, questions...)
-				if err != nil {
-					return err
-				}
-				for i, r := range answers {
+			replies, err := talkFromAll(t, b.spots[client], questions...)
+			if err != nil {
+				return err
+			}
+			for j, p := range b.spots[client] {
+				for i, r := range replies[j] {
 					if (r.Error == "") != want {
 						return fmt.Errorf("%s on %s, %v: %q", client, p.host.Name, questions[i], r.Error)
 					}

@@ -119,13 +119,7 @@ func TestNetworksGrow(t *testing.T) {
 		for _, p := range b.spots["db"] {
 			questions = append(questions, webapp.Question{"get", "http://" + p.addrs["other"] + "/"}, webapp.Question{"ask", p.addrs["other"] + ":80", "hello"})
 		}
-		for _, p := range []spot{web[0], web[5]} { // test from only two tasks, because each dropped packet costs a timeout
-			for i, r := range p.must(t, questions...) {
-				if r.Error == "" {
-					t.Errorf("%v is reached from %v: %+v", questions[i], p.addrs, r.Report)
-				}
-			}
-		}
+		allBlocked(t, []spot{web[0], web[5]}, questions...)
 		liar, target := early[0], web[5]
 		to := target.addrs["front"] + ":80"
 		liar.must(t, webapp.Question{"spoof", web[3].addrs["front"], to, "as another task"},

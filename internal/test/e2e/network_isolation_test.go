@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"shoal/internal/test/testbed"
@@ -32,11 +33,7 @@ func (b *netBed) isolation(t *testing.T) {
 			webapp.Question{"ask", h.IP.String() + ":4789", "hello"})
 	}
 	questions = append(questions, webapp.Question{"dial", "169.254.1.1:2377"}, webapp.Question{"dial", "127.0.0.1:2377"}, webapp.Question{"dial", asker.addrs["front"] + ":2377"})
-	for i, r := range asker.must(t, questions...) {
-		if r.Error == "" {
-			t.Errorf("%v is reached: %+v", questions[i], r.Report)
-		}
-	}
+	allBlocked(t, []spot{asker}, questions...)
 
 	// Tasks must be unreachable at their own IP addresses from the engine's default bridge network and from
 	// outside the cluster.
@@ -44,19 +41,19 @@ func (b *netBed) isolation(t *testing.T) {
 	plain := spot{host: b.h, id: inspect(t, b.h, "plain").ID}
 	testbed.Must(t, b.bed.Client().Run(t.Context(), "ip", "route", "add", "10.0.0.0/16", "via", b.h.IP.String()))
 	questions = nil
+	var fromOutside sync.WaitGroup
 	for _, p := range slices.Concat(web, db) {
 		for _, addr := range p.addrs {
 			questions = append(questions, webapp.Question{"get", "http://" + addr + "/"})
-			if err := reach(b.bed.Client(), net.JoinHostPort(addr, "80")); err == nil {
-				t.Errorf("from outside, %s answers", addr)
-			}
+			fromOutside.Go(func() {
+				if err := reach(b.bed.Client(), net.JoinHostPort(addr, "80")); err == nil {
+					t.Errorf("from outside, %s answers", addr)
+				}
+			})
 		}
 	}
-	for i, r := range plain.must(t, questions...) {
-		if r.Error == "" {
-			t.Errorf("a container of the engine's own network reaches %v", questions[i])
-		}
-	}
+	fromOutside.Wait()
+	allBlocked(t, []spot{plain}, questions...)
 	testbed.Must(t, b.h.EngineDocker("rm", "-f", "plain"))
 	testbed.Must(t, b.bed.Client().Run(t.Context(), "ip", "route", "del", "10.0.0.0/16"))
 	b.spoofed(t)

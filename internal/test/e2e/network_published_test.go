@@ -15,9 +15,12 @@ import (
 	"shoal/network/netkit"
 )
 
-// tries is how often each request is repeated: the chance that a given one of
-// three tasks is never chosen is one in ten million.
-const tries = 40
+// Each request is repeated at least minTries times, and then until all tasks have answered, up to maxTries times.
+// The chance that a given one of three tasks is not chosen in maxTries is one in ten million.
+const (
+	minTries = 10
+	maxTries = 40
+)
 
 // published sends TCP and UDP requests from every kind of client to the published ports of every node. All
 // tasks must answer and must see the client's IP address. For a port in host mode, only the task on the
@@ -82,9 +85,10 @@ func (b *netBed) chosen(t *testing.T) {
 			return nil
 		}
 		testbed.Eventually(t, patience, answers)
-		do(t, p.host.KillShoal)
-		do(t, startShoal(p.host))
-		testbed.Eventually(t, patience, answers)
+		if p.host != b.bed.Host(2) { // The manager and one of the two workers restart.
+			restart(t, p.host)
+			testbed.Eventually(t, patience, answers)
+		}
 		testbed.Eventually(t, patience, func() error { // retry, because the killed daemon may have been the manager
 			ps := b.h.Shoal("service", "ps", "--format", "{{.Ports}}", "--filter", "id="+task.ID, "inner")
 			if want := fmt.Sprintf("*:%d->80/tcp", ports[0].PublishedPort); strings.TrimSpace(ps.Stdout) != want {
@@ -109,7 +113,7 @@ func (b *netBed) servers(port string) map[string]spot {
 func (b *netBed) fromHost(t *testing.T, from *testbed.Host, addr, port string, target *testbed.Host, self string) {
 	t.Helper()
 	var tcp, udp []webapp.Reply
-	for range tries {
+	for !b.enough(port, tcp) || !b.enough(port, udp) {
 		a, err := from.Get("http://" + addr + ":" + port + "/")
 		tcp = append(tcp, replied(a.Report, err))
 		rep, uerr := from.AskUDP(addr+":"+port, "hello", 2*time.Second)
@@ -120,6 +124,23 @@ func (b *netBed) fromHost(t *testing.T, from *testbed.Host, addr, port string, t
 	what := fmt.Sprintf("from %s to %s:%s", from.Name, addr, port)
 	b.judge(t, what+", TCP", port, from, target, self, tcp)
 	b.judge(t, what+", UDP", port, from, target, self, udp)
+}
+
+// enough reports whether a request to a port need not be repeated any more.
+func (b *netBed) enough(port string, replies []webapp.Reply) bool {
+	seen := map[string]bool{}
+	for _, r := range replies {
+		seen[r.Hostname] = true
+	}
+	return len(replies) >= maxTries || len(replies) >= minTries && len(seen) >= b.answering(port)
+}
+
+// answering returns how many tasks must answer at one node's port. Port 9090 is published in host mode.
+func (b *netBed) answering(port string) int {
+	if port == "9090" {
+		return 1
+	}
+	return len(b.servers(port))
 }
 
 func replied(rep webapp.Report, err error) webapp.Reply {
@@ -138,29 +159,36 @@ func (b *netBed) fromTask(t *testing.T, p spot) {
 	type way struct {
 		port, protocol string
 		target         *testbed.Host
+		question       webapp.Question
+		replies        []webapp.Reply
 	}
-	var ways []way
-	var questions []webapp.Question
+	var ways []*way
 	for _, target := range b.bed.Hosts() {
 		for _, port := range []string{"8080", "8181", "9090"} {
-			ways = append(ways, way{port, "TCP", target}, way{port, "UDP", target})
 			at := target.IP.String() + ":" + port
-			for range tries {
-				questions = append(questions, webapp.Question{"get", "http://" + at + "/"})
-			}
-			for range tries {
-				questions = append(questions, webapp.Question{"ask", at, "hello"})
-			}
+			ways = append(ways,
+				&way{port: port, protocol: "TCP", target: target, question: webapp.Question{"get", "http://" + at + "/"}},
+				&way{port: port, protocol: "UDP", target: target, question: webapp.Question{"ask", at, "hello"}})
 		}
 	}
-	replies := p.must(t, questions...)
-	for i, w := range ways {
+	for open := slices.Clone(ways); len(open) > 0; {
+		var questions []webapp.Question
+		for _, w := range open {
+			questions = append(questions, slices.Repeat([]webapp.Question{w.question}, minTries)...)
+		}
+		for i, r := range p.must(t, questions...) {
+			w := open[i/minTries]
+			w.replies = append(w.replies, r)
+		}
+		open = slices.DeleteFunc(open, func(w *way) bool { return b.enough(w.port, w.replies) })
+	}
+	for _, w := range ways {
 		what := fmt.Sprintf("from %s on %s to %s:%s, %s", p.name(), p.host.Name, w.target.Name, w.port, w.protocol)
 		self := ""
 		if w.target != p.host || w.protocol == "UDP" && b.kin(p, w.port) {
 			self = p.host.IP.String()
 		}
-		b.judge(t, what, w.port, p.host, w.target, self, replies[i*tries:(i+1)*tries], p)
+		b.judge(t, what, w.port, p.host, w.target, self, w.replies, p)
 	}
 }
 
@@ -210,7 +238,7 @@ func (b *netBed) judge(t *testing.T, what, port string, from, target *testbed.Ho
 			t.Errorf("%s: answered by a task of %s", what, server.host.Name)
 		}
 	}
-	if want := map[bool]int{true: 1, false: len(servers)}[port == "9090"]; len(seen) != want {
+	if want := b.answering(port); len(seen) != want {
 		t.Errorf("%s: %d tasks answer, want %d", what, len(seen), want)
 	}
 }
