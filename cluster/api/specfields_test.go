@@ -46,6 +46,9 @@ func checkFields(t *testing.T, path string, typ reflect.Type, described Fields) 
 
 func TestEffectOf(t *testing.T) {
 	for path, want := range map[string]Effect{
+		"TaskTemplate.ContainerSpec.Env[0]":                       Replaced,
+		"TaskTemplate.ContainerSpec.Command[0]":                   Replaced,
+		"TaskTemplate.ContainerSpec.Args[0]":                      Replaced,
 		"TaskTemplate.ContainerSpec.Ulimits[0].Name":              Replaced,
 		"TaskTemplate.ContainerSpec.Sysctls.net.ipv4.ip_forward":  Replaced,
 		"TaskTemplate.Placement.Preferences[0].Spread":            Moved,

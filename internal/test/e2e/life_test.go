@@ -12,12 +12,12 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestCreate checks that without --detach, "service create" waits and prints its progress. If the output is
-// not a terminal, the progress is printed line by line.
-func TestCreate(t *testing.T) {
+// TestCreateAndScale checks that without --detach, "service create" waits and prints its progress. If the output is
+// not a terminal, the progress is printed line by line. Then it scales the service.
+func TestCreateAndScale(t *testing.T) {
 	t.Parallel()
-	h, _ := node(t)
-	out := testbed.Must(t, h.Shoal("service", "create", "--name", "web", "--replicas", "2", "--update-monitor", "300ms",
+	h, outside := node(t)
+	out := testbed.Must(t, h.Shoal("service", "create", "--name", "web", "--replicas", "2", "--publish", "8080:80", "--update-monitor", "300ms",
 		"--no-resolve-image", "--label", "tier=front", "--container-label", "kind=test", "--env", "A=1", testbed.WebV1))
 	all := lines(out)
 	id := service(t, h, "web").ID
@@ -69,13 +69,11 @@ func TestCreate(t *testing.T) {
 			t.Errorf("environment: %v", c.Config.Env)
 		}
 	}
+	t.Run("scale", func(t *testing.T) { scaleUpAndDown(t, h, outside) })
 }
 
-// TestScale scales a service up and down. The remaining tasks must not be affected.
-func TestScale(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	create(t, h, "--name", "web", "--replicas", "2", "--publish", "8080:80", testbed.WebV1)
+// scaleUpAndDown scales the service "web", which has two replicas. The remaining tasks must not be affected.
+func scaleUpAndDown(t *testing.T, h, outside *testbed.Host) {
 	two := ids(t, h, "web")
 	out := testbed.Must(t, h.Shoal("service", "scale", "web=4"))
 	contains(t, out, "web scaled to 4", "overall progress: 4 out of 4 tasks")
@@ -114,12 +112,21 @@ func containers(t testing.TB, h *testbed.Host, label string) []string {
 	return lines(testbed.Must(t, h.EngineDocker("ps", "-aq", "--no-trunc", "--filter", "label="+label)))
 }
 
-// TestUpdate applies a series of service updates while requests are sent continuously. No request may fail.
+// checkedAtStart contains the flags of a service whose health check runs only until it has passed once. It suits
+// tests in which no task becomes unhealthy: tasks start sooner than with the flags in healthy, and cost nothing later.
+var checkedAtStart = []string{
+	"--health-cmd", "webapp healthcheck", "--health-interval", "1h", "--health-start-period", "1h", "--health-start-interval", "200ms",
+	"--env", "STOP_DELAY=200ms",
+}
+
+// TestUpdate applies a series of service updates and rollbacks while requests are sent continuously. No request may
+// fail. TestEveryField (service/control) checks for each single field whether a change replaces tasks.
 func TestUpdate(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
-	args := append([]string{"--name", "web", "--replicas", "2", "--publish", "8080:80"}, healthy...)
+	args := append([]string{"--name", "web", "--replicas", "2", "--publish", "8080:80"}, checkedAtStart...)
 	create(t, h, append(args, testbed.WebV1)...)
+	refused(t, h.Shoal("service", "rollback", "web"), "does not have a previous spec")
 
 	for _, c := range []struct {
 		what     string
@@ -127,16 +134,20 @@ func TestUpdate(t *testing.T) {
 		replaces bool
 		shows    func(swarm.ContainerSpec, swarm.Service) bool
 	}{
-		{"image", []string{"--image", testbed.WebV2}, true, func(c swarm.ContainerSpec, _ swarm.Service) bool { return c.Image == testbed.WebV2 }},
-		{"environment", []string{"--env-add", "SLOW=5ms"}, true, func(c swarm.ContainerSpec, _ swarm.Service) bool { return slices.Contains(c.Env, "SLOW=5ms") }},
-		{"command", []string{"--entrypoint", "/bin/busybox env B=2", "--args", "webapp"}, true, nil},
-		{"arguments", []string{"--args", "C=3 webapp"}, true, nil},
-		{"container label", []string{"--container-label-add", "a=b"}, true, func(c swarm.ContainerSpec, _ swarm.Service) bool { return c.Labels["a"] == "b" }},
+		{
+			"environment, command and container label",
+			[]string{"--env-add", "SLOW=5ms", "--entrypoint", "/bin/busybox env B=2", "--args", "C=3 webapp", "--container-label-add", "a=b"},
+			true,
+			func(c swarm.ContainerSpec, _ swarm.Service) bool {
+				return slices.Contains(c.Env, "SLOW=5ms") && c.Labels["a"] == "b"
+			},
+		},
+		{"image", []string{"--image", testbed.WebV3}, true, func(c swarm.ContainerSpec, _ swarm.Service) bool { return c.Image == testbed.WebV3 }},
 		{"service label", []string{"--label-add", "x=y"}, false, func(_ swarm.ContainerSpec, s swarm.Service) bool { return s.Spec.Labels["x"] == "y" }},
 		{"order", []string{"--update-order", "start-first"}, false, nil},
-		{"image, the new task first", []string{"--image", testbed.WebV3}, true, nil},
 		{"nothing", nil, false, nil},
 		{"nothing, by force", []string{"--force"}, true, nil},
+		{"image and port, the new task first", []string{"--image", testbed.WebV2, "--publish-add", "8081:80"}, true, nil},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			before := ids(t, h, "web")
@@ -158,10 +169,11 @@ func TestUpdate(t *testing.T) {
 		})
 	}
 	for _, a := range served(t, outside, url(h, "8080"), 2) {
-		if a.Version != "v3" || a.Env["SLOW"] != "5ms" || a.Env["B"] != "2" || a.Env["C"] != "3" {
+		if a.Version != "v2" || a.Env["SLOW"] != "5ms" || a.Env["B"] != "2" || a.Env["C"] != "3" {
 			t.Errorf("task %s runs %s with %v", a.Task, a.Version, a.Env)
 		}
 	}
+	t.Run("rollback", func(t *testing.T) { rollBackTwice(t, h, outside) })
 }
 
 // steady returns an error until the load generator has sent at least 20 requests.
@@ -174,26 +186,20 @@ func (l *load) steady() error {
 	return nil
 }
 
-// TestRollback rolls a service back to its previous spec, and then rolls back again to undo the first rollback.
-func TestRollback(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	args := append([]string{"--name", "web", "--replicas", "2", "--publish", "8080:80"}, healthy...)
-	create(t, h, append(args, testbed.WebV1)...)
-	refused(t, h.Shoal("service", "rollback", "web"), "does not have a previous spec")
-	update(t, h, "--image", testbed.WebV2, "--publish-add", "8081:80", "web")
-
+// rollBackTwice rolls the service "web" back to its previous spec, and then rolls back again to undo the first rollback.
+// The last update of the service must have changed its image from v3 to v2, and have added port 8081.
+func rollBackTwice(t *testing.T, h, outside *testbed.Host) {
 	l := startLoad(t, outside, url(h, "8080"))
 	testbed.Eventually(t, patience, l.steady)
 	out := testbed.Must(t, h.Shoal("service", "rollback", "web"))
-	if seen := l.unharmed(t); seen["v1"] == 0 || seen["v2"] == 0 {
+	if seen := l.unharmed(t); seen["v3"] == 0 || seen["v2"] == 0 {
 		t.Errorf("answers: %v", seen)
 	}
 	contains(t, out, "rollback", "web")
 	if status := service(t, h, "web").UpdateStatus; status == nil || status.State != swarm.UpdateStateRollbackCompleted {
 		t.Errorf("update status: %+v", status)
 	}
-	version(t, h, outside, "v1")
+	version(t, h, outside, "v3")
 	if err := reach(outside, h.IP.String()+":8081"); err == nil {
 		t.Error("the rolled back port still answers")
 	}

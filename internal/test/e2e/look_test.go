@@ -102,6 +102,7 @@ func TestLook(t *testing.T) {
 	if r.Code != 1 || r.Stdout != "worker\n" || !strings.Contains(r.Stderr, "none") {
 		t.Errorf("rm of one that is not there and one that is: %+v", r)
 	}
+	t.Run("logs", func(t *testing.T) { readTaskLogs(t, h) })
 }
 
 func sorted(text string) string {
@@ -110,13 +111,12 @@ func sorted(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// TestLogs reads the logs of several tasks in three ways: the complete logs, only the last lines, and new
+// readTaskLogs reads the logs of several tasks in three ways: the complete logs, only the last lines, and new
 // lines as they are written.
-func TestLogs(t *testing.T) {
-	t.Parallel()
-	h, _ := node(t)
+func readTaskLogs(t *testing.T, h *testbed.Host) {
 	const say = `n=0; while true; do n=$((n+1)); echo "line $n"; echo "error $n" >&2; sleep 0.2; done`
-	create(t, h, "--name", "talk", "--replicas", "2", testbed.WebV1, "sh", "-c", say)
+	// The shell ignores its stop signal.
+	create(t, h, "--name", "talk", "--replicas", "2", "--stop-grace-period", "100ms", testbed.WebV1, "sh", "-c", say)
 	all := tasks(t, h, "talk")
 	name := func(task swarm.Task) string { return fmt.Sprintf("talk.%d.%s@h1", task.Slot, task.ID[:12]) }
 	testbed.Eventually(t, patience, func() error {

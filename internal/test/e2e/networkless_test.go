@@ -54,7 +54,7 @@ func TestWithoutNetAdmin(t *testing.T) {
 		"--constraint", "node.hostname=="+h2.Name, testbed.WebV1))
 	says(t, h1, "stuck", "networks and published ports not possible on 1 node: its daemon runs without CAP_NET_ADMIN")
 
-	create(t, h1, append(append([]string{}, healthy...), "--name", "web", "--replicas", "2",
+	create(t, h1, append(append([]string{}, checkedAtStart...), "--name", "web", "--replicas", "2",
 		"--publish", "8080:80", "--publish", "8080:80/udp", testbed.WebV1)...)
 	for _, h := range bed.Hosts() {
 		testbed.Eventually(t, patience, func() error { _, err := answers(bed.Client(), url(h, "8080"), 2); return err })

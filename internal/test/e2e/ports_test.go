@@ -10,11 +10,28 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestPortTaken checks that a port that is in use on a node cannot be published, and that the error names the
-// port's owner.
-func TestPortTaken(t *testing.T) {
+// TestPublishedPorts tests which ports a service can publish, and changes of its ports.
+func TestPublishedPorts(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
+	for _, c := range []struct {
+		name string
+		test func(t *testing.T, h, outside *testbed.Host)
+	}{
+		{"in use on the node", portTaken},
+		{"in use by a service", portOfService},
+		{"changed", portMoves},
+	} {
+		t.Run(c.name, func(t *testing.T) { c.test(t, h, outside) })
+		if left := lines(testbed.Must(t, h.Shoal("service", "ls", "-q"))); len(left) > 0 {
+			testbed.Must(t, h.Shoal(append([]string{"service", "rm"}, left...)...))
+		}
+	}
+}
+
+// portTaken checks that a port that is in use on a node cannot be published, and that the error names the
+// port's owner.
+func portTaken(t *testing.T, h, outside *testbed.Host) {
 	squat := h.Command(t.Context(), "busybox", "nc", "-l", "-p", "9000")
 	if err := h.StartOn(squat); err != nil {
 		t.Fatal(err)
@@ -60,11 +77,9 @@ func TestPortTaken(t *testing.T) {
 	refused(t, h.Shoal("service", "update", "-d", "--publish-add", "9000:81", "web"), "9000/tcp", "busybox")
 }
 
-// TestPortOfService checks that a service cannot take another service's published port, and that
+// portOfService checks that a service cannot take another service's published port, and that
 // automatically assigned ports are chosen from the free ports.
-func TestPortOfService(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
+func portOfService(t *testing.T, h, outside *testbed.Host) {
 	create(t, h, "--name", "first", "--publish", "8080:80", testbed.WebV1)
 	second := []string{"service", "create", "-d", "--name", "second", "--no-resolve-image", "--publish", "8080:80", testbed.WebV1}
 	refused(t, h.Shoal(second...), "port '8080' is already in use by service 'first' (", "as an ingress port")
@@ -96,11 +111,9 @@ func TestPortOfService(t *testing.T) {
 	}
 }
 
-// TestPortMoves checks that changing a service's published ports does not replace its tasks, because the
+// portMoves checks that changing a service's published ports does not replace its tasks, because the
 // routing mesh publishes the ports.
-func TestPortMoves(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
+func portMoves(t *testing.T, h, outside *testbed.Host) {
 	create(t, h, "--name", "web", "--replicas", "2", "--publish", "8080:80", testbed.WebV1)
 	before := ids(t, h, "web")
 

@@ -74,8 +74,9 @@ func TestBackground(t *testing.T) {
 	testbed.Must(t, h.Shoal("swarm", "leave", "--force"))
 }
 
-// TestFlags checks that errors about invalid or unsupported flag values name the value.
-func TestFlags(t *testing.T) {
+// TestInvalidInput checks that errors about invalid or unsupported flag values name the value, and that invalid API
+// requests are refused.
+func TestInvalidInput(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 1)
 	h := bed.Host(0)
@@ -107,12 +108,11 @@ func TestFlags(t *testing.T) {
 	if out := testbed.Must(t, h.Shoal("service", "ls", "-q")); out != "" {
 		t.Errorf("a refused service is there: %s", out)
 	}
+	t.Run("socket", func(t *testing.T) { rawRequests(t, h) })
 }
 
-// TestSocket sends requests to the socket without a client library.
-func TestSocket(t *testing.T) {
-	t.Parallel()
-	h, _ := node(t)
+// rawRequests sends requests to the socket without a client library.
+func rawRequests(t *testing.T, h *testbed.Host) {
 	info, err := os.Stat(h.Socket())
 	if err != nil || info.Mode().Perm()&0o007 != 0 {
 		t.Errorf("the socket is %v for everybody (%v)", info.Mode(), err)
