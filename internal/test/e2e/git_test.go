@@ -66,7 +66,7 @@ func (h hook) call(query string) string {
 }
 
 func shopFile(image, more string) string {
-	return fmt.Sprintf(`{services: {web: {image: %q, ports: ["8080:80"], stop_grace_period: 1s, deploy: {update_config: {monitor: 2s}}%s}}`, image, more)
+	return fmt.Sprintf(`{services: {web: {image: %q, ports: ["8080:80"], stop_grace_period: 1s, deploy: {update_config: {monitor: 500ms}}%s}}`, image, more)
 }
 
 // TestGit deploys a stack from git with the permissions of a token. Commits that need more permissions than
@@ -126,9 +126,9 @@ func TestGit(t *testing.T) {
 	refused(t, m.Shoal("stack", "status", "shop"), "does not deploy from a git repository")
 }
 
-// TestImageHook checks that a thousand webhook calls cause only one update to the new image, and that a
-// rollback is reported to the caller.
-func TestImageHook(t *testing.T) {
+// TestImagesFromCI calls the webhooks of a service and of a stack after pushing images to a registry. Each call waits
+// for its webhook's next round, so the two cases run at the same time.
+func TestImagesFromCI(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
 	m := bed.Host(0)
@@ -136,7 +136,21 @@ func TestImageHook(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	image := registry + "/app:main"
+	testbed.Must(t, m.Shoal("swarm", "update", "--ui", "ops.test"))
+	subtestsAtOnce(t, map[string]func(*testing.T){
+		"service":        func(t *testing.T) { serviceFromCI(t, bed, registry) },
+		"stack from git": func(t *testing.T) { gitStackFromCI(t, bed, registry) },
+	})
+
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", m.Name))
+	shown(t, func() testbed.Result { return m.Shoal("stack", "ls") }, "down: shop_web")
+}
+
+// serviceFromCI checks that a thousand webhook calls cause only one update to the new image, and that a
+// rollback is reported to the caller.
+func serviceFromCI(t *testing.T, bed *testbed.Bed, registry string) {
+	m := bed.Host(0)
+	image := registry + "/web:main"
 	push := func(from string) {
 		t.Helper()
 		if err := m.Push(t.Context(), from, image); err != nil {
@@ -144,13 +158,13 @@ func TestImageHook(t *testing.T) {
 		}
 	}
 	push(testbed.WebV1)
-	testbed.Must(t, m.Shoal("swarm", "update", "--ui", "ops.test"))
-	testbed.Must(t, m.Shoal("service", "create", "--name", "web", "--publish", "8080:80", "--update-monitor", "1s", "--rollback-monitor", "300ms", "--update-failure-action", "rollback", image))
+	testbed.Must(t, m.Shoal("service", "create", "--name", "web", "--publish", "8081:80",
+		"--update-monitor", "1s", "--rollback-monitor", "300ms", "--update-failure-action", "rollback", image))
 	h := newHook(t, m, bed.Client(), m, "--service", "web")
 	serves := func(want string) {
 		t.Helper()
 		contains(t, h.call("?wait"), "200 ", `"succeeded"`)
-		if version, err := ask(bed.Client().HTTP(), url(m, "8080")); version != want {
+		if version, err := ask(bed.Client().HTTP(), url(m, "8081")); version != want {
 			t.Errorf("after the hook's answer: %q, %v", version, err)
 		}
 	}
@@ -176,16 +190,10 @@ func TestImageHook(t *testing.T) {
 	contains(t, newHook(t, m, bed.Client(), m, "--service", "web").call("?wait"), "409 ", "is not tried again")
 }
 
-// TestGitWithImagesFromCI deploys a repository with a submodule and a Git LFS file. CI pushes its images after the leader
+// gitStackFromCI deploys a repository with a submodule and a Git LFS file. CI pushes its images after the leader
 // has seen the commit, and then calls the webhook.
-func TestGitWithImagesFromCI(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 0)
+func gitStackFromCI(t *testing.T, bed *testbed.Bed, registry string) {
 	m, outside := bed.Host(0), bed.Client()
-	registry, err := bed.StartRegistry(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
 	l, err := outside.Listen("tcp", ":8000")
 	if err != nil {
 		t.Fatal(err)
@@ -211,7 +219,6 @@ func TestGitWithImagesFromCI(t *testing.T) {
 	repo.Commit("Open the shop", "compose.yml", file("main"), "logo", repo.AddLFS("from Git LFS"),
 		".gitmodules", "[submodule \"theme\"]\npath = theme\nurl = ../theme.git\n")
 	publish(testbed.WebV1, "main")
-	testbed.Must(t, m.Shoal("swarm", "update", "--ui", "ops.test"))
 	testbed.Must(t, m.RunInput(t.Context(), strings.NewReader(gitserver.Token), m.ShoalBinary(), "secret", "create", "forge", "-"))
 	contains(t, testbed.Must(t, m.Shoal("stack", "deploy", "--git", address, "--git-secret", "forge", "shop")), `submodule "unused" could not be fetched`)
 	contains(t, testbed.Must(t, m.Shoal("config", "inspect", "--pretty", "shop_style", "shop_logo")), "from the submodule", "from Git LFS")
@@ -235,7 +242,4 @@ func TestGitWithImagesFromCI(t *testing.T) {
 	contains(t, ci.call("?wait"), "409 ")
 	publish(testbed.WebV1, "next")
 	serves("v1")
-
-	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", m.Name))
-	shown(t, func() testbed.Result { return m.Shoal("stack", "ls") }, "down: shop_web")
 }

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"shoal/internal/test/testbed"
 )
@@ -33,10 +36,17 @@ func TestImport(t *testing.T) {
 	run(h1, `printf 'a\000\377b\n' | docker -H unix:///run/docker.sock secret create password -`)
 	old("node", "update", "--label-add", "disk=big", "h2")
 	old("network", "create", "-d", "overlay", "back")
-	old("service", "create", "--quiet", "--no-resolve-image", "--name", "web", "--replicas", "2", "--secret", "password",
-		"--publish", "mode=host,target=80,published=8080", testbed.WebV1)
-	old("service", "create", "--quiet", "--no-resolve-image", "--name", "db", "--network", "back", "--constraint", "node.labels.disk==big",
-		"--mount", "type=volume,source=data,target=/data", testbed.WebV1)
+	var creations errgroup.Group // Each command watches its service for five seconds.
+	for _, flags := range [][]string{
+		{"--name", "web", "--replicas", "2", "--secret", "password", "--publish", "mode=host,target=80,published=8080"},
+		{"--name", "db", "--network", "back", "--constraint", "node.labels.disk==big", "--mount", "type=volume,source=data,target=/data"},
+	} {
+		args := slices.Concat([]string{"service", "create", "--quiet", "--no-resolve-image"}, flags, []string{testbed.WebV1})
+		creations.Go(func() error { return h1.EngineDocker(args...).Err() })
+	}
+	if err := creations.Wait(); err != nil {
+		t.Fatal(err)
+	}
 	container := func(h *testbed.Host, service string) string {
 		return strings.TrimSpace(testbed.Must(t, h.EngineDocker("ps", "-q", "--filter", "label=com.docker.swarm.service.name="+service)))
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 
 	"shoal/internal/test/testbed"
@@ -43,23 +44,10 @@ func TestQuorumIsKept(t *testing.T) {
 		if err := h2.LinkDown(); err != nil {
 			t.Fatal(err)
 		}
-		for _, h := range []*testbed.Host{h1, h2} {
-			testbed.Eventually(t, patience, func() error {
-				if r := h.Shoal("node", "ls"); r.Code == 0 {
-					return fmt.Errorf("%s still answers: %s", h.Name, r.Stdout)
-				}
-				return nil
-			})
-			refused(t, h.Shoal("node", "demote", h1.Name), "does not have a leader", "--force-new-cluster")
-			refused(t, h.Shoal("node", "demote", h2.Name), "does not have a leader", "--force-new-cluster")
-			testbed.Eventually(t, patience, func() error { // retry until gossip has detected that the other manager is unreachable
-				r := h.Shoal("swarm", "leave")
-				if missing(r.Stderr, "Without a Raft quorum", "the only other manager is not reachable", "--force-new-cluster") != "" {
-					return fmt.Errorf("%s", r.Stderr)
-				}
-				return nil
-			})
-		}
+		subtestsAtOnce(t, map[string]func(*testing.T){
+			h1.Name: func(t *testing.T) { refusesWithoutLeader(t, h1, h1, h2) },
+			h2.Name: func(t *testing.T) { refusesWithoutLeader(t, h2, h1, h2) },
+		})
 		if err := h2.LinkUp(); err != nil {
 			t.Fatal(err)
 		}
@@ -79,6 +67,29 @@ func TestQuorumIsKept(t *testing.T) {
 			t.Errorf("warns of nothing: %s", r.Stderr)
 		}
 		hasRoles(t, h2, map[string]string{h1.Name: "Down", h2.Name: "Ready Leader"})
+	})
+}
+
+// refusesWithoutLeader checks that h, one of two managers that cannot reach each other, refuses to demote either of
+// them and to leave. Each command first waits several seconds for a leader, so the commands run at the same time.
+func refusesWithoutLeader(t *testing.T, h *testbed.Host, managers ...*testbed.Host) {
+	testbed.Eventually(t, patience, func() error {
+		if r := h.Shoal("node", "ls"); r.Code == 0 {
+			return fmt.Errorf("%s still answers: %s", h.Name, r.Stdout)
+		}
+		return nil
+	})
+	var demotions sync.WaitGroup
+	defer demotions.Wait()
+	for _, m := range managers {
+		demotions.Go(func() { refused(t, h.Shoal("node", "demote", m.Name), "does not have a leader", "--force-new-cluster") })
+	}
+	testbed.Eventually(t, patience, func() error { // retry until gossip has detected that the other manager is unreachable
+		r := h.Shoal("swarm", "leave")
+		if missing(r.Stderr, "Without a Raft quorum", "the only other manager is not reachable", "--force-new-cluster") != "" {
+			return fmt.Errorf("%s", r.Stderr)
+		}
+		return nil
 	})
 }
 

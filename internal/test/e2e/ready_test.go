@@ -14,8 +14,9 @@ import (
 func TestReady(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
+	cases := map[string]func(*testing.T){}
 
-	t.Run("its port", func(t *testing.T) {
+	cases["its port"] = func(t *testing.T) {
 		slow := []string{"--name", "slow", "--publish", "8080:80", "--update-order", "start-first", "--env", "START_DELAY=2s", "--env", "STOP_DELAY=200ms"}
 		args := append([]string{"service", "create", "-d", "--no-resolve-image", "--update-monitor", "20s"}, slow...)
 		testbed.Must(t, h.Shoal(append(args, testbed.WebV1)...))
@@ -41,9 +42,9 @@ func TestReady(t *testing.T) {
 		update(t, h, "--image", testbed.WebV2, "--update-monitor", "20s", "-d", "slow")
 		testbed.Eventually(t, patience, l.met("v2"))
 		l.unharmed(t)
-	})
+	}
 
-	t.Run("its port, however long it takes", func(t *testing.T) {
+	cases["its port, however long it takes"] = func(t *testing.T) {
 		// Without a health check or a long monitor period, only the fact that the current version listens on
 		// the port shows that the new version is going to listen too.
 		create(t, h, "--name", "late", "--replicas", "2", "--publish", "8082:80", "--env", "START_DELAY=7s", "--env", "STOP_DELAY=200ms",
@@ -56,9 +57,9 @@ func TestReady(t *testing.T) {
 		if got := service(t, h, "late").UpdateStatus; got.State != swarm.UpdateStateCompleted {
 			t.Errorf("the update is %+v", got)
 		}
-	})
+	}
 
-	t.Run("staying up", func(t *testing.T) {
+	cases["staying up"] = func(t *testing.T) {
 		begin := time.Now()
 		testbed.Must(t, h.Shoal("service", "create", "-d", "--no-resolve-image", "--name", "deaf", "--publish", "8081:80",
 			"--update-monitor", "2s", testbed.WebV1, "sleep", "1000"))
@@ -66,9 +67,9 @@ func TestReady(t *testing.T) {
 		if took := time.Since(begin); took < 2*time.Second {
 			t.Errorf("a task that accepts nothing counts as running after %s", took)
 		}
-	})
+	}
 
-	t.Run("its health check, often at first", func(t *testing.T) {
+	cases["its health check, often at first"] = func(t *testing.T) {
 		// The engine itself would run the first health check after an hour.
 		create(t, h, "--name", "checked", "--health-cmd", "webapp healthcheck", "--health-interval", "1h",
 			"--health-start-period", "1h", "--health-start-interval", "200ms", "--env", "HEALTHY_AFTER=1s", testbed.WebV1)
@@ -82,5 +83,6 @@ func TestReady(t *testing.T) {
 			}
 		}
 		update(t, h, "--health-start-interval", "300ms", "checked")
-	})
+	}
+	subtestsAtOnce(t, cases)
 }
