@@ -121,13 +121,16 @@ func TestHTTPRoutes(t *testing.T) {
 		for _, keep := range []bool{false, true} {
 			ctx, stop := context.WithCancel(t.Context())
 			l := &load{stop: stop, seen: map[string]int{}}
-			l.wait.Go(func() { l.run(ctx, browser(t, bed.Client(), h, roots, keep), "https://shop.test/") })
+			c := browser(t, bed.Client(), h, roots, keep)
+			if !keep {
+				c.Transport = pacedTransport{c.Transport}
+			}
+			l.wait.Go(func() { l.run(ctx, c, "https://shop.test/") })
 			t.Cleanup(func() { l.end() })
 			loads = append(loads, l)
 		}
 	}
 	update(t, h1, "--force", "--update-delay", "0s", "shop")
-	update(t, h1, "--force", "--update-order", "start-first", "--update-delay", "0s", "shop")
 
 	// After an upgrade, the reverse proxy process of the new release takes over from the process of the
 	// previous release.
@@ -144,11 +147,20 @@ func TestHTTPRoutes(t *testing.T) {
 		h.Install(newer)
 		do(t, startShoal(h))
 	}
-	update(t, h1, "--env-add", "VERSION=v7", "--update-delay", "0s", "shop")
+	update(t, h1, "--env-add", "VERSION=v7", "--update-order", "start-first", "--update-delay", "0s", "shop")
 	for _, l := range loads {
 		testbed.Eventually(t, patience, l.met("v7"))
 		l.unharmed(t)
 	}
+}
+
+// pacedTransport pauses before each request. A load generator that makes a TLS handshake for each request would
+// otherwise keep a processor busy.
+type pacedTransport struct{ next http.RoundTripper }
+
+func (p pacedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	time.Sleep(40 * time.Millisecond)
+	return p.next.RoundTrip(r)
 }
 
 // preflight turns a request into a CORS preflight request.
@@ -212,7 +224,7 @@ func strangers(t *testing.T, bed *testbed.Bed) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		testbed.Must(t, h.Shoal("stack", "deploy", "--resolve-image", "never", "-c", file, name))
+		testbed.Must(t, h.Shoal("stack", "deploy", "--detach", "--resolve-image", "never", "-c", file, name))
 	}
 	for name, n := range map[string]int{"shop_site": 2, "shop_mail": 2, "blog_site": 2, "blog_db": 1} {
 		testbed.Eventually(t, patience, running(t, h, name, n))

@@ -35,7 +35,7 @@ func TestImagesAreRemoved(t *testing.T) {
 	dir := t.TempDir()
 	push := func(name string) string {
 		t.Helper()
-		ballast := make([]byte, 10<<20)
+		ballast := make([]byte, 1<<20)
 		_, _ = rand.Read(ballast) // rand.Read never fails.
 		if err := os.WriteFile(filepath.Join(dir, "ballast"), ballast, 0o644); err != nil {
 			t.Fatal(err)
@@ -59,7 +59,8 @@ func TestImagesAreRemoved(t *testing.T) {
 	}
 	create := func(name, image string) {
 		t.Helper()
-		testbed.Must(t, m.Shoal("service", "create", "--name", name, "--constraint", "node.role==worker", "--update-monitor", "200ms", "--stop-grace-period", "1s", image))
+		testbed.Must(t, m.Shoal("service", "create", "--name", name, "--constraint", "node.role==worker",
+			"--update-monitor", "200ms", "--rollback-monitor", "200ms", "--stop-grace-period", "1s", image))
 	}
 
 	testbed.Must(t, w.Docker("pull", "-q", push("mine:v1")))

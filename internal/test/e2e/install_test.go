@@ -40,8 +40,7 @@ func output(t *testing.T, argv ...string) string {
 // TestInstall installs shoal into a staging directory, as a package build does, and then uninstalls it.
 func TestInstall(t *testing.T) {
 	t.Parallel()
-	h := testbed.Start(t, 1, testbed.WithoutImages()).Host(0)
-	tree, dest := installation(t, h.ShoalBinary()), t.TempDir()
+	tree, dest := installation(t, testbed.Binary(t)), t.TempDir()
 	output(t, "make", "-C", tree, "install", "GO=true", "DESTDIR="+dest)
 	want := []string{
 		"usr/local/bin/shoal",

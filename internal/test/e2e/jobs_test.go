@@ -16,7 +16,7 @@ func TestJobsRunOnce(t *testing.T) {
 	bed := swarmOf(t, 1, 1)
 	manager, worker := bed.Host(0), bed.Host(1)
 	testbed.Must(t, manager.Shoal("service", "create", "--no-resolve-image", "--name", "job", "--mode", "replicated-job", "--schedule", "@yearly",
-		testbed.WebV1, "sh", "-c", "until [ -e /done ]; do sleep 0.1; done"))
+		"--stop-grace-period", "100ms", testbed.WebV1, "sh", "-c", "until [ -e /done ]; do sleep 0.1; done"))
 	// start starts a run of the job on the worker, and returns the container of that run.
 	start := func() string {
 		t.Helper()

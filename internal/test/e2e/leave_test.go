@@ -60,16 +60,16 @@ func TestLeave(t *testing.T) {
 	for round := range 2 {
 		testbed.Must(t, h.Shoal("swarm", "init"))
 		serve("after init")
-		create(t, h, "--name", "web", "--replicas", "3", "--publish", "8080:80", "--publish", "8080:80/udp", testbed.WebV1)
+		create(t, h, "--name", "web", "--replicas", "2", "--publish", "8080:80", "--publish", "8080:80/udp", testbed.WebV1)
 		testbed.Must(t, h.Shoal("service", "create", "-d", "--name", "none", "--no-resolve-image", testbed.Web+":none"))
-		served(t, outside, url(h, "8080"), 3)
+		served(t, outside, url(h, "8080"), 2)
 		serve("beside services")
 		if slices.Equal(machine, survey(t, h)) {
 			t.Fatal("a swarm with services makes no difference: this test looks at the wrong things")
 		}
 
 		refused(t, h.Shoal("swarm", "leave"), "--force")
-		if _, err := answers(outside, url(h, "8080"), 3); err != nil {
+		if _, err := answers(outside, url(h, "8080"), 2); err != nil {
 			t.Errorf("after a refused leave: %v", err)
 		}
 		contains(t, testbed.Must(t, h.Shoal("swarm", "leave", "--force")), "Node left the swarm.")

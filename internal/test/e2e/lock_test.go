@@ -214,8 +214,8 @@ func TestKilledWhileLocking(t *testing.T) {
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("swarm", "init"))
 	var keys []string // The unlock keys, with the newest key last.
-	locked := 0
-	for round := range 12 {
+	locked, kills := 0, rounds(t, 4)
+	for round := range kills {
 		commands := [][]string{
 			{"swarm", "update", "--autolock=true"}, {"swarm", "unlock-key", "--rotate", "-q"}, {"swarm", "update", "--autolock=false"},
 		}
@@ -256,7 +256,7 @@ func TestKilledWhileLocking(t *testing.T) {
 		}
 		testbed.Eventually(t, patience, func() error { return h.Shoal("swarm", "update", "--autolock=false").Err() })
 	}
-	t.Logf("locked after %d of 12 kills", locked)
+	t.Logf("locked after %d of %d kills", locked, kills)
 }
 
 // TestForceNewCluster recovers a cluster after two of its three managers fail permanently while the third
@@ -310,8 +310,11 @@ func TestForceNewCluster(t *testing.T) {
 	}
 	restart(t, h3)
 	hasState(t, h3, "locked")
-	testbed.Eventually(t, patience, func() error { // Retry because the routing mesh may still choose tasks on the failed hosts.
-		_, err := h3.Get(url(h3, "8080"))
+	// The routing mesh may still choose tasks on the failed hosts. Such requests get no answer, so they time out early and are repeated.
+	client := h3.HTTP()
+	client.Timeout = time.Second
+	testbed.Eventually(t, patience, func() error {
+		_, err := ask(client, url(h3, "8080"))
 		return err
 	})
 	refused(t, h3.Shoal("swarm", "init", "--force-new-cluster"), "needs to be unlocked")

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
 	"shoal/internal/test/testbed"
 	"shoal/internal/test/testbed/webapp"
 )
@@ -88,10 +91,18 @@ func (b *netBed) find(t *testing.T, service string) []spot {
 // be a manager.
 func spotsOf(t *testing.T, bed *testbed.Bed, service string) (all []spot) {
 	t.Helper()
+	c, err := bed.Host(0).API()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	nodes, err := c.NodeList(t.Context(), swarm.NodeListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
 	names := map[string]string{}
-	for _, line := range lines(testbed.Must(t, bed.Host(0).Shoal("node", "ls", "--format", "{{.ID}} {{.Hostname}}"))) {
-		id, name, _ := strings.Cut(line, " ")
-		names[id] = strings.Fields(name)[0]
+	for _, n := range nodes {
+		names[n.ID] = n.Description.Hostname
 	}
 	for _, task := range tasks(t, bed.Host(0), service) {
 		h, err := bed.Lookup(names[task.NodeID])
@@ -192,6 +203,43 @@ func (p spot) must(t *testing.T, questions ...webapp.Question) []webapp.Reply {
 	return r
 }
 
+// talkFromAll sends the same requests from several containers at the same time, and returns the replies by container.
+// It suits requests that are expected to time out. One command sends only eight requests at a time, so it runs as
+// many commands as it takes for all timeouts to overlap.
+func talkFromAll(t *testing.T, from []spot, questions ...webapp.Question) ([][]webapp.Reply, error) {
+	t.Helper()
+	const perCommand = 8
+	replies := make([][]webapp.Reply, len(from))
+	var commands errgroup.Group
+	for i, p := range from {
+		replies[i] = make([]webapp.Reply, len(questions))
+		for start := 0; start < len(questions); start += perCommand {
+			commands.Go(func() error {
+				part, err := p.talk(t, questions[start:min(start+perCommand, len(questions))]...)
+				copy(replies[i][start:], part)
+				return err
+			})
+		}
+	}
+	return replies, commands.Wait()
+}
+
+// allBlocked fails the test if any of the requests from any of the containers succeeds.
+func allBlocked(t *testing.T, from []spot, questions ...webapp.Question) {
+	t.Helper()
+	replies, err := talkFromAll(t, from, questions...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, p := range from {
+		for j, r := range replies[i] {
+			if r.Error == "" {
+				t.Errorf("%v succeeds from %s %v on %s: %+v", questions[j], p.name(), p.addrs, p.host.Name, r.Report)
+			}
+		}
+	}
+}
+
 func (b *netBed) names(t *testing.T) {
 	web, db, both := b.spots["web"], b.spots["db"], b.spots["both"]
 	vip := b.vip(t, "web", "front")
@@ -230,14 +278,20 @@ func (b *netBed) names(t *testing.T) {
 		for _, w := range c.wants {
 			questions = append(questions, webapp.Question{w.question, w.of})
 		}
+		var questions6 []webapp.Question
+		var wants6 []want
 		for i, r := range c.from.must(t, questions...) {
 			w := c.wants[i]
 			if !slices.Equal(r.Names, w.names) || (w.names == nil) != (r.Error != "") {
 				t.Errorf("%s %s: %v %s, want %v", w.question, w.of, r.Names, r.Error, w.names)
 			}
 			if w.question == "name" {
-				sameByIPv6(t, w.of, w.names, c.from.must(t, webapp.Question{"name6", w.of})[0])
+				questions6 = append(questions6, webapp.Question{"name6", w.of})
+				wants6 = append(wants6, w)
 			}
+		}
+		for i, r := range c.from.must(t, questions6...) {
+			sameByIPv6(t, wants6[i].of, wants6[i].names, r)
 		}
 	}
 	// A reverse DNS lookup of a task's IP address must return the names of the task and its network.

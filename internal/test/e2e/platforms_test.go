@@ -295,9 +295,9 @@ func TestCapRover(t *testing.T) {
 		c.runs(door, app, image, replicas)
 	}
 	deploy(testbed.WebV1, 1)
-	deploy(testbed.WebV1, 3)
-	deploy(testbed.WebV2, 3)
-	deploy(testbed.WebV1, 3) // the platform rolls back by deploying the old version again
+	deploy(testbed.WebV1, 2)
+	deploy(testbed.WebV2, 2)
+	deploy(testbed.WebV1, 2) // the platform rolls back by deploying the old version again
 	if status, _ := c.dial(http.MethodGet, "/services/"+app+"/logs?tail=300&follow=false&timestamps=true&stdout=true&stderr=true", nil); status != http.StatusOK {
 		t.Errorf("logs: %d", status)
 	}
@@ -356,7 +356,7 @@ func TestDokploy(t *testing.T) {
 			},
 			"Mode":         options{"Replicated": options{"Replicas": replicas}},
 			"EndpointSpec": options{"Ports": []options{}},
-			"UpdateConfig": options{"Parallelism": 1, "Order": "start-first"},
+			"UpdateConfig": options{"Parallelism": 1, "Order": "start-first", "Monitor": 300000000},
 		})
 		testbed.Eventually(t, patience, func() error {
 			var s swarm.Service

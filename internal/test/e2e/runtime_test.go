@@ -16,7 +16,7 @@ import (
 func TestRuntimes(t *testing.T) {
 	t.Parallel()
 	h, _ := node(t)
-	testbed.Must(t, h.Shoal("service", "create", "-d", "--no-resolve-image", "--name", "boxed", "--label", "shoal.runtime=other", testbed.WebV1))
+	create(t, h, "-d", "--name", "boxed", "--label", "shoal.runtime=other", testbed.WebV1)
 	shown(t, func() testbed.Result { return h.Shoal("service", "ps", "--no-trunc", "boxed") }, "missing runtime", ": other")
 
 	do(t, h.StopEngine)
