@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/network/netkit/nettest"
 )
 
 var families = map[string]netip.Prefix{"IPv4": netip.MustParsePrefix("192.0.2.10/24"), "IPv6": netip.MustParsePrefix("2001:db8::10/64")}
@@ -117,7 +118,9 @@ func (h *host) own(a netip.Prefix) string {
 }
 
 // TestCutOff checks that a host that cannot reach the managers keeps its floating IP until another host claims it.
-func TestCutOff(t *testing.T) {
+func TestCutOff(t *testing.T) { nettest.Parallel(t, testCutOff) }
+
+func testCutOff(t *testing.T) {
 	each(t, 2, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		one, two := hosts[0], hosts[1]
 		one.want(a)
@@ -136,7 +139,9 @@ func TestCutOff(t *testing.T) {
 
 // TestKilled checks that a floating IP stays assigned after its daemon is killed for as long as a daemon
 // restart takes, and no longer.
-func TestKilled(t *testing.T) {
+func TestKilled(t *testing.T) { nettest.Parallel(t, testKilled) }
+
+func testKilled(t *testing.T) {
 	hosts, four, six := link(t, 2), families["IPv4"], families["IPv6"]
 	one, two := hosts[0], hosts[1]
 	one.start()
@@ -188,7 +193,9 @@ func TestRepairs(t *testing.T) {
 
 // TestTaken checks that a host does not take a floating IP while another machine uses it, and that the
 // reported problem names that machine.
-func TestTaken(t *testing.T) {
+func TestTaken(t *testing.T) { nettest.Parallel(t, testTaken) }
+
+func testTaken(t *testing.T) {
 	each(t, 1, func(t *testing.T, a netip.Prefix, hosts []*host) {
 		h, other := hosts[0], hosts[1]
 		other.run("ip addr add " + a.String() + " dev eth0")

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -200,9 +202,16 @@ func (h *host) says(a netip.Prefix, problem string) bool {
 	return false
 }
 
-// has reports whether the IP address is assigned to one of the host's interfaces.
+// has reports whether the IP address is assigned to one of the host's interfaces. It starts no process,
+// because tests poll it.
 func (h *host) has(a netip.Prefix) bool {
-	return strings.Contains(h.run("ip -o addr show"), " "+a.Addr().String()+"/")
+	h.t.Helper()
+	var all []net.Addr
+	h.ns.Must(func() (err error) {
+		all, err = net.InterfaceAddrs()
+		return err
+	})
+	return slices.ContainsFunc(all, func(own net.Addr) bool { return strings.HasPrefix(own.String(), a.Addr().String()+"/") })
 }
 
 func eventually(t *testing.T, what string, cond func() bool) {
