@@ -105,6 +105,9 @@ func ways(t testing.TB) string {
 // TestTunnelConverges checks that the tunnel converges to the desired kernel state from states left behind by
 // other tools and crashed daemons.
 func TestTunnelConverges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes to damage and list the kernel state")
+	}
 	run(t, "ip link add lan type veth peer name lanp; for i in lan lanp; do echo 1 > /proc/sys/net/ipv6/conf/$i/disable_ipv6; done; ip link set lan up; ip link set lanp up; ip addr add 192.0.2.1/24 dev lan")
 	t.Cleanup(func() { run(t, "ip link del lan") })
 	o := New(zaptest.NewLogger(t))

@@ -100,6 +100,9 @@ func outcome(t *testing.T, file string) (stack string, warnings []string, err er
 // TestHonored removes each supported field in turn from a stack file that contains all supported fields, and
 // checks that the result changes.
 func TestHonored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("loads a large stack file once for each of its fields")
+	}
 	doc, found := fieldsFile(t, "every.yml", Honored)
 	stack, warnings, err := outcome(t, "every.yml")
 	if err != nil {
