@@ -27,6 +27,9 @@ type Volume struct {
 	// Home is the ID of the node that has the volume's data. It is empty until a home node is chosen, and in
 	// that case the first task's node becomes the home node.
 	Home string `json:",omitempty"`
+	// HomeHardware is the Machine.Hardware of the home node. It is kept here so that it is still known after the
+	// node was removed, when it distinguishes the same machine under a new node ID from a clone.
+	HomeHardware string `json:",omitempty"`
 	// Created is true once the volume exists in Docker Engine on its home node. From then on, a missing
 	// volume is an error.
 	Created bool `json:",omitempty"`

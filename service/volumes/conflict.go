@@ -64,6 +64,12 @@ func (u *Use) newest(found []api.FoundData) []api.FoundData {
 // choose returns the location of a volume's newest data, or the conflict that a user has to resolve. The
 // argument newest must not be empty.
 func (s *Survey) choose(u *Use, newest []api.FoundData) location {
+	isOriginal := func(f api.FoundData) bool {
+		return !f.Replica && f.Data.ID == u.Data.ID && s.isHomeMachine(u, f.NodeID)
+	}
+	if slices.ContainsFunc(newest, isOriginal) {
+		newest = slices.DeleteFunc(slices.Clone(newest), func(f api.FoundData) bool { return s.mayBeClone(u, f) })
+	}
 	// Keep one candidate per generation of the data. A generation needs several candidates only if several
 	// nodes have it as a volume and none of them is the home node.
 	var rivals []api.FoundData
@@ -73,7 +79,7 @@ func (s *Survey) choose(u *Use, newest []api.FoundData) location {
 			rivals = append(rivals, f)
 		}
 	}
-	if first := rivals[0]; len(rivals) == 1 && !first.Replica {
+	if first := rivals[0]; len(rivals) == 1 && !first.Replica && !s.mayBeClone(u, first) {
 		return location{Home: first.NodeID, Created: true, Data: first.Data}
 	}
 	return location{Problem: s.describeConflict(u, rivals), Conflict: rivals}
@@ -93,6 +99,14 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 		}
 		places = append(places, "node "+node+" has "+place)
 		commands = append(commands, command)
+	}
+	if len(rivals) == 1 && !rivals[0].Replica {
+		ways := "Start the home node or join it again, "
+		if u.hasCopy() {
+			ways += fmt.Sprintf("promote a volume replica with \"shoal volume failover %s\", ", u.Name)
+		}
+		return fmt.Sprintf("%s, but has other hardware than the home node, so it may be a clone with old data. %sor use that data: %s",
+			places[0], ways, commands[0])
 	}
 	if len(rivals) == 1 && u.Home == "" {
 		return fmt.Sprintf("no node that is up has the volume, but %s. It may be left from an earlier volume of this name. "+

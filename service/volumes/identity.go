@@ -130,6 +130,32 @@ func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 	return former.HasLeft() || s.hasSameHostname(formerID, nodeID)
 }
 
+// recordHomeHardware copies the hardware ID of the home node to the volume's record.
+func (s *Survey) recordHomeHardware(u *Use) {
+	if n := s.node(u.Home); n != nil && n.Machine.Hardware != u.HomeHardware {
+		u.Edit().HomeHardware = n.Machine.Hardware
+	}
+}
+
+// isHomeMachine reports whether a node is known to have the hardware of the volume's home node.
+func (s *Survey) isHomeMachine(u *Use, nodeID string) bool {
+	n := s.node(nodeID)
+	return n != nil && u.HomeHardware != "" && n.Machine.Hardware == u.HomeHardware
+}
+
+// isOtherMachine reports whether a node is known to have other hardware than the volume's home node.
+func (s *Survey) isOtherMachine(u *Use, nodeID string) bool {
+	n := s.node(nodeID)
+	isKnown := n != nil && u.HomeHardware != "" && n.Machine.Hardware != ""
+	return isKnown && nodeID != u.Home && n.Machine.Hardware != u.HomeHardware
+}
+
+// mayBeClone reports whether the home node's generation was found on another machine. That machine is either a
+// clone with old data, or it has the home node's disk. Only a user knows which.
+func (s *Survey) mayBeClone(u *Use, f api.FoundData) bool {
+	return !f.Replica && f.Data.ID == u.Data.ID && s.isOtherMachine(u, f.NodeID)
+}
+
 // outdateClones starts a new generation if another node has the generation of the home node while the home node
 // still answers. That node is a clone. Once the home node had left or was removed, the clone's old data could
 // not be told from that of a home node that has rejoined.

@@ -136,12 +136,13 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	if c, _ := u.CopyOn(nodeID); c.Unwanted && u.Lost != "" && f.Replica != nil && f.Replica.Complete && !f.Replica.At.IsZero() {
 		*u.editCopy(nodeID) = api.VolumeCopy{NodeID: nodeID, At: f.Replica.At}
 	}
+	isRejoinedHome := p.hasSameHostname(u.Home, nodeID) && p.hasRejoined(u.Home, nodeID) && !p.isOtherMachine(u, nodeID)
 	switch {
 	case nodeID == u.Home:
 		p.reconcileHome(u, f)
 	case u.isFormer(nodeID):
 		return
-	case f.Exists && !u.Identified && u.Data.Replaces(f.Data) && p.hasSameHostname(u.Home, nodeID) && p.hasRejoined(u.Home, nodeID):
+	case f.Exists && !u.Identified && u.Data.Replaces(f.Data) && isRejoinedHome:
 		u.Edit().Home = nodeID // the machine left the cluster before it had stored the record's data identity
 		u.unverify(p.now)
 		return

@@ -57,6 +57,7 @@ func (n *node) object() *api.Node {
 	return &api.Node{
 		Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
 		Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive}, Description: swarm.NodeDescription{Hostname: n.hostname},
+		Machine: api.Machine{Hardware: n.hostname},
 	}
 }
 

@@ -263,6 +263,18 @@ func TestClusterRestoreWithOlderNodes(t *testing.T) {
 	}.run(t)
 }
 
+// cloneLostHome deploys db on n1, loses n1, and gives n3 a copy of its volume. The leader never sees both nodes with the data.
+func (w *world) cloneLostHome() {
+	w.deploy("db", "n1", mounts("data"))
+	w.rest()
+	w.lose("n1")
+	w.locked(func() {
+		clone := *w.nodes["n1"].dirs["data"]
+		w.nodes["n3"].dirs["data"] = &clone
+	})
+	time.Sleep(time.Hour)
+}
+
 func TestRejoin(t *testing.T) {
 	scenarios{
 		"the home joins again": func(w *world) {
@@ -328,6 +340,30 @@ func TestRejoin(t *testing.T) {
 			w.lose("n1")
 			w.removeNode("n1")
 			w.never("db")
+		},
+		"a clone that joined while the home was down waits for a user": func(w *world) {
+			w.cloneLostHome()
+			w.removeNode("n1")
+			w.waits("db", "may be a clone with old data")
+			w.never("db")
+			w.must(w.setHome("data", "n3", false))
+			w.runs("db", "n3")
+		},
+		"the home joins again after its clone": func(w *world) {
+			w.cloneLostHome()
+			w.removeNode("n1")
+			w.waits("db", "may be a clone with old data")
+			w.runs("db", w.rejoin("n1"))
+			time.Sleep(time.Hour)
+			w.same("nodes with data set aside", func() []string { return w.holders(w.volume("data").Former[0].Aside) }, "n3")
+		},
+		"the home returns after a clone with its hostname has joined": func(w *world) {
+			w.cloneLostHome()
+			w.editNode("n3", func(n *api.Node) { n.Description.Hostname = "n1" })
+			w.await("the volume has a conflict", func() bool { return len(w.volume("data").Conflict) > 0 })
+			w.reconnect("n1")
+			w.await("the conflict has ended", func() bool { return len(w.volume("data").Conflict) == 0 })
+			w.runs("db", "n1")
 		},
 		"a clone of the home does not take its place": func(w *world) {
 			w.deploy("db", "n1", mounts("data"))
