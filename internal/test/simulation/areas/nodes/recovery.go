@@ -112,6 +112,9 @@ func (a *area) reconnectNodes(r *play.Run, manager *world.Host, began time.Time,
 		case rootChanged:
 			a.retire(r, h)
 			a.planJoin(h, swarm.NodeRoleWorker)
+		case hasMovedSinceState(r, h):
+			// Neither side may know the other's IP address. The manual prescribes this command for such a node.
+			retry(r, recoveryTime, func() bool { return !isMissing(h) || runOn(h, "swarm", "reconnect", manager.Addr.String()).OK() })
 		case isCalm(r, began):
 			r.Violationf(restoreChecker, "%s has not found the new manager %s within %s", h.Name, manager.Name, reconnectTime)
 		}
@@ -124,6 +127,12 @@ func (a *area) reconnectNodes(r *play.Run, manager *world.Host, began time.Time,
 			a.join(r, h)
 		}
 	}
+}
+
+// hasMovedSinceState reports whether the cluster's state has the node of a host on another host, and so at another IP address.
+func hasMovedSinceState(r *play.Run, h *world.Host) bool {
+	n, exists := nodeOf(r, h)
+	return exists && n.Description.Hostname != h.Name
 }
 
 // followsEpochOf reports whether a host knows the epoch in which a manager leads. The status of the host's node does not
