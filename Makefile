@@ -33,10 +33,15 @@ GOFUMPT     := mvdan.cc/gofumpt@v0.12.0
 # and the tests in these packages that need no engine.
 E2E := ./internal/test/testbed/... ./internal/test/e2e/... ./task/docker ./internal/httpapi
 
-# Run two more end-to-end tests at a time than there are processors: each waits for
-# almost half of its time. The few that measure, load or need the whole machine run
-# alone, before the others.
-STORIES := -timeout 60m -parallel $$(($$(nproc) + 2))
+# Run two more tests at a time than there are processors: many wait for half of
+# their time. The few end-to-end tests that measure, load or need the whole machine
+# run alone, before the others.
+JOBS    := $$(($$(nproc) + 2))
+STORIES := -timeout 60m -parallel $(JOBS)
+
+# All packages. The slowest come first, so that none of them runs alone at the end.
+PACKAGES := ./network/netkit/meshtest ./cluster/gossip ./internal/test/testbed ./internal/daemon ./internal/httpapi \
+	./internal/test/simulation ./network/overlay ./lb/nft ./task/docker ./network/floating ./...
 
 export CGO_ENABLED = 0
 
@@ -61,12 +66,12 @@ tools: ## compile bin/testbed, which creates and removes test hosts
 test: setup browser reflinks build ## run all tests except soak tests and those of make compare (as root)
 	@export SHOAL_BIN=$(CURDIR)/bin/shoal; { \
 	$(GO) run ./internal/test/testbed/cmd/testbed fetch >&2 & \
-	$(GO) test -json -vet=off -count=1 -timeout 20m $$($(GO) list ./... | grep -v /internal/test/e2e) || echo FAIL; \
+	$(GO) test -json -vet=off -count=1 -timeout 20m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v /internal/test/e2e) || echo FAIL; \
 	wait; $(GO) test -json -vet=off -count=1 $(STORIES) ./internal/test/e2e || echo FAIL; \
 	} | $(GO) run ./internal/test/report
 
 unit: ## run the tests that need no engine
-	$(GO) test -short -timeout 10m $$($(GO) list ./... | grep -v -e /internal/test/testbed -e /internal/test/e2e)
+	$(GO) test -short -vet=off -timeout 10m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v -e /internal/test/testbed -e /internal/test/e2e)
 
 e2e: setup browser build ## run the tests on real engines (as root)
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 $(STORIES) $(E2E)
