@@ -29,8 +29,8 @@ GO          := go
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOFUMPT     := mvdan.cc/gofumpt@v0.12.0
 
-# Packages whose tests run engines. "unit" runs the others, including kernel tests,
-# and the tests in these packages that need no engine.
+# Packages whose tests run engines. "unit" runs the fast tests of the others, including
+# kernel tests, and the tests in these packages that need no engine.
 E2E := ./internal/test/testbed/... ./internal/test/e2e/... ./task/docker ./internal/httpapi
 
 # Run two more tests at a time than there are processors: many wait for half of
@@ -70,7 +70,7 @@ test: setup browser reflinks build ## run all tests except soak tests and those 
 	wait; $(GO) test -json -vet=off -count=1 $(STORIES) ./internal/test/e2e || echo FAIL; \
 	} | $(GO) run ./internal/test/report
 
-unit: ## run the tests that need no engine
+unit: ## run the fast tests that need no engine
 	$(GO) test -short -vet=off -timeout 10m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v -e /internal/test/testbed -e /internal/test/e2e)
 
 e2e: setup browser build ## run the tests on real engines (as root)

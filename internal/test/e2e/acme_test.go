@@ -115,8 +115,10 @@ func failuresOutliveDaemon(t *testing.T, manager, authority *testbed.Host, log s
 		t.Fatal(err)
 	}
 	shown(t, problem, "wrong.test: its DNS record")
-	if n := attempts(); n != before && time.Since(began) < firstRetryPause {
-		t.Errorf("%d attempts before the restart, %d after it", before, n)
+	// On a slow machine, the pause before the next attempt may have passed meanwhile.
+	n, took := attempts(), time.Since(began)
+	if due := int(took / firstRetryPause); n > before+due {
+		t.Errorf("%d attempts before the restart, and %d after it, within %s", before, n, took)
 	}
 }
 

@@ -23,7 +23,7 @@ type floating struct {
 	t    *testing.T
 	bed  *testbed.Bed
 	addr netip.Addr
-	// kernels has a netlink connection for each host. Entering a host's namespace for each look would start a thread each time.
+	// kernels has a netlink connection for each host. Entering a host's namespace for each check would start a thread each time.
 	kernels map[*testbed.Host]*netlink.Handle
 
 	mu   sync.Mutex

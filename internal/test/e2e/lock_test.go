@@ -214,7 +214,7 @@ func TestKilledWhileLocking(t *testing.T) {
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("swarm", "init"))
 	var keys []string // The unlock keys, with the newest key last.
-	locked, kills := 0, rounds(t, 4)
+	locked, kills := 0, rounds(t, 12)
 	for round := range kills {
 		commands := [][]string{
 			{"swarm", "update", "--autolock=true"}, {"swarm", "unlock-key", "--rotate", "-q"}, {"swarm", "update", "--autolock=false"},

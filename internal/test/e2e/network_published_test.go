@@ -113,7 +113,7 @@ func (b *netBed) servers(port string) map[string]spot {
 func (b *netBed) fromHost(t *testing.T, from *testbed.Host, addr, port string, target *testbed.Host, self string) {
 	t.Helper()
 	var tcp, udp []webapp.Reply
-	for !b.enough(port, tcp) || !b.enough(port, udp) {
+	for !b.hasEnoughReplies(port, tcp) || !b.hasEnoughReplies(port, udp) {
 		a, err := from.Get("http://" + addr + ":" + port + "/")
 		tcp = append(tcp, replied(a.Report, err))
 		rep, uerr := from.AskUDP(addr+":"+port, "hello", 2*time.Second)
@@ -126,17 +126,17 @@ func (b *netBed) fromHost(t *testing.T, from *testbed.Host, addr, port string, t
 	b.judge(t, what+", UDP", port, from, target, self, udp)
 }
 
-// enough reports whether a request to a port need not be repeated any more.
-func (b *netBed) enough(port string, replies []webapp.Reply) bool {
+// hasEnoughReplies reports whether a request to a port need not be repeated any more.
+func (b *netBed) hasEnoughReplies(port string, replies []webapp.Reply) bool {
 	seen := map[string]bool{}
 	for _, r := range replies {
 		seen[r.Hostname] = true
 	}
-	return len(replies) >= maxTries || len(replies) >= minTries && len(seen) >= b.answering(port)
+	return len(replies) >= maxTries || len(replies) >= minTries && len(seen) >= b.wantedTasks(port)
 }
 
-// answering returns how many tasks must answer at one node's port. Port 9090 is published in host mode.
-func (b *netBed) answering(port string) int {
+// wantedTasks returns how many tasks must answer at one node's port. Port 9090 is published in host mode.
+func (b *netBed) wantedTasks(port string) int {
 	if port == "9090" {
 		return 1
 	}
@@ -180,7 +180,7 @@ func (b *netBed) fromTask(t *testing.T, p spot) {
 			w := open[i/minTries]
 			w.replies = append(w.replies, r)
 		}
-		open = slices.DeleteFunc(open, func(w *way) bool { return b.enough(w.port, w.replies) })
+		open = slices.DeleteFunc(open, func(w *way) bool { return b.hasEnoughReplies(w.port, w.replies) })
 	}
 	for _, w := range ways {
 		what := fmt.Sprintf("from %s on %s to %s:%s, %s", p.name(), p.host.Name, w.target.Name, w.port, w.protocol)
@@ -238,7 +238,7 @@ func (b *netBed) judge(t *testing.T, what, port string, from, target *testbed.Ho
 			t.Errorf("%s: answered by a task of %s", what, server.host.Name)
 		}
 	}
-	if want := b.answering(port); len(seen) != want {
+	if want := b.wantedTasks(port); len(seen) != want {
 		t.Errorf("%s: %d tasks answer, want %d", what, len(seen), want)
 	}
 }

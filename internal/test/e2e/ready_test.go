@@ -59,7 +59,8 @@ func TestReady(t *testing.T) {
 		}
 	}
 
-	cases["staying up"] = func(t *testing.T) {
+	// This case runs alone, because the other containers could delay its start by as much as its monitor period.
+	t.Run("staying up", func(t *testing.T) {
 		begin := time.Now()
 		testbed.Must(t, h.Shoal("service", "create", "-d", "--no-resolve-image", "--name", "deaf", "--publish", "8081:80",
 			"--update-monitor", "2s", testbed.WebV1, "sleep", "1000"))
@@ -67,7 +68,7 @@ func TestReady(t *testing.T) {
 		if took := time.Since(begin); took < 2*time.Second {
 			t.Errorf("a task that accepts nothing counts as running after %s", took)
 		}
-	}
+	})
 
 	cases["its health check, often at first"] = func(t *testing.T) {
 		// The engine itself would run the first health check after an hour.

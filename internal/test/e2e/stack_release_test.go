@@ -99,7 +99,7 @@ func TestReleases(t *testing.T) {
 	contains(t, testbed.Must(t, h.Docker("volume", "ls")), "shop--pr-42_-shop-data", "shop--pr-42_cache")
 
 	s.deploy(t, 0, "stack.yml", "shop", "--preview", "pr-42", "--ttl", "2s", "--detach")
-	previewLeaves := func(run func(...string) testbed.Result, kind string) {
+	awaitPreviewRemoved := func(run func(...string) testbed.Result, kind string) {
 		t.Helper()
 		testbed.Eventually(t, patience, func() error {
 			if left := testbed.Must(t, run(kind, "ls")); strings.Contains(left, "pr-42") {
@@ -109,9 +109,9 @@ func TestReleases(t *testing.T) {
 		})
 	}
 	for _, kind := range []string{"service", "secret", "network", "quota"} {
-		previewLeaves(h.Shoal, kind)
+		awaitPreviewRemoved(h.Shoal, kind)
 	}
-	previewLeaves(h.Docker, "volume")
+	awaitPreviewRemoved(h.Docker, "volume")
 	contains(t, testbed.Must(t, h.Docker("volume", "ls")), "shop-data", "shop_cache")
 	shoal("stack rm shop")
 	refused(t, h.Shoal("stack", "history", "shop"), "stack shop has no releases")

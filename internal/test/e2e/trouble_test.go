@@ -71,8 +71,8 @@ func TestTaskFails(t *testing.T) {
 	testbed.Eventually(t, patience, running(t, h, "noimage", 1))
 }
 
-// TestTaskEnds tests the ways in which a running task ends, on one node.
-func TestTaskEnds(t *testing.T) {
+// TestTaskStops tests running tasks that are stopped, are killed or become unhealthy, on one node.
+func TestTaskStops(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
 	t.Run("grace period", func(t *testing.T) { gracePeriod(t, h, outside) }) // This part needs a node without other tasks.

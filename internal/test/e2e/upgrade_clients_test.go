@@ -130,15 +130,16 @@ func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 	for i, c := range []struct {
 		title, binary string
 		host          *testbed.Host
+		replicas      int // A follower of the other release must forward the wait for a rolling update, so that case needs a task.
 	}{
-		{"same client at the leader", same, leader},
-		{"same client at the follower", same, follower},
-		{"other client at the follower", other, follower},
+		{"same client at the leader", same, leader, 0},
+		{"same client at the follower", same, follower, 1},
+		{"other client at the follower", other, follower, 1},
 	} {
 		running.Go(func() {
 			t.Run(c.title, func(t *testing.T) {
 				name := fmt.Sprint(name, i)
-				deployWithClient(t, c.binary, c.host, name, 0)
+				deployWithClient(t, c.binary, c.host, name, c.replicas)
 				removeWithClient(t, c.binary, c.host, name)
 				createWithClient(t, c.binary, c.host, name+"-alone")
 			})

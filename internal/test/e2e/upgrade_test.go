@@ -97,7 +97,7 @@ func TestUpgrade(t *testing.T) {
 	u.ready(t)
 	u.to(t, now, old, worker)
 
-	u.request(t, bed.Client()) // ends the requests
+	u.request(t, bed.Client()) // Without URLs, this only stops and checks the earlier requests.
 	t.Run("older worker joins", func(t *testing.T) { u.olderWorkerJoins(t, before, worker) })
 	t.Run("moves to WireGuard", func(t *testing.T) { u.movesToWireGuard(t, bed.Client(), worker) })
 	u.sameOnDisk(t) // stops the daemons
