@@ -23,9 +23,13 @@ type Managers struct {
 	mu        sync.Mutex
 	addrs     map[string]string // by node ID
 	announced map[string]string // announced holds the addresses that managers have announced for themselves since the last Update.
+	former    []string          // former holds the IDs of the nodes that Update has dropped from the list, oldest first.
 	leader    string
 	turn      int // turn is the position in the list of the next manager to try while the leader is unknown.
 }
+
+// maxFormer is the number of former managers that a node remembers.
+const maxFormer = 64
 
 // NewManagers returns a list with the managers that were saved last.
 func NewManagers(managers []swarm.Peer) *Managers {
@@ -43,13 +47,26 @@ func (b *Managers) For(own api.NodeAddrs) *Managers {
 	return b
 }
 
+// WithFormer sets the former managers that were saved last on a new manager list.
+func (b *Managers) WithFormer(nodeIDs []string) *Managers {
+	b.former = slices.Clone(nodeIDs)
+	return b
+}
+
+// Former returns the IDs of the nodes that this node knew as managers and that were demoted or removed since.
+func (b *Managers) Former() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.former)
+}
+
 // avoids reports whether an address uses an IP version that this node may not have.
 func (b *Managers) avoids(addr string) bool {
 	at, _ := netip.ParseAddrPort(addr)
 	return b.own.Avoids(at)
 }
 
-// Update replaces the list with the managers in a node state from the leader.
+// Update replaces the list with the managers in a node state from the leader. It remembers the managers that it drops.
 func (b *Managers) Update(self *api.Node, peers map[string]api.Peer) {
 	next := map[string]string{}
 	for id, p := range peers {
@@ -65,6 +82,16 @@ func (b *Managers) Update(self *api.Node, peers map[string]api.Peer) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(b.addrs)) {
+		if !slices.Contains(b.former, id) {
+			b.former = append(b.former, id)
+		}
+	}
+	b.former = slices.DeleteFunc(b.former, func(id string) bool {
+		_, isManager := next[id]
+		return isManager
+	})
+	b.former = b.former[max(0, len(b.former)-maxFormer):]
 	b.addrs = next
 	clear(b.announced)
 }

@@ -1,14 +1,17 @@
 package rpc
 
 import (
+	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/secret"
 )
@@ -96,4 +99,25 @@ func worker(t *testing.T) *ca.Credentials {
 		t.Fatal(err)
 	}
 	return creds
+}
+
+func TestFormerManagers(t *testing.T) {
+	list := NewManagers([]swarm.Peer{{NodeID: "m1"}, {NodeID: "m2"}}).WithFormer([]string{"m0"})
+	formerAfter := func(managerID string) []string {
+		list.Update(&api.Node{}, map[string]api.Peer{managerID: {Manager: true}, "worker": {}})
+		return list.Former()
+	}
+	if got, want := formerAfter("m2"), []string{"m0", "m1"}; !slices.Equal(got, want) {
+		t.Errorf("after a demotion, the former managers are %v, want %v", got, want)
+	}
+	list.Moved("m0", "192.0.2.1:2377")
+	if got, want := formerAfter("m1"), []string{"m0", "m2"}; !slices.Equal(got, want) {
+		t.Errorf("after another promotion, the former managers are %v, want %v", got, want)
+	}
+	for i := range 2 * maxFormer {
+		formerAfter(fmt.Sprint("n", i))
+	}
+	if got := formerAfter("last"); len(got) != maxFormer || got[0] != fmt.Sprint("n", maxFormer) {
+		t.Errorf("the former managers are %v, want the newest %d", got, maxFormer)
+	}
 }

@@ -96,11 +96,12 @@ func (in *stateApplier) serve(ctx context.Context, s *api.NodeState) error {
 // note saves the managers' addresses from a new state. It also signals when the managers want this node to
 // change its role or move to another address.
 func (in *stateApplier) note(s *api.NodeState) {
-	saved, managers := in.plan.Record.Get(), in.peers.managers.List()
+	saved, managers, former := in.plan.Record.Get(), in.peers.managers.List(), in.peers.managers.Former()
 	joined := saved.Joining && in.hasLog()
-	if joined || !slices.Equal(saved.Managers, managers) {
+	if joined || !slices.Equal(saved.Managers, managers) || !slices.Equal(saved.FormerManagers, former) {
 		err := in.plan.Record.Change(func(id *membership.Identity) {
 			id.Managers = managers
+			id.FormerManagers = former
 			id.Joining = id.Joining && !joined
 		})
 		if err != nil {

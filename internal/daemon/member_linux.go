@@ -140,6 +140,7 @@ func (a *assembly) addIdentity() {
 		Moved:       a.peers.managers.Moved,
 	})
 	a.followedEpoch.Elsewhere = a.outside.Hint
+	a.followedEpoch.State = a.state.Load
 	a.renewer = ca.NewRenewer(ca.RenewerConfig{
 		Dir:         cluster.TLSDir(a.cfg.DataDir),
 		Credentials: a.plan.Credentials,
@@ -210,6 +211,7 @@ func (a *assembly) addSession() {
 		Outbox: a.outbox,
 		Online: func(yes bool) {
 			a.local.online(yes)
+			a.followedEpoch.Online(yes)
 			a.outside.Online(yes)
 			a.peers.hosts.Online(yes)
 		},

@@ -26,7 +26,7 @@ type peers struct {
 
 func newPeers(dataDir string, platform Platform, plan membership.Plan, state func() *api.NodeState, figures *metrics.Metrics, log *zap.Logger) *peers {
 	id := plan.Record.Get()
-	p := &peers{managers: rpc.NewManagers(id.Managers).For(id.Addrs())}
+	p := &peers{managers: rpc.NewManagers(id.Managers).WithFormer(id.FormerManagers).For(id.Addrs())}
 	if plan.Role() == swarm.NodeRoleManager {
 		p.store = store.New()
 	}

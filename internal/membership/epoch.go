@@ -6,10 +6,14 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/rpc"
@@ -24,6 +28,10 @@ type FollowedEpoch struct {
 	credentials *ca.Credentials // credentials is nil in some tests. In that case, epoch claims are neither created nor checked.
 	network     hostnet.Network
 	log         *zap.Logger
+	// offlineSince is when this node started or lost its last session. It holds nil while the node has a session.
+	offlineSince *atomic.Pointer[time.Time]
+	// State, if set, returns the last state that this node has applied, or nil if there is none.
+	State func() *api.NodeState
 	// Elsewhere, if set, is called with the external addresses of a manager that cannot be reached through
 	// the WireGuard network.
 	Elsewhere func([]netip.AddrPort)
@@ -31,7 +39,19 @@ type FollowedEpoch struct {
 
 // FollowedEpoch returns the object that decides which managers the node follows.
 func (p *Plan) FollowedEpoch(log *zap.Logger) FollowedEpoch {
-	return FollowedEpoch{record: p.Record, credentials: p.Credentials, network: p.Network, log: log}
+	a := FollowedEpoch{record: p.Record, credentials: p.Credentials, network: p.Network, log: log, offlineSince: new(atomic.Pointer[time.Time])}
+	a.Online(false)
+	return a
+}
+
+// Online records whether this node has a session with the leader.
+func (a FollowedEpoch) Online(yes bool) {
+	if yes {
+		a.offlineSince.Store(nil)
+		return
+	}
+	now := time.Now()
+	a.offlineSince.CompareAndSwap(nil, &now) // Each failed attempt to connect reports false again.
 }
 
 // Follow reports whether this node may accept a leader with the given raft term. If the managers of a newer
@@ -106,6 +126,7 @@ var EpochCall = rpc.Call[EpochMessage, EpochMessage]{
 type EpochMessage struct {
 	Addr  string `json:",omitempty"` // Addr is the host:port of the sending manager, if that manager is the leader.
 	Claim []byte `json:",omitempty"`
+	Index uint64 `json:",omitempty"` // Index is the raft index of the leader's state. Release fffd74c does not send it.
 	// Endpoints are the external addresses of a manager in a WireGuard network. They are sent while nodes
 	// have not yet found that manager.
 	Endpoints []netip.AddrPort `json:",omitempty"`
@@ -133,21 +154,53 @@ func (a FollowedEpoch) AnswerEpoch(known *rpc.Managers) func(*http.Request, Epoc
 			if by.NodeID == id.NodeID && !e.ReplacedBy(highest) {
 				known.Announced(id.NodeID, addr.String())
 			}
-		} else if err == nil && a.isNewLeaderOfFirstEpoch(known, id, g) && reaches(r.Context(), a.network, addr) {
-			known.Announced(id.NodeID, addr.String())
+		} else if err == nil && a.isNewLeaderOfFirstEpoch(known, id, g) {
+			// A session may begin while the node tests the connection.
+			if reaches(r.Context(), a.network, addr) && a.hasLostManagers() {
+				known.Announced(id.NodeID, addr.String())
+			}
 		}
 		_, claim := a.record.followedEpoch()
 		return EpochMessage{Claim: claim}, nil
 	}
 }
 
-// isNewLeaderOfFirstEpoch reports whether a leader that has no claim became a manager while this node had no
-// session. If the managers that this node knows have all been demoted or removed since, no other node names
-// that leader. A known manager does not count, because a clone of that manager would take the nodes away.
+// isNewLeaderOfFirstEpoch reports whether a leader that has no claim probably became a manager while this node
+// had no session. If the managers that this node knows have all been demoted or removed since, no other node
+// names that leader. A clone or an old snapshot of a current or former manager may also lead alone and announce
+// itself. The node would remove its newer tasks if it followed such a leader.
 func (a FollowedEpoch) isNewLeaderOfFirstEpoch(known *rpc.Managers, id ca.Identity, g EpochMessage) bool {
 	highest, _ := a.record.followedEpoch()
+	if id.Role != ca.RoleManager || len(g.Claim) > 0 || highest != 0 {
+		return false
+	}
 	_, isKnown := known.Addr(id.NodeID)
-	return id.Role == ca.RoleManager && len(g.Claim) == 0 && highest == 0 && !isKnown
+	if isKnown || slices.Contains(known.Former(), id.NodeID) {
+		return false
+	}
+	// The node does not know all former managers: it may have been offline, or may have run release fffd74c.
+	return g.Index > a.appliedIndex() && a.hasLostManagers()
+}
+
+// appliedIndex returns the raft index of the last state that a leader has sent since this node started, or 0.
+func (a FollowedEpoch) appliedIndex() uint64 {
+	if a.State == nil {
+		return 0
+	}
+	if s := a.State(); s != nil {
+		return s.Index
+	}
+	return 0
+}
+
+// unknownLeaderDelay is how long a node must have been without a session before it accepts an unknown leader.
+// An election, or a restart of the leader or of this node, takes less time.
+const unknownLeaderDelay = 15 * time.Second
+
+// hasLostManagers reports whether this node has had no session for unknownLeaderDelay.
+func (a FollowedEpoch) hasLostManagers() bool {
+	since := a.offlineSince.Load()
+	return since != nil && time.Since(*since) >= unknownLeaderDelay
 }
 
 // reachTime is the timeout for connecting to a manager. It is shorter than askTime, which is how long the

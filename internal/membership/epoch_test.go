@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster"
+	"shoal/cluster/api"
 	"shoal/cluster/ca"
 	"shoal/cluster/rpc"
 )
@@ -185,29 +186,56 @@ func TestManagerOutOfReach(t *testing.T) {
 // TestLeaderWithoutClaim checks when a node accepts the address of a leader of the first epoch, which has no claim.
 func TestLeaderWithoutClaim(t *testing.T) {
 	id, creds := newManager(t)
-	p := Plan{Record: NewRecord(t.TempDir(), id), Credentials: creds}
-	node := p.FollowedEpoch(zap.NewNop())
 	there, away := thereAndAway(t)
-	addrAfter := func(at netip.AddrPort, known ...swarm.Peer) string {
-		t.Helper()
-		managers, message := rpc.NewManagers(known), EpochMessage{Addr: at.String()}
-		if _, err := node.AnswerEpoch(managers)(asManager(t, creds, EpochCall.Path, message), message); err != nil {
-			t.Fatal(err)
-		}
-		addr, _ := managers.Addr(id.NodeID)
-		return addr
+	// Each case starts with a node that has lost its managers, and an unknown leader that has a newer state.
+	type situation struct {
+		node     FollowedEpoch
+		managers *rpc.Managers
+		message  EpochMessage
 	}
-	if got := addrAfter(there); got != there.String() {
-		t.Errorf("a new leader has the address %q, want %s", got, there)
+	listLeader := func(s *situation) {
+		s.managers = rpc.NewManagers([]swarm.Peer{{NodeID: id.NodeID, Addr: away.String()}})
 	}
-	if got := addrAfter(away); got != "" {
-		t.Errorf("the node accepted a leader at %s, which it cannot reach", got)
-	}
-	if got := addrAfter(there, swarm.Peer{NodeID: id.NodeID, Addr: away.String()}); got != away.String() {
-		t.Errorf("a clone changed the address of a known manager to %s", got)
-	}
-	node.Receive(node.claim(uint64(cluster.NextEpoch(time.Now())) << 28))
-	if got := addrAfter(there); got != "" {
-		t.Errorf("the node accepted a replaced leader at %s", got)
+	for name, c := range map[string]struct {
+		change func(*situation)
+		want   string
+	}{
+		"new leader":                   {func(*situation) {}, there.String()},
+		"node has no state":            {func(s *situation) { s.node.State = func() *api.NodeState { return nil } }, there.String()},
+		"another attempt has failed":   {func(s *situation) { s.node.Online(false) }, there.String()},
+		"unreachable leader":           {func(s *situation) { s.message.Addr = away.String() }, ""},
+		"clone of a known manager":     {listLeader, away.String()},
+		"saved former manager":         {func(s *situation) { s.managers.WithFormer([]string{id.NodeID}) }, ""},
+		"unknown manager, older state": {func(s *situation) { s.message.Index = 99 }, ""},
+		"leader of release fffd74c":    {func(s *situation) { s.message.Index = 0 }, ""},
+		"node has a session":           {func(s *situation) { s.node.Online(true) }, ""},
+		"session has just ended": {func(s *situation) {
+			s.node.Online(true)
+			s.node.Online(false)
+		}, ""},
+		"node has just started": {func(s *situation) {
+			p := Plan{Record: s.node.record, Credentials: creds}
+			s.node = p.FollowedEpoch(zap.NewNop())
+		}, ""},
+		"snapshot of a demoted manager": {func(s *situation) {
+			listLeader(s)
+			s.managers.Update(&api.Node{}, map[string]api.Peer{id.NodeID: {}, "m2": {Manager: true}})
+		}, ""},
+		"replaced leader": {func(s *situation) { s.node.Receive(s.node.claim(uint64(cluster.NextEpoch(time.Now())) << 28)) }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := Plan{Record: NewRecord(t.TempDir(), id), Credentials: creds}
+			s := situation{node: p.FollowedEpoch(zap.NewNop()), managers: rpc.NewManagers(nil), message: EpochMessage{Addr: there.String(), Index: 101}}
+			s.node.State = func() *api.NodeState { return &api.NodeState{Index: 100} }
+			lost := time.Now().Add(-unknownLeaderDelay)
+			s.node.offlineSince.Store(&lost)
+			c.change(&s)
+			if _, err := s.node.AnswerEpoch(s.managers)(asManager(t, creds, EpochCall.Path, s.message), s.message); err != nil {
+				t.Fatal(err)
+			}
+			if got, _ := s.managers.Addr(id.NodeID); got != c.want {
+				t.Errorf("the leader has the address %q, want %q", got, c.want)
+			}
+		})
 	}
 }

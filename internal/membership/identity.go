@@ -36,6 +36,9 @@ type Identity struct {
 	Underlay      Underlay   `json:",omitzero"`
 	// Managers are the last known managers. A worker uses this list to find the managers after a restart.
 	Managers []swarm.Peer
+	// FormerManagers are the IDs of the nodes that were dropped from Managers. The node ignores their announcements,
+	// because an old snapshot of such a manager may still lead alone.
+	FormerManagers []string `json:",omitempty"`
 	// Joining is set until a new manager has its raft log on disk. A missing raft log is an error only after
 	// Joining has been cleared.
 	Joining bool `json:",omitempty"`

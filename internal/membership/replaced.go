@@ -174,6 +174,7 @@ func (m *Manager) compareEpoch(ctx context.Context, n *api.Node) error {
 			own.Addr = n.Addrs().PortOf(self).String()
 		}
 		_, own.Claim = m.Claim()
+		own.Index = m.cfg.Store.View().Index
 	}
 	if len(n.Underlay.Endpoints) > 0 {
 		return m.compareInAndOutside(ctx, n, own)
