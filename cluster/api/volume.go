@@ -30,6 +30,8 @@ type Volume struct {
 	// HomeHardware is the Machine.Hardware of the home node. It is kept here so that it is still known after the
 	// node was removed, when it distinguishes the same machine under a new node ID from a clone.
 	HomeHardware string `json:",omitempty"`
+	// HomeBoot is the Machine.Boot of the home node. It identifies the machine after its network interfaces have changed.
+	HomeBoot string `json:",omitempty"`
 	// Created is true once the volume exists in Docker Engine on its home node. From then on, a missing
 	// volume is an error.
 	Created bool `json:",omitempty"`

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"shoal/cluster/api"
+	"shoal/service/control"
 )
 
 // identified returns the volumes and complete volume replicas for which nodes have reported a data identity,
@@ -90,7 +91,7 @@ func (s *Survey) choose(u *Use, newest []api.FoundData) location {
 func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 	var places, commands []string
 	for _, r := range rivals {
-		node := s.NodeName(r.NodeID)
+		node := s.nodeArgument(r.NodeID)
 		place := fmt.Sprintf("generation %d (since %s)", r.Data.Generation, r.Data.Since.UTC().Format(timeFormat))
 		command := fmt.Sprintf("\"shoal volume update --home %s %s\"", node, u.Name)
 		if r.Replica {
@@ -105,8 +106,8 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 		if u.hasCopy() {
 			ways += fmt.Sprintf("promote a volume replica with \"shoal volume failover %s\", ", u.Name)
 		}
-		return fmt.Sprintf("%s, but has other hardware than the home node, so it may be a clone with old data. %sor use that data: %s",
-			places[0], ways, commands[0])
+		return fmt.Sprintf("%s, but its hardware differs from the home node's. It may be a clone with old data, or the home node with "+
+			"changed network interfaces. %sor use the data on node %s: %s", places[0], ways, s.nodeArgument(rivals[0].NodeID), commands[0])
 	}
 	if len(rivals) == 1 && u.Home == "" {
 		return fmt.Sprintf("no node that is up has the volume, but %s. It may be left from an earlier volume of this name. "+
@@ -117,6 +118,16 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 			"or use the data of another node: \"shoal volume update --force --home NODE %s\"", places[0], commands[0], u.Name)
 	}
 	return fmt.Sprintf("its data has diverged: %s. Choose with %s; the other data is kept", strings.Join(places, ", and "), strings.Join(commands, " or "))
+}
+
+// nodeArgument returns the name of a node, or its ID if the name does not select that node. A machine that has rejoined
+// shares its name with its old entry.
+func (s *Survey) nodeArgument(nodeID string) string {
+	name := s.NodeName(nodeID)
+	if n, err := control.FindNode(s.view, name); err != nil || n.ID != nodeID {
+		return nodeID
+	}
+	return name
 }
 
 // inConflict reports whether a generation of a volume's data is part of a conflict that a user has to resolve.

@@ -80,6 +80,7 @@ func (w *world) rejoin(id string) string {
 		old := w.nodes[id]
 		old.left = true
 		next.hostname, next.dirs, old.dirs = old.hostname, old.dirs, next.dirs
+		next.hardware = old.hardware
 		w.nodes[next.id] = next
 	})
 	w.record.note("%s joins again as %s", id, next.id)

@@ -130,28 +130,38 @@ func (s *Survey) hasRejoined(formerID, nodeID string) bool {
 	return former.HasLeft() || s.hasSameHostname(formerID, nodeID)
 }
 
-// recordHomeHardware copies the hardware ID of the home node to the volume's record.
-func (s *Survey) recordHomeHardware(u *Use) {
-	if n := s.node(u.Home); n != nil && n.Machine.Hardware != u.HomeHardware {
-		u.Edit().HomeHardware = n.Machine.Hardware
+// recordHomeMachine copies the hardware ID and the boot ID of the home node to the volume's record.
+func (s *Survey) recordHomeMachine(u *Use) {
+	n := s.node(u.Home)
+	if n == nil || n.Machine.Hardware == u.HomeHardware && n.Machine.Boot == u.HomeBoot {
+		return
 	}
+	v := u.Edit()
+	v.HomeHardware = n.Machine.Hardware
+	v.HomeBoot = n.Machine.Boot
 }
 
-// isHomeMachine reports whether a node is known to have the hardware of the volume's home node.
+// isHomeMachine reports whether a node is known to run on the machine of the volume's home node. The boot ID
+// counts too, because the hardware ID changes when a network interface is added or removed.
 func (s *Survey) isHomeMachine(u *Use, nodeID string) bool {
 	n := s.node(nodeID)
-	return n != nil && u.HomeHardware != "" && n.Machine.Hardware == u.HomeHardware
+	if n == nil {
+		return false
+	}
+	hasSameBoot := u.HomeBoot != "" && n.Machine.Boot == u.HomeBoot
+	hasSameHardware := u.HomeHardware != "" && n.Machine.Hardware == u.HomeHardware
+	return hasSameBoot || hasSameHardware
 }
 
-// isOtherMachine reports whether a node is known to have other hardware than the volume's home node.
+// isOtherMachine reports whether a node has another hardware ID and another boot ID than the volume's home node.
 func (s *Survey) isOtherMachine(u *Use, nodeID string) bool {
 	n := s.node(nodeID)
 	isKnown := n != nil && u.HomeHardware != "" && n.Machine.Hardware != ""
-	return isKnown && nodeID != u.Home && n.Machine.Hardware != u.HomeHardware
+	return isKnown && nodeID != u.Home && !s.isHomeMachine(u, nodeID)
 }
 
-// mayBeClone reports whether the home node's generation was found on another machine. That machine is either a
-// clone with old data, or it has the home node's disk. Only a user knows which.
+// mayBeClone reports whether the home node's generation was found on another machine. That machine is a clone with
+// old data, has the home node's disk, or is the home node with changed network interfaces. Only a user knows which.
 func (s *Survey) mayBeClone(u *Use, f api.FoundData) bool {
 	return !f.Replica && f.Data.ID == u.Data.ID && s.isOtherMachine(u, f.NodeID)
 }

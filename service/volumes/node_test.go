@@ -22,6 +22,7 @@ type node struct {
 	w        *world
 	id       string
 	hostname string
+	hardware string // the hardware ID, if it is not the hostname
 	wake     notify.Chan
 
 	lostAt     time.Time // when the node was disconnected; zero while it is connected
@@ -57,7 +58,7 @@ func (n *node) object() *api.Node {
 	return &api.Node{
 		Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
 		Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive}, Description: swarm.NodeDescription{Hostname: n.hostname},
-		Machine: api.Machine{Hardware: n.hostname},
+		Machine: api.Machine{Boot: n.hostname, Hardware: cmp.Or(n.hardware, n.hostname)},
 	}
 }
 

@@ -100,7 +100,7 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 		}
 		for _, u := range g {
 			p.tidy(u, g)
-			p.recordHomeHardware(u)
+			p.recordHomeMachine(u)
 		}
 	}
 	return p

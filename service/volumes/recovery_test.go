@@ -284,6 +284,33 @@ func TestRejoin(t *testing.T) {
 			w.must(clusterapi.RemoveNode(w.ctx, w.Control, "n1", false))
 			w.rest()
 		},
+		"it has got another network interface": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			w.locked(func() { w.nodes["n1"].hardware = "two interfaces" })
+			w.runs("db", w.rejoin("n1"))
+			w.must(clusterapi.RemoveNode(w.ctx, w.Control, "n1", false))
+			w.rest()
+		},
+		"it has rebooted with another network interface before it leaves": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.rest()
+			w.locked(func() { w.nodes["n1"].hardware = "two interfaces" })
+			w.editNode("n1", func(n *api.Node) { n.Machine = api.Machine{Boot: "second boot", Hardware: "two interfaces"} })
+			w.await("the boot ID is recorded", func() bool { return w.volume("data").HomeBoot == "second boot" })
+			w.rest()
+			w.runs("db", w.rejoin("n1"))
+		},
+		"it reboots with another network interface after it has left": func(w *world) {
+			w.deploy("db", "n1", mounts("data"))
+			w.editNode("n1", func(n *api.Node) { n.Machine.Boot = "earlier boot" })
+			w.rest()
+			w.locked(func() { w.nodes["n1"].hardware = "two interfaces" })
+			id := w.rejoin("n1")
+			w.waits("db", "or the home node with changed network interfaces. Start the home node or join it again, or use the data on node "+id)
+			w.must(w.setHome("data", id, false))
+			w.runs("db", id)
+		},
 		"one of its volumes is empty": func(w *world) {
 			readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[1].ReadOnly = true }
 			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), mounts("uploads", "shoal.home=true"), readOnly)
