@@ -114,7 +114,10 @@ func (a *area) reconnectNodes(r *play.Run, manager *world.Host, began time.Time,
 			a.planJoin(h, swarm.NodeRoleWorker)
 		case hasMovedSinceState(r, h):
 			// Neither side may know the other's IP address. The manual prescribes this command for such a node.
-			retry(r, recoveryTime, func() bool { return !isMissing(h) || runOn(h, "swarm", "reconnect", manager.Addr.String()).OK() })
+			reconnect := func() bool { return !isMissing(h) || runOn(h, "swarm", "reconnect", manager.Addr.String()).OK() }
+			if !retry(r, recoveryTime, reconnect) && isCalm(r, began) {
+				r.Violationf(restoreChecker, "%s cannot reconnect to the new manager %s within %s", h.Name, manager.Name, recoveryTime)
+			}
 		case isCalm(r, began):
 			r.Violationf(restoreChecker, "%s has not found the new manager %s within %s", h.Name, manager.Name, reconnectTime)
 		}
