@@ -6,7 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
 )
@@ -17,13 +20,25 @@ func thisMachine() api.Machine {
 	var m api.Machine
 	if boot := readLine("/proc/sys/kernel/random/boot_id"); boot != "" {
 		// System containers share the kernel's boot ID, but not the network namespace.
-		namespace, _ := os.Readlink("/proc/self/ns/net")
-		m.Boot = shortHash(boot, namespace)
+		m.Boot = shortHash(boot, networkNamespaceID())
 	}
 	if macs := deviceMACs("/sys/class/net"); len(macs) > 0 {
 		m.Hardware = shortHash(append(macs, readLine("/sys/class/dmi/id/product_uuid"))...)
 	}
 	return m
+}
+
+// networkNamespaceID identifies the caller's network namespace. It prefers the namespace's cookie, which the kernel
+// never reuses. Before Linux 5.14 there is only the inode number, which a later container can get again.
+func networkNamespaceID() string {
+	if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {
+		defer unix.Close(fd)
+		if cookie, err := unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE); err == nil {
+			return strconv.FormatUint(cookie, 10)
+		}
+	}
+	inode, _ := os.Readlink("/proc/thread-self/ns/net")
+	return inode
 }
 
 // deviceMACs returns the sorted MAC addresses of the network interfaces that are backed by a device, which
