@@ -23,9 +23,13 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/lb"
+	"shoal/network/netkit/nettest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	nettest.IsolatePorts()
+	goleak.VerifyTestMain(m)
+}
 
 // task is a server on its own IP address in 127.0.0.0/8, a range that is available on every host.
 type task struct {

@@ -25,6 +25,7 @@ import (
 
 	"shoal/lb"
 	"shoal/lb/route"
+	"shoal/network/netkit/nettest"
 )
 
 // processArg is the argument that makes the test binary run as the reverse proxy process.
@@ -41,6 +42,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	nettest.IsolatePorts()
 	os.Exit(m.Run())
 }
 

@@ -24,6 +24,20 @@ const inside = "SHOAL_NETTEST"
 // Main runs a package's tests in a new network namespace, with the loopback interface up. Main does not
 // return, so TestMain must call it last.
 func Main(m *testing.M) {
+	enterNamespace()
+	os.Exit(m.Run())
+}
+
+// IsolatePorts is for a TestMain whose tests choose a free port and listen on it later. It moves the tests to a new
+// network namespace, where no other process can take the port meanwhile. Without root, it does nothing.
+func IsolatePorts() {
+	if os.Getuid() == 0 {
+		enterNamespace()
+	}
+}
+
+// enterNamespace starts the test binary again in a new network namespace, and returns only in that process.
+func enterNamespace() {
 	if os.Getenv(inside) == "" {
 		os.Exit(rerun())
 	}
@@ -35,7 +49,6 @@ func Main(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "bring up loopback:", err)
 		os.Exit(1)
 	}
-	os.Exit(m.Run())
 }
 
 func rerun() int {
