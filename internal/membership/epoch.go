@@ -30,7 +30,7 @@ type FollowedEpoch struct {
 	log         *zap.Logger
 	// offlineSince is when this node started or lost its last session. It holds nil while the node has a session.
 	offlineSince *atomic.Pointer[time.Time]
-	// State, if set, returns the last state that this node has applied, or nil if there is none.
+	// State, if set, returns the desired state that this node has applied most recently, or nil before the first one.
 	State func() *api.NodeState
 	// Elsewhere, if set, is called with the external addresses of a manager that cannot be reached through
 	// the WireGuard network.
