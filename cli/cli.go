@@ -55,7 +55,7 @@ func (a App) Run(ctx context.Context, args []string, stdin io.Reader, stdout, st
 	defer s.Close()
 	code, msg := s.exitStatus(s.run(ctx, args))
 	if msg != "" {
-		fmt.Fprintln(s.Err, msg)
+		command.PrintError(s.Err, msg)
 	}
 	return code
 }

@@ -126,7 +126,7 @@ func (s *invocation) changeInTurn(ctx context.Context, run clusterCommandFunc) e
 		fmt.Fprintf(s.Err, "==> %s\n", name)
 		var msg string
 		if code, msg = run(ctx, name, io.MultiReader(bytes.NewReader(input.Bytes()), io.TeeReader(s.In, &input)), s.Out, s.Err); msg != "" {
-			fmt.Fprintln(s.Err, msg)
+			command.PrintError(s.Err, msg)
 		}
 		switch {
 		case ctx.Err() != nil:

@@ -21,7 +21,20 @@ type Spec struct {
 	Verbatim bool
 	// Flagged makes the command print its help if no flag is given, because it would have nothing to do.
 	Flagged bool
-	Run     func(ctx context.Context, cli *CLI, in Input) error
+	// Examples are shown in the help and the man page. Every command that is not hidden must have one.
+	Examples []Example
+	// Hidden leaves a command that only programs run out of the help, the completion and the man pages.
+	Hidden bool
+	Run    func(ctx context.Context, cli *CLI, in Input) error
+}
+
+// Example shows one use of a command.
+type Example struct {
+	// Purpose starts with a capitalized verb and has no period, such as "Run three replicas".
+	Purpose string
+	// Command is the whole line as typed in a shell, such as "shoal service scale web=3". It may have pipes and
+	// redirections. The help breaks long lines.
+	Command string
 }
 
 // Input holds a command's flags and arguments.

@@ -90,13 +90,6 @@ func (c *CLI) Inspect(in Input, lookup func(name string) (format.Object, error),
 	return errors.Join(failed...)
 }
 
-// Warn prints the warnings that the daemon returned for a request.
-func (c *CLI) Warn(warnings []string) {
-	for _, warning := range warnings {
-		fmt.Fprintln(c.Err, warning)
-	}
-}
-
 // Confirm asks the question and reports whether the answer was yes. An empty answer means no.
 func (c *CLI) Confirm(question string) (bool, error) {
 	fmt.Fprint(c.Out, question+" [y/N] ")
