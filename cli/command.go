@@ -87,7 +87,7 @@ func (s *invocation) commandGroup(name, usage string, leaves []command.Spec) *cl
 // newCommand returns the urfave/cli command for a command.Spec.
 func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 	c := &cli.Command{
-		Name: l.Name, Aliases: l.Aliases, Usage: l.Usage, ArgsUsage: l.Args,
+		Name: l.Name, Aliases: l.Aliases, Usage: l.Usage, ArgsUsage: l.Args, Hidden: l.Hidden,
 		HelpName: parent + " " + l.Name, HideHelp: true, Flags: asFlags(l.Flags),
 	}
 	path := c.HelpName
@@ -107,6 +107,9 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		if l.Flagged && !l.Flags.AnyChanged(l.Flags.Names()...) {
 			return s.help(c)
 		}
+		if l.Flags.Bool("no-trunc") || l.Flags.Changed("format") {
+			s.TableWidth = 0
+		}
 		return l.Run(cc.Context, s.CLI, command.Input{Set: l.Flags, Args: args})
 	}
 	s.leaves[c] = l
@@ -123,7 +126,7 @@ func unknownCommand(root, parent *cli.Command, name string) error {
 	var msg strings.Builder
 	fmt.Fprintf(&msg, "shoal: unknown command: %s %s\n\n", parent.HelpName, name)
 	var names []string
-	for _, c := range parent.Subcommands {
+	for _, c := range parent.VisibleCommands() {
 		names = append(names, c.Name)
 	}
 	if same := root.Command(name); same != nil {

@@ -55,6 +55,7 @@ type clusterCommandFunc func(ctx context.Context, login string, in io.Reader, ou
 func (s *invocation) runForAll(ctx context.Context, name string, own flags.Line, args []string) error {
 	run := func(ctx context.Context, login string, in io.Reader, out, errs io.Writer) (int, string) {
 		one := s.app.newInvocation(ctx, in, out, errs)
+		one.TableWidth = s.TableWidth
 		defer one.Close()
 		return one.exitStatus(one.run(ctx, slices.Concat([]string{"shoal", "--context", login}, args)))
 	}
@@ -78,17 +79,17 @@ func (s *invocation) listAll(ctx context.Context, run clusterCommandFunc) error 
 		format.Collector
 		errs bytes.Buffer
 		code int
+		msg  string
 	}
 	answers := make([]answer, len(s.Contexts))
 	var asking sync.WaitGroup
 	for i, name := range s.Contexts {
 		asking.Go(func() {
-			a, msg := &answers[i], ""
-			a.code, msg = run(ctx, name, strings.NewReader(""), &a.Collector, &a.errs)
+			a := &answers[i]
+			a.code, a.msg = run(ctx, name, strings.NewReader(""), &a.Collector, &a.errs)
 			if a.code != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				msg = "no response within " + listTimeout.String()
+				a.msg = "no response within " + listTimeout.String()
 			}
-			a.errs.WriteString(msg)
 		})
 	}
 	asking.Wait()
@@ -98,6 +99,9 @@ func (s *invocation) listAll(ctx context.Context, run clusterCommandFunc) error 
 		all.Add(&answers[i].Collector, "Context", name)
 		for line := range strings.Lines(answers[i].errs.String()) {
 			fmt.Fprintf(s.Err, "%s: %s\n", name, strings.TrimSuffix(line, "\n"))
+		}
+		for line := range strings.Lines(answers[i].msg) {
+			command.PrintError(s.Err, name+": "+strings.TrimSuffix(line, "\n"))
 		}
 		if answers[i].code != 0 {
 			failed = command.ExitError{Code: 1}

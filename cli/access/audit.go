@@ -27,6 +27,7 @@ func AuditCommand() command.Spec {
 		Flags: flags.Set{
 			flags.Bool("follow", "f", "Follow the log"),
 			flags.Text("format", "", format.Usage),
+			command.NoTruncFlag(),
 			flags.Bool("refused", "", "Show only refused requests"),
 			flags.Text("since", "", `Show entries since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes, "7d")`),
 			flags.Text("stack", "", "Show only entries about this stack"),
@@ -74,7 +75,7 @@ func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if len(entries) == 0 && !in.AnyChanged("refused", "since", "stack", "tail", "until", "user") {
 			cli.Warn([]string{"the audit log is empty; if audit logging is disabled, enable it with \"shoal swarm update --audit-keep 90d\""})
 		}
-		return auditTable(entries).Write(cli.Out, how)
+		return cli.PrintTable(auditTable(entries), how)
 	}
 	for {
 		err := auditEntries(ctx, cli, q, func(e api.AuditEntry, line []byte) error {
@@ -86,7 +87,7 @@ func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 			}
 			table := auditTable([]api.AuditEntry{e})
 			table.Continued = true
-			return table.Write(cli.Out, how)
+			return cli.PrintTable(table, how)
 		})
 		if err != nil && ctx.Err() == nil || !in.Bool("follow") {
 			return err
@@ -135,6 +136,7 @@ func auditTable(entries []api.AuditEntry) format.Table {
 			"Stack": "STACK", "Changes": "CHANGES", "Refused": "REFUSED", "Folded": "FOLDED", "OnBehalf": "ON BEHALF", "Hash": "HASH",
 		},
 		Default: auditColumns,
+		Wrapped: "Result",
 	}
 	for _, e := range entries {
 		result := strings.Join(e.Changes, ", ")
@@ -149,6 +151,7 @@ func auditTable(entries []api.AuditEntry) format.Table {
 			"What": strings.Join(strings.Fields(e.Action+" "+e.Kind+" "+e.Name), " "), "Means": e.Means, "User": e.User,
 			"Credential": e.Credential, "From": e.From, "Node": e.Node, "Action": e.Action, "Kind": e.Kind, "ID": e.ID, "Name": e.Name,
 			"Stack": e.Stack, "Changes": e.Changes, "Refused": e.Refused, "Folded": e.Folded, "OnBehalf": e.OnBehalf, "Hash": e.Hash,
+			"Raw": format.Raw{"CreatedAt": format.Timestamp(e.Time)},
 		})
 	}
 	return t

@@ -19,7 +19,7 @@ import (
 
 // PolicyCommands returns the subcommands of "shoal policy".
 func PolicyCommands() []command.Spec {
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
+	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{
 			Name:    "set",
@@ -38,7 +38,7 @@ func PolicyCommands() []command.Spec {
 		{Name: "rm", Aliases: []string{"remove"}, Args: "POLICY [POLICY...]", Usage: "Remove one or more policies", Arity: command.AtLeastOne, Run: runPolicyRemove},
 		{
 			Name: "test", Args: "[POLICY]", Usage: "Check the existing services against the policies and list violations, without changing anything",
-			Flags: flags.Set{flags.Text("format", "", format.Usage)}, Arity: command.Arity{Min: 0, Max: 1}, Run: runPolicyTest,
+			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()}, Arity: command.Arity{Min: 0, Max: 1}, Run: runPolicyTest,
 		},
 		{
 			Name: "report", Args: "IMAGE FILE|-", Usage: "Upload a Trivy or Clair vulnerability report (JSON) for an image",
@@ -116,13 +116,14 @@ func runPolicyList(ctx context.Context, cli *command.CLI, in command.Input) erro
 		return err
 	}
 	t := policyTable(found)
-	return t.Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.Name}}"))
 }
 
 func policyTable(found []api.PolicySummary) format.Table {
 	t := format.Table{
 		Headers: map[string]string{"Name": "NAME", "Mode": "MODE", "Scope": "SCOPE", "Rules": "RULES"},
 		Default: "{{.Name}}\t{{.Mode}}\t{{.Scope}}\t{{.Rules}}",
+		Wrapped: "Rules",
 	}
 	for _, p := range found {
 		t.Rows = append(t.Rows, format.Row{"Name": p.Name, "Mode": string(p.Spec.Mode), "Scope": policyScope(p.Spec), "Rules": policyRules(p.Spec)})
@@ -183,7 +184,7 @@ func runPolicyTest(ctx context.Context, cli *command.CLI, in command.Input) erro
 		fmt.Fprintln(cli.Out, "All services meet the policies that cover them.")
 		return nil
 	}
-	if err := problemTable(found).Write(cli.Out, in.Text("format")); err != nil {
+	if err := cli.PrintTable(problemTable(found), in.Text("format")); err != nil {
 		return err
 	}
 	for _, p := range found {
@@ -198,6 +199,7 @@ func problemTable(found []api.PolicyProblem) format.Table {
 	t := format.Table{
 		Headers: map[string]string{"Service": "SERVICE", "Image": "IMAGE", "Policy": "POLICY", "Rule": "RULE", "Verdict": "VERDICT", "Problem": "PROBLEM"},
 		Default: "{{.Service}}\t{{.Policy}}\t{{.Rule}}\t{{.Verdict}}\t{{.Problem}}",
+		Wrapped: "Problem",
 	}
 	for _, p := range found {
 		verdict := "warning"

@@ -24,7 +24,7 @@ func RoleCommands() []command.Spec {
 		{Name: "set", Args: "NAME FILE|-", Usage: "Create or replace a role from a file of rules", Arity: command.Two, Run: runRoleSet},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List roles", Arity: command.None, Run: runRoleList,
-			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
+			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")},
 		},
 		{Name: "inspect", Args: "NAME", Usage: "Print the rules of a role in the format that \"role set\" accepts", Arity: command.One, Run: runRoleInspect},
 		{
@@ -112,6 +112,7 @@ func runRoleList(ctx context.Context, cli *command.CLI, in command.Input) error 
 	t := format.Table{
 		Headers: map[string]string{"Name": "NAME", "Rules": "RULES", "Allow": "ALLOW", "Mode": "MODE"},
 		Default: "{{.Name}}\t{{.Rules}}\t{{.Allow}}\t{{.Mode}}",
+		Wrapped: "Rules",
 	}
 	for _, r := range found {
 		var rules []string
@@ -128,7 +129,7 @@ func runRoleList(ctx context.Context, cli *command.CLI, in command.Input) error 
 		}
 		t.Rows = append(t.Rows, format.Row{"Name": r.Name, "Rules": strings.Join(rules, "; "), "Allow": strings.Join(r.Allow, ","), "Mode": mode})
 	}
-	return t.Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.Name}}"))
 }
 
 func runRoleInspect(ctx context.Context, cli *command.CLI, in command.Input) error {

@@ -30,7 +30,7 @@ func TokenCommands() []command.Spec {
 		},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List tokens and client certificates", Arity: command.None, Run: runTokenList,
-			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")},
+			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")},
 		},
 		{
 			Name: "update", Args: "NAME", Usage: "Change which privileges a token or client certificate may give to services", Arity: command.One, Run: runTokenUpdate,
@@ -115,7 +115,7 @@ func runTokenList(ctx context.Context, cli *command.CLI, in command.Input) error
 		return err
 	}
 	t := tokenTable(found, time.Now())
-	return t.Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.Name}}"))
 }
 
 func tokenTable(found []api.TokenSummary, now time.Time) format.Table {
@@ -123,7 +123,8 @@ func tokenTable(found []api.TokenSummary, now time.Time) format.Table {
 		Headers: map[string]string{
 			"ID": "ID", "Name": "NAME", "Type": "TYPE", "Role": "ROLE", "Stacks": "STACKS", "Allow": "ALLOW", "CreatedAt": "CREATED", "Expires": "EXPIRES",
 		},
-		Default: "{{.Name}}\t{{.Type}}\t{{.Role}}\t{{.Stacks}}\t{{.Allow}}\t{{.CreatedAt}}\t{{.Expires}}",
+		Default:  "{{.Name}}\t{{.Type}}\t{{.Role}}\t{{.Stacks}}\t{{.Allow}}\t{{.CreatedAt}}\t{{.Expires}}",
+		Optional: []string{"CreatedAt", "Type"}, Wrapped: "Allow",
 	}
 	for _, k := range found {
 		kind, expires := "token", "never"
@@ -138,6 +139,7 @@ func tokenTable(found []api.TokenSummary, now time.Time) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"ID": k.ID, "Name": k.Name, "Type": kind, "Role": k.Role, "Stacks": strings.Join(k.Stacks, ","), "Allow": strings.Join(k.Allow, ","),
 			"CreatedAt": strings.ToLower(units.HumanDuration(now.Sub(k.CreatedAt))) + " ago", "Expires": expires,
+			"Raw": format.Raw{"CreatedAt": format.Timestamp(k.CreatedAt), "ExpiresAt": format.Timestamp(k.Expires)},
 		})
 	}
 	return t

@@ -28,7 +28,7 @@ func Commands() []command.Spec {
 		flags.Span("every", "Interval between heartbeat pings (default 1m)"),
 		flags.Bool("no-test", "", "Add the receiver even if it cannot accept a test message now"),
 	}
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
+	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{
 			Name:  "add",
@@ -102,7 +102,8 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"Error": "ERROR",
 			"Every": "EVERY",
 		},
-		Default: "{{.Name}}\t{{.Type}}\t{{.Host}}\t{{.Open}}\t{{.Sent}}\t{{.Error}}",
+		Default:  "{{.Name}}\t{{.Type}}\t{{.Host}}\t{{.Open}}\t{{.Sent}}\t{{.Error}}",
+		Optional: []string{"Host"}, Wrapped: "Error",
 	}
 	for _, r := range all {
 		row := format.Row{
@@ -113,6 +114,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"Open":  r.Open,
 			"Sent":  format.Ago(r.SentAt),
 			"Error": r.Problem,
+			"Raw":   format.Raw{"Open": r.Open, "Waiting": r.Waiting, "SentAt": format.Timestamp(r.SentAt), "EverySeconds": format.If(r.Every > 0, r.Every.Seconds())},
 		}
 		row["Every"] = ""
 		if r.Every > 0 {
@@ -123,7 +125,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	return t.Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.Name}}"))
 }
 
 func runTest(ctx context.Context, cli *command.CLI, in command.Input) error {

@@ -21,6 +21,7 @@ import (
 	"shoal/cli/login"
 	"shoal/cluster/access"
 	"shoal/cluster/lib/build"
+	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/secret/redact"
 	"shoal/internal/idprovider"
 )
@@ -41,6 +42,8 @@ type CLI struct {
 	Decrypted *redact.Redactor
 	// Contexts lists the saved logins to use when several are selected and the command itself queries each cluster.
 	Contexts []string
+	// TableWidth is the width that tables must fit in. It is 0 if the output is no terminal, and with --no-trunc or --format.
+	TableWidth int
 	// headers are sent with every request. A change to the map takes effect with the next request.
 	headers map[string]string
 	login   func() (*login.Login, error) // login returns the saved login to use, with a valid token, or nil if no login is used.
@@ -51,7 +54,7 @@ type CLI struct {
 
 // New returns the shared state for one run of the command line.
 func New(ctx context.Context, b build.Info, in io.Reader, out, errs io.Writer) *CLI {
-	cli := &CLI{Build: b, In: in, Out: out, Err: errs, Global: globalFlags(), headers: map[string]string{}}
+	cli := &CLI{Build: b, In: in, Out: out, Err: errs, Global: globalFlags(), TableWidth: format.TerminalWidth(out), headers: map[string]string{}}
 	cli.login = sync.OnceValues(func() (*login.Login, error) { return cli.currentLogin(ctx) })
 	return cli
 }

@@ -46,3 +46,19 @@ func printMarked(w io.Writer, text string, color Color, marks ...string) {
 	}
 	fmt.Fprint(visible.Raw(w), indent+color.Bold().Paint(w, mark)+visible.Lines(rest))
 }
+
+// PrintMarked prints text to standard output, and colors the marks of warnings and failures that start its lines.
+func (c *CLI) PrintMarked(text string) error {
+	var out strings.Builder
+	for line := range strings.Lines(visible.Lines(text)) {
+		switch mark, _, _ := strings.Cut(strings.TrimLeft(line, " "), " "); mark {
+		case "Warning:", "warning:", "WARNING!", "WARN":
+			line = strings.Replace(line, mark, Yellow.Bold().Paint(c.Out, mark), 1)
+		case "Error:", "FAIL":
+			line = strings.Replace(line, mark, Red.Bold().Paint(c.Out, mark), 1)
+		}
+		out.WriteString(line)
+	}
+	_, err := io.WriteString(visible.Raw(c.Out), out.String())
+	return err
+}

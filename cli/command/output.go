@@ -90,9 +90,17 @@ func (c *CLI) Inspect(in Input, lookup func(name string) (format.Object, error),
 	return errors.Join(failed...)
 }
 
+// PrintTable prints a list in the given format. Without a format, the table fits the terminal's width.
+func (c *CLI) PrintTable(t format.Table, how string) error {
+	t.Width = c.TableWidth
+	return t.Write(c.Out, how)
+}
+
 // Confirm asks the question and reports whether the answer was yes. An empty answer means no.
 func (c *CLI) Confirm(question string) (bool, error) {
-	fmt.Fprint(c.Out, question+" [y/N] ")
+	if err := c.PrintMarked(question + " [y/N] "); err != nil {
+		return false, err
+	}
 	line, err := bounded.ReadLine("stdin", c.In)
 	if err != nil {
 		return false, fmt.Errorf("read the answer: %w", err)
@@ -108,9 +116,13 @@ func ListFlags() flags.Set {
 	return flags.Set{
 		flags.Filters("Filter output based on conditions provided"),
 		flags.Text("format", "", format.Usage),
+		NoTruncFlag(),
 		flags.Bool("quiet", "q", "Only display IDs"),
 	}
 }
+
+// NoTruncFlag returns --no-trunc, which every command that calls PrintTable needs: a fitted table refers to it.
+func NoTruncFlag() *flags.Flag { return flags.Bool("no-trunc", "", "Do not truncate output") }
 
 // InspectFlags are the flags of commands that show single objects.
 func InspectFlags() flags.Set {

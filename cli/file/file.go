@@ -180,13 +180,14 @@ func runList(ctx context.Context, cli *command.CLI, kind string, in command.Inpu
 		return err
 	}
 	slices.SortStableFunc(files, func(a, b swarm.Secret) int { return format.Naturally(a.Spec.Name, b.Spec.Name) })
-	return table(kind, files).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return cli.PrintTable(table(kind, files), command.ListFormat(in, "{{.ID}}"))
 }
 
 func table(kind string, files []swarm.Secret) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"ID": "ID", "Name": "NAME", "CreatedAt": "CREATED", "UpdatedAt": "UPDATED", "Labels": "LABELS"},
-		Default: "{{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}",
+		Headers:  map[string]string{"ID": "ID", "Name": "NAME", "CreatedAt": "CREATED", "UpdatedAt": "UPDATED", "Labels": "LABELS"},
+		Default:  "{{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}",
+		Optional: []string{"ID", "CreatedAt"},
 	}
 	if kind == "secret" {
 		t.Headers["Driver"] = "DRIVER"
@@ -197,6 +198,7 @@ func table(kind string, files []swarm.Secret) format.Table {
 		row := format.Row{
 			"ID": f.ID, "Name": f.Spec.Name, "CreatedAt": ago(f.CreatedAt), "UpdatedAt": ago(f.UpdatedAt),
 			"Labels": format.Labels(f.Spec.Labels),
+			"Raw":    format.Raw{"CreatedAt": format.Timestamp(f.CreatedAt), "UpdatedAt": format.Timestamp(f.UpdatedAt)},
 		}
 		if kind == "secret" {
 			row["Driver"] = driver(f)

@@ -20,7 +20,7 @@ func Commands() []command.Spec {
 		flags.Text("name", "", "Name of the webhook (defaults to the name of the service or stack)"),
 		flags.Text("format", "", format.Usage),
 	}
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display names")}
+	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{Name: "create", Usage: "Create a webhook URL and secret for a git host, a registry or curl to call", Flags: create, Arity: command.None, Run: runCreate},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List webhooks", Flags: list, Arity: command.None, Run: runList},
@@ -37,7 +37,7 @@ func runCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Changed("format") {
 		t := table(cli, h)
 		t.Headers["Secret"], t.Rows[0]["Secret"] = "SECRET", h.Secret
-		return t.Write(cli.Out, in.Text("format"))
+		return cli.PrintTable(t, in.Text("format"))
 	}
 	url := address(cli, h)
 	var p format.Page
@@ -71,13 +71,14 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	return table(cli, all...).Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
+	return cli.PrintTable(table(cli, all...), command.ListFormat(in, "{{.Name}}"))
 }
 
 func table(cli *command.CLI, hooks ...api.HookSummary) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"Name": "NAME", "Updates": "UPDATES", "Address": "ADDRESS", "Called": "LAST CALL", "Creator": "CREATED BY", "Error": "ERROR"},
-		Default: "{{.Name}}\t{{.Updates}}\t{{.Address}}\t{{.Called}}\t{{.Creator}}\t{{.Error}}",
+		Headers:  map[string]string{"Name": "NAME", "Updates": "UPDATES", "Address": "ADDRESS", "Called": "LAST CALL", "Creator": "CREATED BY", "Error": "ERROR"},
+		Default:  "{{.Name}}\t{{.Updates}}\t{{.Address}}\t{{.Called}}\t{{.Creator}}\t{{.Error}}",
+		Optional: []string{"Creator"}, Wrapped: "Error",
 	}
 	for _, h := range hooks {
 		updates := "stack " + h.Stack
@@ -87,6 +88,7 @@ func table(cli *command.CLI, hooks ...api.HookSummary) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"Name": h.Name, "Updates": updates, "Address": address(cli, h),
 			"Called": format.Ago(h.CalledAt), "Creator": h.Creator, "Error": h.Problem,
+			"Raw": format.Raw{"CalledAt": format.Timestamp(h.CalledAt)},
 		})
 	}
 	return t

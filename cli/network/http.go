@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -19,7 +20,7 @@ func HTTPCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List the routes of the built-in reverse proxy", Arity: command.None,
-			Flags: flags.Set{flags.Text("format", "", format.Usage)}, Run: runRoutes,
+			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()}, Run: runRoutes,
 		},
 		{
 			Name: "ca", Usage: "Print the root certificate of the cluster's own HTTPS certificate authority (CA), so that " +
@@ -34,7 +35,7 @@ func runRoutes(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	return routeTable(found).Write(cli.Out, in.Text("format"))
+	return cli.PrintTable(routeTable(found), in.Text("format"))
 }
 
 func routeTable(found []api.HTTPRoute) format.Table {
@@ -43,7 +44,8 @@ func routeTable(found []api.HTTPRoute) format.Table {
 			"Service": "SERVICE", "Name": "NAME", "Rule": "RULE", "Priority": "PRIORITY", "Ports": "PORTS",
 			"Tasks": "TASKS", "TaskPort": "TASK PORT", "Certificate": "CERTIFICATE", "Problem": "PROBLEM",
 		},
-		Default: "{{.Service}}\t{{.Rule}}\t{{.Ports}}\t{{.Tasks}}\t{{.TaskPort}}\t{{.Certificate}}\t{{.Problem}}",
+		Default:  "{{.Service}}\t{{.Rule}}\t{{.Ports}}\t{{.Tasks}}\t{{.TaskPort}}\t{{.Certificate}}\t{{.Problem}}",
+		Optional: []string{"TaskPort", "Ports"}, Wrapped: "Problem",
 	}
 	for _, r := range found {
 		var ports, certificates []string
@@ -57,7 +59,11 @@ func routeTable(found []api.HTTPRoute) format.Table {
 		if r.HTTPS {
 			ports = append(ports, "443")
 		}
+		var firstExpiry time.Time
 		for _, c := range r.Certificates {
+			if !c.Until.IsZero() && (firstExpiry.IsZero() || c.Until.Before(firstExpiry)) {
+				firstExpiry = c.Until
+			}
 			text := c.Source + " until " + c.Until.Format("2006-01-02")
 			if len(r.Certificates) > 1 {
 				text = c.Host + ": " + text
@@ -80,6 +86,10 @@ func routeTable(found []api.HTTPRoute) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"Service": r.Service, "Name": r.Name, "Rule": rule, "Priority": strconv.Itoa(r.Priority), "Ports": strings.Join(ports, ","),
 			"Tasks": tasks, "TaskPort": port, "Certificate": strings.Join(certificates, "; "), "Problem": strings.Join(problems, "; "),
+			"Raw": format.Raw{
+				"Priority": r.Priority, "Tasks": format.If(tasks != "", r.Tasks), "TaskPort": format.If(r.Port != 0, r.Port),
+				"CertificateExpiresAt": format.Timestamp(firstExpiry),
+			},
 		})
 	}
 	return t

@@ -26,7 +26,7 @@ func Commands() []command.Spec {
 		flags.Text("format", "f", format.InspectUsage),
 		flags.Bool("verbose", "v", "Verbose output for diagnostics"),
 	}
-	list := append(command.ListFlags(), flags.Bool("no-trunc", "", "Do not truncate the output"))
+	list := command.ListFlags()
 	list.Lookup("filter").Usage = `Provide filter values (e.g. "driver=bridge")`
 	list.Lookup("quiet").Usage = "Only display network IDs"
 	connect := flags.Set{
@@ -100,7 +100,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 		return err
 	}
 	if n.Ingress && n.EnableIPv6 {
-		fmt.Fprintln(cli.Err, `WARNING: published ports are now closed on IPv6. "shoal network update --ipv6 `+n.Name+`" opens them again.`)
+		command.PrintWarning(cli.Err, `WARNING: published ports are now closed on IPv6. "shoal network update --ipv6 `+n.Name+`" opens them again.`)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func runCreate(ctx context.Context, cli *command.CLI, api command.API, in comman
 		return err
 	}
 	if made.Warning != "" {
-		fmt.Fprintln(cli.Err, "WARNING: "+made.Warning)
+		command.PrintWarning(cli.Err, "WARNING: "+made.Warning)
 	}
 	fmt.Fprintln(cli.Out, made.ID)
 	return nil
@@ -127,7 +127,7 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 		return err
 	}
 	slices.SortStableFunc(networks, func(a, b network.Summary) int { return format.Naturally(a.Name, b.Name) })
-	return table(networks, in.Bool("no-trunc")).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return cli.PrintTable(table(networks, in.Bool("no-trunc")), command.ListFormat(in, "{{.ID}}"))
 }
 
 func table(networks []network.Summary, whole bool) format.Table {
@@ -136,7 +136,8 @@ func table(networks []network.Summary, whole bool) format.Table {
 			"ID": "NETWORK ID", "Name": "NAME", "Driver": "DRIVER", "Scope": "SCOPE",
 			"IPv4": "IPV4", "IPv6": "IPV6", "Internal": "INTERNAL", "Labels": "LABELS", "CreatedAt": "CREATED AT",
 		},
-		Default: "{{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.Scope}}",
+		Default:  "{{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.Scope}}",
+		Optional: []string{"ID"},
 	}
 	for _, n := range networks {
 		id := n.ID
@@ -152,6 +153,7 @@ func table(networks []network.Summary, whole bool) format.Table {
 			"ID": id, "Name": n.Name, "Driver": n.Driver, "Scope": n.Scope,
 			"IPv4": strconv.FormatBool(n.EnableIPv4), "IPv6": strconv.FormatBool(n.EnableIPv6), "Internal": strconv.FormatBool(n.Internal),
 			"Labels": strings.Join(labels, ","), "CreatedAt": n.Created.String(),
+			"Raw": format.Raw{"CreatedAt": format.Timestamp(n.Created)},
 		})
 	}
 	return t

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ func DFCommand() command.Spec {
 		Flags: flags.Set{
 			flags.Filters(`Provide filter values (e.g. "node=<name>")`),
 			flags.Text("format", "", format.Usage),
+			command.NoTruncFlag(),
 			flags.Bool("services", "s", "Show disk usage by service instead of by node"),
 		},
 	}
@@ -48,15 +50,15 @@ func runDF(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if !in.Bool("services") {
-		return nodeDiskTable(found.Nodes).Write(cli.Out, in.Text("format"))
+		return cli.PrintTable(nodeDiskTable(found.Nodes), in.Text("format"))
 	}
 	for _, n := range found.Nodes {
 		if note := diskNote(n); note != "" {
 			// Print the note, because the disk usage totals do not fully include this node.
-			fmt.Fprintln(cli.Err, visible.Text(n.Name+": "+note))
+			command.PrintWarning(cli.Err, visible.Text(n.Name+": "+note))
 		}
 	}
-	return serviceDiskTable(found.Services).Write(cli.Out, in.Text("format"))
+	return cli.PrintTable(serviceDiskTable(found.Services), in.Text("format"))
 }
 
 func nodeDiskTable(nodes []api.NodeDiskUsage) format.Table {
@@ -65,12 +67,13 @@ func nodeDiskTable(nodes []api.NodeDiskUsage) format.Table {
 			"ID": "ID", "Node": "NODE", "Size": "DISK", "Used": "USED", "Images": "IMAGES", "Reclaimable": "RECLAIMABLE", "Containers": "CONTAINERS",
 			"Volumes": "VOLUMES", "BuildCache": "BUILD CACHE", "Logs": "LOGS", "Note": "NOTE",
 		},
-		Default: "{{.Node}}\t{{.Size}}\t{{.Used}}\t{{.Images}}\t{{.Reclaimable}}\t{{.Containers}}\t{{.Volumes}}\t{{.BuildCache}}\t{{.Logs}}\t{{.Note}}",
+		Default:  "{{.Node}}\t{{.Size}}\t{{.Used}}\t{{.Images}}\t{{.Reclaimable}}\t{{.Containers}}\t{{.Volumes}}\t{{.BuildCache}}\t{{.Logs}}\t{{.Note}}",
+		Optional: []string{"Containers", "Reclaimable", "BuildCache", "Size"}, Wrapped: "Note",
 	}
 	for _, n := range nodes {
 		row := format.Row{
 			"ID": n.ID, "Node": n.Name, "Size": unknownSize, "Used": unknownSize, "Images": unknownSize, "Reclaimable": unknownSize, "Containers": unknownSize,
-			"Volumes": unknownSize, "BuildCache": unknownSize, "Logs": unknownSize, "Note": diskNote(n),
+			"Volumes": unknownSize, "BuildCache": unknownSize, "Logs": unknownSize, "Note": diskNote(n), "Raw": rawDisk(n.Disk),
 		}
 		if d := n.Disk; d != nil {
 			if fs := d.FileSystem; fs.Size > 0 {
@@ -87,6 +90,18 @@ func nodeDiskTable(nodes []api.NodeDiskUsage) format.Table {
 	return t
 }
 
+// rawDisk returns the raw values of a node's disk usage, which is nil if the node did not respond.
+func rawDisk(disk *api.NodeDisk) format.Raw {
+	d := cmp.Or(disk, &api.NodeDisk{})
+	fs, images := d.FileSystem, cmp.Or(d.Images, &api.DiskPart{})
+	part := func(p *api.DiskPart) any { return format.If(p != nil, cmp.Or(p, &api.DiskPart{}).Size) }
+	return format.Raw{
+		"SizeBytes": format.If(fs.Size > 0, fs.Size), "UsedBytes": format.If(fs.Size > 0, fs.Used), "UsedPercent": format.If(fs.Size > 0, fs.Full()),
+		"ImagesBytes": part(d.Images), "ContainersBytes": part(d.Containers), "VolumesBytes": part(d.Volumes), "BuildCacheBytes": part(d.BuildCache),
+		"ReclaimableBytes": format.If(d.Images != nil, images.Reclaimable), "LogsBytes": format.If(disk != nil, d.Logs),
+	}
+}
+
 func serviceDiskTable(services []api.ServiceDisk) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
@@ -97,6 +112,7 @@ func serviceDiskTable(services []api.ServiceDisk) format.Table {
 	for _, d := range services {
 		t.Rows = append(t.Rows, format.Row{
 			"ID": d.ID, "Name": d.Name, "Containers": d.Containers, "Images": size(d.Images), "Size": size(d.Layers), "Volumes": size(d.Volumes), "Logs": size(d.Logs),
+			"Raw": format.Raw{"Containers": d.Containers, "ImagesBytes": d.Images, "SizeBytes": d.Layers, "VolumesBytes": d.Volumes, "LogsBytes": d.Logs},
 		})
 	}
 	return t

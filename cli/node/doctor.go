@@ -37,9 +37,9 @@ func (examine Examine) run(ctx context.Context, cli *command.CLI, in command.Inp
 	switch {
 	case in.Bool("quiet"):
 	case in.Changed("format"):
-		err = findingTable(findings).Write(cli.Out, in.Text("format"))
+		err = cli.PrintTable(findingTable(findings), in.Text("format"))
 	default:
-		err = printFindings(findings, in.Bool("all")).Flush(cli.Out)
+		err = cli.PrintMarked(printFindings(findings, in.Bool("all")).String())
 	}
 	if err == nil && doctor.Failed(findings) {
 		return command.ExitError{Code: 1}

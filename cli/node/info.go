@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -45,7 +44,7 @@ func runInfo(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return format.One(cli.Out, in.Text("format"), info)
 	}
 	for _, warning := range append(slices.Clone(info.Warnings), info.Swarm.Warnings...) {
-		fmt.Fprintln(cli.Err, visible.Lines(warning))
+		command.PrintWarning(cli.Err, visible.Lines(warning))
 	}
 	return printInfo(cli.Out, cli.Build.Version, cli.Host(), info)
 }

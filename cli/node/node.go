@@ -92,7 +92,7 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 	if err != nil {
 		return err
 	}
-	return table(nodes, info, held, leaderPaths(ctx, cli, in)).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return cli.PrintTable(table(nodes, info, held, leaderPaths(ctx, cli, in)), command.ListFormat(in, "{{.ID}}"))
 }
 
 // addresses returns the floating IPs that each node holds, by node ID.
@@ -123,7 +123,8 @@ func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths
 			"ManagerStatus": "MANAGER STATUS", "TLSStatus": "TLS STATUS", "EngineVersion": "ENGINE VERSION", "Self": "", "Addresses": "ADDRESSES", "Path": "PATH",
 			"Warnings": "WARNINGS",
 		},
-		Default: "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
+		Default:  "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
+		Optional: []string{"EngineVersion", "ID"}, Wrapped: "Warnings",
 	}
 	if len(held) > 0 {
 		t.Default += "\t{{.Addresses}}"
@@ -265,10 +266,10 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	for _, label := range in.List("label-add") {
 		key, value, _ := strings.Cut(label, "=")
 		if err := api.UnknownNodeSetting(map[string]string{key: value}); err != nil {
-			cli.Warn([]string{"Warning: " + err.Error()})
+			cli.Warnf("%v", err)
 		}
 		if err := api.CheckNodeSettings(map[string]string{key: value}); err != nil {
-			cli.Warn([]string{"Warning: " + err.Error() + "; the label is stored, but has no effect"})
+			cli.Warnf("%v; the label is stored, but has no effect", err)
 		}
 	}
 	fmt.Fprintln(cli.Out, in.Args[0])

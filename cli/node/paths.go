@@ -99,13 +99,13 @@ func runPaths(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	for _, n := range p.Nodes {
 		if n.Error != "" {
-			fmt.Fprintln(cli.Err, visible.Text(n.Name+": "+n.Error))
+			command.PrintWarning(cli.Err, visible.Text(n.Name+": "+n.Error))
 		}
 	}
 	if !p.Measured {
-		fmt.Fprintln(cli.Err, "There are too many network paths to measure them all, so only paths in use are listed: select nodes with --filter.")
+		command.PrintWarning(cli.Err, "There are too many network paths to measure them all, so only paths in use are listed: select nodes with --filter.")
 	}
-	return p.table(kinds).Write(cli.Out, in.Text("format"))
+	return cli.PrintTable(p.table(kinds), in.Text("format"))
 }
 
 // table returns one row for each pair of nodes, or two rows if the two directions use different network paths.
@@ -136,6 +136,7 @@ func (p paths) table(kinds []string) format.Table {
 			row := format.Row{
 				"From": from.Name, "FromID": from.ID, "To": to.Name, "ToID": to.ID, "Path": p.describe(path), "Kind": string(path.Kind),
 				"Via": p.at[path.Via].Name, "RTT": "", "Loss": "", "Endpoint": "", "Narrow": path.Narrow,
+				"Raw": format.Raw{"RTTSeconds": format.If(path.RTT > 0, path.RTT.Seconds()), "LossPercent": format.If(path.RTT > 0, 100*path.Loss)},
 			}
 			if path.Narrow {
 				row["Path"] = p.describe(path) + " (narrow)"

@@ -25,6 +25,7 @@ func RebalanceCommand() command.Spec {
 			flags.Bool("detach", "d", "Exit immediately instead of waiting for the tasks to move"),
 			flags.Bool("dry-run", "", "Only show which tasks would move"),
 			flags.Text("format", "", format.Usage),
+			command.NoTruncFlag(),
 		},
 	}
 }
@@ -41,7 +42,7 @@ func runRebalance(ctx context.Context, cli *command.CLI, in command.Input) error
 		fmt.Fprintln(cli.Out, "Nothing to move: the tasks are already spread as the scheduler would place them now.")
 		return nil
 	}
-	if err := moveTable(plan.Moves).Write(cli.Out, in.Text("format")); err != nil || in.Bool("dry-run") || in.Bool("detach") {
+	if err := cli.PrintTable(moveTable(plan.Moves), in.Text("format")); err != nil || in.Bool("dry-run") || in.Bool("detach") {
 		return err
 	}
 	return waitMoved(ctx, cli, plan.Moves)
@@ -49,8 +50,9 @@ func runRebalance(ctx context.Context, cli *command.CLI, in command.Input) error
 
 func moveTable(moves []api.Move) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"ID": "ID", "Name": "NAME", "From": "FROM", "To": "TO"},
-		Default: "{{.ID}}\t{{.Name}}\t{{.From}}\t{{.To}}",
+		Headers:  map[string]string{"ID": "ID", "Name": "NAME", "From": "FROM", "To": "TO"},
+		Default:  "{{.ID}}\t{{.Name}}\t{{.From}}\t{{.To}}",
+		Optional: []string{"ID"},
 	}
 	for _, m := range moves {
 		t.Rows = append(t.Rows, format.Row{"ID": m.Task, "Name": m.Name, "From": m.From, "To": m.To})

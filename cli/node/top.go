@@ -42,7 +42,7 @@ func TopCommand() command.Spec {
 		Flags: flags.Set{
 			flags.Text("format", "", format.Usage),
 			flags.Bool("no-stream", "", "Disable streaming and only pull the first result"),
-			flags.Bool("no-trunc", "", "Do not truncate output"),
+			command.NoTruncFlag(),
 			flags.Bool("nodes", "", "Show resource usage by node; 100% CPU means one core, as it does for tasks"),
 			flags.Bool("tasks", "", "Show the tasks of all services"),
 			flags.Var("sort", "", "string", "Sort by "+api.OrList(usageview.Orders()...), flags.OneOf(usageview.Orders())).WithDefault(`"cpu"`),
@@ -166,10 +166,10 @@ func (c *topCluster) observe(ctx context.Context, filter endpoint.ServiceFilter)
 // print writes the rows as text. Notes about nodes without metrics go to stderr, so that scripts can parse stdout.
 func (t *topView) print() error {
 	for _, note := range t.notes {
-		fmt.Fprintln(t.Err, visible.Text(note))
+		command.PrintWarning(t.Err, visible.Text(note))
 	}
 	usageview.Sort(t.rows, t.order)
-	return top.Table(t.rows, t.view, t.full).Write(t.Out, t.format)
+	return t.PrintTable(top.Table(t.rows, t.view, t.full), t.format)
 }
 
 // These escape sequences switch to the terminal's alternate screen and back, which preserves the content of

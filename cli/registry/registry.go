@@ -28,7 +28,7 @@ func Commands() []command.Spec {
 		flags.Bool("password-stdin", "", "Take the Password or Personal Access Token (PAT) from stdin"),
 		flags.Bool("no-check", "", "Do not verify the credentials with the registry before storing them"),
 	}
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display registry names")}
+	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display registry names")}
 	return []command.Spec{
 		{
 			Name: "login", Args: "[REGISTRY]", Usage: "Store registry credentials that all nodes use to pull images; the default registry is Docker Hub",
@@ -104,7 +104,7 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 		}
 		return user, password, nil
 	case password != "" && user != "":
-		fmt.Fprintln(cli.Err, "WARNING! Using --password via the CLI is insecure. Use --password-stdin.")
+		command.PrintWarning(cli.Err, "WARNING! Using --password via the CLI is insecure. Use --password-stdin.")
 		return user, password, nil
 	}
 	terminal, ok := cli.In.(*os.File)
@@ -141,7 +141,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	t := table(found)
-	return t.Write(cli.Out, command.ListFormat(in, "{{.Registry}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.Registry}}"))
 }
 
 func table(found []endpoint.RegistryInfo) format.Table {
@@ -150,7 +150,10 @@ func table(found []endpoint.RegistryInfo) format.Table {
 		Default: "{{.Registry}}\t{{.Username}}\t{{.UpdatedAt}}",
 	}
 	for _, r := range found {
-		t.Rows = append(t.Rows, format.Row{"Registry": r.Host, "Username": r.Username, "UpdatedAt": units.HumanDuration(time.Since(r.UpdatedAt)) + " ago"})
+		t.Rows = append(t.Rows, format.Row{
+			"Registry": r.Host, "Username": r.Username, "UpdatedAt": units.HumanDuration(time.Since(r.UpdatedAt)) + " ago",
+			"Raw": format.Raw{"UpdatedAt": format.Timestamp(r.UpdatedAt)},
+		})
 	}
 	return t
 }

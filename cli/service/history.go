@@ -22,7 +22,7 @@ func historyCommand() command.Spec {
 		Name: "history", Args: "SERVICE", Usage: "List the revisions of a service and the changes in each revision", Arity: command.One, Run: runHistory,
 		Flags: flags.Set{
 			flags.Text("format", "", format.Usage),
-			flags.Bool("no-trunc", "", "Do not truncate output"),
+			command.NoTruncFlag(),
 		},
 	}
 }
@@ -32,7 +32,7 @@ func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if err := historyTable(revisions, in.Bool("no-trunc")).Write(cli.Out, in.Text("format")); err != nil || in.Changed("format") {
+	if err := cli.PrintTable(historyTable(revisions, in.Bool("no-trunc")), in.Text("format")); err != nil || in.Changed("format") {
 		return err
 	}
 	return printUnlistedChanges(ctx, cli, in.Args[0])
@@ -72,6 +72,7 @@ func historyTable(revisions []api.RevisionSummary, full bool) format.Table {
 			"Image": "IMAGE", "Changes": "CHANGES", "Current": "CURRENT", "Mark": "",
 		},
 		Default: "{{.Revision}}{{.Mark}}\t{{.Name}}\t{{.Created}}\t{{.Tasks}}\t{{.Changes}}",
+		Wrapped: "Changes",
 	}
 	for _, r := range revisions {
 		changes, from := strings.Join(r.Changes, ", "), fmt.Sprint(r.From)
@@ -95,6 +96,7 @@ func historyTable(revisions []api.RevisionSummary, full bool) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"Revision": r.Number, "Name": r.Name, "Current": r.Current, "Mark": mark, "From": from, "Image": image, "Changes": changes,
 			"Created": units.HumanDuration(time.Since(r.CreatedAt)) + " ago", "Tasks": r.Tasks,
+			"Raw": format.Raw{"Revision": r.Number, "From": format.If(r.From != 0, r.From), "Tasks": r.Tasks, "CreatedAt": format.Timestamp(r.CreatedAt)},
 		})
 	}
 	return t

@@ -27,7 +27,7 @@ func runCommands() []command.Spec {
 			Name: "runs", Args: "SERVICE", Usage: "List the recent runs of a scheduled job", Arity: command.One, Run: listRuns,
 			Flags: flags.Set{
 				flags.Text("format", "", format.Usage),
-				flags.Bool("no-trunc", "", "Do not truncate output"),
+				command.NoTruncFlag(),
 			},
 		},
 	}
@@ -73,7 +73,13 @@ func listRuns(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	return runTable(runs, in.Bool("no-trunc")).Write(cli.Out, in.Text("format"))
+	t := runTable(runs, in.Bool("no-trunc"))
+	if cli.TableWidth > 0 { // A terminal shows the whole error, on several lines.
+		for i, r := range runs {
+			t.Rows[i]["Error"] = runError(r)
+		}
+	}
+	return cli.PrintTable(t, in.Text("format"))
 }
 
 // runError returns the error and warning of a job run, and the time of the next attempt if the run will be retried.
@@ -96,12 +102,19 @@ func runTable(runs []api.RunSummary, full bool) format.Table {
 			"Run": "RUN", "Due": "DUE", "Started": "STARTED", "Duration": "DURATION", "Result": "RESULT", "Skipped": "SKIPPED",
 			"Error": "ERROR", "Tasks": "TASKS", "Failures": "FAILURES", "Retry": "RETRY",
 		},
-		Default: "{{.Run}}\t{{.Due}}\t{{.Started}}\t{{.Duration}}\t{{.Result}}\t{{.Failures}}\t{{.Skipped}}\t{{.Tasks}}\t{{.Error}}",
+		Default:  "{{.Run}}\t{{.Due}}\t{{.Started}}\t{{.Duration}}\t{{.Result}}\t{{.Failures}}\t{{.Skipped}}\t{{.Tasks}}\t{{.Error}}",
+		Optional: []string{"Skipped", "Due", "Tasks"}, Wrapped: "Error",
 	}
 	for _, r := range runs {
 		row := format.Row{
 			"Run": fmt.Sprint(r.Iteration), "Due": "by hand", "Started": "", "Duration": "", "Result": string(r.Result),
 			"Skipped": r.Skipped, "Failures": r.Failures, "Retry": "",
+			"Raw": format.Raw{
+				"Run": format.If(!r.StartedAt.IsZero(), r.Iteration), "Skipped": r.Skipped, "Failures": r.Failures,
+				"DueAt": format.Timestamp(r.Due), "RetryAt": format.Timestamp(r.RetryAt),
+				"StartedAt": format.Timestamp(r.StartedAt), "EndedAt": format.Timestamp(r.EndedAt),
+				"DurationSeconds": format.If(!r.StartedAt.IsZero(), cmp.Or(r.EndedAt, time.Now()).Sub(r.StartedAt).Seconds()),
+			},
 		}
 		if !r.RetryAt.IsZero() {
 			row["Retry"] = r.RetryAt.Local().Format(timeWithZone)

@@ -2,6 +2,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,23 +86,29 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 		return err
 	}
 	slices.SortStableFunc(services, func(a, b swarm.Service) int { return format.Naturally(a.Spec.Name, b.Spec.Name) })
-	return Table(services).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return cli.PrintTable(Table(services), command.ListFormat(in, "{{.ID}}"))
 }
 
 // Table returns the table that lists the given services.
 func Table(services []swarm.Service) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"ID": "ID", "Name": "NAME", "Mode": "MODE", "Replicas": "REPLICAS", "Image": "IMAGE", "Ports": "PORTS"},
-		Default: "{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}",
+		Headers:  map[string]string{"ID": "ID", "Name": "NAME", "Mode": "MODE", "Replicas": "REPLICAS", "Image": "IMAGE", "Ports": "PORTS"},
+		Default:  "{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}",
+		Optional: []string{"ID", "Mode"},
 	}
 	for _, service := range services {
 		image := ""
 		if c := service.Spec.TaskTemplate.ContainerSpec; c != nil {
 			image = withoutDigest(c.Image)
 		}
+		status, counted := cmp.Or(service.ServiceStatus, &swarm.ServiceStatus{}), service.ServiceStatus != nil
 		t.Rows = append(t.Rows, format.Row{
 			"ID": stringid.TruncateID(service.ID), "Name": service.Spec.Name, "Mode": modeName(service.Spec.Mode),
 			"Replicas": replicas(service), "Image": image, "Ports": ingressPorts(service.Endpoint.Ports, api.HostIPsOf(service.Spec.Labels)),
+			"Raw": format.Raw{
+				"RunningTasks": format.If(counted, status.RunningTasks), "DesiredTasks": format.If(counted, status.DesiredTasks),
+				"CompletedTasks": format.If(counted, status.CompletedTasks),
+			},
 		})
 	}
 	return t

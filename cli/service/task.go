@@ -25,7 +25,7 @@ func TaskFlags() flags.Set {
 		flags.Filters("Filter output based on conditions provided"),
 		flags.Text("format", "", format.Usage),
 		flags.Bool("no-resolve", "", "Do not map IDs to Names"),
-		flags.Bool("no-trunc", "", "Do not truncate output"),
+		command.NoTruncFlag(),
 		flags.Bool("quiet", "q", "Only display task IDs"),
 	}
 }
@@ -179,19 +179,19 @@ func TaskFilters(ctx context.Context, cli *command.CLI, in command.Input) (filte
 // PrintTasks prints the task table of "service ps" and "node ps". As in Docker, only "node ps" truncates the
 // IDs that --quiet prints.
 func PrintTasks(ctx context.Context, cli *command.CLI, in command.Input, tasks []swarm.Task, shortIDs bool) error {
-	view := taskView{names: NewResolver(cli, in.Bool("no-resolve")), full: in.Bool("no-trunc"), shortIDs: true}
+	view := taskView{names: NewResolver(cli, in.Bool("no-resolve")), full: in.Bool("no-trunc"), wrapped: cli.TableWidth > 0, shortIDs: true}
 	how := command.ListFormat(in, "{{.ID}}")
 	if how == "{{.ID}}" {
 		view.shortIDs = shortIDs
 	}
 	// The table format lists the earlier tasks of a replica slot below the slot's current task.
 	view.tree = how == "" || strings.HasPrefix(strings.TrimSpace(how), "table")
-	if err := view.table(ctx, tasks).Write(cli.Out, how); err != nil || how != "" {
+	if err := cli.PrintTable(view.table(ctx, tasks), how); err != nil || how != "" {
 		return err
 	}
 	for _, t := range tasks {
 		if note := volumeNote(t); note != "" {
-			fmt.Fprintf(cli.Err, "%s: %s\n", view.names.Task(ctx, t), note)
+			command.PrintWarning(cli.Err, view.names.Task(ctx, t)+": "+note)
 		}
 	}
 	return nil
@@ -214,6 +214,7 @@ func volumeNote(t swarm.Task) string {
 type taskView struct {
 	names    *Resolver
 	full     bool // full disables the truncation of the output. It is set by --no-trunc.
+	wrapped  bool // wrapped is set if the table wraps long errors to fit the terminal.
 	shortIDs bool
 	tree     bool
 }
@@ -224,7 +225,8 @@ func (v taskView) table(ctx context.Context, tasks []swarm.Task) format.Table {
 			"ID": "ID", "Name": "NAME", "Image": "IMAGE", "Node": "NODE", "DesiredState": "DESIRED STATE",
 			"CurrentState": "CURRENT STATE", "Error": "ERROR", "Ports": "PORTS",
 		},
-		Default: "{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
+		Default:  "{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
+		Optional: []string{"DesiredState", "Image", "ID"}, Wrapped: "Error",
 	}
 	called := make(map[string]string, len(tasks))
 	for _, task := range tasks {
@@ -254,8 +256,11 @@ func (v taskView) row(ctx context.Context, task swarm.Task, name string) format.
 	if c := task.Spec.ContainerSpec; c != nil {
 		image = c.Image
 	}
+	if !v.full && !v.wrapped {
+		failure = format.Shorten(failure, 30)
+	}
 	if !v.full {
-		image, failure = withoutDigest(image), format.Shorten(failure, 30)
+		image = withoutDigest(image)
 		if v.shortIDs {
 			id = stringid.TruncateID(id)
 		}
@@ -269,6 +274,7 @@ func (v taskView) row(ctx context.Context, task swarm.Task, name string) format.
 		"CurrentState": fmt.Sprintf("%s %s ago", format.Title(task.Status.State), strings.ToLower(units.HumanDuration(time.Since(task.Status.Timestamp)))),
 		"Error":        failure,
 		"Ports":        taskPorts(task.Status.PortStatus.Ports),
+		"Raw":          format.Raw{"Slot": format.If(task.Slot > 0, task.Slot), "CurrentStateAt": format.Timestamp(task.Status.Timestamp)},
 	}
 }
 

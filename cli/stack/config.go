@@ -14,6 +14,7 @@ import (
 func configFlags() flags.Set {
 	return fileFlags(
 		flags.Text("format", "", `Format the output of --variables: "table", "json" or a Go template`),
+		flags.Bool("no-trunc", "", "Do not truncate the output of --variables"),
 		flags.Bool("skip-interpolation", "", "Skip interpolation and output only merged config"),
 		flags.Bool("variables", "", "List the variables of the stack, with their defaults and descriptions"),
 	)
@@ -35,7 +36,7 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if err != nil {
 			return err
 		}
-		return variableTable(all).Write(cli.Out, in.Text("format"))
+		return cli.PrintTable(variableTable(all), in.Text("format"))
 	}
 	project, err := compose.Load(ctx, files.input)
 	if err != nil {
@@ -59,6 +60,7 @@ func variableTable(all []compose.Declared) format.Table {
 			"Secret": "SECRET", "Meaning": "MEANING",
 		},
 		Default: "{{.Name}}\t{{.Required}}\t{{.DefaultValue}}\t{{.Meaning}}",
+		Wrapped: "Meaning",
 	}
 	for _, v := range all {
 		t.Rows = append(t.Rows, format.Row{

@@ -38,7 +38,7 @@ func printEndpoints(ctx context.Context, cli *command.CLI, stack string) error {
 			checked[s.Spec.Name] = ports
 		}
 	}
-	return endpointsPage(stack, services, routes, checked, cmp.Or(info.Swarm.NodeAddr, "NODE")).Flush(cli.Out)
+	return cli.PrintMarked(endpointsPage(stack, services, routes, checked, cmp.Or(info.Swarm.NodeAddr, "NODE")).String())
 }
 
 // endpointsPage lists the routes and published ports of services. checked has the state of the ports by service name, as

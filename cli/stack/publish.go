@@ -66,7 +66,7 @@ func runPublish(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func pinImages(ctx context.Context, cli *command.CLI, from registry.Client, packed *compose.Packed) (err error) {
 	for _, service := range packed.Unpinned {
-		fmt.Fprintf(cli.Err, "services.%s.image is not pinned, because pinning would override the variables in the image name\n", service)
+		command.PrintWarning(cli.Err, "services."+service+".image is not pinned, because pinning would override the variables in the image name")
 	}
 	pinned := map[string]string{}
 	for _, service := range slices.Sorted(maps.Keys(packed.Images)) {

@@ -23,7 +23,7 @@ func QuotaCommands() []command.Spec {
 		flags.Many("ports", "", "list", `Ports that the stack may publish, such as 8000-8099,9000 ("" removes the limit)`, api.ParsePortRanges),
 		flags.Int("tasks", "Maximum number of tasks that the stack may run at once (0 removes the limit)"),
 	}
-	list := flags.Set{flags.Text("format", "", format.Usage), flags.Bool("quiet", "q", "Only display stack names")}
+	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display stack names")}
 	return []command.Spec{
 		{
 			Name:    "set",
@@ -79,7 +79,7 @@ func runQuotaList(ctx context.Context, cli *command.CLI, in command.Input) error
 		return err
 	}
 	slices.SortStableFunc(found, func(a, b api.QuotaStatus) int { return format.Naturally(a.Stack, b.Stack) })
-	return quotaTable(found).Write(cli.Out, command.ListFormat(in, "{{.Stack}}"))
+	return cli.PrintTable(quotaTable(found), command.ListFormat(in, "{{.Stack}}"))
 }
 
 func quotaTable(found []api.QuotaStatus) format.Table {
@@ -100,6 +100,11 @@ func quotaTable(found []api.QuotaStatus) format.Table {
 			"Memory": of(q.Used.MemoryBytes, q.Limits.MemoryBytes, quota.Memory),
 			"Tasks":  of(int64(q.Used.Tasks), int64(q.Limits.Tasks), func(n int64) string { return strconv.FormatInt(n, 10) }),
 			"Ports":  cmp.Or(api.PortRanges(q.Limits.Ports), "any"),
+			"Raw": format.Raw{
+				"CPUUsedCores": float64(q.Used.NanoCPUs) / 1e9, "CPULimitCores": format.If(q.Limits.NanoCPUs > 0, float64(q.Limits.NanoCPUs)/1e9),
+				"MemoryUsedBytes": q.Used.MemoryBytes, "MemoryLimitBytes": format.If(q.Limits.MemoryBytes > 0, q.Limits.MemoryBytes),
+				"Tasks": q.Used.Tasks, "TasksLimit": format.If(q.Limits.Tasks > 0, q.Limits.Tasks),
+			},
 		})
 	}
 	return t

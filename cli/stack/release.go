@@ -22,7 +22,7 @@ func releaseCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "history", Args: "STACK", Usage: "List the releases of a stack and the changes in each release", Arity: command.One, Run: runHistory,
-			Flags: flags.Set{flags.Text("format", "", format.Usage), flags.Bool("no-trunc", "", "Do not truncate output")},
+			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()},
 		},
 		{
 			Name: "rollback", Args: "STACK", Usage: "Roll back the services, configs and secrets of a stack to an earlier release",
@@ -71,7 +71,7 @@ func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if len(releases) == 0 {
 		return fmt.Errorf("stack %s has no releases: see 'shoal stack ls'", in.Args[0])
 	}
-	return historyTable(releases, in.Bool("no-trunc")).Write(cli.Out, in.Text("format"))
+	return cli.PrintTable(historyTable(releases, in.Bool("no-trunc")), in.Text("format"))
 }
 
 func historyTable(releases []api.Release, full bool) format.Table {
@@ -80,7 +80,8 @@ func historyTable(releases []api.Release, full bool) format.Table {
 			"Release": "RELEASE", "Created": "CREATED", "Time": "TIME", "Who": "WHO", "Source": "SOURCE", "Result": "RESULT",
 			"Problem": "PROBLEM", "Changes": "CHANGES",
 		},
-		Default: "{{.Release}}\t{{.Created}}\t{{.Who}}\t{{.Source}}\t{{.Result}}\t{{.Changes}}",
+		Default:  "{{.Release}}\t{{.Created}}\t{{.Who}}\t{{.Source}}\t{{.Result}}\t{{.Changes}}",
+		Optional: []string{"Who"}, Wrapped: "Changes",
 	}
 	if full {
 		t.Default += "\t{{.Problem}}"
@@ -99,6 +100,7 @@ func historyTable(releases []api.Release, full bool) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"Release": r.Number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Time": r.Time.Format(time.RFC3339),
 			"Who": r.Who, "Source": source, "Result": string(r.Result), "Problem": r.Problem, "Changes": changes,
+			"Raw": format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time)},
 		})
 	}
 	return t

@@ -33,7 +33,7 @@ func Commands() []command.Spec {
 			Name:    "ls",
 			Aliases: []string{"list"},
 			Usage:   "List stacks",
-			Flags:   flags.Set{flags.Text("format", "", format.Usage)},
+			Flags:   flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()},
 			Arity:   command.None,
 			Run:     command.Connected(runList),
 		},
@@ -83,7 +83,7 @@ func runServices(ctx context.Context, cli *command.CLI, api command.API, in comm
 		return nil
 	}
 	slices.SortStableFunc(services, func(a, b swarm.Service) int { return format.Naturally(a.Spec.Name, b.Spec.Name) })
-	return service.Table(services).Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return cli.PrintTable(service.Table(services), command.ListFormat(in, "{{.ID}}"))
 }
 
 func runTasks(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
@@ -119,7 +119,7 @@ func runList(ctx context.Context, cli *command.CLI, conn command.API, in command
 	if len(fromGit)+len(previews) > 0 || strings.Contains(in.Text("format"), "Status") || strings.Contains(in.Text("format"), "json") {
 		addProblems(stacks, problemsByStack(ctx, cli, services))
 	}
-	return stacks.Write(cli.Out, in.Text("format"))
+	return cli.PrintTable(stacks, in.Text("format"))
 }
 
 // table lists stacks with their number of services. It shows only Docker's columns unless a stack is deployed
@@ -128,27 +128,33 @@ func table(services []swarm.Service, fromGit []api.GitStatus, previews []api.Sta
 	t := format.Table{
 		Headers: map[string]string{"Name": "NAME", "Services": "SERVICES", "Commit": "COMMIT", "Deployed": "DEPLOYED", "Status": "STATUS"},
 		Default: "{{.Name}}\t{{.Services}}",
+		Wrapped: "Status",
 	}
 	count, rows := map[string]int{}, map[string]format.Row{}
 	row := func(name string) format.Row {
 		if rows[name] == nil {
 			rows[name] = format.Row{"Name": name, "Services": "0", "Commit": "", "Deployed": "", "Status": ""}
+			rows[name]["Raw"] = format.Raw{"Services": 0, "DeployedAt": nil, "ExpiresAt": nil}
 			t.Rows = append(t.Rows, rows[name])
 		}
 		return rows[name]
 	}
+	raw := func(name string) format.Raw { return row(name)["Raw"].(format.Raw) }
 	for _, service := range services {
 		name := service.Spec.Labels[compose.LabelNamespace]
 		count[name]++
 		row(name)["Services"] = strconv.Itoa(count[name])
+		raw(name)["Services"] = count[name]
 	}
 	for _, g := range fromGit {
 		r := row(g.Stack)
 		commit, deployed, status := gitColumns(g)
 		r["Commit"], r["Deployed"], r["Status"] = commit, format.Ago(deployed), status
+		raw(g.Stack)["DeployedAt"] = format.Timestamp(deployed)
 	}
 	for _, p := range previews {
 		row(p.Stack)["Status"] = previewState(p, time.Now())
+		raw(p.Stack)["ExpiresAt"] = format.Timestamp(p.Until)
 	}
 	if len(fromGit) > 0 {
 		t.Default += "\t{{.Commit}}\t{{.Deployed}}"

@@ -97,11 +97,11 @@ func showAddresses(ctx context.Context, cli *command.CLI, f flags.Set) error {
 		case s.Held:
 			fmt.Fprintf(cli.Out, "Node %s holds floating IP %s.\n", s.Node, s.Address)
 		case s.Problem == "":
-			fmt.Fprintf(cli.Err, "Warning: node %s does not hold floating IP %s yet: see \"shoal doctor\".\n", s.Node, s.Address)
+			cli.Warnf("node %s does not hold floating IP %s yet: see \"shoal doctor\".", s.Node, s.Address)
 		case s.Node == "":
-			fmt.Fprintf(cli.Err, "Warning: %s: %s\n", s.Address, s.Problem)
+			cli.Warnf("%s: %s", s.Address, s.Problem)
 		default:
-			fmt.Fprintf(cli.Err, "Warning: node %s does not hold floating IP %s: %s\n", s.Node, s.Address, s.Problem)
+			cli.Warnf("node %s does not hold floating IP %s: %s", s.Node, s.Address, s.Problem)
 		}
 	}
 	return nil

@@ -85,17 +85,17 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return fmt.Errorf("save the backup: %w", err)
 	}
 	if h.Behind {
-		fmt.Fprintf(cli.Err, "Warning: the managers have no quorum. This backup has the state of manager %s, and other managers "+
+		cli.Warnf("the managers have no quorum. This backup has the state of manager %s, and other managers "+
 			"may have newer state. If the other managers are permanently lost, \"shoal swarm init --force-new-cluster\" recovers "+
-			"the cluster with all data on this manager's disk.\n", h.Manager.Hostname)
+			"the cluster with all data on this manager's disk.", h.Manager.Hostname)
 	}
 	if path != "-" {
 		fmt.Fprintf(cli.Out, "Saved %s to %s.\n", contents(h), path)
 	}
 	if !h.Behind {
 		if err := cli.Cluster().RecordBackup(ctx, endpoint.BackupSaved{Saved: h.Saved}); err != nil {
-			fmt.Fprintf(cli.Err, "Warning: the backup is complete, but could not be recorded in the cluster, so \"shoal doctor\" "+
-				"will not know of it: %v\n", err)
+			cli.Warnf("the backup is complete, but could not be recorded in the cluster, so \"shoal doctor\" "+
+				"will not know of it: %v", err)
 		}
 	}
 	if keep > 0 {

@@ -21,6 +21,7 @@ import (
 func joinTokenFlags() flags.Set {
 	return flags.Set{
 		flags.Text("format", "", format.Usage),
+		command.NoTruncFlag(),
 		flags.Many("label", "", "list", `Create an additional join token that gives this label to the nodes that join with it ("key=value")`, spec.ParseLabel),
 		flags.Bool("list", "", "List the additional join tokens"),
 		flags.Bool("quiet", "q", "Only display token"),
@@ -126,8 +127,9 @@ func listTokens(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	t := format.Table{
-		Headers: map[string]string{"ID": "ID", "Role": "ROLE", "CreatedAt": "CREATED", "Expires": "EXPIRES", "Labels": "LABELS"},
-		Default: "{{.ID}}\t{{.CreatedAt}}\t{{.Expires}}\t{{.Labels}}",
+		Headers:  map[string]string{"ID": "ID", "Role": "ROLE", "CreatedAt": "CREATED", "Expires": "EXPIRES", "Labels": "LABELS"},
+		Default:  "{{.ID}}\t{{.CreatedAt}}\t{{.Expires}}\t{{.Labels}}",
+		Optional: []string{"CreatedAt"}, Wrapped: "Labels",
 	}
 	for _, token := range all {
 		expires := token.Expires.Format(time.RFC3339)
@@ -139,9 +141,10 @@ func listTokens(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		t.Rows = append(t.Rows, format.Row{
 			"ID": token.ID, "Role": string(token.Role), "CreatedAt": format.Ago(token.CreatedAt), "Expires": expires, "Labels": format.Labels(token.Labels),
+			"Raw": format.Raw{"CreatedAt": format.Timestamp(token.CreatedAt), "ExpiresAt": format.Timestamp(token.Expires)},
 		})
 	}
-	return t.Write(cli.Out, command.ListFormat(in, "{{.ID}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.ID}}"))
 }
 
 func revokeTokens(ctx context.Context, cli *command.CLI, in command.Input) error {

@@ -227,9 +227,9 @@ func warnOfQuorum(ctx context.Context, cli *command.CLI, api *client.Client) {
 		}
 	}
 	if needed := others/2 + 1; others > 0 && reachable < needed {
-		fmt.Fprintf(cli.Err, "Warning: the swarm has no quorum without this manager: "+
+		cli.Warnf("the swarm has no quorum without this manager: "+
 			"of the %d other managers, %d can be reached and %d are needed. "+
-			"The only way to recover is to run \"shoal swarm init --force-new-cluster\" on one of the remaining managers.\n", others, reachable, needed)
+			"The only way to recover is to run \"shoal swarm init --force-new-cluster\" on one of the remaining managers.", others, reachable, needed)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
+	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/visible"
 	"shoal/internal/usageview"
 )
@@ -82,7 +82,7 @@ func Screen(rows []usageview.Row, notes []string, v usageview.View, order string
 	widths := make([]int, len(cols))
 	for _, line := range table {
 		for i, text := range line {
-			widths[i] = max(widths[i], utf8.RuneCountInString(text))
+			widths[i] = max(widths[i], format.Width(text))
 		}
 	}
 	shown, left := fit(cols, widths, width)
@@ -100,10 +100,10 @@ func Screen(rows []usageview.Row, notes []string, v usageview.View, order string
 		} else if left >= minGraph {
 			b.WriteString("  " + Graph(rows[n-1].History, min(left, usageview.MaxHistory)))
 		}
-		out = append(out, clip(strings.TrimRight(b.String(), " "), width))
+		out = append(out, format.Prefix(strings.TrimRight(b.String(), " "), width))
 	}
 	for _, line := range foot {
-		out = append(out, clip(visible.Text(line), width))
+		out = append(out, format.Prefix(visible.Text(line), width))
 	}
 	return out[:min(len(out), max(1, height))]
 }
@@ -135,18 +135,11 @@ func fit(cols []column, widths []int, width int) (shown []int, left int) {
 const graphRank = 5
 
 func pad(text string, width int, left bool) string {
-	space := strings.Repeat(" ", max(0, width-utf8.RuneCountInString(text)))
+	space := strings.Repeat(" ", max(0, width-format.Width(text)))
 	if left {
 		return text + space
 	}
 	return space + text
-}
-
-func clip(line string, width int) string {
-	if runes := []rune(line); len(runes) > width {
-		return string(runes[:max(0, width)])
-	}
-	return line
 }
 
 // minScale is the smallest CPU usage, in cores, that fills the full height of the graph. This keeps the graph

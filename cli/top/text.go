@@ -17,6 +17,7 @@ func Table(rows []usageview.Row, v usageview.View, full bool) format.Table {
 		"CPUPerc": "CPU %", "MemUsage": "MEM USAGE / LIMIT", "MemPerc": "MEM %", "NetIO": "NET I/O", "BlockIO": "BLOCK I/O", "PIDs": "PIDS",
 		"Connections": "CONNECTIONS", "ConnectionRate": "NEW CONNECTIONS", "Restarts": "RESTARTS", "Note": "NOTE",
 	}}
+	t.Optional, t.Wrapped = []string{"Connections", "NetIO", "MemPerc"}, "Note"
 	const figures = "{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}\t{{.NetIO}}\t{{.Connections}}"
 	switch v {
 	case usageview.Services:
@@ -43,9 +44,22 @@ func Table(rows []usageview.Row, v usageview.View, full bool) format.Table {
 			"PIDs": r.CountText(
 				r.Processes,
 			), "Connections": r.CountText(r.Connections), "ConnectionRate": r.OpenedText(), "Restarts": strconv.FormatUint(r.Restarts, 10), "Note": r.Note,
+			"Raw": rawMetrics(r),
 		})
 	}
 	return t
+}
+
+func rawMetrics(r usageview.Row) format.Raw {
+	known := func(value any) any { return format.If(r.Known, value) }
+	return format.Raw{
+		"Tasks": r.Tasks, "Restarts": r.Restarts, "PIDs": known(r.Processes), "Connections": known(r.Connections),
+		"CPUPercent": format.If(r.Rated, 100*r.CPU), "ConnectionsPerSecond": format.If(r.Rated, r.Opened),
+		"MemoryUsedBytes": known(r.Memory), "MemoryLimitBytes": known(r.Limit),
+		"MemoryPercent":    format.If(r.Known && r.Limit > 0, 100*float64(r.Memory)/float64(r.Limit)),
+		"NetReceivedBytes": known(r.Received), "NetSentBytes": known(r.Sent),
+		"BlockReadBytes": known(r.BlockRead), "BlockWrittenBytes": known(r.BlockWritten),
+	}
 }
 
 // anyRowHasNote reports whether any row has a note. If no row has a note, the notes column is omitted.

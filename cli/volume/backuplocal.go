@@ -30,6 +30,7 @@ func filesFlags() flags.Set {
 		backupIDFlag(),
 		flags.Bool("damaged", "", "Read all data in the backup, and list only the files that cannot be restored"),
 		flags.Text("format", "", format.Usage),
+		command.NoTruncFlag(),
 		flags.Bool("quiet", "q", "Only display paths"),
 	)
 }
@@ -97,10 +98,10 @@ func listLocally(ctx context.Context, name string, plan api.BackupPlan) (all []a
 func warnIfShrunk(ctx context.Context, cli *command.CLI, repository *backup.Repository, s backup.Snapshot) {
 	list, err := repository.List(ctx)
 	if err != nil {
-		fmt.Fprintf(cli.Err, "Warning: cannot compare the backup with earlier ones: %v\n", err)
+		cli.Warnf("cannot compare the backup with earlier ones: %v", err)
 	}
 	if shrunk := list.Describe(s).Shrunk; shrunk != "" {
-		fmt.Fprintf(cli.Err, "Warning: %s; use --backup to choose another backup.\n", shrunk)
+		cli.Warnf("%s; use --backup to choose another backup.", shrunk)
 	}
 }
 
@@ -120,7 +121,7 @@ func runBackupFiles(ctx context.Context, cli *command.CLI, in command.Input) err
 			return err
 		}
 		warnIfShrunk(ctx, cli, repository, s)
-		if err := fileTable(files).Write(cli.Out, command.ListFormat(in, "{{.Path}}")); err != nil {
+		if err := cli.PrintTable(fileTable(files), command.ListFormat(in, "{{.Path}}")); err != nil {
 			return err
 		}
 		return incomplete(s, damage)
@@ -132,11 +133,11 @@ func listDamaged(ctx context.Context, cli *command.CLI, in command.Input, reposi
 	if err != nil {
 		return err
 	}
-	t := format.Table{Headers: map[string]string{"Lost": "LOST", "Path": "PATH"}, Default: "{{.Lost}}\t{{.Path}}"}
+	t := format.Table{Headers: map[string]string{"Lost": "LOST", "Path": "PATH"}, Default: "{{.Lost}}\t{{.Path}}", Wrapped: "Path"}
 	for _, f := range stats.Damage.Files {
-		t.Rows = append(t.Rows, format.Row{"Lost": size(uint64(f.Lost)), "Path": f.Path})
+		t.Rows = append(t.Rows, format.Row{"Lost": size(uint64(f.Lost)), "Path": f.Path, "Raw": format.Raw{"LostBytes": f.Lost}})
 	}
-	if err := t.Write(cli.Out, command.ListFormat(in, "{{.Path}}")); err != nil {
+	if err := cli.PrintTable(t, command.ListFormat(in, "{{.Path}}")); err != nil {
 		return err
 	}
 	return incomplete(s, stats.Damage)
@@ -173,7 +174,8 @@ func fileTable(files []tree.File) format.Table {
 			"Path":     "PATH",
 			"Target":   "TARGET",
 		},
-		Default: "{{.Type}}\t{{.Mode}}\t{{.Owner}}\t{{.Size}}\t{{.Modified}}\t{{.Path}}",
+		Default:  "{{.Type}}\t{{.Mode}}\t{{.Owner}}\t{{.Size}}\t{{.Modified}}\t{{.Path}}",
+		Optional: []string{"Owner", "Mode"}, Wrapped: "Path",
 	}
 	entries := make(map[string]*tree.Entry, len(files))
 	for i, f := range files {
@@ -194,6 +196,7 @@ func fileTable(files []tree.File) format.Table {
 			"Modified": utc(time.Unix(0, e.Mtime)),
 			"Path":     f.Path,
 			"Target":   f.Target,
+			"Raw":      format.Raw{"SizeBytes": e.Size, "ModifiedAt": format.Timestamp(time.Unix(0, e.Mtime))},
 		})
 	}
 	return t

@@ -23,6 +23,7 @@ func listFlags() flags.Set {
 			"backups in a local directory)"),
 		flags.Bool("local", "", "Read the TARGET directly from this machine, without a cluster (default if no manager responds)"),
 		flags.Text("format", "", format.Usage),
+		command.NoTruncFlag(),
 		flags.Bool("quiet", "q", "Only display IDs"),
 	)
 }
@@ -52,13 +53,15 @@ func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if err := backupTable(all).Write(cli.Out, command.ListFormat(in, "{{.ID}}")); err != nil {
+	if err := cli.PrintTable(backupTable(all), command.ListFormat(in, "{{.ID}}")); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(all, func(s api.VolumeSnapshot) bool { return s.Shrunk != "" }); i >= 0 {
-		notes = append(notes, "Warning: "+all[i].Shrunk+".")
+	for _, note := range notes {
+		fmt.Fprintln(cli.Err, note)
 	}
-	cli.Warn(notes)
+	if i := slices.IndexFunc(all, func(s api.VolumeSnapshot) bool { return s.Shrunk != "" }); i >= 0 {
+		cli.Warnf("%s.", all[i].Shrunk)
+	}
 	return nil
 }
 
@@ -75,7 +78,7 @@ func findBackups(ctx context.Context, cli *command.CLI, name string, r api.Backu
 		if err == nil || r.Target.URL == "" || r.Node != "" || !hasNoManager(err) {
 			return all, notes, err
 		}
-		fmt.Fprintln(cli.Err, "No manager is responding, so the backup target is read directly from this machine.")
+		command.PrintWarning(cli.Err, "No manager is responding, so the backup target is read directly from this machine.")
 	}
 	all, err = listLocally(ctx, name, r.BackupPlan)
 	return all, nil, err
@@ -124,6 +127,8 @@ func backupTable(all []api.VolumeSnapshot) format.Table {
 	}
 	for _, s := range all {
 		row := format.Row{"ID": s.ID, "Time": utc(s.At), "Size": size(s.Bytes), "Files": s.Files, "Added": size(s.Added), "Node": strings.Join(s.Nodes, ",")}
+		intact := func(value any) any { return format.If(!s.At.IsZero(), value) }
+		row["Raw"] = format.Raw{"CreatedAt": format.Timestamp(s.At), "SizeBytes": intact(s.Bytes), "Files": intact(s.Files), "AddedBytes": intact(s.Added)}
 		if s.At.IsZero() {
 			row["Time"] = "damaged"
 		}

@@ -28,7 +28,7 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 	}
 	if what := manage.PinnedServices(node, left); !move && what != "" {
 		if !offer || !cli.AtTerminal() {
-			fmt.Fprintln(cli.Err, what+manage.PinnedServicesWait)
+			command.PrintWarning(cli.Err, what+manage.PinnedServicesWait)
 			return nil
 		}
 		if move, err = cli.Confirm(what + " Move the node's volumes first?"); err != nil {

@@ -34,12 +34,12 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	})
 	slices.SortStableFunc(all, func(a, b api.VolumeStatus) int { return format.Naturally(a.Name, b.Name) })
 	how := command.ListFormat(in, "{{.Name}}")
-	if err := table(all).Write(cli.Out, how); err != nil || how != "" {
+	if err := cli.PrintTable(table(all), how); err != nil || how != "" {
 		return err
 	}
 	for _, s := range all {
 		for _, problem := range problems(s) {
-			fmt.Fprintf(cli.Err, "%s: %s\n", s.Name, problem)
+			command.PrintWarning(cli.Err, s.Name+": "+problem)
 		}
 	}
 	noteTrash(ctx, cli, in)
@@ -58,9 +58,14 @@ func table(all []api.VolumeStatus) format.Table {
 			"Backup":   "LAST BACKUP",
 			"Stack":    "STACK",
 		},
-		Default: "{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Services}}\t{{.Copies}}\t{{.Backup}}",
+		Default:  "{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Services}}\t{{.Copies}}\t{{.Backup}}",
+		Optional: []string{"Services", "Size"},
 	}
 	for _, s := range all {
+		raw := format.Raw{
+			"SizeBytes": nil, "BackupAt": nil,
+			"Copies": format.If(s.Node != "", usableCopies(s)), "WantedCopies": format.If(s.Node != "", s.WantedCopies),
+		}
 		row := format.Row{
 			"Name":     s.Name,
 			"Node":     s.Node,
@@ -70,12 +75,13 @@ func table(all []api.VolumeStatus) format.Table {
 			"Copies":   copies(s),
 			"Backup":   "",
 			"Stack":    s.Stack,
+			"Raw":      raw,
 		}
 		if s.Bytes != nil {
-			row["Size"] = size(*s.Bytes)
+			row["Size"], raw["SizeBytes"] = size(*s.Bytes), *s.Bytes
 		}
 		if s.Backup != nil {
-			row["Backup"] = backupAge(s.LastBackup())
+			row["Backup"], raw["BackupAt"] = backupAge(s.LastBackup()), format.Timestamp(s.LastBackup())
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -94,14 +100,24 @@ func copies(s api.VolumeStatus) string {
 			complete = append(complete, c.Node+" "+ago(c.At))
 		}
 	}
-	text := fmt.Sprintf("%d/%d", 1+len(complete), s.WantedCopies)
-	if s.State == "down" || s.State == api.VolumeStateMissing {
-		text = fmt.Sprintf("%d/%d", len(complete), s.WantedCopies)
-	}
+	text := fmt.Sprintf("%d/%d", usableCopies(s), s.WantedCopies)
 	if len(complete) > 0 {
 		text += " (" + strings.Join(complete, ", ") + ")"
 	}
 	return text
+}
+
+// usableCopies counts the complete volume replicas and the volume itself, as far as they are available.
+func usableCopies(s api.VolumeStatus) (n int) {
+	if s.State != "down" && s.State != api.VolumeStateMissing {
+		n++
+	}
+	for _, c := range s.Copies {
+		if !c.At.IsZero() && !c.Down {
+			n++
+		}
+	}
+	return n
 }
 
 func problems(s api.VolumeStatus) (out []string) {

@@ -57,9 +57,11 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"Expires": "EXPIRES",
 			"Reason":  "REASON",
 		},
-		Default: "{{.Name}}\t{{.Volume}}\t{{.Node}}\t{{.Size}}\t{{.Expires}}\t{{.Reason}}",
+		Default:  "{{.Name}}\t{{.Volume}}\t{{.Node}}\t{{.Size}}\t{{.Expires}}\t{{.Reason}}",
+		Optional: []string{"Volume", "Size"}, Wrapped: "Reason",
 	}
 	for _, e := range all {
+		raw := format.Raw{"SizeBytes": nil, "DeletedAt": format.Timestamp(e.DeletedAt), "ExpiresAt": format.Timestamp(e.ExpiresAt)}
 		row := format.Row{
 			"Name":    e.Name,
 			"Volume":  e.Volume,
@@ -68,13 +70,14 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"Deleted": utcIfKnown(e.DeletedAt),
 			"Expires": utcIfKnown(e.ExpiresAt),
 			"Reason":  e.Reason,
+			"Raw":     raw,
 		}
 		if e.Bytes != nil {
-			row["Size"] = size(*e.Bytes)
+			row["Size"], raw["SizeBytes"] = size(*e.Bytes), *e.Bytes
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	return t.Write(cli.Out, command.ListFormat(in, "{{.Name}}"))
+	return cli.PrintTable(t, command.ListFormat(in, "{{.Name}}"))
 }
 
 // noteTrash prints the newest entries of the volume trash below the list of volumes. It prints nothing if the

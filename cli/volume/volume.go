@@ -24,6 +24,7 @@ func Commands() []command.Spec {
 			Flags: flags.Set{
 				flags.Filters(`Provide filter values ("name", "node", "service" or "stack")`),
 				flags.Text("format", "", format.Usage),
+				command.NoTruncFlag(),
 				flags.Bool("quiet", "q", "Only display names"),
 				flags.Bool("trash", "", "List the deleted volume data in the trash instead of the volumes"),
 			},
@@ -167,7 +168,7 @@ func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {
 		// This command does not confirm the removal of old backups, which needs --confirm-prune. Only print
 		// why old backups are not being removed.
 		for _, problem := range pruneProblems(before) {
-			fmt.Fprintf(cli.Err, "%s: %s\n", name, problem)
+			command.PrintWarning(cli.Err, name+": "+problem)
 		}
 		return nil
 	})

@@ -116,7 +116,8 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 		return true, nil
 	}
 	if time.Since(p.completed) > startWait {
-		fmt.Fprintf(p.cli.Err, "No task is running with the volume yet: \"shoal explain %s\" shows why.\n", strings.Join(s.Services[:min(1, len(s.Services))], ""))
+		service := strings.Join(s.Services[:min(1, len(s.Services))], "")
+		command.PrintWarning(p.cli.Err, `No task is running with the volume yet: "shoal explain `+service+`" shows why.`)
 		return true, nil
 	}
 	return false, nil
@@ -130,9 +131,8 @@ func (p *progress) showTargets(s *api.VolumeStatus) {
 		}
 		for _, l := range b.Locations {
 			if l.Storage == api.StorageOfData && l.Node == s.Node && l.At.Equal(s.LastBackup()) {
-				fmt.Fprintf(
-					p.cli.Err,
-					"Warning: %s is on the same disk of node %s as volume %s: if that disk fails, the backups are lost with the data.\n",
+				p.cli.Warnf(
+					"%s is on the same disk of node %s as volume %s: if that disk fails, the backups are lost with the data.",
 					b.Target,
 					l.Node,
 					s.Name,
@@ -141,7 +141,7 @@ func (p *progress) showTargets(s *api.VolumeStatus) {
 		}
 	}
 	for _, problem := range pruneProblems(*s) {
-		fmt.Fprintf(p.cli.Err, "Warning: %s.\n", problem)
+		p.cli.Warnf("%s.", problem)
 	}
 }
 

@@ -27,6 +27,7 @@ func (c *Collector) Add(other *Collector, field, value string) {
 	}
 	if c.table == nil {
 		c.table, c.how = &Table{Headers: map[string]string{field: strings.ToUpper(field)}}, other.how
+		c.table.Width, c.table.Optional, c.table.Wrapped = t.Width, t.Optional, t.Wrapped
 	}
 	// some tables have optional columns, so use the widest layout
 	if columns := "{{." + field + "}}\t" + t.Default; len(columns) > len(c.table.Default) {

@@ -52,7 +52,7 @@ func (l Labels) String() string {
 func (l Labels) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
 // headers maps fields to the titles of their columns.
-type headers map[string]string
+type headers map[string]any
 
 // Label returns the title of a column that shows one label.
 func (headers) Label(name string) string {
@@ -69,6 +69,13 @@ type Table struct {
 	// Continued means that the rows continue a table that was already printed. The header row is omitted, and
 	// columns are not aligned.
 	Continued bool
+
+	// Width is the number of terminal columns that the table must fit in if no format is given; 0 means no limit.
+	Width int
+	// Optional lists the fields whose columns are hidden first if the table does not fit, in that order.
+	Optional []string
+	// Wrapped is the field that is broken into lines instead of being cut or hidden, such as the reason for a failure.
+	Wrapped string
 }
 
 // Write prints the table in the given format: "" or "table", "table TEMPLATE", "json", or a template.
@@ -121,12 +128,21 @@ func (t Table) Write(w io.Writer, how string) error {
 	if err != nil {
 		return err
 	}
-	tabs := tabwriter.NewWriter(w, 10, 1, 3, ' ', 0)
-	if err := head.Funcs(headerFuncs).Execute(tabs, headers(t.Headers)); err != nil {
+	titles := headers{"Raw": rawTitles(body)}
+	for field, title := range t.Headers {
+		titles[field] = title
+	}
+	var header strings.Builder
+	if err := head.Funcs(headerFuncs).Execute(&header, titles); err != nil {
 		return templateError(err)
 	}
-	fmt.Fprintln(tabs)
-	if _, err := out.WriteTo(tabs); err != nil {
+	text := header.String() + "\n" + out.String()
+	if how == "" && t.Width > 0 {
+		_, err := io.WriteString(w, t.fit(text))
+		return err
+	}
+	tabs := tabwriter.NewWriter(w, dockerMinWidth, 1, dockerGap, ' ', 0)
+	if _, err := io.WriteString(tabs, text); err != nil {
 		return err
 	}
 	return tabs.Flush()
@@ -167,7 +183,7 @@ var funcs = template.FuncMap{
 
 // headerFuncs overrides template functions for the header row, so that they leave the column titles unchanged.
 var headerFuncs = template.FuncMap{
-	"json":     func(v string) string { return v },
+	"json":     func(v any) any { return v },
 	"split":    func(v, _ string) string { return v },
 	"join":     func(v, _ string) string { return v },
 	"title":    func(v string) string { return v },
