@@ -18,14 +18,18 @@ import (
 // They read a JSON request from stdin and write a JSON response to stdout.
 func (s *invocation) commitCommands() []command.Spec {
 	return []command.Spec{
-		{Name: "fetch", Usage: "Fetch a git commit (used internally by the daemon)", Arity: command.None, Flags: flags.Set{}, Run: s.fetchCommit},
 		{
-			Name:  "deploy",
-			Args:  "DIR",
-			Usage: "Deploy the git commit in DIR (used internally by the daemon)",
-			Arity: command.One,
-			Flags: flags.Set{},
-			Run:   s.deployCommit,
+			Name: "fetch", Usage: "Fetch a git commit (used internally by the daemon)", Arity: command.None, Flags: flags.Set{}, Run: s.fetchCommit,
+			Hidden: true,
+		},
+		{
+			Name:   "deploy",
+			Args:   "DIR",
+			Usage:  "Deploy the git commit in DIR (used internally by the daemon)",
+			Arity:  command.One,
+			Flags:  flags.Set{},
+			Run:    s.deployCommit,
+			Hidden: true,
 		},
 	}
 }

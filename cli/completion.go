@@ -34,13 +34,14 @@ func (s *invocation) completionCommand() command.Spec {
 			})
 			return p.Flush(s.Out)
 		},
+		Examples: completionExamples,
 	}
 }
 
-// eachCommand calls visit for every command in the tree, with the command's path without the leading "shoal".
+// eachCommand calls visit for every command that is not hidden, with the command's path without the leading "shoal".
 func eachCommand(root *cli.Command, visit func(path string, c *cli.Command)) {
 	visit(strings.TrimPrefix(strings.TrimPrefix(root.HelpName, "shoal"), " "), root)
-	for _, sub := range root.Subcommands {
+	for _, sub := range root.VisibleCommands() {
 		eachCommand(sub, visit)
 	}
 }
@@ -116,7 +117,7 @@ complete -c shoal -f
 	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `\'`) + "'" }
 	eachCommand(root, func(path string, c *cli.Command) {
 		at := strings.TrimSpace("__shoal_at " + path)
-		for _, sub := range c.Subcommands {
+		for _, sub := range c.VisibleCommands() {
 			others := strings.Join(subcommands(c), " ")
 			fmt.Fprintf(w, "complete -c shoal -n '%s; and not __fish_seen_subcommand_from %s' -a %s -d %s\n", at, others, sub.Name, quote(sub.Usage))
 		}
@@ -137,7 +138,7 @@ complete -c shoal -f
 
 func subcommands(c *cli.Command) []string {
 	var names []string
-	for _, sub := range c.Subcommands {
+	for _, sub := range c.VisibleCommands() {
 		names = append(names, sub.Name)
 	}
 	return names

@@ -64,6 +64,7 @@ func (s *invocation) daemonCommand() command.Spec {
 			config.Build = s.Build
 			return s.app.Daemon(ctx, config)
 		},
+		Examples: daemonExamples,
 	}
 }
 

@@ -15,10 +15,12 @@ import (
 
 func (s *invocation) systemCommands() []command.Spec {
 	return append([]command.Spec{{
-		Name: "dial-stdio", Usage: "Proxy the API over standard input and output, for clients that connect through SSH", Arity: command.None,
+		Name: "dial-stdio", Hidden: true,
+		Usage: "Proxy the API over standard input and output, for clients that connect through SSH", Arity: command.None,
 		Flags: flags.Set{}, Run: dialStdio,
 	}, {
-		Name: "wireguard", Args: "DEVICE", Usage: "Run a WireGuard device for the daemon, either for node-to-node traffic or for " +
+		Name: "wireguard", Hidden: true,
+		Args: "DEVICE", Usage: "Run a WireGuard device for the daemon, either for node-to-node traffic or for " +
 			"encrypted networks", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.WireGuard == nil {
@@ -27,10 +29,12 @@ func (s *invocation) systemCommands() []command.Spec {
 			return s.app.WireGuard(ctx, in.Args[0])
 		},
 	}, {
-		Name: "secrets", Usage: "Run inside a helper container that \"shoal import\" uses to read the mounted secrets", Arity: command.None,
+		Name: "secrets", Hidden: true,
+		Usage: "Run inside a helper container that \"shoal import\" uses to read the mounted secrets", Arity: command.None,
 		Flags: flags.Set{flags.Bool("print", "", "Print the secrets")}, Run: swarmimport.HoldSecrets,
 	}, {
-		Name: "router", Args: "DIR", Usage: "Run the built-in reverse proxy, which the daemon controls through sockets in DIR", Arity: command.One,
+		Name: "router", Hidden: true,
+		Args: "DIR", Usage: "Run the built-in reverse proxy, which the daemon controls through sockets in DIR", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Router == nil {
 				return errors.New("this build of shoal cannot run the built-in reverse proxy")
@@ -38,7 +42,8 @@ func (s *invocation) systemCommands() []command.Spec {
 			return s.app.Router(ctx, in.Args[0])
 		},
 	}, {
-		Name: "sockets", Args: "DIR", Usage: "Keep the API sockets open while the daemon whose data directory is DIR restarts", Arity: command.One,
+		Name: "sockets", Hidden: true,
+		Args: "DIR", Usage: "Keep the API sockets open while the daemon whose data directory is DIR restarts", Arity: command.One,
 		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Sockets == nil {
 				return errors.New("this build of shoal cannot keep the daemon's API sockets open")
@@ -46,7 +51,8 @@ func (s *invocation) systemCommands() []command.Spec {
 			return s.app.Sockets(ctx, in.Args[0])
 		},
 	}, {
-		Name: "watchdog", Args: "DIR", Usage: "Stop exclusive tasks when their lease in DIR expires, even while the daemon is not running", Arity: command.One,
+		Name: "watchdog", Hidden: true,
+		Args: "DIR", Usage: "Stop exclusive tasks when their lease in DIR expires, even while the daemon is not running", Arity: command.One,
 		Flags: flags.Set{}, Run: func(_ context.Context, _ *command.CLI, in command.Input) error {
 			if s.app.Watchdog == nil {
 				return errors.New("this build of shoal cannot run the lease watchdog")

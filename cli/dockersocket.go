@@ -31,8 +31,9 @@ var dockerSocketFiles = map[string]string{
 func dockerSocketCommand() command.Spec {
 	return command.Spec{
 		Name: "docker-socket", Args: "on|off", Arity: command.One, Flags: flags.Set{},
-		Usage: "Serve shoal's API on /var/run/docker.sock, where tools look for Docker, or return that path to the Docker engine; restarts the engine",
-		Run:   switchDockerSocket,
+		Usage:    "Serve shoal's API on /var/run/docker.sock, where tools look for Docker, or return that path to the Docker engine; restarts the engine",
+		Run:      switchDockerSocket,
+		Examples: dockerSocketExamples,
 	}
 }
 

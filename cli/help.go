@@ -2,15 +2,17 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"strings"
 
-	"github.com/moby/term"
 	"github.com/urfave/cli/v2"
 
 	"shoal/cli/flags"
-	"shoal/cluster/lib/visible"
+	"shoal/cluster/lib/format"
 )
 
 func synopsis(c *cli.Command) string {
@@ -31,14 +33,10 @@ func synopsis(c *cli.Command) string {
 
 // help prints a command's usage, subcommands and flags.
 func (s *invocation) help(c *cli.Command) error {
-	width := 80
-	if fd, tty := term.GetFdInfo(visible.Raw(s.Out)); tty {
-		if size, err := term.GetWinsize(fd); err == nil {
-			width = max(width, int(size.Width))
-		}
-	}
+	width := cmp.Or(format.TerminalWidth(s.Out), 80)
+	textWidth := cmp.Or(format.TerminalWidth(s.Out), math.MaxInt) // In a pipe, a description stays on one line for grep.
 	w := bufio.NewWriter(s.Out)
-	fmt.Fprintf(w, "Usage:  %s\n\n%s\n", synopsis(c), c.Usage)
+	fmt.Fprintf(w, "Usage:  %s\n\n%s\n", synopsis(c), strings.Join(wrap(c.Usage, textWidth), "\n"))
 	if len(c.Aliases) > 0 {
 		parent := strings.TrimSuffix(c.HelpName, " "+c.Name)
 		fmt.Fprintf(w, "\nAliases:\n  %s", c.HelpName)
@@ -47,7 +45,7 @@ func (s *invocation) help(c *cli.Command) error {
 		}
 		fmt.Fprintln(w)
 	}
-	writeCommands(w, c)
+	writeCommands(w, c, textWidth)
 	set := s.leaves[c].Flags
 	heading := "Options"
 	if c.Name == "shoal" {
@@ -57,35 +55,54 @@ func (s *invocation) help(c *cli.Command) error {
 		fmt.Fprintf(w, "\n%s:\n", heading)
 		writeFlags(w, listed(set), width)
 	}
+	writeExamples(w, s.leaves[c].Examples, width)
 	if len(c.Subcommands) > 0 {
 		fmt.Fprintf(w, "\nRun '%s COMMAND --help' for more information on a command.\n", c.HelpName)
 	}
 	return w.Flush()
 }
 
-func writeCommands(w io.Writer, c *cli.Command) {
-	if len(c.Subcommands) == 0 {
-		return
-	}
-	column := 10
-	for _, sub := range c.Subcommands {
-		column = max(column, len(sub.Name))
-	}
-	list := func(heading string, groups bool) {
-		first := true
-		for _, sub := range c.Subcommands {
-			if (len(sub.Subcommands) > 0) != groups {
-				continue
-			}
-			if first {
-				fmt.Fprintf(w, "\n%s:\n", heading)
-				first = false
-			}
-			fmt.Fprintf(w, "  %-*s  %s\n", column, sub.Name, sub.Usage)
+// everydayCommands come first in the top-level help, in this order.
+var everydayCommands = []string{"up", "down", "deploy", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor"}
+
+// commandSection is a list of commands with a heading.
+type commandSection struct {
+	heading  string
+	commands []*cli.Command
+}
+
+// commandSections groups the subcommands that are not hidden. Apart from the everyday commands, they are sorted by name.
+func commandSections(c *cli.Command) []commandSection {
+	var everyday, groups, others []*cli.Command
+	for _, name := range everydayCommands {
+		if sub := c.Command(name); sub != nil && c.Name == "shoal" {
+			everyday = append(everyday, sub)
 		}
 	}
-	list("Management Commands", true)
-	list("Commands", false)
+	byName := func(a, b *cli.Command) int { return strings.Compare(a.Name, b.Name) }
+	for _, sub := range slices.SortedFunc(slices.Values(c.VisibleCommands()), byName) {
+		if len(sub.Subcommands) > 0 {
+			groups = append(groups, sub)
+		} else if !slices.Contains(everyday, sub) {
+			others = append(others, sub)
+		}
+	}
+	all := []commandSection{{"Common Commands", everyday}, {"Management Commands", groups}, {"Commands", others}}
+	return slices.DeleteFunc(all, func(s commandSection) bool { return len(s.commands) == 0 })
+}
+
+func writeCommands(w io.Writer, c *cli.Command, width int) {
+	column := 10
+	for _, sub := range c.VisibleCommands() {
+		column = max(column, len(sub.Name))
+	}
+	indent := strings.Repeat(" ", column+4)
+	for _, section := range commandSections(c) {
+		fmt.Fprintf(w, "\n%s:\n", section.heading)
+		for _, sub := range section.commands {
+			fmt.Fprintf(w, "  %-*s  %s\n", column, sub.Name, strings.Join(wrap(sub.Usage, width-len(indent)), "\n"+indent))
+		}
+	}
 }
 
 func writeFlags(w io.Writer, set flags.Set, width int) {
@@ -100,10 +117,16 @@ func writeFlags(w io.Writer, set flags.Set, width int) {
 		column = max(column, len(names[i]))
 	}
 	column += 3
+	narrow := width < 80 && width-column < 30 // Descriptions go below the names.
 	for i, f := range set {
 		usage := f.Usage
 		if f.Default != "" {
 			usage += " (default " + f.Default + ")"
+		}
+		if narrow {
+			const indent = "          "
+			fmt.Fprintf(w, "%s\n%s%s\n", names[i], indent, strings.Join(wrap(usage, width-len(indent)), "\n"+indent))
+			continue
 		}
 		for n, line := range wrap(usage, max(width-column, 24)) {
 			name := ""

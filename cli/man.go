@@ -16,7 +16,8 @@ import (
 func (s *invocation) manCommand() command.Spec {
 	return command.Spec{
 		Name: "man", Args: "DIRECTORY", Usage: "Generate the man pages for all commands", Arity: command.One,
-		Run: func(_ context.Context, _ *command.CLI, in command.Input) error { return s.writeManual(in.Args[0]) },
+		Run:      func(_ context.Context, _ *command.CLI, in command.Input) error { return s.writeManual(in.Args[0]) },
+		Examples: manExamples,
 	}
 }
 
@@ -33,6 +34,12 @@ func (s *invocation) writeManual(dir string) error {
 	})
 	return failed
 }
+
+// manualExampleWidth is the room for an indented example on a page of 80 columns.
+const manualExampleWidth = 67
+
+// shellCharacters escapes the characters that roff would replace with typographic ones, which a shell does not understand.
+var shellCharacters = strings.NewReplacer("'", `\(aq`, "~", `\(ti`, "^", `\(ha`, "`", `\(ga`)
 
 func pageName(c *cli.Command) string { return strings.ReplaceAll(c.HelpName, " ", "-") }
 
@@ -55,9 +62,19 @@ func (s *invocation) manual(c *cli.Command) string {
 			}
 		}
 	}
-	if len(c.Subcommands) > 0 {
-		b.WriteString(".SH COMMANDS\n")
-		for _, sub := range c.Subcommands {
+	for i, e := range s.leaves[c].Examples {
+		if i == 0 {
+			b.WriteString(".SH EXAMPLES\n")
+		}
+		fmt.Fprintf(&b, ".PP\n%s:\n.RS 4\n.nf\n", roff(e.Purpose))
+		for _, line := range breakCommand(e.Command, manualExampleWidth) {
+			b.WriteString(shellCharacters.Replace(roff(line)) + "\n")
+		}
+		b.WriteString(".fi\n.RE\n")
+	}
+	for _, section := range commandSections(c) {
+		fmt.Fprintf(&b, ".SH %s\n", strings.ToUpper(section.heading))
+		for _, sub := range section.commands {
 			fmt.Fprintf(&b, ".TP\n\\fB%s\\fR(1)\n%s\n", roff(pageName(sub)), roff(sub.Usage))
 		}
 	}

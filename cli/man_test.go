@@ -26,6 +26,7 @@ func TestManual(t *testing.T) {
 	}
 	for _, want := range []string{
 		`.TH "SHOAL-SERVICE-SCALE" 1 "2026-01-02" "shoal 1.2.3"`, `shoal\-service\-scale \- Scale one or multiple`,
+		".SH EXAMPLES\n.PP\nSet the replicas of two services:\n.RS 4\n.nf\nshoal service scale web=5 worker=2\n.fi\n",
 		"\\fB\\-d\\fR, \\fB\\-\\-detach\\fR", ".SH SEE ALSO\n\\fBshoal\\-service\\fR(1)",
 	} {
 		if !strings.Contains(string(page), want) {

@@ -38,7 +38,8 @@ type clientVersion struct {
 func versionCommand() command.Spec {
 	return command.Spec{
 		Name: "version", Usage: "Show the shoal version information", Arity: command.None, Run: command.Connected(version),
-		Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)},
+		Flags:    flags.Set{flags.Text("format", "f", format.InspectUsage)},
+		Examples: versionExamples,
 	}
 }
 

@@ -36,6 +36,7 @@ func AuditCommand() command.Spec {
 			flags.Text("user", "", "Show only entries of this user, token or certificate"),
 			flags.Bool("verify", "", "Verify that no entry in the audit log has been changed or removed"),
 		},
+		Examples: auditExamples,
 	}
 }
 

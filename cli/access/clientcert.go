@@ -31,6 +31,7 @@ func ClientCertCommand() command.Spec {
 			flags.Text("name", "", "Name that identifies the certificate's holder in daemon logs").WithDefault("USER@HOST"),
 			flags.Text("out", "o", "Directory to write "+login.CAFile+", "+login.CertFile+" and "+login.KeyFile+" to").WithDefault(`"shoal-client"`),
 		),
+		Examples: clientCertExamples,
 	}
 }
 

@@ -41,18 +41,20 @@ func LoginCommand() command.Spec {
 			flags.Text("token", "", "Log in with this token; use --token-stdin to keep the token out of the shell history"),
 			flags.Bool("token-stdin", "", "Take the token from stdin"),
 		},
+		Examples: loginExamples,
 	}
 }
 
 // LogoutCommand returns the "shoal logout" command.
 func LogoutCommand() command.Spec {
 	return command.Spec{
-		Name:  "logout",
-		Args:  "NAME [NAME...]",
-		Usage: "Remove one or more saved logins",
-		Arity: command.AtLeastOne,
-		Flags: flags.Set{},
-		Run:   runLogout,
+		Name:     "logout",
+		Args:     "NAME [NAME...]",
+		Usage:    "Remove one or more saved logins",
+		Arity:    command.AtLeastOne,
+		Flags:    flags.Set{},
+		Run:      runLogout,
+		Examples: logoutExamples,
 	}
 }
 

@@ -22,27 +22,34 @@ func PolicyCommands() []command.Spec {
 	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{
-			Name:    "set",
-			Args:    "NAME",
-			Usage:   "Create or replace a policy. Its rules apply to the services in its scope",
-			Flags:   policyFlags(),
-			Arity:   command.One,
-			Flagged: true,
-			Run:     runPolicySet,
+			Name:     "set",
+			Args:     "NAME",
+			Usage:    "Create or replace a policy. Its rules apply to the services in its scope",
+			Flags:    policyFlags(),
+			Arity:    command.One,
+			Flagged:  true,
+			Run:      runPolicySet,
+			Examples: policySetExamples,
 		},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List policies", Flags: list, Arity: command.None, Run: runPolicyList},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List policies", Flags: list, Arity: command.None, Run: runPolicyList, Examples: policyListExamples},
 		{
 			Name: "inspect", Args: "POLICY [POLICY...]", Usage: "Display detailed information on one or more policies",
 			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)}, Arity: command.AtLeastOne, Run: runPolicyInspect,
+			Examples: policyInspectExamples,
 		},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "POLICY [POLICY...]", Usage: "Remove one or more policies", Arity: command.AtLeastOne, Run: runPolicyRemove},
+		{
+			Name: "rm", Aliases: []string{"remove"}, Args: "POLICY [POLICY...]", Usage: "Remove one or more policies", Arity: command.AtLeastOne, Run: runPolicyRemove,
+			Examples: policyRemoveExamples,
+		},
 		{
 			Name: "test", Args: "[POLICY]", Usage: "Check the existing services against the policies and list violations, without changing anything",
 			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()}, Arity: command.Arity{Min: 0, Max: 1}, Run: runPolicyTest,
+			Examples: policyTestExamples,
 		},
 		{
 			Name: "report", Args: "IMAGE FILE|-", Usage: "Upload a Trivy or Clair vulnerability report (JSON) for an image",
 			Arity: command.Two, Run: runPolicyReport,
+			Examples: policyReportExamples,
 		},
 	}
 }

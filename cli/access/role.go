@@ -21,19 +21,27 @@ import (
 // RoleCommands returns the subcommands of "shoal role".
 func RoleCommands() []command.Spec {
 	return []command.Spec{
-		{Name: "set", Args: "NAME FILE|-", Usage: "Create or replace a role from a file of rules", Arity: command.Two, Run: runRoleSet},
+		{
+			Name: "set", Args: "NAME FILE|-", Usage: "Create or replace a role from a file of rules", Arity: command.Two, Run: runRoleSet,
+			Examples: roleSetExamples,
+		},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List roles", Arity: command.None, Run: runRoleList,
-			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")},
+			Flags:    flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")},
+			Examples: roleListExamples,
 		},
-		{Name: "inspect", Args: "NAME", Usage: "Print the rules of a role in the format that \"role set\" accepts", Arity: command.One, Run: runRoleInspect},
 		{
-			Name:    "rm",
-			Aliases: []string{"remove"},
-			Args:    "NAME [NAME...]",
-			Usage:   "Remove roles that are not assigned to any token",
-			Arity:   command.AtLeastOne,
-			Run:     runRoleRemove,
+			Name: "inspect", Args: "NAME", Usage: "Print the rules of a role in the format that \"role set\" accepts", Arity: command.One, Run: runRoleInspect,
+			Examples: roleInspectExamples,
+		},
+		{
+			Name:     "rm",
+			Aliases:  []string{"remove"},
+			Args:     "NAME [NAME...]",
+			Usage:    "Remove roles that are not assigned to any token",
+			Arity:    command.AtLeastOne,
+			Run:      runRoleRemove,
+			Examples: roleRemoveExamples,
 		},
 	}
 }
@@ -158,7 +166,8 @@ func runRoleRemove(ctx context.Context, cli *command.CLI, in command.Input) erro
 func CanICommand() command.Spec {
 	return command.Spec{
 		Name: "can-i", Args: "VERB KIND", Usage: "Check whether the current user or a token is allowed to perform an action", Arity: command.Two, Run: runCanI,
-		Flags: flags.Set{flags.Text("stack", "", "Check the permission for objects in this stack")},
+		Flags:    flags.Set{flags.Text("stack", "", "Check the permission for objects in this stack")},
+		Examples: canIExamples,
 	}
 }
 

@@ -21,16 +21,18 @@ func TokenCommands() []command.Spec {
 	create := append(permissionFlags(), flags.Span("ttl", "Lifetime of the token, such as 90d or 12h; by default the token never expires"))
 	return []command.Spec{
 		{
-			Name:  "create",
-			Args:  "NAME",
-			Usage: "Create a token and print its secret, which is shown only once",
-			Flags: create,
-			Arity: command.One,
-			Run:   runTokenCreate,
+			Name:     "create",
+			Args:     "NAME",
+			Usage:    "Create a token and print its secret, which is shown only once",
+			Flags:    create,
+			Arity:    command.One,
+			Run:      runTokenCreate,
+			Examples: tokenCreateExamples,
 		},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List tokens and client certificates", Arity: command.None, Run: runTokenList,
-			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")},
+			Flags:    flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")},
+			Examples: tokenListExamples,
 		},
 		{
 			Name: "update", Args: "NAME", Usage: "Change which privileges a token or client certificate may give to services", Arity: command.One, Run: runTokenUpdate,
@@ -38,18 +40,21 @@ func TokenCommands() []command.Spec {
 				flags.List("allow-add", "", "Add a privilege, such as bind:/srv/data or capability:NET_ADMIN"),
 				flags.List("allow-rm", "", "Remove a privilege"),
 			},
+			Examples: tokenUpdateExamples,
 		},
 		{
-			Name:    "rm",
-			Aliases: []string{"remove"},
-			Args:    "NAME [NAME...]",
-			Usage:   "Revoke one or more tokens or client certificates",
-			Arity:   command.AtLeastOne,
-			Run:     runTokenRemove,
+			Name:     "rm",
+			Aliases:  []string{"remove"},
+			Args:     "NAME [NAME...]",
+			Usage:    "Revoke one or more tokens or client certificates",
+			Arity:    command.AtLeastOne,
+			Run:      runTokenRemove,
+			Examples: tokenRemoveExamples,
 		},
 		{
 			Name: "rotate", Args: "NAME", Usage: "Rotate a token's secret and reset its expiry", Arity: command.One, Run: runTokenRotate,
-			Flags: flags.Set{flags.Span("keep-old", "How long the old secret remains valid, such as 24h").WithDefault("0s")},
+			Flags:    flags.Set{flags.Span("keep-old", "How long the old secret remains valid, such as 24h").WithDefault("0s")},
+			Examples: tokenRotateExamples,
 		},
 	}
 }

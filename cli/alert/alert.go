@@ -31,22 +31,27 @@ func Commands() []command.Spec {
 	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{
-			Name:  "add",
-			Args:  "slack|discord|teams|matrix|ntfy|email|webhook|heartbeat URL",
-			Usage: "Add an alert receiver, or an external monitor that receives heartbeat pings",
-			Flags: add,
-			Arity: command.Two,
-			Run:   runAdd,
+			Name:     "add",
+			Args:     "slack|discord|teams|matrix|ntfy|email|webhook|heartbeat URL",
+			Usage:    "Add an alert receiver, or an external monitor that receives heartbeat pings",
+			Flags:    add,
+			Arity:    command.Two,
+			Run:      runAdd,
+			Examples: addExamples,
 		},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List alert receivers", Flags: list, Arity: command.None, Run: runList},
-		{Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to the given alert receivers, or to all receivers", Arity: command.AnyNumber, Run: runTest},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List alert receivers", Flags: list, Arity: command.None, Run: runList, Examples: listExamples},
 		{
-			Name:    "rm",
-			Aliases: []string{"remove"},
-			Args:    "RECEIVER [RECEIVER...]",
-			Usage:   "Remove one or more alert receivers",
-			Arity:   command.AtLeastOne,
-			Run:     runRemove,
+			Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to the given alert receivers, or to all receivers", Arity: command.AnyNumber, Run: runTest,
+			Examples: testExamples,
+		},
+		{
+			Name:     "rm",
+			Aliases:  []string{"remove"},
+			Args:     "RECEIVER [RECEIVER...]",
+			Usage:    "Remove one or more alert receivers",
+			Arity:    command.AtLeastOne,
+			Run:      runRemove,
+			Examples: removeExamples,
 		},
 	}
 }

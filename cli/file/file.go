@@ -68,7 +68,8 @@ func SecretCommands() []command.Spec {
 	return commands("secret", command.Spec{
 		Name: "create", Args: "SECRET [file|-]", Usage: "Create a secret from a file or STDIN as content",
 		Flags: append(updateFlags("secret"), flags.Text("driver", "d", "Secret driver")), Arity: command.Arity{Min: 1, Max: 2},
-		Run: runCreateSecret,
+		Run:      runCreateSecret,
+		Examples: examples["secret create"],
 	})
 }
 
@@ -93,6 +94,7 @@ func ConfigCommands() []command.Spec {
 		Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return runCreate(ctx, cli, "config", in, in.Args[1])
 		},
+		Examples: examples["config create"],
 	})
 }
 
@@ -105,18 +107,21 @@ func commands(kind string, create command.Spec) []command.Spec {
 			Flags: command.InspectFlags(), Arity: command.AtLeastOne, Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 				return runInspect(ctx, cli, kind, in)
 			},
+			Examples: examples[kind+" inspect"],
 		},
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List " + kind + "s",
 			Flags: command.ListFlags(), Arity: command.None, Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 				return runList(ctx, cli, kind, in)
 			},
+			Examples: examples[kind+" ls"],
 		},
 		{
 			Name: "rm", Aliases: []string{"remove"}, Args: upper + " [" + upper + "...]", Usage: "Remove one or more " + kind + "s",
 			Arity: command.AtLeastOne, Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 				return runRemove(ctx, cli, kind, in)
 			},
+			Examples: examples[kind+" rm"],
 		},
 		{
 			Name: "update", Args: upper + " file|-", Usage: "Create a new version of a " + kind + " and start a rolling update of " +
@@ -125,6 +130,7 @@ func commands(kind string, create command.Spec) []command.Spec {
 			Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 				return runUpdate(ctx, cli, kind, in)
 			},
+			Examples: examples[kind+" update"],
 		},
 	}
 }

@@ -22,9 +22,15 @@ func Commands() []command.Spec {
 	}
 	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
-		{Name: "create", Usage: "Create a webhook URL and secret for a git host, a registry or curl to call", Flags: create, Arity: command.None, Run: runCreate},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List webhooks", Flags: list, Arity: command.None, Run: runList},
-		{Name: "rm", Aliases: []string{"remove"}, Args: "HOOK [HOOK...]", Usage: "Remove one or more webhooks", Arity: command.AtLeastOne, Run: runRemove},
+		{
+			Name: "create", Usage: "Create a webhook URL and secret for a git host, a registry or curl to call", Flags: create, Arity: command.None, Run: runCreate,
+			Examples: createExamples,
+		},
+		{Name: "ls", Aliases: []string{"list"}, Usage: "List webhooks", Flags: list, Arity: command.None, Run: runList, Examples: listExamples},
+		{
+			Name: "rm", Aliases: []string{"remove"}, Args: "HOOK [HOOK...]", Usage: "Remove one or more webhooks", Arity: command.AtLeastOne, Run: runRemove,
+			Examples: removeExamples,
+		},
 	}
 }
 

@@ -21,11 +21,13 @@ func HTTPCommands() []command.Spec {
 		{
 			Name: "ls", Aliases: []string{"list"}, Usage: "List the routes of the built-in reverse proxy", Arity: command.None,
 			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()}, Run: runRoutes,
+			Examples: routeListExamples,
 		},
 		{
 			Name: "ca", Usage: "Print the root certificate of the cluster's own HTTPS certificate authority (CA), so that " +
 				"clients can trust it", Arity: command.None,
 			Flags: flags.Set{}, Run: runCA,
+			Examples: routeCAExamples,
 		},
 	}
 }

@@ -45,38 +45,50 @@ func Commands() []command.Spec {
 	prune.Lookup("filter").Short = ""
 	return []command.Spec{
 		{
-			Name:  "connect",
-			Args:  "NETWORK CONTAINER",
-			Usage: "Connect a container to a network",
-			Flags: connect,
-			Arity: command.Two,
-			Run:   command.Connected(runConnect),
+			Name:     "connect",
+			Args:     "NETWORK CONTAINER",
+			Usage:    "Connect a container to a network",
+			Flags:    connect,
+			Arity:    command.Two,
+			Run:      command.Connected(runConnect),
+			Examples: connectExamples,
 		},
-		{Name: "create", Args: "NETWORK", Usage: "Create a network", Flags: spec.NetworkFlags(), Arity: command.One, Run: command.Connected(runCreate)},
+		{
+			Name: "create", Args: "NETWORK", Usage: "Create a network", Flags: spec.NetworkFlags(), Arity: command.One, Run: command.Connected(runCreate),
+			Examples: createExamples,
+		},
 		{
 			Name: "disconnect", Args: "NETWORK CONTAINER", Usage: "Disconnect a container from a network",
 			Flags: flags.Set{flags.Bool("force", "f", "Force the container to disconnect from a network")}, Arity: command.Two, Run: command.Connected(runDisconnect),
+			Examples: disconnectExamples,
 		},
 		{
 			Name: "inspect", Args: "NETWORK [NETWORK...]", Usage: "Display detailed information on one or more networks",
 			Flags: inspect, Arity: command.AtLeastOne, Run: command.Connected(runInspect),
+			Examples: inspectExamples,
 		},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List networks", Flags: list, Arity: command.None, Run: command.Connected(runList)},
-		{Name: "prune", Usage: "Remove all unused networks", Flags: prune, Arity: command.None, Run: command.Connected(runPrune)},
+		{
+			Name: "ls", Aliases: []string{"list"}, Usage: "List networks", Flags: list, Arity: command.None, Run: command.Connected(runList),
+			Examples: listExamples,
+		},
+		{Name: "prune", Usage: "Remove all unused networks", Flags: prune, Arity: command.None, Run: command.Connected(runPrune), Examples: pruneExamples},
 		{
 			Name: "rm", Aliases: []string{"remove"}, Args: "NETWORK [NETWORK...]", Usage: "Remove one or more networks",
 			Flags: flags.Set{flags.Bool("force", "f", "Do not error if the network does not exist")}, Arity: command.AtLeastOne, Run: command.Connected(runRemove),
+			Examples: removeExamples,
 		},
 		{
 			Name: "rotate-keys", Usage: "Rotate the key for encrypted networks on every node, one node at a time", Flags: flags.Set{}, Arity: command.None,
 			Run: func(ctx context.Context, cli *command.CLI, _ command.Input) error {
 				return cli.Cluster().RotateNetworkKeys(ctx)
 			},
+			Examples: rotateKeysExamples,
 		},
 		{
 			Name: "update", Args: "NETWORK", Usage: "Update a network", Arity: command.One,
-			Flags: flags.Set{flags.Bool("ipv6", "", "Enable or disable IPv6 (true|false) for tasks and containers that start from now on")},
-			Run:   command.Connected(runUpdate),
+			Flags:    flags.Set{flags.Bool("ipv6", "", "Enable or disable IPv6 (true|false) for tasks and containers that start from now on")},
+			Run:      command.Connected(runUpdate),
+			Examples: updateExamples,
 		},
 	}
 }

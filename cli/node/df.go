@@ -30,6 +30,7 @@ func DFCommand() command.Spec {
 			command.NoTruncFlag(),
 			flags.Bool("services", "s", "Show disk usage by service instead of by node"),
 		},
+		Examples: dfExamples,
 	}
 }
 

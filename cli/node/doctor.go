@@ -20,6 +20,7 @@ func DoctorCommand(examine Examine) command.Spec {
 			flags.Text("format", "", format.Usage),
 			flags.Bool("quiet", "q", "Print nothing; the exit code shows whether any check failed"),
 		},
+		Examples: doctorExamples,
 	}
 }
 

@@ -31,7 +31,8 @@ type engineInfo struct {
 func InfoCommand() command.Spec {
 	return command.Spec{
 		Name: "info", Usage: "Display information on this node, its swarm and its engine", Arity: command.None, Run: runInfo,
-		Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)},
+		Flags:    flags.Set{flags.Text("format", "f", format.InspectUsage)},
+		Examples: infoExamples,
 	}
 }
 

@@ -27,6 +27,7 @@ func RebalanceCommand() command.Spec {
 			flags.Text("format", "", format.Usage),
 			command.NoTruncFlag(),
 		},
+		Examples: rebalanceExamples,
 	}
 }
 

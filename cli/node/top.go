@@ -47,6 +47,7 @@ func TopCommand() command.Spec {
 			flags.Bool("tasks", "", "Show the tasks of all services"),
 			flags.Var("sort", "", "string", "Sort by "+api.OrList(usageview.Orders()...), flags.OneOf(usageview.Orders())).WithDefault(`"cpu"`),
 		},
+		Examples: topExamples,
 	}
 }
 

@@ -38,6 +38,7 @@ func ExecCommand() command.Spec {
 			flags.Text("user", "u", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"),
 			flags.Text("workdir", "w", "Working directory inside the container"),
 		},
+		Examples: execExamples,
 	}
 }
 

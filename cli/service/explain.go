@@ -30,6 +30,7 @@ func ExplainCommand() command.Spec {
 			flags.Text("to", "", "Destination service of the connection to check; use with --from"),
 		},
 		Arity: command.Arity{Min: 0, Max: 1}, Run: runExplain,
+		Examples: explainExamples,
 	}
 }
 

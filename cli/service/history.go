@@ -24,6 +24,7 @@ func historyCommand() command.Spec {
 			flags.Text("format", "", format.Usage),
 			command.NoTruncFlag(),
 		},
+		Examples: historyExamples,
 	}
 }
 

@@ -40,6 +40,7 @@ func RunCommand() command.Spec {
 			flags.Text("user", "u", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"),
 			flags.Text("workdir", "w", "Working directory inside the container"),
 		},
+		Examples: oneOffExamples,
 	}
 }
 

@@ -22,6 +22,7 @@ func runCommands() []command.Spec {
 		{
 			Name: "run", Args: "SERVICE [SERVICE...]", Usage: "Run one or more jobs now, without waiting for their schedule",
 			Flags: waitFlags(), Arity: command.AtLeastOne, Run: runJob,
+			Examples: runJobExamples,
 		},
 		{
 			Name: "runs", Args: "SERVICE", Usage: "List the recent runs of a scheduled job", Arity: command.One, Run: listRuns,
@@ -29,6 +30,7 @@ func runCommands() []command.Spec {
 				flags.Text("format", "", format.Usage),
 				command.NoTruncFlag(),
 			},
+			Examples: runsExamples,
 		},
 	}
 }

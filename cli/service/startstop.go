@@ -11,7 +11,10 @@ import (
 
 func startStopCommands() []command.Spec {
 	list := func(name, usage string, run func(ctx context.Context, cli *command.CLI, in command.Input) error) command.Spec {
-		return command.Spec{Name: name, Args: "SERVICE [SERVICE...]", Usage: usage, Flags: waitFlags(), Arity: command.AtLeastOne, Run: run}
+		return command.Spec{
+			Name: name, Args: "SERVICE [SERVICE...]", Usage: usage, Flags: waitFlags(), Arity: command.AtLeastOne, Run: run,
+			Examples: startStopExamples[name],
+		}
 	}
 	return []command.Spec{
 		list("restart", "Restart one or more services by replacing all their tasks, following their update settings", runRestart),

@@ -60,6 +60,7 @@ func FolderCommand() command.Spec {
 			flags.Duration("timeout", "Stop waiting for the service after this time, with exit code 4").WithDefault("none"),
 			flags.Bool("with-registry-auth", "", "Send registry authentication details for base images"),
 		),
+		Examples: folderExamples,
 	}
 }
 

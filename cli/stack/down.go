@@ -29,6 +29,7 @@ func DownCommand() command.Spec {
 			flags.Bool("remove-orphans", "", "Accepted as in docker compose: all services of the project are always removed"),
 			flags.Bool("volumes", "v", "Also delete the project's volumes and their data; external volumes, mounted directories and backups are kept"),
 		),
+		Examples: downExamples,
 	}
 }
 

@@ -23,10 +23,12 @@ func fileCommands() []command.Spec {
 		{
 			Name: "config", Args: "[oci://REFERENCE]", Usage: "Outputs the final config file, after doing merges and interpolations",
 			Flags: configFlags(), Arity: command.Arity{Max: 1}, Run: hidingDecrypted(runConfig, always),
+			Examples: configExamples,
 		},
 		{
 			Name: "publish", Args: "REPOSITORY[:TAG]", Usage: "Publish a stack to a registry, as docker compose publish does",
 			Flags: publishFlags(), Arity: command.One, Run: hidingDecrypted(runPublish, always),
+			Examples: publishExamples,
 		},
 	}
 }

@@ -20,13 +20,15 @@ func gitCommands() []command.Spec {
 		{
 			Name: "status", Args: "STACK", Usage: "Show the status of a stack that is deployed from git, and the output of its last deployment",
 			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)}, Arity: command.One, Run: runStatus,
+			Examples: stackStatusExamples,
 		},
 		{
-			Name:  "unfollow",
-			Args:  "STACK [STACK...]",
-			Usage: "Stop deploying a stack from git, and leave the stack running unchanged",
-			Arity: command.AtLeastOne,
-			Run:   runUnfollow,
+			Name:     "unfollow",
+			Args:     "STACK [STACK...]",
+			Usage:    "Stop deploying a stack from git, and leave the stack running unchanged",
+			Arity:    command.AtLeastOne,
+			Run:      runUnfollow,
+			Examples: unfollowExamples,
 		},
 	}
 }

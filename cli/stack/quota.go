@@ -26,26 +26,32 @@ func QuotaCommands() []command.Spec {
 	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display stack names")}
 	return []command.Spec{
 		{
-			Name:    "set",
-			Args:    "STACK",
-			Usage:   "Set limits on the total resources that the services of a stack can use",
-			Flags:   set,
-			Arity:   command.One,
-			Flagged: true,
-			Run:     runQuotaSet,
+			Name:     "set",
+			Args:     "STACK",
+			Usage:    "Set limits on the total resources that the services of a stack can use",
+			Flags:    set,
+			Arity:    command.One,
+			Flagged:  true,
+			Run:      runQuotaSet,
+			Examples: quotaSetExamples,
 		},
-		{Name: "ls", Aliases: []string{"list"}, Usage: "List quotas and their current usage", Flags: list, Arity: command.None, Run: runQuotaList},
+		{
+			Name: "ls", Aliases: []string{"list"}, Usage: "List quotas and their current usage", Flags: list, Arity: command.None, Run: runQuotaList,
+			Examples: quotaListExamples,
+		},
 		{
 			Name: "inspect", Args: "STACK [STACK...]", Usage: "Display the quotas of one or more stacks, and what each service uses",
 			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)}, Arity: command.AtLeastOne, Run: runQuotaInspect,
+			Examples: quotaInspectExamples,
 		},
 		{
-			Name:    "rm",
-			Aliases: []string{"remove"},
-			Args:    "STACK [STACK...]",
-			Usage:   "Remove the quotas of one or more stacks",
-			Arity:   command.AtLeastOne,
-			Run:     runQuotaRemove,
+			Name:     "rm",
+			Aliases:  []string{"remove"},
+			Args:     "STACK [STACK...]",
+			Usage:    "Remove the quotas of one or more stacks",
+			Arity:    command.AtLeastOne,
+			Run:      runQuotaRemove,
+			Examples: quotaRemoveExamples,
 		},
 	}
 }

@@ -22,11 +22,13 @@ func releaseCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "history", Args: "STACK", Usage: "List the releases of a stack and the changes in each release", Arity: command.One, Run: runHistory,
-			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()},
+			Flags:    flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()},
+			Examples: historyExamples,
 		},
 		{
 			Name: "rollback", Args: "STACK", Usage: "Roll back the services, configs and secrets of a stack to an earlier release",
 			Flags: rollbackFlags(), Arity: command.One, Run: runRollback,
+			Examples: rollbackExamples,
 		},
 	}
 }

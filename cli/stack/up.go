@@ -42,6 +42,7 @@ func UpCommand() command.Spec {
 			flags.Bool("with-registry-auth", "", `Store your "docker login" credentials with all services, or with none if false`).
 				WithDefault("only for images that the cluster cannot pull otherwise"),
 		),
+		Examples: upExamples,
 	}
 }
 

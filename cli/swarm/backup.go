@@ -35,11 +35,13 @@ func BackupCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "save", Args: "FILE|-", Usage: "Save the whole state of the cluster, with its secrets and keys", Arity: command.One, Run: runBackup,
-			Flags: sealed(flags.Uint("keep", "Save the backup to a directory under a timestamped name, and keep only this many backups there")),
+			Flags:    sealed(flags.Uint("keep", "Save the backup to a directory under a timestamped name, and keep only this many backups there")),
+			Examples: backupSaveExamples,
 		},
 		{
 			Name: "inspect", Args: "FILE|-", Usage: "Verify a backup and display its contents",
 			Flags: sealed(flags.Text("format", "", `"json", or a Go template`)), Arity: command.One, Run: runBackupInspect,
+			Examples: backupInspectExamples,
 		},
 		{
 			Name: "restore", Args: "FILE|-", Usage: "Restore a cluster from a backup after all its managers were lost, with this " +
@@ -50,6 +52,7 @@ func BackupCommands() []command.Spec {
 				flags.Bool("force", "f", "Restore even if the cluster in the backup is running, and take over its nodes"),
 				flags.Var("listen-addr", "", "node-addr", `Listen address (format: "<ip|interface>[:port]")`, command.NodeAddress).WithDefault(command.DefaultListenAddr),
 			),
+			Examples: backupRestoreExamples,
 		},
 	}
 }

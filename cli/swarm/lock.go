@@ -19,13 +19,14 @@ import (
 
 func lockCommands() []command.Spec {
 	return []command.Spec{
-		{Name: "unlock", Usage: "Unlock swarm", Arity: command.None, Run: command.Connected(runUnlock)},
+		{Name: "unlock", Usage: "Unlock swarm", Arity: command.None, Run: command.Connected(runUnlock), Examples: unlockExamples},
 		{
 			Name: "unlock-key", Usage: "Manage the unlock key", Arity: command.None, Run: runUnlockKey,
 			Flags: flags.Set{
 				flags.Bool("quiet", "q", "Only display token"),
 				flags.Bool("rotate", "", "Rotate unlock key"),
 			},
+			Examples: unlockKeyExamples,
 		},
 	}
 }

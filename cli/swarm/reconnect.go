@@ -14,6 +14,7 @@ func reconnectCommand() command.Spec {
 	return command.Spec{
 		Name: "reconnect", Args: "HOST[:PORT]", Usage: "Reconnect this node to a manager that has a new address",
 		Arity: command.One, Run: runReconnect,
+		Examples: reconnectExamples,
 	}
 }
 

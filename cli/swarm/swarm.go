@@ -22,19 +22,27 @@ import (
 // Commands returns the subcommands of "shoal swarm".
 func Commands() []command.Spec {
 	return append([]command.Spec{
-		{Name: "ca", Usage: "Display and rotate the root CA", Flags: caFlags(), Arity: command.None, Run: command.Connected(runCA)},
-		{Name: "init", Usage: "Initialize a swarm", Flags: initFlags(), Arity: command.None, Run: runInit},
-		{Name: "join", Args: "HOST:PORT", Usage: "Join a swarm as a node and/or manager", Flags: joinFlags(), Arity: command.One, Run: runJoin},
+		{Name: "ca", Usage: "Display and rotate the root CA", Flags: caFlags(), Arity: command.None, Run: command.Connected(runCA), Examples: caExamples},
+		{Name: "init", Usage: "Initialize a swarm", Flags: initFlags(), Arity: command.None, Run: runInit, Examples: initExamples},
+		{
+			Name: "join", Args: "HOST:PORT", Usage: "Join a swarm as a node and/or manager", Flags: joinFlags(), Arity: command.One, Run: runJoin,
+			Examples: joinExamples,
+		},
 		{
 			Name: "join-token", Args: "(worker|manager)", Usage: "Manage join tokens", Arity: command.One, Run: runJoinToken,
-			Flags: joinTokenFlags(),
+			Flags:    joinTokenFlags(),
+			Examples: joinTokenExamples,
 		},
 		{
 			Name: "leave", Usage: "Leave the swarm", Arity: command.None, Run: command.Connected(runLeave),
-			Flags: flags.Set{flags.Bool("force", "f", "Force this node to leave the swarm, ignoring warnings")},
+			Flags:    flags.Set{flags.Bool("force", "f", "Force this node to leave the swarm, ignoring warnings")},
+			Examples: leaveExamples,
 		},
 		reconnectCommand(),
-		{Name: "update", Usage: "Update the swarm", Flags: updateFlags(), Arity: command.None, Flagged: true, Run: command.Connected(runUpdate)},
+		{
+			Name: "update", Usage: "Update the swarm", Flags: updateFlags(), Arity: command.None, Flagged: true, Run: command.Connected(runUpdate),
+			Examples: updateExamples,
+		},
 	}, lockCommands()...)
 }
 

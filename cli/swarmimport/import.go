@@ -36,6 +36,7 @@ func Command(checks Checks) command.Spec {
 			flags.Text("join-token", "", "With --apply: manager join token of the new cluster"),
 			flags.Bool("skip-refused", "", "With --apply: skip the objects that cannot be moved to shoal"),
 		},
+		Examples: importExamples,
 	}
 }
 

@@ -35,6 +35,7 @@ func Command() command.Spec {
 			flags.Text("listen", "", "Address (HOST:PORT) to serve the web console on").WithDefault("127.0.0.1, with a free port"),
 			flags.Bool("no-open", "", "Print the URL without opening a browser"),
 		},
+		Examples: uiExamples,
 	}
 }
 

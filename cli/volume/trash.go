@@ -20,6 +20,7 @@ func undeleteCommand() command.Spec {
 			flags.Bool("force", "f", "Replace the volume's existing data; the old data is kept under another name"),
 			detachFlag(),
 		},
+		Examples: undeleteExamples,
 	}
 }
 

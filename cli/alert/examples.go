@@ -1,0 +1,21 @@
+package alert
+
+import "shoal/cli/command"
+
+// These examples appear in the help and the man pages.
+var (
+	addExamples = []command.Example{
+		{Purpose: "Send alerts to an ntfy topic", Command: "shoal notify add ntfy https://ntfy.sh/TOPIC"},
+		{Purpose: "Send alerts by email", Command: "shoal notify add email smtp://localhost:25 --from shoal@example.com --to ops@example.com"},
+		{Purpose: "Let a monitor notice when the whole cluster is down", Command: "shoal notify add heartbeat https://hc-ping.com/UUID --every 5m"},
+	}
+	listExamples = []command.Example{
+		{Purpose: "List the receivers and their delivery errors", Command: "shoal notify ls"},
+	}
+	testExamples = []command.Example{
+		{Purpose: "Send a test message to every receiver", Command: "shoal notify test"},
+	}
+	removeExamples = []command.Example{
+		{Purpose: "Stop sending alerts to a receiver", Command: "shoal notify rm slack"},
+	}
+)

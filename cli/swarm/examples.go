@@ -1,0 +1,50 @@
+package swarm
+
+import "shoal/cli/command"
+
+// These examples appear in the help and the man pages.
+var (
+	backupSaveExamples = []command.Example{
+		{Purpose: "Save a backup, and enter its passphrase", Command: "shoal backup save cluster.backup"},
+		{Purpose: "Keep the last 14 backups in a directory", Command: "shoal backup save --keep 14 --passphrase-file passphrase.txt /mnt/backups"},
+	}
+	backupInspectExamples = []command.Example{
+		{Purpose: "Check that a backup is intact", Command: "shoal backup inspect cluster.backup"},
+	}
+	backupRestoreExamples = []command.Example{
+		{Purpose: "Restore the cluster on a new host", Command: "shoal backup restore --advertise-addr 192.0.2.11 cluster.backup"},
+	}
+	unlockExamples = []command.Example{
+		{Purpose: "Enter the key on a manager that has restarted", Command: "shoal swarm unlock"},
+	}
+	unlockKeyExamples = []command.Example{
+		{Purpose: "Show the key", Command: "shoal swarm unlock-key"},
+		{Purpose: "Replace the key", Command: "shoal swarm unlock-key --rotate"},
+	}
+	reconnectExamples = []command.Example{
+		{Purpose: "Tell this node the new IP address of a manager", Command: "shoal swarm reconnect 203.0.113.20"},
+	}
+	caExamples = []command.Example{
+		{Purpose: "Print the root certificate", Command: "shoal swarm ca"},
+		{Purpose: "Replace the root while the cluster runs", Command: "shoal swarm ca --rotate"},
+	}
+	initExamples = []command.Example{
+		{Purpose: "Create a cluster with this host as its manager", Command: "shoal swarm init"},
+		{Purpose: "Choose the IP address that other nodes connect to", Command: "shoal swarm init --advertise-addr 192.0.2.11"},
+		{Purpose: "Let nodes behind NAT join", Command: "shoal swarm init --wireguard"},
+	}
+	joinExamples = []command.Example{
+		{Purpose: `Join with the token from "shoal swarm join-token"`, Command: "shoal swarm join --token TOKEN 192.0.2.11:2377"},
+	}
+	joinTokenExamples = []command.Example{
+		{Purpose: "Print the command that adds a worker", Command: "shoal swarm join-token worker"},
+		{Purpose: "Create a token that expires and labels its nodes", Command: "shoal swarm join-token worker --ttl 24h --label pool=spot"},
+	}
+	leaveExamples = []command.Example{
+		{Purpose: "Take this worker out of the cluster", Command: "shoal swarm leave"},
+	}
+	updateExamples = []command.Example{
+		{Purpose: "Give the cluster a floating IP", Command: "shoal swarm update --address 192.0.2.10/24"},
+		{Purpose: "Keep the audit log for a year", Command: "shoal swarm update --audit-keep 365d"},
+	}
+)
