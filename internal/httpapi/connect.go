@@ -24,6 +24,8 @@ func (s *server) networkDisconnect(w http.ResponseWriter, r *request) error {
 	}
 	c, err := s.findNetwork(r, r.vars["id"], "")
 	switch {
+	case errdefs.IsNotFound(err):
+		return s.engine.pass(w, r) // A container can still be attached to a removed network, for example after a restore.
 	case err != nil:
 		return err
 	case !c.cluster:

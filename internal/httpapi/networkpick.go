@@ -28,6 +28,9 @@ type candidate struct {
 // cluster network's ID.
 const labelNetwork = "com.shoal.network.id"
 
+// labelCluster is the label of such an engine network that has the cluster's ID.
+const labelCluster = "com.shoal.cluster.id"
+
 // engineNetwork holds the fields of a local Docker engine network that this package needs.
 type engineNetwork struct {
 	ID         string `json:"Id"`

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
@@ -78,11 +79,18 @@ func (s *server) networkList(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	for i, n := range local {
-		if !ours[n.Labels[labelNetwork]] {
+		if !ours[n.Labels[labelNetwork]] && !s.listedByManagers(n) {
 			list = append(list, raws[i])
 		}
 	}
 	return writeJSON(w, http.StatusOK, list)
+}
+
+// listedByManagers reports whether the managers' list decides if clients see an engine network. The engine keeps the
+// network that backs a removed cluster network until its last container has stopped. Clients must not take that
+// leftover for a local network.
+func (s *server) listedByManagers(n engineNetwork) bool {
+	return n.Labels[labelNetwork] != "" && s.managing() && n.Labels[labelCluster] == s.node.Status().ClusterID
 }
 
 // clusterNetworks returns the cluster's networks. On a worker, it returns only the networks that the worker
@@ -128,6 +136,11 @@ func (s *server) findNetwork(r *request, ref, scope string) (candidate, error) {
 	if err != nil && scope != scopeSwarm {
 		return candidate{}, err
 	}
+	exists := map[string]bool{}
+	for _, n := range known {
+		exists[n.ID] = true
+	}
+	local = slices.DeleteFunc(local, func(n engineNetwork) bool { return !exists[n.Labels[labelNetwork]] && s.listedByManagers(n) })
 	return pick(ref, scope, candidates(local, known))
 }
 

@@ -239,3 +239,32 @@ func TestTwoCounterparts(t *testing.T) {
 		}
 	}
 }
+
+// TestRemovedNetworkIsGone covers the time in which the engine still has the network that backed a removed cluster
+// network, as it does right after "stack rm".
+func TestRemovedNetworkIsGone(t *testing.T) {
+	e := newFakeEngine(t, "1.41", "1.12", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `[
+			{"Name":"shop","Id":"E0","Labels":{"com.shoal.network.id":"removed","com.shoal.cluster.id":"clusterclusterclusterclus"}},
+			{"Name":"foreign","Id":"E1","Labels":{"com.shoal.network.id":"other","com.shoal.cluster.id":"another"}}]`)
+	})
+	h := newHarness(t, e.host)
+	h.found()
+	if _, _, body := h.call("GET", "/networks", ""); strings.Contains(body, `"shop"`) || !strings.Contains(body, `"foreign"`) {
+		t.Errorf("the list must have the network of another cluster, but not the removed network: %s", body)
+	}
+	for _, step := range []struct {
+		method, path, body string
+		status             int
+	}{
+		{"GET", "/networks/shop", "", 404},
+		{"POST", "/networks/shop/disconnect", `{"Container":"c"}`, 200},
+		{"POST", "/networks/create", `{"Name":"shop","Driver":"overlay"}`, 201},
+		{"GET", "/networks/shop", "", 200},
+		{"DELETE", "/networks/shop", "", 204},
+	} {
+		if status, _, body := h.call(step.method, step.path, step.body); status != step.status {
+			t.Errorf("%s %s: %d %s, want %d", step.method, step.path, status, body, step.status)
+		}
+	}
+}
