@@ -14,6 +14,14 @@ const childPackage = "shoal/internal/test/simulation/cmd/simulated"
 // Build compiles the program that plays stories into the file output. The working directory must be inside the
 // repository. If overlay is not empty, it is the file for the -overlay flag of go build.
 func Build(ctx context.Context, output, overlay string) error {
+	dir, err := os.MkdirTemp("", "overlay")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if overlay, err = addFasterClock(ctx, overlay, dir); err != nil {
+		return fmt.Errorf("prepare the Go runtime: %w", err)
+	}
 	// -trimpath and CGO_ENABLED=0 are the settings of the Makefile, so the build cache is shared with its targets.
 	args := []string{"build", "-tags", "faketime", "-buildvcs=false", "-trimpath", "-ldflags", "-s -w", "-o", output}
 	if overlay != "" {

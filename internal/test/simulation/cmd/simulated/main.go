@@ -38,6 +38,7 @@ func main() {
 	flag.BoolVar(&o.printOnly, "print", false, "only report the story")
 	flag.Var(&o.logLevel, "log", "the lowest level of the daemons' log lines in the trace")
 	flag.Parse()
+	useHugePages()
 	result, err := run(o)
 	if err == nil {
 		err = json.NewEncoder(os.NewFile(resultDescriptor, "result")).Encode(result)

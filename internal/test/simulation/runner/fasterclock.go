@@ -1,0 +1,58 @@
+package runner
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// Before each jump of the virtual clock, the Go runtime checks its own consistency by visiting all goroutines. With the
+// thousands of goroutines of a cluster, that takes a sixth of a story's CPU time. The simulation is built without it.
+const (
+	goroutineCheck        = "\tgrunning := 0\n\tforEachG("
+	skippedGoroutineCheck = "\tgrunning := 1\n\t_ = ("
+)
+
+// addFasterClock writes an overlay for go build into dir, and returns its file. It has the files of the given overlay,
+// which may be "", and the runtime without the check above. If this Go installation does not allow the change,
+// addFasterClock returns the given overlay, and stories are only slower.
+func addFasterClock(ctx context.Context, given, dir string) (string, error) {
+	output, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOMODCACHE").Output()
+	if err != nil {
+		return "", err
+	}
+	goRoot, moduleCache, _ := strings.Cut(strings.TrimSpace(string(output)), "\n")
+	original := filepath.Join(goRoot, "src", "runtime", "proc.go")
+	source, err := os.ReadFile(original)
+	if err != nil {
+		return "", err
+	}
+	// A toolchain that the go command has downloaded is in the module cache, where overlays are refused.
+	if strings.HasPrefix(goRoot, moduleCache) || strings.Count(string(source), goroutineCheck) != 1 {
+		return given, nil
+	}
+	edited := filepath.Join(dir, "proc.go")
+	if err := os.WriteFile(edited, []byte(strings.Replace(string(source), goroutineCheck, skippedGoroutineCheck, 1)), 0o600); err != nil {
+		return "", err
+	}
+
+	overlay := struct{ Replace map[string]string }{map[string]string{original: edited}}
+	if given != "" {
+		data, err := os.ReadFile(given)
+		if err != nil {
+			return "", err
+		}
+		if err := json.Unmarshal(data, &overlay); err != nil { // This adds to the map.
+			return "", err
+		}
+	}
+	data, err := json.Marshal(overlay)
+	if err != nil {
+		return "", err
+	}
+	file := filepath.Join(dir, "overlay.json")
+	return file, os.WriteFile(file, data, 0o600)
+}
