@@ -57,7 +57,8 @@ func (s *invocation) help(c *cli.Command) error {
 	}
 	writeExamples(w, s.leaves[c].Examples, width)
 	if len(c.Subcommands) > 0 {
-		fmt.Fprintf(w, "\nRun '%s COMMAND --help' for more information on a command.\n", c.HelpName)
+		hint := fmt.Sprintf("Run '%s COMMAND --help' for more information on a command.", c.HelpName)
+		fmt.Fprintf(w, "\n%s\n", strings.Join(wrap(hint, textWidth), "\n"))
 	}
 	return w.Flush()
 }

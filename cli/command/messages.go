@@ -38,7 +38,7 @@ func printMarked(w io.Writer, text string, color Color, marks ...string) {
 		fmt.Fprint(w, text)
 		return
 	}
-	indent, mark, rest := strings.TrimSuffix(text, body), marks[0], " "+body
+	indent, mark, rest := strings.TrimSuffix(text, body), marks[0], " "+strings.TrimPrefix(body, "shoal: ")
 	for _, m := range marks {
 		if len(body) >= len(m) && strings.EqualFold(body[:len(m)], m) {
 			mark, rest = body[:len(m)], body[len(m):]
