@@ -38,7 +38,8 @@ func PolicyCommands() []command.Spec {
 			Examples: policyInspectExamples,
 		},
 		{
-			Name: "rm", Aliases: []string{"remove"}, Args: "POLICY [POLICY...]", Usage: "Remove one or more policies", Arity: command.AtLeastOne, Run: runPolicyRemove,
+			Name: "rm", Aliases: []string{"remove"}, Args: "POLICY [POLICY...]", Usage: "Remove one or more policies",
+			Arity: command.AtLeastOne, Run: runPolicyRemove,
 			Examples: policyRemoveExamples,
 		},
 		{

@@ -41,7 +41,8 @@ func Commands() []command.Spec {
 		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List alert receivers", Flags: list, Arity: command.None, Run: runList, Examples: listExamples},
 		{
-			Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to the given alert receivers, or to all receivers", Arity: command.AnyNumber, Run: runTest,
+			Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to the given alert receivers, or to all receivers",
+			Arity: command.AnyNumber, Run: runTest,
 			Examples: testExamples,
 		},
 		{
@@ -119,7 +120,9 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"Open":  r.Open,
 			"Sent":  format.Ago(r.SentAt),
 			"Error": r.Problem,
-			"Raw":   format.Raw{"Open": r.Open, "Waiting": r.Waiting, "SentAt": format.Timestamp(r.SentAt), "EverySeconds": format.If(r.Every > 0, r.Every.Seconds())},
+			"Raw": format.Raw{
+				"Open": r.Open, "Waiting": r.Waiting, "SentAt": format.Timestamp(r.SentAt), "EverySeconds": format.If(r.Every > 0, r.Every.Seconds()),
+			},
 		}
 		row["Every"] = ""
 		if r.Every > 0 {

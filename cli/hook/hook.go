@@ -23,7 +23,8 @@ func Commands() []command.Spec {
 	list := flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag(), flags.Bool("quiet", "q", "Only display names")}
 	return []command.Spec{
 		{
-			Name: "create", Usage: "Create a webhook URL and secret for a git host, a registry or curl to call", Flags: create, Arity: command.None, Run: runCreate,
+			Name: "create", Usage: "Create a webhook URL and secret for a git host, a registry or curl to call",
+			Flags: create, Arity: command.None, Run: runCreate,
 			Examples: createExamples,
 		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List webhooks", Flags: list, Arity: command.None, Run: runList, Examples: listExamples},
@@ -82,7 +83,9 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func table(cli *command.CLI, hooks ...api.HookSummary) format.Table {
 	t := format.Table{
-		Headers:  map[string]string{"Name": "NAME", "Updates": "UPDATES", "Address": "ADDRESS", "Called": "LAST CALL", "Creator": "CREATED BY", "Error": "ERROR"},
+		Headers: map[string]string{
+			"Name": "NAME", "Updates": "UPDATES", "Address": "ADDRESS", "Called": "LAST CALL", "Creator": "CREATED BY", "Error": "ERROR",
+		},
 		Default:  "{{.Name}}\t{{.Updates}}\t{{.Address}}\t{{.Called}}\t{{.Creator}}\t{{.Error}}",
 		Optional: []string{"Creator"}, Wrapped: "Error",
 	}

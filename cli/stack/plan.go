@@ -54,7 +54,7 @@ func showPlan(
 	if in.Changed("format") {
 		err = format.One(cli.Out, in.Text("format"), p)
 	} else {
-		err = page(p).Flush(cli.Out)
+		err = cli.PrintMarked(page(p).String())
 	}
 	// The exit code is the one that the deployment would have, as far as it can be predicted.
 	switch {
