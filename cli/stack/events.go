@@ -45,7 +45,8 @@ func (p *printer) show(event deploy.Event) {
 		warn(p.cli, e.Text)
 		p.display = nil // Restart the progress display below the warning.
 	case deploy.RemovalFailed:
-		p.printLine(p.cli.Err, e)
+		command.PrintError(p.cli.Err, e.String())
+		p.display = nil
 	case deploy.Waiting, deploy.Detached, deploy.Released:
 		if !p.quiet {
 			p.printLine(p.cli.Out, e)
