@@ -17,6 +17,7 @@ import (
 // gets only the text.
 var statusTextReaders = map[string]string{
 	"cluster/api.Warning":          "nodes append warnings to a task's message, because managers of all releases store that",
+	"service/health.Split":         "it moves the cause to the start of a report, and decides nothing",
 	"service/serviceapi.RunResult": "it searches the engine's error to choose an exit code, and the node's errStopped",
 }
 

@@ -61,6 +61,8 @@ func legacyReason(field statusText, text string) Reason {
 			r.Code, r.Volume = ReasonVolumeMissing, true
 		case begins("starting container failed"):
 			r.Code = ReasonStartFailed
+		case begins("task: non-zero exit (") && contains("): OOM killed"):
+			r.Code = ReasonOOMKilled
 		case contains("No such image"):
 			r.Code = ReasonNoImage
 		case begins("volume "):

@@ -22,6 +22,7 @@ func TestLegacyReason(t *testing.T) {
 			"volume data is gone from its home n1: it was removed":         {Code: ReasonVolumeMissing, Volume: true},
 			"one writer: waits until task t0 has stopped writing volume v": {Code: ReasonWaitsForWriter},
 			"exclusive: stopped because its node did not renew the lease":  {Code: ReasonLeaseExpired},
+			"task: non-zero exit (137): OOM killed":                        {Code: ReasonOOMKilled},
 			"starting container failed: no such file or directory":         {Code: ReasonStartFailed},
 			"port 80/tcp is already in use on n1 by container web.1.t0":    {Code: ReasonPortInUse, Owner: "container web.1.t0"},
 			"its node is down (shoal.stay)":                                {Code: ReasonStaysOnNode},

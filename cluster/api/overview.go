@@ -41,7 +41,24 @@ type ServiceOverview struct {
 	// Canary is the name of the canary that runs alongside the service. It is empty if there is no canary.
 	Canary  string `json:",omitempty"`
 	Changed time.Time
+	// Problem is set if the service does not run as it was deployed. Release fffd74c does not send it, Idle or Schedule.
+	Problem *ServiceProblem `json:",omitempty"`
+	// Idle is set if the service runs no task on purpose.
+	Idle IdleState `json:",omitempty"`
+	// Schedule describes the next and the last run of a scheduled job.
+	Schedule string `json:",omitempty"`
 }
+
+// IdleState says why a service runs no task, if that is not an outage.
+type IdleState string
+
+// These are the reasons for which a service needs no running task.
+const (
+	IdleBetweenRuns IdleState = "idle"      // A job waits for its next run.
+	IdleCompleted   IdleState = "completed" // The tasks have done their work.
+	IdleAsleep      IdleState = "asleep"    // The service was scaled to zero, and the next connection wakes it.
+	IdleStopped     IdleState = "stopped"
+)
 
 // NodeOverview describes the health of a node and the reason for any problem.
 type NodeOverview struct {

@@ -54,6 +54,7 @@ const (
 	ReasonPortInUse     ReasonCode = "PortInUse"     // a port in host mode is in use on the node
 	ReasonVolumeMissing ReasonCode = "VolumeMissing" // the volume's home node has lost the data
 	ReasonStartFailed   ReasonCode = "StartFailed"   // the engine could not start the container
+	ReasonOOMKilled     ReasonCode = "OOMKilled"     // the kernel has killed the task for lack of memory
 	ReasonStaysOnNode   ReasonCode = "StaysOnNode"   // the node is down, and StayLabel prevents a replacement
 )
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/service/health"
 )
 
 // functions returns the functions that the HTML templates can call.
@@ -21,6 +22,7 @@ func (s *console) functions() template.FuncMap {
 		"date":        func(t time.Time) string { return t.UTC().Format("2 Jan 2006") },
 		"differences": readableDifferences,
 		"do":          do,
+		"idle":        health.IdleOf,
 		"image":       withoutDigest,
 		"brief":       withoutRegistry,
 		"joined":      strings.Join,

@@ -42,6 +42,7 @@ func Overview(c *control.Control, serviceRef string) (api.Overview, error) {
 		// Use the unfiltered cluster state, because most callers are not allowed to see the admission policies.
 		o := serviceOverview(v, s, admission.Warnings(c.View(), s.Problems))
 		o.Addresses, o.Canary = addresses[s.ID], canaries[o.Name]
+		addActivity(c, v, s, &o)
 		out.Services = append(out.Services, o)
 	}
 	for t := range v.Tasks.All() {

@@ -22,7 +22,7 @@ const restartedFor = 5 * time.Second
 // Problems says which of the services do not run as they were deployed, and why. The result is sorted by service.
 func Problems(c *control.Control, v *store.View, services []*api.Service) (all []api.ServiceProblem) {
 	for _, s := range services {
-		if p, has := problemOf(c, v, s); has {
+		if p, has := problemOf(c, v, s, serviceOverview(v, s, nil)); has {
 			all = append(all, p)
 		}
 	}
@@ -30,8 +30,8 @@ func Problems(c *control.Control, v *store.View, services []*api.Service) (all [
 	return all
 }
 
-func problemOf(c *control.Control, v *store.View, s *api.Service) (api.ServiceProblem, bool) {
-	o, u := serviceOverview(v, s, nil), health.StoredUpdate(s)
+func problemOf(c *control.Control, v *store.View, s *api.Service, o api.ServiceOverview) (api.ServiceProblem, bool) {
+	u := health.StoredUpdate(s)
 	if s.Schedule != nil && o.Task != "" {
 		o.Condition = api.Healthy // A failed run of a scheduled job has its own alert, and the job still runs on schedule.
 	}
