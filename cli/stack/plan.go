@@ -100,7 +100,7 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 			text += ": is removed"
 		}
 		out.Line("%s", text)
-		for _, diff := range c.Differences {
+		for _, diff := range c.FileDifferences() {
 			out.Line("    %s", diff)
 		}
 		for _, note := range c.Notes {

@@ -28,12 +28,18 @@ func (d Difference) Replaces() bool { return d.tasks == api.Replaced }
 // Moves reports whether the change replaces only those tasks that are no longer allowed on their current nodes.
 func (d Difference) Moves() bool { return d.tasks == api.Moved }
 
-func (d Difference) String() string {
+// brief shortens the values for display.
+func (d Difference) brief() Difference {
 	// Show only the hash. The rest of the label (the build receipts) is long and of no use to the reader.
 	if d.Field == "Labels."+api.BuildInputsLabel {
 		d.Old, _, _ = strings.Cut(d.Old, " ")
 		d.New, _, _ = strings.Cut(d.New, " ")
 	}
+	return d
+}
+
+func (d Difference) String() string {
+	d = d.brief()
 	switch {
 	case d.Old == "":
 		return fmt.Sprintf("+ %s: %s", d.Field, d.New)

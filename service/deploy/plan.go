@@ -44,7 +44,12 @@ type Change struct {
 	Differences        []string     `json:",omitempty"`
 	Notes              []string     `json:",omitempty"`
 	Preview            *api.Preview `json:",omitempty"`
+
+	fileDifferences []string
 }
+
+// FileDifferences returns the differences with the field names of a stack file. Differences has the names of the API.
+func (c Change) FileDifferences() []string { return c.fileDifferences }
 
 // These are the actions that a deployment can take on an object of the stack.
 const (
@@ -131,7 +136,7 @@ func (p *Plan) Unplaceable() bool {
 // Redact hides decrypted secret values in the differences and notes that a deployment plan shows.
 func (p *Plan) Redact(secrets *redact.Redactor) {
 	for _, c := range p.Changes {
-		lists := [][]string{c.Differences, c.Notes}
+		lists := [][]string{c.Differences, c.fileDifferences, c.Notes}
 		if v := c.Preview; v != nil {
 			lists = append(lists, v.Volumes, v.Warnings)
 			for _, text := range []*string{&v.Refused, &v.Why, &v.StopsFirst, &v.Starts} {

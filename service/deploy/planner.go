@@ -331,7 +331,7 @@ func (p *planner) planServices(ctx context.Context) (checks []serviceCheck, err 
 			if spec, kept = compose.Keep(spec, op.had.Spec); kept != "" {
 				c.Notes = append(c.Notes, kept)
 			}
-			if c.compare(op.had.Spec, spec, p.updates[spec.Name]) {
+			if c.compare(op.had.Spec, spec, p.updates[spec.Name], p.networks) {
 				check.movesFrom = &op.had.Spec.Mode
 			}
 			if err := p.planJobRetry(ctx, &c, op.had); err != nil {
@@ -379,7 +379,7 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 
 // compare compares an existing service with its desired spec, and records the planned action and the
 // differences. It reports whether tasks may have to move to other nodes.
-func (c *Change) compare(had, want swarm.ServiceSpec, last health.Update) (mayMove bool) {
+func (c *Change) compare(had, want swarm.ServiceSpec, last health.Update, networks []network.Summary) (mayMove bool) {
 	c.Action = Unchanged
 	if last.BeforeStuck() {
 		c.Action = InPlace // The service's pre-deploy command is retried.
@@ -391,6 +391,7 @@ func (c *Change) compare(had, want swarm.ServiceSpec, last health.Update) (mayMo
 	if !specsDiffer(had, want) {
 		return false
 	}
+	c.fileDifferences = compose.FileDifferences(had, want, networks)
 	for _, diff := range compose.Differences(had, want) {
 		switch {
 		case diff.Replaces():

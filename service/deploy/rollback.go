@@ -194,7 +194,7 @@ func (p *planner) planReleasedServices(released []api.RollbackService) (checks [
 		check := serviceCheck{request: api.PreviewRequest{ID: had.ID, Spec: service.Spec}}
 		if exists {
 			c := &p.result.Changes[len(p.result.Changes)-1]
-			if c.compare(had.Spec, service.Spec, p.updates[name]) {
+			if c.compare(had.Spec, service.Spec, p.updates[name], p.networks) {
 				check.movesFrom = &had.Spec.Mode
 			}
 			if c.Action == Unchanged {
