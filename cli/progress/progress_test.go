@@ -185,7 +185,7 @@ func TestConvergence(t *testing.T) {
 		}},
 		{name: "a paused update is a failure", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
-			{after: 1, run: 1, update: swarm.UpdateStatePaused, done: true, err: "service update paused: why\nsee 'shoal service logs web'; resume with 'shoal service update', or roll back with 'shoal service rollback web'"},
+			{after: 1, run: 1, update: swarm.UpdateStatePaused, done: true, err: "service update paused: why"},
 		}},
 		{name: "a paused rollback is a failure", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateRollbackPaused, done: true, err: "service rollback paused: why"},
@@ -198,7 +198,7 @@ func TestConvergence(t *testing.T) {
 		}},
 		{name: "an update that goes on over failures ends", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
-			{after: 1, run: 1, update: swarm.UpdateStateCompleted, says: "update completed with failures in 1 of 2 tasks", done: true, err: "service updated, but not all of its tasks are running: update completed with failures in 1 of 2 tasks\nsee 'shoal service ps web'; roll back with 'shoal service rollback web'"},
+			{after: 1, run: 1, update: swarm.UpdateStateCompleted, says: "update completed with failures in 1 of 2 tasks", done: true, err: "service updated, but not all of its tasks are running: update completed with failures in 1 of 2 tasks"},
 		}},
 		{name: "an update ends before all tasks run that it did not replace", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},

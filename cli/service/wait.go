@@ -28,8 +28,15 @@ func waitWith(ctx context.Context, cli *command.CLI, id, name string, quiet bool
 	if quiet {
 		out = io.Discard
 	}
-	watch := health.NewWatch(name)
-	err = m.Wait(ctx, id, name, watch, manage.WaitOptions{Observe: observe, Show: progress.NewDisplay(out).Show})
+	watch, display := health.NewWatch(name), progress.NewDisplay(out)
+	err = m.Wait(ctx, id, name, watch, manage.WaitOptions{
+		Observe: observe,
+		Show:    func(f health.Frame) error { return display.Show(f) },
+		OnCrashLoop: func(report string) {
+			cli.Warnf("%s", report)
+			display = progress.NewDisplay(out) // Restart the progress display below the warning.
+		},
+	})
 	if err != nil && errors.Is(err, ctx.Err()) {
 		return stoppedWaiting(cli, watch, id, quiet)
 	}

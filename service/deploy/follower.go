@@ -20,6 +20,8 @@ type follower struct {
 	prepared bool
 	// spec is the service's spec at the last observation.
 	spec swarm.ServiceSpec
+	// update is the service's update at the last observation.
+	update health.Update
 	// pausedSince is the time since which an unchanged service has been seen with a paused update that it has not finished.
 	pausedSince time.Time
 	// server is nil unless the service is checked as a server.
@@ -44,6 +46,7 @@ func (f *follower) Observe(o health.Observation, now time.Time) {
 	f.Rollout.Observe(o, now)
 	f.spec = o.Service.Spec
 	u := o.Update()
+	f.update = u
 	commandFailed := u.BeforeStuck() || u.BeforeFailed() && f.RollingBack()
 	f.prepared = !u.BeforeRuns() && !commandFailed
 	if f.Changed() {
@@ -57,8 +60,7 @@ func (f *follower) Observe(o health.Observation, now time.Time) {
 	f.pausedSince = health.Since(f.pausedSince, u.Paused() && !f.Converged, now)
 	if !f.Done() && !f.pausedSince.IsZero() && now.Sub(f.pausedSince) >= pausedFor {
 		f.Result, f.Culprit = health.Failed, u.Reason.Task
-		f.Why = "not all tasks run its spec, because an earlier update is paused: " + u.Message +
-			"\nresume with 'shoal service update " + f.service.Spec.Name + "', or roll back with 'shoal stack rollback'"
+		f.Why = "not all tasks run its spec, because an earlier update is paused: " + u.Message
 	}
 }
 

@@ -53,9 +53,13 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	}
 	r.report.Result, r.report.After = r.resultOf(result, ctx.Err() != nil), dependencies(r.stack)
 	if result != nil {
-		// Keep only the first line, because the other lines contain task logs.
-		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(result).Error(), "\n")
-		if rollout, ok := errors.AsType[*RolloutError](result); ok && len(rollout.Services) > 0 && len(rollout.Skipped) > 0 {
+		problem := result
+		rollout, isRollout := errors.AsType[*RolloutError](result)
+		if isRollout {
+			problem = errors.New(rollout.summary())
+		}
+		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(problem).Error(), "\n")
+		if isRollout && len(rollout.Services) > 0 && len(rollout.Skipped) > 0 {
 			r.report.Problem += "; skipped: " + strings.Join(rollout.Skipped, ", ")
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -23,6 +22,8 @@ type RolloutError struct {
 	Services []ServiceFailure
 	// Skipped has the services that were not created or updated, because their dependencies were not ready.
 	Skipped []string
+	// Next is the step that the user should take.
+	Next string
 }
 
 // ServiceFailure says why one service has not converged.
@@ -33,23 +34,38 @@ type ServiceFailure struct {
 	// Task is the task that shows the problem, or nil. Details describes that task, and has its last log lines.
 	Task    *swarm.Task
 	Details []string
+	// outcome is Reason without the cause that Details has.
+	outcome string
 }
 
-// Error returns a report with several lines.
+// Error returns a report with several lines: the cause and the outcome for each service, and then the next step.
 func (e *RolloutError) Error() string {
 	var lines []string
 	for _, s := range e.Services {
-		lines = append(lines, fmt.Sprintf("service %s: %s", s.Name, s.Reason))
 		lines = append(lines, s.Details...)
+		lines = append(lines, fmt.Sprintf("service %s: %s", s.Name, cmp.Or(s.outcome, s.Reason)))
 	}
 	if len(e.Skipped) > 0 {
 		lines = append(lines, "skipped these services because their dependencies are not ready: "+strings.Join(e.Skipped, ", "))
 	}
+	if e.Next != "" {
+		lines = append(lines, e.Next)
+	}
 	return strings.Join(lines, "\n")
 }
 
-// lastLines is how many log lines of a failed task are shown.
-const lastLines = 10
+// summary returns a text whose first line describes the failure in the release history.
+func (e *RolloutError) summary() string {
+	if len(e.Services) == 0 {
+		return e.Error()
+	}
+	s := e.Services[0]
+	text := fmt.Sprintf("service %s: %s", s.Name, cmp.Or(s.outcome, s.Reason))
+	if len(s.Details) > 0 {
+		text = s.Details[0] + "; " + text
+	}
+	return text
+}
 
 // report returns an error about the services that have not converged.
 func (w *waiter) report(ctx context.Context, timedOut bool) error {
@@ -62,7 +78,7 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 		failure := ServiceFailure{Name: f.service.Spec.Name, Task: w.culprit(ctx, f)}
 		failure.Result, failure.Reason = f.failure(w.Timeout)
 		if failure.Task != nil {
-			failure.Details = w.describeTask(ctx, failure.Name, *failure.Task)
+			failure.Details, failure.outcome = Diagnose(ctx, w.docker, failure.Name, *failure.Task, f.update, failure.Reason)
 		}
 		report.Services = append(report.Services, failure)
 		results = append(results, failure.Result)
@@ -77,6 +93,7 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 	for _, result := range []api.ReleaseResult{api.ReleaseFailed, api.ReleaseRolledBack, api.ReleaseUnplaceable, api.ReleaseTimedOut} {
 		if slices.Contains(results, result) {
 			report.Result = result
+			report.Next = w.aftermath(ctx).nextStep(report)
 			return report
 		}
 	}
@@ -108,34 +125,6 @@ func (w *waiter) culprit(ctx context.Context, f *follower) *swarm.Task {
 		}
 	}
 	return f.Failure
-}
-
-// describeTask returns the state of a task, and its last log lines.
-func (w *waiter) describeTask(ctx context.Context, service string, t swarm.Task) []string {
-	suffix, most := t.NodeID, lastLines
-	switch kind := t.Labels[api.OneOffLabel]; {
-	case kind != "":
-		suffix, most = kind, BeforeLines
-	case t.Slot != 0:
-		suffix = strconv.Itoa(t.Slot)
-	}
-	text := "  task " + service + "." + suffix
-	if t.NodeID != "" {
-		node, _, _ := w.docker.NodeInspectWithRaw(ctx, t.NodeID) // The node may be deleted; show its ID then.
-		text += " on " + cmp.Or(node.Spec.Name, node.Description.Hostname, t.NodeID)
-	}
-	return append([]string{text + " " + taskOutcome(t.Status)}, LastOutput(ctx, w.docker, t, most)...)
-}
-
-// taskOutcome says what has become of a task. The message of a task that has ended without an error only repeats its state.
-func taskOutcome(s swarm.TaskStatus) string {
-	switch {
-	case s.Err == "" && s.State == swarm.TaskStateShutdown:
-		return "was stopped"
-	case s.Err == "" && s.State == swarm.TaskStateComplete:
-		return "exited with code 0"
-	}
-	return fmt.Sprintf("is %s: %s", s.State, cmp.Or(s.Err, s.Message))
 }
 
 // defaultInterval is Docker Engine's default interval between two health checks.

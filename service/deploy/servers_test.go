@@ -110,7 +110,7 @@ func TestSkippedServicesKeepTheResultOfTheirDependency(t *testing.T) {
 	} {
 		f := newFollower(&compose.Service{}, applied{}, nil)
 		f.Result = result
-		w := &waiter{applier: &applier{deployment: &deployment{}}, followers: []*follower{f}, pending: []Operation{{}}}
+		w := &waiter{applier: &applier{deployment: &deployment{stack: &compose.Stack{}}}, followers: []*follower{f}, pending: []Operation{{}}}
 		if report, _ := errors.AsType[*RolloutError](w.report(context.Background(), false)); report == nil || report.Result != want {
 			t.Errorf("got %+v, want the result %q", report, want)
 		}

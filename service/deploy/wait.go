@@ -248,9 +248,10 @@ func (f *follower) state() string {
 		return "rolled back"
 	case f.Result == health.Succeeded:
 		return "converged"
+	case f.Result == health.Unplaceable:
+		return string(api.ReleaseUnplaceable)
 	case f.Done():
-		line, _, _ := strings.Cut(f.Why, "\n") // The final report shows the remaining lines of the error.
-		return line
+		return "failed" // The final report has the reason.
 	case len(f.Frame.Overall) == 0:
 		return ""
 	}

@@ -92,6 +92,8 @@ func (r *Rollout) Observe(o Observation, now time.Time) {
 		r.end(RolledBack, err.Error())
 	case err != nil && !errors.As(err, new(RolledBackError)):
 		r.end(Failed, err.Error())
+	case done && r.RollingBack() && u.Reason.Code == api.ReasonTaskFailed: // The message says that it was rolled back.
+		r.end(RolledBack, u.Message)
 	case done && r.RollingBack():
 		r.end(RolledBack, "rolled back: "+u.Message)
 	case done && !r.Converged:

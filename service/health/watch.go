@@ -66,7 +66,7 @@ type RolledBackError struct {
 
 // Error implements error.
 func (e RolledBackError) Error() string {
-	return fmt.Sprintf("service %[1]s runs its previous spec again: %[2]s\nsee 'shoal service ps --no-trunc %[1]s'", e.Service, e.Message)
+	return fmt.Sprintf("service %s runs its previous spec again: %s", e.Service, e.Message)
 }
 
 func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err error) {
@@ -83,18 +83,19 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 	case u.BeforeFailed():
 		return Frame{Overall: []string{"overall progress: " + api.BeforeLabel + " failed"}}, true, w.beforeFailed(u)
 	case u.Paused():
-		return f, true, w.paused(u)
+		return f, true, pausedError(u)
 	}
 
+	outcome, _ := u.Split() // The cause of a rollback is in the error.
 	switch u.State {
 	case swarm.UpdateStateRollbackStarted:
 		w.rollback = true
-		f.Note = "rollback: " + u.Message
+		f.Note = "rollback: " + outcome
 		// During a rollback, running tasks do not mean that the service has converged.
 		allRunning = allRunning && u.CompletedAt != nil
 	case swarm.UpdateStateRollbackCompleted:
 		w.rollback = true
-		f.Note = "rollback: " + u.Message
+		f.Note = "rollback: " + outcome
 	case swarm.UpdateStateUpdating:
 		w.updating = true
 		// A global service has not converged during an update, because nodes that the update has not reached
@@ -109,9 +110,7 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 				f.Verify = fmt.Sprintf("Service %s updated, not all of its tasks are running", w.name)
 				return f, true, nil
 			}
-			const text = "service updated, but not all of its tasks are running: %s\nsee 'shoal service ps %s'; " +
-				"roll back with 'shoal service rollback %s'"
-			return f, true, fmt.Errorf(text, u.Message, w.name, w.name)
+			return f, true, fmt.Errorf("service updated, but not all of its tasks are running: %s", u.Message)
 		}
 	}
 
@@ -194,19 +193,10 @@ func hasRoutes(s swarm.Service) bool {
 	return api.OnIngress(s.Spec.Labels) || api.TraefikRoutes(s.Spec.Labels)
 }
 
-// paused returns the error of an update or rollback that is paused.
-func (w *Watch) paused(u Update) error {
-	switch {
-	case !u.Rollback() && u.PreparationFailed(): // No container has run, so there are no logs to point the user to.
-		const next = "fix the cause and try again with 'shoal service update %[2]s', or roll back with 'shoal service rollback %[2]s'"
-		return fmt.Errorf("service update paused: %[1]s\n"+next, u.Message, w.name)
-	case !u.Rollback():
-		const text = "service update paused: %s\nsee 'shoal service logs %s'; " +
-			"resume with 'shoal service update', or roll back with 'shoal service rollback %s'"
-		return fmt.Errorf(text, u.Message, w.name, w.name)
-	case u.PreparationFailed(): // This happens, for example, after two updates in a row with a mistyped image name.
-		const next = "find a revision that worked with 'shoal service history %[2]s', and run 'shoal service rollback --to REVISION %[2]s'"
-		return fmt.Errorf("service rollback paused: %[1]s\n"+next, u.Message, w.name)
+// pausedError returns Docker's error for an update or rollback that is paused.
+func pausedError(u Update) error {
+	if !u.Rollback() {
+		return fmt.Errorf("service update paused: %s", u.Message)
 	}
 	return fmt.Errorf("service rollback paused: %s", u.Message)
 }

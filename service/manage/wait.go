@@ -28,6 +28,8 @@ type WaitOptions struct {
 	Observe func(ctx context.Context, id string) (health.Observation, error)
 	// Show receives the progress about ten times a second.
 	Show func(health.Frame) error
+	// OnCrashLoop receives one report if tasks fail repeatedly outside an update. The wait continues.
+	OnCrashLoop func(report string)
 }
 
 // UnplaceableError is the error that Wait returns if tasks of a service could not be scheduled on any node
@@ -74,20 +76,28 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 			answered = time.Now()
 			seen.Down = nodes
 			frame, done, result := watch.Observe(seen, answered)
+			stuck = health.Since(stuck, !watch.Converged() && health.LacksNode(seen), answered)
+			if !done && !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
+				result = UnplaceableError{Service: name}
+			}
+			crashes := options.OnCrashLoop != nil && !seen.Update().InProgress() && health.InCrashLoop(seen)
+			if result != nil || crashes {
+				frame = frame.WithoutErrors()
+			}
 			if options.Show != nil {
 				if err := options.Show(frame); err != nil {
 					return fmt.Errorf("show progress: %w", err)
 				}
 			}
-			if done {
-				if result == nil {
-					c.warn(deploy.TaskWarnings(ctx, c.Cluster, seen.Service)...)
-				}
-				return c.withBeforeOutput(ctx, seen, result)
-			}
-			stuck = health.Since(stuck, !watch.Converged() && health.LacksNode(seen), answered)
-			if !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
-				return UnplaceableError{Service: name}
+			switch {
+			case result != nil:
+				return c.report(ctx, name, seen, result)
+			case done:
+				c.warn(deploy.TaskWarnings(ctx, c.Cluster, seen.Service)...)
+				return nil
+			case crashes:
+				options.OnCrashLoop(c.report(ctx, name, seen, errCrashLoop).Error())
+				options.OnCrashLoop = nil
 			}
 		}
 		select {
@@ -98,12 +108,10 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 	}
 }
 
-// withBeforeOutput appends the output of the pre-update command to the error of an update, if that command
-// has failed.
+// withBeforeOutput appends the output of a failed pre-update command to the error of an update.
 func (c Client) withBeforeOutput(ctx context.Context, seen health.Observation, err error) error {
-	update := seen.Update()
-	id := update.Reason.Task
-	if !update.BeforeFailed() || id == "" || err == nil {
+	id := seen.Update().Reason.Task
+	if id == "" {
 		return err
 	}
 	t, _, gone := c.Docker.TaskInspectWithRaw(ctx, id)

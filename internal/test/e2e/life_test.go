@@ -254,7 +254,8 @@ func TestUpdateFails(t *testing.T) {
 	if failed.Code != 1 || strings.Contains(failed.Stdout, "converged") {
 		t.Errorf("an update that was rolled back: exit code %d\n%s", failed.Code, failed.Stdout)
 	}
-	contains(t, failed.Stdout, "dockerexec: unhealthy container", "rollback: update rolled back due to failure or early termination of task ")
+	contains(t, failed.Stderr, "dockerexec: unhealthy container")
+	contains(t, failed.Stdout, "rollback: update rolled back due to failure or early termination of task ")
 	testbed.Eventually(t, patience, func() error {
 		if status := service(t, h, "web").UpdateStatus; status == nil || status.State != swarm.UpdateStateRollbackCompleted {
 			return fmt.Errorf("update status: %+v", status)
