@@ -100,7 +100,7 @@ func commonFlags(create bool) flags.Set {
 		return f
 	}
 	const units, short = " (ns|us|ms|s|m|h)", " (ms|s|m|h)"
-	return flags.Set{
+	return append(LabelFlags(),
 		flags.List("cap-add", "", "Add Linux capabilities"),
 		flags.List("cap-drop", "", "Drop Linux capabilities"),
 		flags.Var("credential-spec", "", "credential-spec", "Credential spec for managed service account (Windows only)", ParseCredentialSpec),
@@ -154,7 +154,7 @@ func commonFlags(create bool) flags.Set {
 		flags.Text("user", "u", "Username or UID (format: <name|uid>[:<group|gid>])"),
 		flags.Bool("with-registry-auth", "", "Send registry authentication details to swarm agents"),
 		flags.Text("workdir", "w", "Working directory inside the container"),
-	}
+	)
 }
 
 func asIs(s string) (string, error) { return s, nil }

@@ -127,6 +127,9 @@ func TestCreateSetsTheFieldOfEveryFlag(t *testing.T) {
 		{"publish", "-p|90-91:80-81|-p|70", "EndpointSpec.Ports", `[{"Protocol":"tcp","PublishMode":"ingress","PublishedPort":90,"TargetPort":80},{"Protocol":"tcp","PublishMode":"ingress","PublishedPort":91,"TargetPort":81},{"Protocol":"tcp","PublishMode":"ingress","TargetPort":70}]`},
 		{"publish", "-p|published=1,target=2,mode=host,protocol=udp", "EndpointSpec.Ports", `[{"Protocol":"udp","PublishMode":"host","PublishedPort":1,"TargetPort":2}]`},
 		{"read-only", "--read-only", inContainer + "ReadOnly", `true`},
+		{"http", "--http|a.test", "Labels", `{"shoal.http":"a.test"}`},
+		{"port", "--http|a.test|--port|81", "Labels", `{"shoal.http":"a.test","shoal.http.port":"81"}`},
+		{"autoscale", "--autoscale|2-10", "Labels", `{"shoal.autoscale":"2-10"}`},
 		{"schedule", "--schedule|30 3 * * *|-l|a=b", "Labels", `{"a":"b","shoal.schedule":"30 3 * * *"}`},
 		{"replicas", "--replicas|0", "Mode", `{"Replicated":{"Replicas":0}}`},
 		{"replicas", "", "Mode", `{"Replicated":{}}`},
@@ -207,7 +210,7 @@ func covered(t *testing.T, set flags.Set, rows []flagTest, docker int) {
 		names[f.Long] = true
 	}
 	// These flags exist only in shoal, not in Docker.
-	for _, own := range []string{"schedule", "abort", "canary", "canary-errors", "canary-for", "canary-latency", "promote"} {
+	for _, own := range []string{"schedule", "http", "port", "autoscale", "abort", "canary", "canary-errors", "canary-for", "canary-latency", "promote"} {
 		delete(names, own)
 	}
 	if len(names) != docker {
@@ -221,6 +224,8 @@ func TestCreateRefuses(t *testing.T) {
 		{"--max-concurrent|2", "max-concurrent can only be used with replicated-job mode"},
 		{"--mode|foo", "Unknown mode: foo: --mode must be replicated, global, replicated-job or global-job"},
 		{"--health-cmd|x|--no-healthcheck", "--no-healthcheck conflicts with --health-* options"},
+		{"--http|a.test|-l|shoal.http=b.test", `--http "a.test" conflicts with the label shoal.http=b.test: use only one of them`},
+		{"--port|80", "--port requires --http, because it sets the container port for HTTP requests; to open a port on the nodes, use --publish"},
 		{"--mode|replicated-job|--schedule|", `--schedule is empty, and a job without a schedule would run immediately: specify a schedule such as "30 3 * * *", or omit the flag`},
 		{"--env-file|/nonexistent/env", "open /nonexistent/env: no such file or directory"},
 		{"-p|1.2.3.4:80:80", `invalid argument "1.2.3.4:80:80" for "-p, --publish" flag: hostip is not supported: publish the port without an IP address, and add --label shoal.host-ip=1.2.3.4`},
@@ -336,6 +341,9 @@ func TestUpdateSetsTheFieldOfEveryFlag(t *testing.T) {
 		{"publish-rm", "--publish-rm|80|--publish-rm|53", "EndpointSpec.Ports", `[{"Protocol":"udp","PublishMode":"ingress","PublishedPort":53,"TargetPort":53}]`},
 		{"publish-rm", "--publish-rm|8080:80|--publish-rm|53/udp", "EndpointSpec.Ports", `null`},
 		{"read-only", "--read-only", inContainer + "ReadOnly", `true`},
+		{"http", "--label-rm|b|--label-add|shoal.http.port=81|--http|", "Labels", `{"a":"b"}`},
+		{"port", "--label-rm|b|--label-add|shoal.http=a.test|--port|81", "Labels", `{"a":"b","shoal.http":"a.test","shoal.http.port":"81"}`},
+		{"autoscale", "--label-rm|b|--label-add|shoal.autoscale.cpu=50%|--autoscale|", "Labels", `{"a":"b"}`},
 		{"schedule", "--label-rm|a|--label-rm|b|--schedule|@daily", "Labels", `{"shoal.schedule":"@daily"}`},
 		{"schedule", "--label-rm|b|--label-add|shoal.schedule.overlap=allow|--schedule|", "Labels", `{"a":"b"}`},
 		{"replicas", "--replicas|0", "Mode.Replicated.Replicas", `0`},

@@ -26,6 +26,9 @@ func Update(f flags.Set, s *swarm.ServiceSpec) error {
 		task.ContainerSpec = &swarm.ContainerSpec{}
 	}
 	s.Labels = schedule(f, editMap(f, "label", s.Labels))
+	if err := ApplyLabelFlags(f, s); err != nil {
+		return err
+	}
 	updateContainer(f, task.ContainerSpec)
 	updateResources(f, task)
 	task.RestartPolicy = restartPolicy(f, task.RestartPolicy)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -23,9 +22,6 @@ import (
 	"shoal/service/manage"
 )
 
-// folderLabel marks a service that "shoal deploy" created from a folder, without a stack file.
-const folderLabel = "com.shoal.build.folder"
-
 // folderStack is the implicit stack file for a folder that is deployed with "shoal deploy". A new version
 // replaces the old version only once it is running. The exception is a service with a volume that allows only
 // one writer: the cluster then stops the old task first.
@@ -33,7 +29,7 @@ const folderStack = `services:
   web:
     build: .
     deploy:
-      labels: {` + folderLabel + `: "true"}
+      labels: {` + deploy.FolderLabel + `: "true"}
       update_config: {order: start-first, failure_action: rollback}
       rollback_config: {order: start-first}
 `
@@ -43,15 +39,13 @@ func FolderCommand() command.Spec {
 	return command.Spec{
 		Name: "deploy", Args: "DIR", Usage: "Build an image on a node from a folder with a Dockerfile, and run it as a service",
 		Arity: command.One, Run: runFolder,
-		Flags: append(rebuildFlags(),
+		Flags: append(slices.Concat(rebuildFlags(), spec.LabelFlags()),
 			flags.Many("build-arg", "", "list", "Set build-time variables", spec.ParseEnv),
 			flags.Bool("detach", "d", "Exit after the build instead of waiting for the service to converge"),
 			flags.Many("env", "e", "list", "Set environment variables", spec.ParseEnv),
 			flags.Text("file", "f", "Name of the Dockerfile").WithDefault(`"DIR/Dockerfile"`),
-			flags.Text("http", "", "Serve the service at these domains, such as app.example.com; sets the label "+api.HTTPLabel),
 			flags.Text("name", "", "Name of the stack; its service is named NAME_web").WithDefault("the folder's name"),
 			flags.Many("platform", "", "list", "Build only for these platforms instead of the platforms of all nodes", platformList),
-			flags.Var("port", "", "port", "Container port that receives HTTP requests; not needed if the image exposes exactly one port", portNumber),
 			flags.Many("publish", "p", "port", "Publish a port as a node port", spec.ParsePorts),
 			flags.Bool("quiet", "q", "Suppress progress output"),
 			flags.Uint("replicas", "Number of tasks"),
@@ -72,13 +66,6 @@ func platformList(text string) ([]string, error) {
 		}
 	}
 	return list, nil
-}
-
-func portNumber(text string) (string, error) {
-	if n, err := strconv.ParseUint(text, 10, 16); err != nil || n == 0 {
-		return "", errors.New("must be a number from 1 to 65535")
-	}
-	return text, nil
 }
 
 // buildSecret is a parsed value of --secret, in the same syntax as in "docker build".
@@ -233,7 +220,7 @@ func reuseFolderServiceSpec(ctx context.Context, cli *command.CLI, stack string,
 		return err
 	}
 	i := slices.IndexFunc(services, func(s swarm.Service) bool { return s.Spec.Name == web.Name })
-	if i < 0 || services[i].Spec.Labels[folderLabel] == "" || services[i].Spec.TaskTemplate.ContainerSpec == nil {
+	if i < 0 || services[i].Spec.Labels[deploy.FolderLabel] == "" || services[i].Spec.TaskTemplate.ContainerSpec == nil {
 		return fmt.Errorf("stack %s was deployed from a file: use \"shoal stack deploy\" for it, or choose another name with --name", stack)
 	}
 	*web = services[i].Spec
@@ -245,17 +232,8 @@ func reuseFolderServiceSpec(ctx context.Context, cli *command.CLI, stack string,
 }
 
 func applyFolderFlags(web *swarm.ServiceSpec, in command.Input) error {
-	for flag, label := range map[string]string{"http": api.HTTPLabel, "port": api.HTTPLabel + ".port"} {
-		if in.Changed(flag) {
-			web.Labels[label] = in.Text(flag)
-		}
-	}
-	if web.Labels[api.HTTPLabel] == "" {
-		if in.Changed("port") {
-			return errors.New("--port requires --http, because it sets the container port for HTTP requests; to open a port on the nodes, use --publish")
-		}
-		delete(web.Labels, api.HTTPLabel)
-		delete(web.Labels, api.HTTPLabel+".port")
+	if err := spec.ApplyLabelFlags(in.Set, web); err != nil {
+		return err
 	}
 	box := web.TaskTemplate.ContainerSpec
 	for _, pair := range in.List("env") {
