@@ -19,6 +19,7 @@ import (
 	"shoal/cli/registry"
 	"shoal/cli/service"
 	"shoal/cli/stack"
+	"shoal/cli/suggest"
 	"shoal/cli/swarm"
 	"shoal/cli/swarmimport"
 	"shoal/cli/ui"
@@ -50,6 +51,7 @@ func (s *invocation) commands() *cli.Command {
 			s.commandGroup("notify", "Manage alert receivers", alert.Commands()),
 			s.newCommand("shoal", stack.UpCommand()),
 			s.newCommand("shoal", stack.DownCommand()),
+			s.newCommand("shoal", stack.PSCommand()),
 			s.newCommand("shoal", stack.FolderCommand()),
 			s.commandGroup("stack", "Manage Swarm stacks", stack.Commands()),
 			s.commandGroup("hook", "Manage webhooks that update services and stacks", hook.Commands()),
@@ -110,7 +112,7 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		if l.Flags.Bool("no-trunc") || l.Flags.Changed("format") {
 			s.TableWidth = 0
 		}
-		return l.Run(cc.Context, s.CLI, command.Input{Set: l.Flags, Args: args})
+		return suggest.Error(cc.Context, s.CLI, l.Run(cc.Context, s.CLI, command.Input{Set: l.Flags, Args: args}))
 	}
 	s.leaves[c] = l
 	return c

@@ -25,7 +25,7 @@ var (
 	// to stdout.
 	multiClusterListCommands = []string{
 		"config ls", "hook ls", "http ls", "network ls", "node ls", "notify ls", "policy ls", "quota ls", "registry ls", "role ls", "secret ls",
-		"service ls", "service ps", "stack ls", "stack ps", "stack services", "token ls", "volume ls",
+		"ps", "service ls", "service ps", "stack ls", "stack ps", "stack services", "token ls", "volume ls",
 	}
 	// multiClusterSequentialCommands lists the commands that can run on several clusters in sequence. These commands have the same
 	// meaning in every cluster and do not run indefinitely.

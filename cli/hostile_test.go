@@ -104,6 +104,8 @@ func hostileAPI(t *testing.T) http.Handler {
 		{regexp.MustCompile(`^/shoal/audit/entries`), api.AuditEntry{}},
 		{regexp.MustCompile(`^/shoal/audit/check`), api.AuditCheck{}},
 		{regexp.MustCompile(`^/shoal/doctor`), []doctor.Finding{}},
+		{regexp.MustCompile(`^/shoal/overview`), api.Overview{}},
+		{regexp.MustCompile(`^/shoal/git-stacks$`), []api.GitStatus{}},
 		{regexp.MustCompile(`^/shoal/disk`), api.ClusterDisk{}},
 		{regexp.MustCompile(`^/shoal/usage`), api.ClusterUsage{}},
 		{regexp.MustCompile(`^/shoal/explain/`), api.Explanation{}},
@@ -239,7 +241,7 @@ func TestHostileText(t *testing.T) {
 		"secret ls", "secret inspect --pretty key", "secret rm key", "config ls", "network ls", "network prune -f", "stack ls", "stack ps shop", "stack ps --no-trunc shop", "stack services shop", "stack rm shop",
 		"audit", "audit --verify", "top --no-stream", "top --no-stream --tasks", "top --no-stream --nodes", "df", "df --services", "doctor", "doctor --all", "doctor --format table",
 		"explain web", "explain --from a --to b", "rebalance --dry-run", "http ls", "policy ls", "policy test", "quota ls", "registry ls", "role ls", "token ls", "can-i read service",
-		"info", "version", "token create ci --role viewer", "swarm update --autolock",
+		"ps", "info", "version", "token create ci --role viewer", "swarm update --autolock",
 		"service ls --format table{{.Name}}\\t{{.Image}}", "network ls --format table{{.Labels}}", "secret ls --format table{{.Labels}}\\t{{.Name}}", "audit --format table{{.Changes}}\\t{{.Name}}",
 	} {
 		t.Run(line, func(t *testing.T) {

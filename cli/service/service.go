@@ -101,7 +101,7 @@ func runList(ctx context.Context, cli *command.CLI, api command.API, in command.
 		return err
 	}
 	slices.SortStableFunc(services, func(a, b swarm.Service) int { return format.Naturally(a.Spec.Name, b.Spec.Name) })
-	return cli.PrintTable(Table(services), command.ListFormat(in, "{{.ID}}"))
+	return PrintList(ctx, cli, in, services)
 }
 
 // Table returns the table that lists the given services.

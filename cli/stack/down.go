@@ -13,6 +13,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cli/suggest"
 	"shoal/cli/volume"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
@@ -103,7 +104,7 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stac
 	err := deployer.Remove(ctx, stack)
 	switch {
 	case errors.Is(err, deploy.ErrNothingFound):
-		fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+		suggest.NothingInStack(ctx, cli, stack)
 		err = deployer.WaitRemoved(ctx, stack) // The tasks of an interrupted removal may still be stopping.
 	case err == nil:
 		err = deployer.WaitRemoved(ctx, stack)

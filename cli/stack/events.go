@@ -74,7 +74,7 @@ func (p *printer) show(event deploy.Event) {
 func warn(cli *command.CLI, warnings ...string) {
 	for _, text := range warnings {
 		if text != "" {
-			fmt.Fprintln(cli.Err, "Warning: "+text)
+			cli.Warnf("%s", text)
 		}
 	}
 }

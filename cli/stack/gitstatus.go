@@ -10,7 +10,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 	"shoal/service/deploy"
 )
@@ -18,7 +17,7 @@ import (
 func gitCommands() []command.Spec {
 	return []command.Spec{
 		{
-			Name: "status", Args: "STACK", Usage: "Show the status of a stack that is deployed from git, and the output of its last deployment",
+			Name: "status", Args: "STACK", Usage: "Show the health of a stack and its services, and the result of its last deployment",
 			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)}, Arity: command.One, Run: runStatus,
 			Examples: stackStatusExamples,
 		},
@@ -37,20 +36,8 @@ func runUnfollow(ctx context.Context, cli *command.CLI, in command.Input) error 
 	return cli.RemoveEach(ctx, in.Args, cli.Cluster().RemoveGitStack)
 }
 
-func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if in.Changed("format") {
-		return cli.Inspect(in, command.Finder(ctx, cli, endpoint.GitStack, endpoint.None{}), nil)
-	}
-	g, err := cli.Cluster().GitStack(ctx, in.Args[0])
-	if err != nil {
-		return err
-	}
-	var p format.Page
-	line := func(label, value string) {
-		if value != "" {
-			p.Line("%-12s %s", label+":", value)
-		}
-	}
+// gitLines calls line for each fact that "stack status" shows about the deployments from git.
+func gitLines(g api.GitStatus, line func(label, value string)) {
 	line("Follows", deploy.Followed(&g.GitSpec))
 	if g.Path != "." {
 		line("Path", g.Path)
@@ -75,12 +62,7 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		line("Not fetched", strings.ReplaceAll(d.Unfetched, "\n", ", "))
 		line("No status", d.Unreported)
-		p.Line("")
-		for text := range strings.Lines(d.Output) {
-			p.Line("%s", strings.TrimRight(text, "\r\n"))
-		}
 	}
-	return p.Flush(cli.Out)
 }
 
 // gitColumns returns the "stack ls" columns for a stack that is deployed from git.

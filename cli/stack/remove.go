@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"shoal/cli/command"
+	"shoal/cli/suggest"
 	"shoal/service/deploy"
 )
 
@@ -21,7 +22,7 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	for _, stack := range in.Args {
 		switch err := deployer.Remove(ctx, stack); {
 		case errors.Is(err, deploy.ErrNothingFound):
-			fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", stack)
+			suggest.NothingInStack(ctx, cli, stack)
 		case errors.Is(err, deploy.ErrNotAllRemoved):
 			failed = append(failed, err)
 		case err != nil:

@@ -17,6 +17,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/service"
+	"shoal/cli/suggest"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
 	"shoal/service/compose"
@@ -87,11 +88,11 @@ func runServices(ctx context.Context, cli *command.CLI, api command.API, in comm
 		return err
 	}
 	if len(services) == 0 {
-		fmt.Fprintf(cli.Err, "Nothing found in stack: %s\n", in.Args[0])
+		suggest.NothingInStack(ctx, cli, in.Args[0])
 		return nil
 	}
 	slices.SortStableFunc(services, func(a, b swarm.Service) int { return format.Naturally(a.Spec.Name, b.Spec.Name) })
-	return cli.PrintTable(service.Table(services), command.ListFormat(in, "{{.ID}}"))
+	return service.PrintList(ctx, cli, in, services)
 }
 
 func runTasks(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {

@@ -123,7 +123,7 @@ func TestGit(t *testing.T) {
 	contains(t, testbed.Must(t, m.Shoal("stack", "ls")), good[:7], "drift: shop_web")
 	contains(t, push.call("?wait"), "409 ", "no new commit, and shop_web changed")
 	testbed.Must(t, m.Shoal("stack", "rm", "shop"))
-	refused(t, m.Shoal("stack", "status", "shop"), "does not deploy from a git repository")
+	refused(t, m.Shoal("stack", "status", "shop"), "nothing found in stack: shop")
 }
 
 // TestImagesFromCI calls the webhooks of a service and of a stack after pushing images to a registry. Each call waits

@@ -56,7 +56,7 @@ func TestTutorial(t *testing.T) {
 		attempt := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			r := h.Run(ctx, "sh", "-c", `cd "$1" && exec script -qec "$2" /dev/null`, "terminal", dir, command)
+			r := h.Run(ctx, "sh", "-c", `cd "$1" && NO_COLOR=1 exec script -qec "$2" /dev/null`, "terminal", dir, command)
 			got := screen(r.Stdout)
 			if !s.matches(got, values) {
 				return errors.Join(r.Err(), fmt.Errorf("%s# %s\n%s\nThe page has:\n%s", s.host, command, got, s.output))
@@ -83,7 +83,7 @@ type typed struct{ host, command, output string }
 var (
 	console = regexp.MustCompile("(?ms)^```console\n(.*?)^```$")
 	prompt  = regexp.MustCompile(`^(\w+)# (.*)$`)
-	lists   = regexp.MustCompile(`^(shoal \w+ (ls|ps)\b|curl )`)
+	lists   = regexp.MustCompile(`^(shoal (\w+ )?(ls|ps)\b|curl )`)
 )
 
 func linesOf(page string) (commands []typed) {

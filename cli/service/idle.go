@@ -1,0 +1,44 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/health"
+)
+
+// PrintList prints the table of "service ls" and "stack services". On a terminal, a service that runs no task on purpose
+// has a word such as "idle" instead of "0/1". Programs always get Docker's numbers.
+func PrintList(ctx context.Context, cli *command.CLI, in command.Input, services []swarm.Service) error {
+	table, how := Table(services), command.ListFormat(in, "{{.ID}}")
+	runsNothing := func(s swarm.Service) bool { return s.ServiceStatus != nil && s.ServiceStatus.RunningTasks == 0 }
+	if how == "" && command.IsTerminal(cli.Out) && slices.ContainsFunc(services, runsNothing) {
+		overview, _ := cli.Cluster().Overview(ctx, endpoint.ServiceFilter{}) // Without an answer, the numbers stay.
+		idle := map[string]api.IdleState{}
+		for _, o := range overview.Services {
+			idle[o.ID] = health.IdleOf(o)
+		}
+		for i, s := range services {
+			table.Rows[i]["Replicas"] = idleReplicas(s, idle[s.ID])
+		}
+	}
+	return cli.PrintTable(table, how)
+}
+
+// idleReplicas returns the REPLICAS column for a terminal.
+func idleReplicas(s swarm.Service, idle api.IdleState) string {
+	switch idle {
+	case "":
+		return replicas(s)
+	case api.IdleBetweenRuns:
+		_, notes, _ := strings.Cut(replicas(s), " ")
+		return strings.TrimSpace(string(idle) + " " + notes)
+	}
+	return string(idle)
+}

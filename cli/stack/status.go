@@ -1,0 +1,105 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/service/health"
+)
+
+// stackStatus is the object behind "stack status --format".
+type stackStatus struct {
+	// GitStatus is nil unless the stack is deployed from git.
+	*api.GitStatus
+	Stack, Health string
+	// Release is the latest release. It is nil for a stack that has no recorded release.
+	Release  *api.Release `json:",omitempty"`
+	Services []healthRow
+}
+
+func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := validStacks(in.Args); err != nil {
+		return err
+	}
+	s, err := readStatus(ctx, cli, in.Args[0])
+	if in.Changed("format") {
+		return cli.Inspect(in, func(string) (format.Object, error) { return format.Object{Value: s}, err }, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return s.write(cli.Out)
+}
+
+func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatus, error) {
+	s := stackStatus{Stack: stack}
+	if g, err := cli.Cluster().GitStack(ctx, stack); err == nil {
+		s.GitStatus = &g
+	} else if !errdefs.IsNotFound(err) {
+		return s, err
+	}
+	overview, err := cli.Cluster().Overview(ctx, endpoint.ServiceFilter{})
+	if err != nil {
+		return s, err
+	}
+	services := slices.DeleteFunc(overview.Services, func(o api.ServiceOverview) bool { return o.Stack != stack })
+	if len(services) == 0 && s.GitStatus == nil {
+		return s, fmt.Errorf("nothing found in stack: %s", stack)
+	}
+	s.Services, s.Health = healthRows(services, nil), health.SummarizeStack(services)
+	releases, err := cli.Cluster().Releases(ctx, stack)
+	if err != nil && !errdefs.IsNotFound(err) {
+		return s, err
+	}
+	if len(releases) > 0 {
+		s.Release = &releases[0]
+	}
+	return s, nil
+}
+
+func (s stackStatus) write(w io.Writer) error {
+	var p format.Page
+	line := func(label, value string) {
+		if value != "" {
+			p.Line("%-12s %s", label+":", value)
+		}
+	}
+	if s.GitStatus != nil {
+		gitLines(*s.GitStatus, line)
+	}
+	line("Health", s.Health)
+	if r := s.Release; r != nil {
+		line("Release", strings.TrimSuffix(fmt.Sprintf("%d, %s, %s, by %s", r.Number, r.Result, format.Ago(r.Time), r.Who), ", by "))
+		if s.GitStatus == nil && !r.Worked() { // For a stack from git, the output of the deployment has the problem.
+			line("Problem", r.Problem)
+		}
+	}
+	for _, service := range s.Services {
+		if service.Endpoints != "" {
+			line("Endpoints", service.Name+": "+service.Endpoints)
+		}
+	}
+	if len(s.Services) > 0 {
+		p.Line("")
+		// The table goes to the page and not to the terminal, so that reasons are never cut.
+		if err := healthTable(s.Services).Write(&p, "table "+healthColumns); err != nil {
+			return err
+		}
+	}
+	if s.GitStatus != nil && s.Last != nil {
+		p.Line("")
+		for text := range strings.Lines(s.Last.Output) {
+			p.Line("%s", strings.TrimRight(text, "\r\n"))
+		}
+	}
+	return p.Flush(w)
+}
