@@ -156,6 +156,7 @@ func healthTable(rows []healthRow) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"ID": r.ID, "Stack": r.Stack, "Name": r.Name, "Mode": r.Mode, "Image": r.Image, "Running": r.Running, "Desired": r.Desired,
 			"Replicas": r.Replicas, "Endpoints": r.Endpoints, "Health": r.Health, "Reason": r.Reason, "NeedsAttention": r.NeedsAttention,
+			"Raw": format.Raw{"RunningTasks": r.Running, "DesiredTasks": r.Desired},
 		})
 	}
 	return t

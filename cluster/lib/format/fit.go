@@ -144,8 +144,10 @@ func (cs columns) choose(optional []string, width int) (shown columns, hidden []
 			hide(field)
 		}
 	}
+	keys := slices.DeleteFunc(slices.Clone(cs), func(c *column) bool { return !c.isKey })
+	keyLimit := width / 2 / len(keys) // Long names must leave half of the width to the other columns.
 	for _, c := range slices.Backward(cs) {
-		if shown.shortest(tightCell, width/2) > width {
+		if shown.shortest(tightCell, keyLimit) > width {
 			hide(c.field)
 		}
 	}

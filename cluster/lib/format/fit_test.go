@@ -62,6 +62,16 @@ bbbbbbbbbbbb  web.2   Pending
 	}
 }
 
+func TestLongNamesLeaveRoom(t *testing.T) {
+	table := Table{
+		Headers: map[string]string{"Stack": "STACK", "Name": "SERVICE", "Health": "HEALTH"}, Default: `{{.Stack}}\t{{.Name}}\t{{.Health}}`,
+		Rows: []Row{{"Stack": "customer-portal--pr-1234", "Name": "customer-portal--pr-1234_worker", "Health": "failing"}}, Width: 60,
+	}
+	if got := printed(t, table, ""); !strings.HasSuffix(got, "_worker  failing\n") {
+		t.Errorf("the health is hidden:\n%s", got)
+	}
+}
+
 func TestFitChangesOnlyWhatItMust(t *testing.T) {
 	for _, how := range []string{"table", `table {{.Image}}\t{{.Error}}`, "json", "{{.Error}}"} {
 		if got, want := printed(t, failedTasks(30), how), printed(t, failedTasks(0), how); got != want {
