@@ -112,7 +112,7 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 	case a.isExcused(r, op):
 	case isFollowed && err == nil:
 		a.checkServing(r, claim, a.wantsOfFile(v, head.file, gitStack), false)
-	case isFollowed && a.works(head.file) && a.commitMustWork(r):
+	case isFollowed && a.works(head.file) && a.commitMustWork(r) && !hasFailingLeftover(v, head.file):
 		r.Violationf(deploymentChecker, "the webhook of %s has failed, although its commit is good and nothing has interfered: %v", gitStack, err)
 	case err == nil && !deploysFromGit(v, op.stack, op.began):
 		a.checkServing(r, claim, a.wantsOfWebhook(v, args), false)
@@ -135,4 +135,12 @@ func (a *area) wantsOfWebhook(v *store.View, args story.Args) (wants []want) {
 		}
 	}
 	return wants
+}
+
+// hasFailingLeftover reports whether the git stack still has the crashing worker of an earlier commit. Without --prune,
+// that service stays, and a webhook reports every failing service of its stack.
+func hasFailingLeftover(v *store.View, f file) bool {
+	worker, exists := v.Services.One(store.ByName, gitStack+"_worker")
+	hasFailed := func(t *api.Task) bool { return t.Status.Err != "" }
+	return exists && !f.has(withWorker) && slices.ContainsFunc(slices.Collect(v.Tasks.By(store.ByService, worker.ID)), hasFailed)
 }
