@@ -73,9 +73,13 @@ func open(dir string, step func()) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(r.index.local) == 0 || len(r.index.local) != len(r.index.files) || !r.index.local[0].Matches(root) {
-		// Discard the replica's index. Renaming the data directory also changes the stamp (change-detection
-		// metadata) of its root.
+	isValid := len(r.index.local) > 0 && len(r.index.local) == len(r.index.files) && root != tree.Stamp{}
+	if isValid && !r.index.local[0].Matches(root) {
+		if isValid, err = r.verifyMoved(); err != nil {
+			return nil, err
+		}
+	}
+	if !isValid {
 		r.setIndex(index{})
 		return r, Release(dir)
 	}

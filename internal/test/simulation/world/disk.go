@@ -80,6 +80,20 @@ func CopyTree(from, to string) error {
 	})
 }
 
+// copyAttributes gives the files and directories of a copied tree the exact modes and modification times of the originals.
+func copyAttributes(from, to string) error {
+	return filepath.WalkDir(to, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.Type() == fs.ModeSymlink {
+			return err
+		}
+		original, err := os.Lstat(from + path[len(to):])
+		if err != nil {
+			return ignoreMissing(err)
+		}
+		return errors.Join(os.Chmod(path, original.Mode()), os.Chtimes(path, original.ModTime(), original.ModTime()))
+	})
+}
+
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -56,6 +56,7 @@ func (h *Host) Clone() *Host {
 	clone.features.Store(h.features.Load())
 	h.world.Tracef("%s has a copy of the disk of %s", clone.Name, h.Name)
 	Must(CopyTree(h.Disk, clone.Disk))
+	Must(copyAttributes(h.Disk, clone.Disk))
 	clone.Engine.CopyFrom(h.Engine)
 	return clone
 }
