@@ -199,3 +199,14 @@ func TestLoginOfPeople(t *testing.T) {
 		t.Errorf("continuous integration: %s", errs)
 	}
 }
+
+func TestLoginToClosedPort(t *testing.T) {
+	emptyHome(t)
+	m := startManager(t)
+	token := access.NewSecret(m.Certificate().Raw, api.NewID()).String()
+	m.Close()
+	_, errs, code := shoal(t, token, "login", "--token-stdin", m.addr())
+	if code != 1 || !strings.Contains(errs, "connection refused") || !strings.Contains(errs, "--api-addr tcp://0.0.0.0") {
+		t.Errorf("exit code %d: %s", code, errs)
+	}
+}

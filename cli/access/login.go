@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"strings"
@@ -181,6 +182,10 @@ func verifyClusterRoot(ctx context.Context, cli *command.CLI, in command.Input, 
 	}
 	pin = cmp.Or(pin, l.Pin)
 	root, err := login.FetchRoot(ctx, l.Host, pin)
+	if isUnreachable(err) {
+		return nil, fmt.Errorf("connect to %s: %w\nA manager accepts logins only if its daemon was started with --api-addr tcp://0.0.0.0 "+
+			"(or SHOAL_API_ADDR in /etc/default/shoal), and no firewall blocks the port. To use SSH instead, run \"shoal login ssh://root@MANAGER\"", l.Host, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", l.Host, err)
 	}
@@ -199,6 +204,12 @@ func verifyClusterRoot(ctx context.Context, cli *command.CLI, in command.Input, 
 		err = errors.New("not logged in")
 	}
 	return root, err
+}
+
+// isUnreachable reports whether a host's name was resolved, but the connection was refused or got no answer.
+func isUnreachable(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial" && !errors.As(err, new(*net.DNSError)) && !errors.Is(err, context.Canceled)
 }
 
 func logInWithOIDC(ctx context.Context, cli *command.CLI, in command.Input, l *login.Login) error {
