@@ -1,7 +1,6 @@
 package service
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/badinput"
 	"shoal/cluster/store"
 )
 
@@ -142,8 +142,8 @@ func (t *takenPorts) conflict(p swarm.PortConfig) error {
 }
 
 func portInUse(p swarm.PortConfig, s *api.Service, as string) error {
-	return errdefs.ErrInvalidArgument.WithMessage(
-		fmt.Sprintf("port '%d' is already in use by service '%s' (%s) as %s", p.PublishedPort, s.Spec.Name, s.ID, as))
+	return badinput.Errorf("port '%d' is already in use by service '%s' (%s) as %s",
+		p.PublishedPort, badinput.Public(s.Spec.Name), badinput.Public(s.ID), badinput.Public(as))
 }
 
 func portKey(p swarm.PortConfig) string { return store.PortKey(string(p.Protocol), p.PublishedPort) }

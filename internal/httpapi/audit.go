@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/badinput"
 	"shoal/cluster/lib/parse"
 )
 
@@ -34,7 +35,7 @@ func (s *server) note(ctx context.Context, action, kind, name string) {
 
 // noteRefusal adds a failed request to the audit log if the request was deliberately rejected, as opposed to
 // failing with a server error. Read-only requests are only logged if authentication or authorization failed.
-func (s *server) noteRefusal(r *http.Request, err error) {
+func (s *server) noteRefusal(r *request, err error) {
 	if s.journal == nil || err == nil || r.Context().Value(partKey{}) != nil {
 		return
 	}
@@ -44,7 +45,7 @@ func (s *server) noteRefusal(r *http.Request, err error) {
 	case reads(r.Method) || status == http.StatusNotFound || status >= http.StatusInternalServerError:
 		return
 	case errdefs.IsInvalidArgument(err):
-		why = "invalid request" // The original message quotes the invalid value, which may be a secret.
+		why = badinput.Reason(err) // The original message quotes the invalid value, which may be a secret.
 	}
 	if answered := (*clusterRefusal)(nil); errors.As(err, &answered) {
 		return // The leader has already added the request to the audit log.
@@ -56,6 +57,10 @@ func (s *server) noteRefusal(r *http.Request, err error) {
 	}
 	e := callerOf(r.Context()).Entry(action, kind, name)
 	e.Refused = why
+	if name == "" && r.subject != nil {
+		e.Name = r.subject.Name
+		e.Stack = r.subject.Labels[api.StackLabel]
+	}
 	s.journal.Add(e)
 }
 

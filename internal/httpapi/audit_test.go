@@ -57,7 +57,7 @@ func TestRefusalsAreNoted(t *testing.T) {
 		{"POST", errdefs.ErrPermissionDenied.WithMessage("ci may not do that"), "ci may not do that"},
 		{"GET", errdefs.ErrPermissionDenied.WithMessage("ci may not do that"), "ci may not do that"},
 		{"POST", errdefs.ErrConflict.WithMessage("the name web is taken"), "the name web is taken"},
-		{"POST", invalid("label x=geheim: wrong"), "invalid request"},
+		{"POST", invalid("label %s: wrong", "x=geheim"), "invalid request: label ...: wrong"},
 		{"GET", invalid("label x=geheim: wrong"), ""},
 		{"POST", errdefs.ErrNotFound.WithMessage("no such service"), ""},
 		{"POST", errors.New("disk full"), ""},
@@ -65,7 +65,7 @@ func TestRefusalsAreNoted(t *testing.T) {
 		{"POST", nil, ""},
 	} {
 		j := &journal{}
-		(&server{journal: j}).noteRefusal(httptest.NewRequest(test.method, "/v1.50/services/create", nil), test.err)
+		(&server{journal: j}).noteRefusal(&request{Request: httptest.NewRequest(test.method, "/v1.50/services/create", nil)}, test.err)
 		if got := strings.Join(*j, ", "); got != test.want {
 			t.Errorf("%s, %v: noted %q, want %q", test.method, test.err, got, test.want)
 		}

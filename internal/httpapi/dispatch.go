@@ -35,6 +35,8 @@ type request struct {
 	behind  bool             // true if control uses this manager's own copy of the state, because there is no leader
 	own     *control.Control // carries the permissions of a restricted caller on this node; nil for an unrestricted caller
 	checks  *checks          // the access checks that are repeated while the response to a restricted caller is streamed
+	// subject names the service that the request creates, for the audit log. It is nil for other requests.
+	subject *swarm.Annotations
 	// edit modifies the body of a successful response from the Docker engine.
 	edit func(ctx context.Context, answer []byte) []byte
 }
@@ -43,7 +45,7 @@ type request struct {
 // the decoded path, so /swarm%2Finit is the same as /swarm/init.
 func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
 	r := &request{Request: hr}
-	defer func() { s.noteRefusal(r.Request, err) }()
+	defer func() { s.noteRefusal(r, err) }()
 	if refusal := callerOf(hr.Context()).refusal; refusal != nil {
 		return refusal
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/badinput"
 	"shoal/cluster/lib/leanjson"
 )
 
@@ -144,7 +145,7 @@ func statusOf(err error) int {
 }
 
 func invalid(format string, args ...any) error {
-	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
+	return badinput.Errorf(format, args...)
 }
 
 func unavailable(format string, args ...any) error {

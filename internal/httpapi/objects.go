@@ -94,6 +94,7 @@ func (s *server) serviceCreate(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
+	r.subject = &spec.Annotations
 	id, err := serviceapi.Create(r.Context(), r.control, spec, r.Header.Get(registry.AuthHeader))
 	if err != nil {
 		return err

@@ -85,7 +85,7 @@ func (c *Control) RecordAudit(ctx context.Context, nodeID string, batch []api.Au
 		if !ok {
 			return NotFound(api.KindNode, nodeID)
 		}
-		return audit.RecordBatch(tx, cmp.Or(n.Description.Hostname, n.ID), batch)
+		return audit.RecordBatch(tx, cmp.Or(n.Description.Hostname, n.ID), withNames(&tx.View, batch))
 	})
 }
 

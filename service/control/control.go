@@ -18,6 +18,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
+	"shoal/cluster/lib/badinput"
 	"shoal/cluster/store"
 	"shoal/lb/route"
 )
@@ -196,7 +197,7 @@ func (c *Control) Update(ctx context.Context, fn func(tx *store.Tx) error) error
 
 // Invalid returns the error for a request that can never be accepted (status 400).
 func Invalid(format string, args ...any) error {
-	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
+	return badinput.Errorf(format, args...)
 }
 
 // Unsupported returns the error for a feature that Swarm supports and shoal does not (status 501). The format

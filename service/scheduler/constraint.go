@@ -1,15 +1,13 @@
 package scheduler
 
 import (
-	"fmt"
 	"iter"
 	"net/netip"
 	"regexp"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
 	"shoal/cluster/api"
+	"shoal/cluster/lib/badinput"
 )
 
 // Constraint is one placement constraint, such as node.role == manager.
@@ -36,7 +34,7 @@ func ParseConstraint(s string) (Constraint, error) {
 }
 
 func bad(format string, args ...any) (Constraint, error) {
-	return Constraint{}, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
+	return Constraint{}, badinput.Errorf(format, args...)
 }
 
 // ParseConstraints parses all constraints of a placement.

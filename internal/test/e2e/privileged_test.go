@@ -66,6 +66,7 @@ func TestPrivileged(t *testing.T) {
 		log := testbed.Must(t, h.Shoal("audit"))
 		for _, line := range []string{
 			"create service  +refused: label shoal.privileged is not allowed in this swarm",
+			"update service plain  +refused: label shoal.privileged is not allowed in this swarm",
 			"update swarm default  +label shoal.allow-privileged: true",
 			"create service mighty  +image: " + regexp.QuoteMeta(testbed.WebV1) + ", mode: replicated, replicas: 1, label shoal.privileged: true",
 			"update service mighty  +replicas: 1 → 2",
