@@ -76,9 +76,10 @@ func Diagnose(f Facts) []Finding {
 	out.cluster(f)
 	out.engine(f.Engine)
 	out.kernel(f)
-	out.disk(f.Disk, f.Member != nil && f.Member.Raft != nil)
+	dataUses, engineUses := f.describeUses()
+	out.disk(f.Disk, f.Member != nil && f.Member.Raft != nil, dataUses)
 	if m := f.Member; m != nil && !m.Replaced {
-		out.engineDisk(m.EngineDisk)
+		out.engineDisk(m.EngineDisk, engineUses)
 		out.certificate(m.Certificate, f.Now)
 		if !out.removed(f.Name, m.Peers) {
 			out.dataPath(f.Name, m)

@@ -18,7 +18,15 @@ type EngineDisk struct {
 // nearlyFull is the disk usage in percent above which doctor warns, if image garbage collection is disabled.
 const nearlyFull = 90
 
-func (f *findings) engineDisk(d *EngineDisk) {
+// needsImageGC reports whether the disk is nearly full while image garbage collection is off.
+func (d *EngineDisk) needsImageGC() bool { return d.ImageGC == 0 && d.FileSystem.Full() > nearlyFull }
+
+// staysFull reports whether image garbage collection cannot free enough space.
+func (d *EngineDisk) staysFull() bool {
+	return d.ImageGC > 0 && d.FileSystem.Full() > float64(d.ImageGC) && d.Stuck != ""
+}
+
+func (f *findings) engineDisk(d *EngineDisk, uses string) {
 	if d == nil {
 		return
 	}
@@ -26,14 +34,14 @@ func (f *findings) engineDisk(d *EngineDisk) {
 	text := fmt.Sprintf("the disk with the engine's images and containers is %.0f %% full: %s free", fs.Full(), units.BytesSize(float64(fs.Free)))
 	const look = `"shoal df" shows what is using the disk space`
 	switch {
-	case d.ImageGC == 0 && fs.Full() > nearlyFull:
-		f.warn(CheckDisk, fs.Dir, text, `"shoal swarm update --image-gc 80%" lets nodes remove unused images automatically; `+look)
-	case d.ImageGC > 0 && fs.Full() > float64(d.ImageGC) && d.Stuck != "":
+	case d.needsImageGC():
+		f.warn(CheckDisk, fs.Dir, text+uses, `"shoal swarm update --image-gc 80%" lets nodes remove unused images automatically; `+look)
+	case d.staysFull():
 		f.warn(
 			CheckDisk,
 			fs.Dir,
-			fmt.Sprintf("%s. Unused images should be removed above %d %% disk usage, but no image can be removed: %s", text, d.ImageGC, oneLine(d.Stuck)),
-			look+`; run "docker builder prune" and "docker volume prune" on this node to remove data that no container uses, or use a larger disk`,
+			fmt.Sprintf("%s. Unused images should be removed above %d %% disk usage, but no image can be removed: %s", text+uses, d.ImageGC, oneLine(d.Stuck)),
+			"remove data that you no longer need, or use a larger disk; "+look,
 		)
 	default:
 		f.ok(CheckDisk, fs.Dir, text)

@@ -13,6 +13,8 @@ type Facts struct {
 	Engine Engine
 	Kernel Kernel
 	Disk   Disk
+	// Uses is measured only if IsShortOfSpace is true.
+	Uses DiskUses
 
 	State State
 	// LastLogged is the last line of the daemon's log. It is set only if the daemon is not running.

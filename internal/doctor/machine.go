@@ -212,21 +212,21 @@ const (
 	stuckSync = time.Second
 )
 
-func (f *findings) disk(d Disk, manager bool) {
+func (f *findings) disk(d Disk, manager bool, uses string) {
 	todo := "free up disk space: remove unused images and containers (docker system prune) or logs, or use a larger disk"
 	if d.Error != "" {
 		if !strings.Contains(d.Error, "no space left on device") {
 			todo = "make sure that the data directory is mounted, is not read-only, and is on a working disk (check dmesg)"
 		}
-		f.fail(CheckDisk, d.Dir, "the data directory cannot be written: "+oneLine(d.Error), todo)
+		f.fail(CheckDisk, d.Dir, "the data directory cannot be written: "+oneLine(d.Error)+uses, todo)
 		return
 	}
 	text := fmt.Sprintf("%s of %s free", units.BytesSize(float64(d.Free)), units.BytesSize(float64(d.Total)))
 	switch {
 	case d.Free < leastFree:
-		f.fail(CheckDisk, d.Dir, text+": the daemon stops when it cannot write", todo)
+		f.fail(CheckDisk, d.Dir, text+": the daemon stops when it cannot write"+uses, todo)
 	case d.Free < enoughFree:
-		f.warn(CheckDisk, d.Dir, text, todo)
+		f.warn(CheckDisk, d.Dir, text+uses, todo)
 	default:
 		f.ok(CheckDisk, d.Dir, text)
 	}

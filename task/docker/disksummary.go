@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/build"
@@ -24,6 +25,7 @@ type engineDisk struct {
 	volumes    []*volume.Volume
 	cache      []*build.CacheRecord
 	has        map[types.DiskUsageObject]bool
+	age        time.Duration // the age of the oldest measurement
 }
 
 func (u *engineDisk) add(f *types.DiskUsage, kind types.DiskUsageObject) {

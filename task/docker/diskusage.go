@@ -111,9 +111,27 @@ func (p *diskPart) measure(ctx context.Context, done chan struct{}, measure func
 // DiskUsage returns the engine's disk usage. If ctx is canceled before an object type has been measured, the
 // result for that type is missing or outdated. A later call returns the finished measurement.
 func (e *Executor) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
-	c, err := e.engine(ctx)
+	u, err := e.measureEngine(ctx)
 	if err != nil {
 		return api.NodeDisk{}, err
+	}
+	out := api.NodeDisk{Age: u.age}
+	u.summarize(&out)
+	if root, err := e.DataDir(ctx); err == nil {
+		logs := logSizes(root)
+		for _, size := range logs {
+			out.Logs += size
+		}
+		out.Services = u.services(logs)
+	}
+	return out, nil
+}
+
+// measureEngine returns the measurements of all object types that are available when ctx is canceled.
+func (e *Executor) measureEngine(ctx context.Context) (engineDisk, error) {
+	c, err := e.engine(ctx)
+	if err != nil {
+		return engineDisk{}, err
 	}
 	kinds := []types.DiskUsageObject{types.ImageObject, types.ContainerObject, types.VolumeObject, types.BuildCacheObject}
 	if versions.LessThan(c.ClientVersion(), "1.42") {
@@ -127,28 +145,19 @@ func (e *Executor) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
 		})
 	}
 	all.Wait()
-	var out api.NodeDisk
 	var u engineDisk
 	for i, f := range found {
 		if f == nil {
 			err = firstOf(err, errs[i])
 			continue
 		}
-		out.Age = max(out.Age, time.Since(at[i]))
+		u.age = max(u.age, time.Since(at[i]))
 		u.add(f, kinds[i])
 	}
 	if u.has == nil && err != nil {
-		return out, err
+		return u, err
 	}
-	u.summarize(&out)
-	if root, err := e.DataDir(ctx); err == nil {
-		logs := logSizes(root)
-		for _, size := range logs {
-			out.Logs += size
-		}
-		out.Services = u.services(logs)
-	}
-	return out, nil
+	return u, nil
 }
 
 func firstOf(a, b error) error {

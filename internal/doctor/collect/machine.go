@@ -64,6 +64,9 @@ func (m *Machine) Diagnose(ctx context.Context, f doctor.Facts, node *Node) []do
 		f.Member = &facts
 	}
 	parts.Wait()
+	if f.IsShortOfSpace() {
+		f.Uses = diskUses(ctx, &f, node)
+	}
 	return doctor.Diagnose(f)
 }
 

@@ -66,6 +66,8 @@ type Node struct {
 	// no image can be removed even though that file system is too full.
 	FileSystem  func(context.Context) (api.FileSystem, error)
 	ImagesStuck func() string
+	// DiskUses returns what occupies the engine's data directory; see doctor.DiskUses.
+	DiskUses func(ctx context.Context, dir string) (uses map[string]uint64, complete bool)
 
 	// Store holds the replicated cluster state. It is set only on managers.
 	Store *store.Store

@@ -88,6 +88,9 @@ func TestImagesAreRemoved(t *testing.T) {
 		if !strings.Contains(r.Stdout, "containers use 1, services or their last revisions need 1, shoal did not pull 1") {
 			return fmt.Errorf("the doctor does not say why the disk stays full:\n%s", r.Stdout)
 		}
+		if !strings.Contains(r.Stdout, "Largest uses: ") || !strings.Contains(r.Stdout, " images (") {
+			return fmt.Errorf("the doctor does not say what fills the disk:\n%s", r.Stdout)
+		}
 		return nil
 	})
 	if now := ids(t, m, "app"); fmt.Sprint(now) != fmt.Sprint(running) {
