@@ -51,6 +51,7 @@ func TestEndpointRules(t *testing.T) {
 		"POST /shoal/detach":            {rpc.Nodes, rpc.Leader},
 		"POST /shoal/name":              {rpc.Nodes, rpc.Leader},
 		"POST /shoal/targets":           {rpc.Nodes, rpc.Leader},
+		"POST /shoal/missing-stacks":    {rpc.Nodes, rpc.Leader},
 		"POST /shoal/needed-images":     {rpc.Nodes, rpc.Leader},
 		"POST /shoal/audit":             {rpc.Nodes, rpc.Leader},
 		"POST /shoal/images":            {rpc.Nodes, rpc.Leader},

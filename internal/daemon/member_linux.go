@@ -160,13 +160,7 @@ func (a *assembly) addIdentity() {
 // requests for volumes, builds and images.
 func (a *assembly) addRemote() {
 	a.volumes = newVolumeAgent(a.engine, a.peers, a.state.Load, a.log)
-	a.builder = builder.New(builder.Config{
-		Engine:    a.engine,
-		Dir:       filepath.Join(a.cfg.DataDir, "builds"),
-		Disk:      usage.FileSystemOf,
-		CopyImage: a.fetcher.Copy,
-		Log:       a.log,
-	})
+	a.builder = a.newBuilder()
 	a.remote = &remote.Node{
 		Engine:       a.engine,
 		PortOwner:    portOwnerOutsideMesh(a.mesh.ServesIPv6, a.mesh.user, a.mesh.http),
@@ -274,6 +268,7 @@ func (a *assembly) doctorFacts() *collect.Node {
 		Containers:   a.engine.List,
 		HeldBy:       a.remote.HeldBy,
 		FileSystem:   a.disk.measure,
+		DiskUses:     a.engine.DiskUses,
 		ImagesStuck:  a.local.images.Stuck,
 		Session:      a.manager.hasSession,
 		Refused:      a.client.Refused,

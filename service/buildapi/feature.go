@@ -10,5 +10,6 @@ import (
 func Feature() feature.Feature {
 	return feature.Feature{
 		Endpoints: []feature.Handler{feature.Submit(endpoint.PlanBuild, Plan)},
+		NodeCalls: []feature.NodeCall{feature.Answer(MissingStacksCall, missingStacks)},
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -34,6 +35,10 @@ type Engine interface {
 	Build(ctx context.Context, job Job, progress io.Writer) (id string, err error)
 	// Image returns the image that a name refers to, and which of the given image IDs exist.
 	Image(ctx context.Context, name string, ids []string) (api.NodeImage, error)
+	// BuildCache lists the records of the engine's build cache.
+	BuildCache(ctx context.Context) ([]CacheRecord, error)
+	// PruneBuildCache removes cache records in the given order, except those that are in use or have children.
+	PruneBuildCache(ctx context.Context, ids []string) error
 }
 
 // Config configures a Builder.
@@ -44,7 +49,13 @@ type Config struct {
 	Disk func(dir string) (api.FileSystem, error)
 	// CopyImage gets an image from other nodes.
 	CopyImage func(ctx context.Context, image api.ImageCopy) error
-	Log       *zap.Logger
+	// EngineDisk measures the file system that holds the engine's data.
+	EngineDisk func(ctx context.Context) (api.FileSystem, error)
+	// MissingStacks asks the leader which of the given stacks do not exist.
+	MissingStacks func(ctx context.Context, stacks []string) ([]string, error)
+	// Metered reports whether the node is on a metered connection.
+	Metered func() bool
+	Log     *zap.Logger
 }
 
 // Builder runs the builds of a node.
@@ -52,6 +63,8 @@ type Builder struct {
 	engine    Engine
 	copyImage func(ctx context.Context, image api.ImageCopy) error
 	cache     *cache
+	history   *history
+	cleaner   *cleaner
 	slots     chan struct{}
 	tags      tagOwners
 	log       *zap.Logger
@@ -60,19 +73,23 @@ type Builder struct {
 // New returns a Builder.
 func New(cfg Config) *Builder {
 	log := cfg.Log.Named("builder")
+	contexts := newCache(cfg.Dir, cfg.Disk, log)
+	builds := &history{path: filepath.Join(cfg.Dir, historyName), log: log}
 	return &Builder{
 		engine:    cfg.Engine,
 		copyImage: cfg.CopyImage,
-		cache:     newCache(cfg.Dir, cfg.Disk, log),
+		cache:     contexts,
+		history:   builds,
+		cleaner:   &cleaner{cfg: cfg, contexts: contexts, history: builds, log: log},
 		slots:     make(chan struct{}, maxConcurrentBuilds),
 		log:       log,
 	}
 }
 
-// Run periodically removes build contexts that are no longer used, until ctx is canceled.
+// Run periodically removes the build contexts and the build cache that are no longer needed, until ctx is canceled.
 func (b *Builder) Run(ctx context.Context) error {
-	for range notify.NowAndEvery(ctx, time.Hour) {
-		b.cache.trim(0, time.Now())
+	for range notify.NowAndEvery(ctx, cleanInterval) {
+		b.cleaner.clean(ctx, time.Now())
 	}
 	return nil
 }
@@ -135,6 +152,8 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (res
 	case <-ctx.Done():
 		return result, ctx.Err()
 	}
+	finish := b.history.begin(request.Stack, key)
+	defer finish()
 	files, err := b.cache.receive(key, in, out)
 	if err != nil {
 		return result, err

@@ -37,6 +37,7 @@ type rig struct {
 	tag     string            // the image tag of the next build; "" generates a new tag
 	images  map[string]string // the engine's image IDs, keyed by image name
 	options api.BuildOptions
+	records []CacheRecord // the engine's build cache
 }
 
 func newRig(t *testing.T, files map[string]string) *rig {

@@ -113,6 +113,9 @@ func (c *cache) trim(more int64, now time.Time) {
 	var all []kept
 	total := more
 	for _, e := range entries {
+		if !e.IsDir() {
+			continue
+		}
 		k := kept{key: e.Name(), used: c.lastUsed(e.Name())}
 		for _, size := range c.contents(k.key) {
 			k.size += max(size, blockSize)
@@ -120,18 +123,29 @@ func (c *cache) trim(more int64, now time.Time) {
 		all, total = append(all, k), total+k.size
 	}
 	slices.SortFunc(all, func(a, b kept) int { return a.used.Compare(b.used) })
+	limit := c.limit
+	if disk, err := c.disk(c.dir); err == nil {
+		limit = min(limit, diskShare(disk))
+	}
 	for _, k := range all {
-		if total <= c.limit && now.Sub(k.used) < maxAge {
+		if total <= limit && now.Sub(k.used) < maxAge {
 			return
 		}
-		release, _ := c.tryHold(k.key)
-		if release == nil {
-			continue
+		if c.remove(k.key) {
+			total -= k.size
 		}
-		if err := os.RemoveAll(filepath.Join(c.dir, k.key)); err != nil {
-			c.log.Warn("cannot remove the context of a build", zap.Error(err))
-		}
-		release()
-		total -= k.size
 	}
+}
+
+// remove deletes a build context. It returns false if a running build uses the context.
+func (c *cache) remove(key string) bool {
+	release, _ := c.tryHold(key)
+	if release == nil {
+		return false
+	}
+	defer release()
+	if err := os.RemoveAll(filepath.Join(c.dir, key)); err != nil {
+		c.log.Warn("cannot remove the context of a build", zap.Error(err))
+	}
+	return true
 }

@@ -1,0 +1,29 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+
+	"shoal/service/buildapi"
+	"shoal/task/builder"
+	"shoal/task/usage"
+)
+
+// newBuilder returns the component that runs this node's builds and removes their data.
+func (a *assembly) newBuilder() *builder.Builder {
+	return builder.New(builder.Config{
+		Engine:     a.engine,
+		Dir:        filepath.Join(a.cfg.DataDir, "builds"),
+		Disk:       usage.FileSystemOf,
+		EngineDisk: a.disk.measure,
+		CopyImage:  a.fetcher.Copy,
+		MissingStacks: func(ctx context.Context, stacks []string) ([]string, error) {
+			return buildapi.MissingStacksCall.Ask(ctx, a.peers.client.ToLeader, stacks)
+		},
+		Metered: func() bool {
+			s := a.state.Load()
+			return s != nil && s.Node.Metered()
+		},
+		Log: a.log,
+	})
+}
