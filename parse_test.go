@@ -13,9 +13,10 @@ import (
 var otherParsers = regexp.MustCompile(
 	`\b(time\.ParseDuration|strconv\.ParseBool|units\.RAMInBytes|units\.FromHumanSize|\w*time\w*\.GetTimestamp)\b`)
 
-// machineInput lists the files that may use otherParsers, because no user writes the values that they read.
+// machineInput lists the files that may use otherParsers, because shoal's syntax for users does not apply to their values.
 var machineInput = map[string]string{
 	"cluster/lib/parse/parse.go":        "it is the parser",
+	"service/clusterapi/logdriver.go":   "the engine reads the values, so they must have its syntax",
 	"service/compose/encrypted/sops.go": "sops writes the values",
 	"task/builder/buildkit/grpc.go":     "BuildKit's client writes the header",
 	"task/docker/listening.go":          "shoal writes the container's labels",

@@ -191,6 +191,9 @@ func writeCluster(p *format.Page, s swarm.Info, c *swarm.ClusterInfo) {
 	if mark := c.Spec.Labels["shoal.image-gc"]; mark != "" {
 		p.Line("  Image GC: %s", mark)
 	}
+	if d := c.Spec.TaskDefaults.LogDriver; d != nil {
+		p.Line("  Default Log Driver: %s", d.Name)
+	}
 }
 
 // words splits a JSON key into words: DataPlane becomes "Data Plane".

@@ -39,7 +39,7 @@ func caFlags() flags.Set {
 }
 
 func updateFlags() flags.Set {
-	return append(slices.Concat(oidcFlags(), addressFlags(), wireGuardFlags()),
+	return append(slices.Concat(oidcFlags(), addressFlags(), logDriverFlags(), wireGuardFlags()),
 		flags.Text("acme-email", "", "Contact email address for the certificate authority (CA) that issues certificates for automatic HTTPS"),
 		flags.Var("acme-root", "", "pem-file", "Path to the root certificate that verifies the server of a private ACME "+
 			"certificate authority (CA)", command.ReadPEM),
@@ -57,7 +57,7 @@ func updateFlags() flags.Set {
 		flags.Text("http-trusted-proxies", "", "Proxies in front of the built-in reverse proxy that are trusted to report the "+
 			"client's IP address, such as 192.0.2.7,10.0.0.0/8"),
 		flags.Var("image-gc", "", "percentage", "Remove unused images from nodes whose disk usage is above this percentage, such "+
-			"as 80%; off by default", imageGC),
+			"as 80%, or off (85% in new swarms)", imageGC),
 		flags.Var("image-limit", "", "string", "Maximum rate at which each node sends images to other nodes, such as 50MB/s; 0 for no limit", imageLimit),
 		flags.Uint("max-snapshots", "Number of additional Raft snapshots to retain"),
 		downAfterFlag(),
@@ -112,6 +112,9 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 		return err
 	}
 	if err := setAddresses(in.Set, &cluster.Spec); err != nil {
+		return err
+	}
+	if err := setLogDriver(in.Set, &cluster.Spec.TaskDefaults); err != nil {
 		return err
 	}
 	if in.Changed("http-trusted-proxies") {

@@ -115,6 +115,7 @@ func (p *planner) cluster() {
 		func(r *swarm.InitRequest) { r.DataPathPort = has.DataPathPort },
 		func(r *swarm.InitRequest) { r.Spec.Orchestration = has.Spec.Orchestration },
 		func(r *swarm.InitRequest) { r.Spec.Dispatcher = has.Spec.Dispatcher },
+		func(r *swarm.InitRequest) { r.Spec.TaskDefaults = has.Spec.TaskDefaults },
 		func(r *swarm.InitRequest) { r.Spec.CAConfig.NodeCertExpiry = has.Spec.CAConfig.NodeCertExpiry },
 	} {
 		if err := try(change); err != nil {
@@ -126,10 +127,6 @@ func (p *planner) cluster() {
 	}
 	if len(has.Spec.CAConfig.ExternalCAs) > 0 {
 		p.Notes = append(p.Notes, "the external certificate authority will not be used: nodes get certificates from the new cluster's own root CA")
-	}
-	if d := has.Spec.TaskDefaults.LogDriver; d != nil {
-		p.Notes = append(p.Notes, fmt.Sprintf("services without a log driver currently get %s by default; "+
-			"in shoal, they get the default log driver of each node's Docker Engine (daemon.json)", d.Name))
 	}
 }
 

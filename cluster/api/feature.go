@@ -21,6 +21,8 @@ const (
 	// FeatureDataSafety means that the daemon supports data identities for volumes, the volume trash, and the
 	// settings for volumes, backups and alerts that were added after release fffd74c.
 	FeatureDataSafety Feature = "data-safety"
+	// FeatureDefaultLogDriver means that the daemon supports the cluster's default log driver.
+	FeatureDefaultLogDriver Feature = "default-log-driver"
 )
 
 // Features returns the capabilities that every node of this release reports. Daemons of the older release
@@ -34,6 +36,7 @@ func Features() []Feature {
 		FeatureProjectFiles,
 		FeatureProjects,
 		FeatureDownAfter,
+		FeatureDefaultLogDriver,
 		FeatureValueSyntax,
 		FeatureBuildBases,
 	}

@@ -45,6 +45,8 @@ type NodeState struct {
 	ImageGC int `json:",omitempty"`
 	// ImageLimit is how many bytes of image data per second the node may send to other nodes. 0 means no limit.
 	ImageLimit uint64 `json:",omitempty"`
+	// TaskDefaults has the log driver for new containers of services that do not choose one.
+	TaskDefaults swarm.TaskDefaults `json:",omitzero"`
 	// Console is the domain at which the node serves the web console, or "" if there is none.
 	Console string `json:",omitempty"`
 	// Addresses lists the floating IPs that the node holds.

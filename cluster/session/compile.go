@@ -108,6 +108,7 @@ func ownState(v *store.View, nodeID string, now tables) *api.NodeState {
 		s.GossipKeys, s.Trust, s.WireGuardFrom = c.GossipKeys, c.Trust(), c.WireGuardFrom
 		s.TrustedProxies, s.ImageGC, s.ImageLimit, s.Console = c.TrustedProxies(), c.ImageGC(), c.ImageLimit(), c.Console()
 		s.Addresses, s.Underlay = c.HeldAddresses(nodeID), c.Underlay
+		s.TaskDefaults = c.Spec.TaskDefaults
 	}
 	for n := range v.Networks.All() {
 		// Attachable networks are sent to every node, because any standalone container may be connected to

@@ -79,6 +79,8 @@ type leaderFrame struct {
 	Piece      *api.Chunk    `json:",omitempty"`
 	PieceGone  string        `json:",omitempty"`
 	Packed     []byte        `json:",omitempty"` // Packed contains several compressed frames.
+	// TaskDefaults replaces the cluster's defaults for new containers.
+	TaskDefaults *swarm.TaskDefaults `json:",omitempty"`
 	// Resume tells the node that the state described by its digest is still current; see digest.go.
 	Resume  bool     `json:",omitempty"`
 	Commit  *commit  `json:",omitempty"`

@@ -51,6 +51,14 @@ var settings = []setting{
 		apply:   func(f *leaderFrame, s *api.NodeState) { s.ImageLimit = *f.ImageLimit },
 	},
 	{
+		changed: func(old, next *api.NodeState) bool {
+			return !reflect.DeepEqual(old.TaskDefaults.LogDriver, next.TaskDefaults.LogDriver)
+		},
+		frame: func(s *api.NodeState) leaderFrame { return leaderFrame{TaskDefaults: &s.TaskDefaults} },
+		in:    func(f *leaderFrame) bool { return f.TaskDefaults != nil },
+		apply: func(f *leaderFrame, s *api.NodeState) { s.TaskDefaults = *f.TaskDefaults },
+	},
+	{
 		changed: func(old, next *api.NodeState) bool { return old.Console != next.Console },
 		frame:   func(s *api.NodeState) leaderFrame { return leaderFrame{Console: &s.Console} },
 		in:      func(f *leaderFrame) bool { return f.Console != nil },

@@ -26,6 +26,10 @@ const (
 	maxSubnetSize = 29
 )
 
+// defaultImageGC is the disk usage above which the nodes of a new cluster remove unused images. It is stored as a
+// label, so that upgraded and restored clusters keep their own setting.
+const defaultImageGC = "85%"
+
 // BootstrapConfig describes a new cluster. It holds the init request that the first node received, and
 // information about that node.
 type BootstrapConfig struct {
@@ -143,7 +147,7 @@ func (f BootstrapConfig) features() []api.Feature {
 // Swarm's defaults.
 func bootstrapSpec(req swarm.InitRequest) (swarm.Spec, error) {
 	s := swarm.Spec{
-		Annotations:   swarm.Annotations{Name: clusterName, Labels: map[string]string{}},
+		Annotations:   swarm.Annotations{Name: clusterName, Labels: map[string]string{api.ImageGCLabel: defaultImageGC}},
 		Orchestration: swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(5))},
 		Raft: swarm.RaftConfig{
 			SnapshotInterval:           defaultSnapshotInterval,
@@ -158,7 +162,8 @@ func bootstrapSpec(req swarm.InitRequest) (swarm.Spec, error) {
 	mergeSpec(&s, req)
 	// The signing certificate and key are kept in BootstrapConfig.RootCA instead of the spec.
 	s.CAConfig.SigningCACert, s.CAConfig.SigningCAKey = "", ""
-	return s, validateCluster(&s)
+	err := validateCluster(&s)
+	return s, err
 }
 
 // mergeSpec copies into s the fields that an init request sets.

@@ -27,6 +27,9 @@ func TestBootstrapDefaults(t *testing.T) {
 	if c := f.Cluster; c.SubnetSize != 24 || len(c.DefaultAddrPool) != 1 || c.DefaultAddrPool[0] != "10.0.0.0/8" || c.DataPathPort != 4789 {
 		t.Errorf("cluster: %+v", c)
 	}
+	if got := f.Cluster.ImageGC(); got != 85 {
+		t.Errorf("unused images are removed above %d %%, want 85", got)
+	}
 	n := f.Ingress
 	if n.Spec.Name != "ingress" || !n.Spec.Ingress || n.Spec.Attachable || n.VNI != 4096 || len(n.Subnets) != 1 ||
 		n.Subnets[0].Prefix.String() != "10.0.0.0/24" || n.Subnets[0].Gateway.String() != "10.0.0.1" {
@@ -90,7 +93,7 @@ func TestBootstrapRequest(t *testing.T) {
 		{"availability", func(r *swarm.InitRequest) { r.Availability = "off" }, errdefs.IsInvalidArgument, `invalid Availability: "off"`},
 		{"certificates", func(r *swarm.InitRequest) { r.Spec.CAConfig.NodeCertExpiry = time.Minute }, errdefs.IsInvalidArgument, "minimum certificate expiry time is: 1h0m0s: --cert-expiry 1m0s is shorter"},
 		{"external CA", func(r *swarm.InitRequest) { r.Spec.CAConfig.ExternalCAs = []*swarm.ExternalCA{nil} }, errdefs.IsNotImplemented, "external certificate authorities"},
-		{"log driver", func(r *swarm.InitRequest) { r.Spec.TaskDefaults.LogDriver = &swarm.Driver{} }, errdefs.IsNotImplemented, "default log driver"},
+		{"log driver", func(r *swarm.InitRequest) { r.Spec.TaskDefaults.LogDriver = &swarm.Driver{Name: "a b"} }, errdefs.IsInvalidArgument, "default log driver"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var req swarm.InitRequest

@@ -54,6 +54,9 @@ func Swarm(c *control.Control) (swarm.Swarm, error) {
 	if !c.Grant().May(access.Update, access.Cluster, "") {
 		tokens = swarm.JoinTokens{} // Hide the join tokens, because anyone with a join token can add a node that receives secrets.
 		spec.Labels = audit.WithoutPassword(spec.Labels)
+		if d := spec.TaskDefaults.LogDriver; d != nil {
+			spec.TaskDefaults.LogDriver = &swarm.Driver{Name: d.Name} // Options such as splunk-token are credentials.
+		}
 	}
 	return swarm.Swarm{
 		ClusterInfo: swarm.ClusterInfo{
@@ -108,6 +111,9 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 			return err
 		}
 		if err := checkDownAfter(&tx.View, &cl.Spec, &spec); err != nil {
+			return err
+		}
+		if err := checkLogDriver(&tx.View, cl.Spec.TaskDefaults.LogDriver, spec.TaskDefaults.LogDriver); err != nil {
 			return err
 		}
 		if err := control.ValuesKnown(&tx.View, api.NewerClusterValues(spec.Labels), cl.Spec.Labels); err != nil {
@@ -183,8 +189,9 @@ func validateCluster(s *swarm.Spec) error {
 		return control.Invalid("the raft tick settings cannot be changed in shoal: they must be ElectionTick %d, HeartbeatTick %d", electionTick, heartbeatTick)
 	case len(certs.ExternalCAs) > 0:
 		return control.Unsupported("external certificate authorities are")
-	case s.TaskDefaults.LogDriver != nil:
-		return control.Unsupported("a default log driver is")
+	}
+	if err := normalizeLogDriver(&s.TaskDefaults); err != nil {
+		return err
 	}
 	if l := s.Orchestration.TaskHistoryRetentionLimit; l != nil && *l > api.MaxHistory {
 		return control.Invalid("task-history-limit %d is too high: at most %d tasks are kept; a negative value also keeps that maximum", *l, api.MaxHistory)

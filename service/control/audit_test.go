@@ -87,7 +87,7 @@ func TestAudit(t *testing.T) {
 			return cluster(swarm.UpdateFlags{}, func(s *swarm.Spec) {
 				s.Labels = map[string]string{control.AllowPrivileged: "true", audit.LabelTo: "https://u:geheim@logs"}
 			})
-		}, "ci: update swarm default: label shoal.allow-privileged: true, +label shoal.audit.to"},
+		}, "ci: update swarm default: label shoal.allow-privileged: true, +label shoal.audit.to, -label shoal.image-gc"},
 		{func() error {
 			_, err := fileapi.CreateSecret(ctx, c, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "db"}, Data: []byte("geheim")})
 			return err

@@ -80,6 +80,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 		if l := api.UnknownLabel(c.Spec.Labels, features); l != nil {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("the swarm has a label %s, which %s", l.Label, remedy))
 		}
+		if !slices.Contains(features, api.FeatureDefaultLogDriver) && c.Spec.TaskDefaults.LogDriver != nil {
+			return errdefs.ErrFailedPrecondition.WithMessage("the swarm has the setting --log-driver, which " + remedy)
+		}
 		if !slices.Contains(features, api.FeatureRoutedAddresses) && slices.ContainsFunc(c.FloatingAddresses(), api.FloatingAddress.NeedsRoutedAddresses) {
 			return errdefs.ErrFailedPrecondition.WithMessage("the swarm has a floating IP that is a single address or has site=any, a feature which " + remedy)
 		}

@@ -68,6 +68,11 @@ func HasRuntime(n *api.Node, name string) bool {
 	return pluginNames{{api.RuntimePlugin, name}}.missing(&node{Node: n}) < 0
 }
 
+// HasLogDriver reports whether a node's engine has a log driver, according to what the engine reports.
+func HasLogDriver(n *api.Node, name string) bool {
+	return name == "none" || pluginNames{{"Log", name}}.missing(&node{Node: n}) < 0
+}
+
 // missing returns the index of the first plugin that a node does not have, or -1. If an engine lists no
 // plugins of a type at all, its plugins of that type are unknown and assumed to be present. Runtimes are an
 // exception, because they are listed only if the engine has more than the default runtime.

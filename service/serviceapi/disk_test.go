@@ -76,3 +76,19 @@ func TestNeededImages(t *testing.T) {
 		t.Errorf("needed are %v", got)
 	}
 }
+
+// TestIdleServicesNeedTheirImages checks that image garbage collection keeps the images of services without tasks.
+func TestIdleServicesNeedTheirImages(t *testing.T) {
+	w := controltest.New(t)
+	w.Create(controltest.Spec("asleep", controltest.Image("asleep:v1"), func(s *swarm.ServiceSpec) {
+		s.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(0))}}
+	}))
+	w.Create(controltest.Spec("nightly", controltest.Image("nightly:v1"), func(s *swarm.ServiceSpec) {
+		s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+		s.Labels = map[string]string{"shoal.schedule": "@daily"}
+	}))
+	got := admission.NeededImages(w.Control, []api.LocalImage{{ID: "1", Tags: []string{"asleep:v1"}}, {ID: "2", Tags: []string{"nightly:v1"}}})
+	if !slices.Equal(got, []string{"1", "2"}) {
+		t.Errorf("the needed images are %v, want both", got)
+	}
+}

@@ -46,6 +46,7 @@ func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container
 	e.files.sweep(withFiles, has)
 	e.resolvers.sweep(withResolver, has)
 	e.collectProjectFiles(found)
+	e.sweepLogProbes(ctx, found)
 	return cs, nil
 }
 
@@ -157,7 +158,14 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 		return "", "", err
 	}
 	defer created()
-	made, err := c.ContainerCreate(ctx, cc.config, withLegacyMounts(cc.host, c.ClientVersion()), endpoints(atCreate), nil, cc.name)
+	made, err := e.createWithLogs(ctx, cc.host.LogConfig, s.TaskDefaults.LogDriver, func(logs container.LogConfig) (container.CreateResponse, error) {
+		logs, err := e.rotated(ctx, c, cc.config, logs)
+		if err != nil {
+			return container.CreateResponse{}, err
+		}
+		cc.host.LogConfig = logs
+		return c.ContainerCreate(ctx, cc.config, withLegacyMounts(cc.host, c.ClientVersion()), endpoints(atCreate), nil, cc.name)
+	})
 	id, known := made.ID, false
 	warnings = slices.Concat(warnings, made.Warnings, hidden)
 	if errdefs.IsConflict(err) {

@@ -114,6 +114,8 @@ type Executor struct {
 	// system info has been read.
 	hostFiles atomic.Pointer[fileHost]
 
+	logDefaults logDefaults
+
 	// networks serializes changes to the engine's networks, because looking up a network and creating it are
 	// two separate API calls.
 	networks sync.Mutex
@@ -193,6 +195,7 @@ func (e *Executor) connect(ctx context.Context) (*client.Client, error) {
 	}
 	e.api, e.origins = ping.APIVersion, origins
 	e.hostFiles.Store(nil)
+	e.logDefaults.known.Store(nil)
 	if e.client != nil && e.client.ClientVersion() == c.ClientVersion() {
 		_ = c.Close()
 		return e.client, nil

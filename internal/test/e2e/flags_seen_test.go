@@ -200,6 +200,9 @@ func (s seen) comparableBox() any {
 	if policy, _ := host["RestartPolicy"].(map[string]any); policy["Name"] == "no" || policy["Name"] == "" {
 		delete(host, "RestartPolicy")
 	}
+	if fmt.Sprint(host["LogConfig"]) == "map[Config:map[max-file:3 max-size:20m] Type:json-file]" { // Docker Swarm has no default log rotation.
+		host["LogConfig"] = map[string]any{"Type": "json-file", "Config": map[string]any{}}
+	}
 	if mounts, ok := host["Mounts"].([]any); ok {
 		host["Mounts"] = withoutPruneGuard(mounts)
 	}

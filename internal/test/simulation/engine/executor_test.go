@@ -129,7 +129,8 @@ func TestExecutorRunsATask(t *testing.T) {
 	_, err = x.DiskUsage(ctx)
 	h.must(err)
 
-	want := []Kind{VolumeCreated, Created, Started, Serving, StopRequested, Exited, Removed, VolumeRemoved}
+	// The first container only shows the default log options of the engine.
+	want := []Kind{Created, Removed, VolumeCreated, Created, Started, Serving, StopRequested, Exited, Removed, VolumeRemoved}
 	var got []Kind
 	for _, event := range h.observed(append(want, Unsupported)...) {
 		got = append(got, event.Kind)

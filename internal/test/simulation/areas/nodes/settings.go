@@ -36,6 +36,7 @@ func settings() []setting {
 		{"node-down-after", []string{"3s", "10s"}, label("node-down-after")},
 		{"backup-every", []string{"25h0m0s"}, label("backup-every")},
 		{"image-gc", []string{"80%"}, label("image-gc")},
+		{"log-driver", []string{"json-file", "local"}, func(s *swarm.Spec) any { return valueOf(s.TaskDefaults.LogDriver).Name }},
 	}
 }
 

@@ -2,7 +2,7 @@
 seed 1
 cluster managers=1 workers=0
 service-create name=web1 image=web:1
-cluster-update node-down-after=3s
+cluster-update node-down-after=3s log-driver=json-file
 node-add role=worker token=revoked
 node-promote host=worker
 autolock set=on

@@ -1,0 +1,54 @@
+package clusterapi_test
+
+import (
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
+)
+
+func TestDefaultLogDriver(t *testing.T) {
+	w := controltest.New(t)
+	w.Upgraded("node1", true)
+	worker := &api.Node{Meta: api.Meta{ID: "worker"}}
+	worker.Description.Engine.Plugins = []swarm.PluginDescription{{Type: "Log", Name: "splunk"}}
+	w.Put(worker)
+	set := func(name, key, value string) error {
+		cl := w.View().Cluster()
+		spec := cl.Spec
+		spec.TaskDefaults.LogDriver = &swarm.Driver{Name: name, Options: map[string]string{key: value}}
+		return clusterapi.Update(t.Context(), w.Control, cl.Version, spec, swarm.UpdateFlags{})
+	}
+	controltest.WantError(t, set("splunk", "tag", "x"), errdefs.IsFailedPrecondition, "upgrade that node first")
+	w.Upgraded("worker", true)
+	controltest.WantError(t, set("splonk", "tag", "x"), errdefs.IsInvalidArgument, "has no such driver")
+	controltest.WantError(t, set("json-file", "max-size", "big"), errdefs.IsInvalidArgument, "max-size=big")
+	controltest.WantError(t, set("json-file", "maxsize", "1m"), errdefs.IsInvalidArgument, "no such option")
+	controltest.WantError(t, set("local", "max-file", "1"), errdefs.IsInvalidArgument, "cannot compress a single file")
+	if err := set("splunk", "splunk-token", "hunter2"); err != nil {
+		t.Fatal(err)
+	}
+	controltest.WantError(t, control.LabelsKnownTo(w.View(), []api.Feature{api.FeatureLabels}, "it does not know"), errdefs.IsFailedPrecondition, "--log-driver")
+
+	for caller, options := range map[*control.Control]int{w.Control: 1, w.WithToken(api.TokenRequest{Name: "ann", Role: "view"}): 0} {
+		seen, err := clusterapi.Swarm(caller)
+		if d := seen.Spec.TaskDefaults.LogDriver; err != nil || d.Name != "splunk" || len(d.Options) != options {
+			t.Errorf("got %v, %v; want splunk with %d options", d, err, options)
+		}
+	}
+}
+
+func TestRecoveryLeavesImageGCOff(t *testing.T) {
+	w := controltest.New(t)
+	cl := api.Clone(w.View().Cluster())
+	cl.Spec.Labels = nil
+	w.Put(cl)
+	if err := clusterapi.Merge(t.Context(), w.Control, swarm.InitRequest{}); err != nil || w.View().Cluster().ImageGC() != 0 {
+		t.Errorf("labels %v, error %v", w.View().Cluster().Spec.Labels, err)
+	}
+}

@@ -1,0 +1,115 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/client"
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+)
+
+// jsonFile is the engine's default log driver, and the only built-in driver whose files grow without a limit.
+const jsonFile = "json-file"
+
+// The default log rotation keeps at most 60 MB for each container.
+const (
+	defaultLogSize  = "20m"
+	defaultLogFiles = "3"
+)
+
+// labelLogProbe marks a container that exists only to show the engine's default log options.
+const labelLogProbe = "com.shoal.log-probe"
+
+// logDefaults caches the engine's default log settings until the next connection. The zero value is ready to use.
+type logDefaults struct {
+	known atomic.Pointer[container.LogConfig]
+	// probing is held while a probe container exists.
+	probing sync.Mutex
+}
+
+// rotated returns the log settings for a task's container, with rotation if its log would grow without a limit.
+func (e *Executor) rotated(ctx context.Context, c client.ContainerAPIClient, task *container.Config, logs container.LogConfig) (container.LogConfig, error) {
+	if logs.Type != "" && logs.Type != jsonFile || logs.Config["max-size"] != "" {
+		return logs, nil
+	}
+	defaults, err := e.engineLogDefaults(ctx, c, task)
+	switch {
+	case err == nil:
+		return withRotation(logs, defaults), nil
+	case errdefs.IsUnavailable(err) || ctx.Err() != nil:
+		return logs, err
+	}
+	e.log.Info("cannot read the engine's log options; a container gets no log rotation", zap.Error(err))
+	return logs, nil
+}
+
+// withRotation adds the limits that neither the requested settings nor the engine's defaults have.
+func withRotation(logs, defaults container.LogConfig) container.LogConfig {
+	var inherited map[string]string
+	if defaults.Type == jsonFile {
+		inherited = defaults.Config
+	}
+	if cmp.Or(logs.Type, defaults.Type) != jsonFile || cmp.Or(logs.Config["max-size"], inherited["max-size"]) != "" {
+		return logs
+	}
+	options := map[string]string{}
+	maps.Copy(options, logs.Config)
+	options["max-size"] = defaultLogSize
+	options["max-file"] = cmp.Or(options["max-file"], inherited["max-file"], defaultLogFiles)
+	return container.LogConfig{Type: jsonFile, Config: options}
+}
+
+// engineLogDefaults returns the engine's default log driver and its options (log-opts in daemon.json). The API shows
+// these options only in a container that has inherited them. So this creates a container from a task's image, and
+// removes it without starting it.
+func (e *Executor) engineLogDefaults(ctx context.Context, c client.ContainerAPIClient, task *container.Config) (container.LogConfig, error) {
+	e.logDefaults.probing.Lock()
+	defer e.logDefaults.probing.Unlock()
+	if known := e.logDefaults.known.Load(); known != nil {
+		return *known, nil
+	}
+	probe := &container.Config{
+		Image:  task.Image,
+		Cmd:    []string{"never-started"},
+		Labels: map[string]string{labelCluster: task.Labels[labelCluster], labelLogProbe: "true"},
+	}
+	made, err := c.ContainerCreate(ctx, probe, &container.HostConfig{NetworkMode: "none"}, nil, nil, "shoal-log-probe-"+api.NewID())
+	if err != nil {
+		return container.LogConfig{}, translateError(err)
+	}
+	defer removeLogProbe(ctx, c, made.ID)
+	in, err := c.ContainerInspect(ctx, made.ID)
+	if err != nil || in.ContainerJSONBase == nil || in.HostConfig == nil {
+		return container.LogConfig{}, translateError(err)
+	}
+	e.logDefaults.known.Store(&in.HostConfig.LogConfig)
+	return in.HostConfig.LogConfig, nil
+}
+
+func removeLogProbe(ctx context.Context, c client.ContainerAPIClient, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	_ = c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true}) // After an error, sweepLogProbes tries again.
+}
+
+// sweepLogProbes removes the probe containers that a crash of the daemon or the engine has left.
+func (e *Executor) sweepLogProbes(ctx context.Context, listed []container.Summary) {
+	for _, found := range listed {
+		// A task's container could inherit the label from its image.
+		isProbe := found.Labels[labelLogProbe] != "" && found.Labels[labelTaskID] == ""
+		if !isProbe || !e.logDefaults.probing.TryLock() {
+			continue
+		}
+		if c, err := e.engine(ctx); err == nil {
+			removeLogProbe(ctx, c, found.ID)
+		}
+		e.logDefaults.probing.Unlock()
+	}
+}
