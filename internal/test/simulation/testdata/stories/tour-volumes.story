@@ -12,9 +12,9 @@ volume-backup volume=data1
 volume-backup volume=data1
 backup-rm volume=data1
 volume-restore volume=data1 force=true
-+2s volume-undelete volume=data1 to=data1-old
-volume-restore volume=data1 force=true
 +2s trash-rm volume=data1
+volume-restore volume=data1 force=true
++2s volume-undelete volume=data1 to=data1-old
 volume-move volume=data1 cancel=0s limit=100kB/s
 +5s volume-move volume=data1
 +12s volume-failover volume=data1 force=true
