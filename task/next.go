@@ -66,7 +66,7 @@ type status struct {
 }
 
 func statusOf(t *api.Task) status {
-	return status{TaskStatus: t.Status, Reason: t.Reason, Unhealthy: t.Unhealthy, Exposed: t.Exposed, Listening: t.Listening}
+	return status{TaskStatus: t.Status, Reason: t.Reason.WithoutLastLines(), Unhealthy: t.Unhealthy, Exposed: t.Exposed, Listening: t.Listening}
 }
 
 // situation holds all inputs that determine the next step of a task.

@@ -37,6 +37,7 @@ func Features() []Feature {
 		FeatureProjects,
 		FeatureDownAfter,
 		FeatureDefaultLogDriver,
+		FeatureLogStore,
 		FeatureValueSyntax,
 		FeatureBuildBases,
 	}

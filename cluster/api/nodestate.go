@@ -52,6 +52,7 @@ type NodeState struct {
 	// Addresses lists the floating IPs that the node holds.
 	Addresses []netip.Prefix `json:",omitempty"`
 	Underlay  Underlay       `json:",omitzero"`
+	LogLimits LogLimits      `json:",omitzero"`
 }
 
 func (s *NodeState) Network(id string) (*Network, bool) {
@@ -90,6 +91,8 @@ type TaskReport struct {
 	Exposed   uint16 `json:",omitempty"` // Exposed is the only TCP port that the task's image exposes; see Task.
 	// Listening is the result of the node's check of whether the task's ports accept connections.
 	Listening *Listening `json:",omitempty"`
+	// LastLines is the end of the output of a task that has failed.
+	LastLines []LogLine `json:",omitempty"`
 }
 
 // LogOptions select a part of a task's output.
@@ -100,6 +103,8 @@ type LogOptions struct {
 	Details        bool
 	Since, Until   string // in the engine's format: Unix time, RFC 3339 or a duration
 	Tail           string // "all" or a number
+	// Grep is a regular expression that lines must match. Nodes of release fffd74c ignore it.
+	Grep string `json:",omitempty"`
 }
 
 // SlotName returns a task's name without its ID: web.1, or web.<node id> for tasks that are tied to nodes. As

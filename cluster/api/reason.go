@@ -32,6 +32,8 @@ type Reason struct {
 	OldTaskKept bool `json:",omitempty"`
 	// Warnings lists the warnings about a node, such as WarningFlapping.
 	Warnings []string `json:",omitempty"`
+	// LastLines is the end of a failed task's output. Clients get these lines only from the endpoints for logs.
+	LastLines []LogLine `json:",omitempty"`
 }
 
 // ReasonCode is a machine-readable code for why a task, update or node has its status. The values are stored
@@ -132,7 +134,7 @@ func NodeStatusReason(s swarm.NodeStatus, given *Reason) Reason {
 }
 
 // StatusReason returns the reason for the error in the task's status.
-func (t *Task) StatusReason() Reason { return TaskStatusReason(t.Status, t.Reason) }
+func (t *Task) StatusReason() Reason { return TaskStatusReason(t.Status, t.Reason.WithoutLastLines()) }
 
 // StatusReason returns the reason for the status of the service's update.
 func (s *Service) StatusReason() Reason { return UpdateStatusReason(s.UpdateStatus, s.UpdateReason) }

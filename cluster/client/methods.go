@@ -160,6 +160,16 @@ func (c *Client) FloatingIPs(ctx context.Context) ([]api.AddressStatus, error) {
 	return Call(ctx, c, endpoint.FloatingIPs, "", endpoint.None{}, endpoint.None{})
 }
 
+// Logs streams the logs of stacks, services and tasks, merged by time, as one JSON object per line.
+func (c *Client) Logs(ctx context.Context, params endpoint.LogsParams) (*http.Response, error) {
+	return Open(ctx, c, endpoint.Logs, "", params, nil)
+}
+
+// NodeLogs reads the log store of one node for a manager that is not the leader.
+func (c *Client) NodeLogs(ctx context.Context, id string, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.NodeLogs, id, endpoint.None{}, body)
+}
+
 // Metrics returns the metrics of this node in the Prometheus text format.
 func (c *Client) Metrics(ctx context.Context) (*http.Response, error) {
 	return Open(ctx, c, endpoint.Metrics, "", endpoint.None{}, nil)

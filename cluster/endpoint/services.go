@@ -215,6 +215,8 @@ type TaskOutputParams struct {
 	Timestamps bool `query:"timestamps"`
 	// Details adds the attributes of the log driver to each line.
 	Details bool `query:"details"`
+	// Grep is a regular expression that lines must match.
+	Grep string `query:"grep"`
 	// Tail is the number of lines to return from the end, or "all".
 	Tail string `query:"tail"`
 	// Since is a timestamp, or a duration before now.

@@ -77,6 +77,12 @@ var settings = []setting{
 		apply:   func(f *leaderFrame, s *api.NodeState) { s.Underlay = *f.Underlay },
 	},
 	{
+		changed: func(old, next *api.NodeState) bool { return old.LogLimits != next.LogLimits },
+		frame:   func(s *api.NodeState) leaderFrame { return leaderFrame{LogLimits: &s.LogLimits} },
+		in:      func(f *leaderFrame) bool { return f.LogLimits != nil },
+		apply:   func(f *leaderFrame, s *api.NodeState) { s.LogLimits = *f.LogLimits },
+	},
+	{
 		changed: func(old, next *api.NodeState) bool {
 			return next.Trust != nil && !reflect.DeepEqual(old.Trust, next.Trust)
 		},

@@ -147,6 +147,7 @@ func withStatus(tx *store.Tx, r *report) *api.Task {
 		return n
 	}
 	n.SetStatus(r.Status, r.Reason)
+	keepLastLines(&tx.View, n, r.LastLines)
 	n.Unhealthy, n.Exposed, n.Listening = r.Unhealthy, r.Exposed, r.Listening
 	return n
 }

@@ -29,6 +29,7 @@ var kinds = []Kind{
 		oneKey(ByService, func(t *api.Task) string { return t.ServiceID }),
 		oneKey(ByNode, func(t *api.Task) string { return t.NodeID }),
 		Index[*api.Task]{Name: ByNetwork, Keys: taskNetworks},
+		oneKey(ByLastLines, lastLinesKey),
 	),
 	newKind(api.KindNetwork, func(v *View) *Table[*api.Network] { return &v.Networks },
 		uniqueKey(ByName, func(n *api.Network) string { return n.Spec.Name }),
@@ -163,6 +164,16 @@ func currentFileName(f *api.File) string {
 
 func ingressKey(n *api.Network) string {
 	if n.Spec.Ingress {
+		return "true"
+	}
+	return ""
+}
+
+// ByLastLines is the index of the tasks that have last lines. Its only key is "true".
+const ByLastLines = "last-lines"
+
+func lastLinesKey(t *api.Task) string {
+	if len(t.LastLines()) > 0 {
 		return "true"
 	}
 	return ""

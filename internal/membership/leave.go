@@ -79,7 +79,10 @@ func (l *nodeLoop) stopAndClean() error {
 // reverse proxy's directory, which the daemon has open. The identity file is removed first, so that the node
 // is in no cluster if the daemon crashes partway through.
 func (l *nodeLoop) wipe() error {
-	for _, name := range []string{identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets"} {
+	names := []string{
+		identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", "logs", nodenet.Dir, "router/access", "router/tickets",
+	}
+	for _, name := range names {
 		if err := os.RemoveAll(filepath.Join(l.dir, name)); err != nil {
 			return fmt.Errorf("remove the node's data: %w", err)
 		}

@@ -116,6 +116,9 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 		if err := checkLogDriver(&tx.View, cl.Spec.TaskDefaults.LogDriver, spec.TaskDefaults.LogDriver); err != nil {
 			return err
 		}
+		if err := checkLogLimits(&tx.View, &cl.Spec, &spec); err != nil {
+			return err
+		}
 		if err := control.ValuesKnown(&tx.View, api.NewerClusterValues(spec.Labels), cl.Spec.Labels); err != nil {
 			return err
 		}

@@ -90,6 +90,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	if !slices.Contains(features, api.FeatureDownAfter) && v.Cluster().DownAfter() > 0 {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has the setting --node-down-after, which " + remedy)
 	}
+	if !slices.Contains(features, api.FeatureLogStore) && v.Cluster().LogLimits() != (api.LogLimits{}) {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has the setting --logs-keep, --logs-size or --logs-disk, which " + remedy)
+	}
 	if !slices.Contains(features, api.FeatureVolumes) && hasHomes(v) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has volumes with a home node, a feature which " + remedy)
 	}

@@ -47,7 +47,7 @@ func ClusterSettingLabels() []string {
 		api.AddressesLabel,
 		api.VolumeHomesLabel,
 	}
-	return slices.Concat(general, audit.Labels(), []string{api.DownAfterLabel})
+	return slices.Concat(general, audit.Labels(), api.LogLimitLabels(), []string{api.DownAfterLabel})
 }
 
 // ValidateClusterLabels rejects unknown settings of the cluster.
@@ -89,6 +89,9 @@ func ValidateClusterLabels(labels map[string]string) error {
 	}
 	if _, err := api.ParseBandwidth(labels[api.ImageLimitLabel]); err != nil {
 		return Invalid("label %s: %v", api.ImageLimitLabel, err)
+	}
+	if _, err := api.ParseLogLimits(labels); err != nil {
+		return Invalid("%v", err)
 	}
 	if _, err := api.ParseDownAfter(labels[api.DownAfterLabel]); err != nil {
 		return Invalid("label %s (--node-down-after): %v", api.DownAfterLabel, err)

@@ -108,7 +108,7 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 
 // dockerTaskWithReason converts a task to Docker's API type, and adds the reason for the task's status.
 func dockerTaskWithReason(v *store.View, t *api.Task) api.TaskWithReason {
-	out := api.TaskWithReason{Task: dockerTask(v, t), Reason: t.Reason}
+	out := api.TaskWithReason{Task: dockerTask(v, t), Reason: t.Reason.WithoutLastLines()}
 	if v.StaysOnDownNode(t) {
 		out.Reason = &api.Reason{Code: api.ReasonStaysOnNode}
 	}

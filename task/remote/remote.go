@@ -55,6 +55,8 @@ type Node struct {
 	Volumes    Volumes
 	Builder    Builder
 	Images     ImageCopier
+	// StoredLogs answers a query of the node's log store.
+	StoredLogs func(context.Context, api.LogQuery, io.Writer) error
 	// Canary counts the HTTP requests that this node has routed to a canary.
 	Canary func(context.Context, api.CanaryQuestion) (api.CanaryMetrics, error)
 	// RouteTraffic counts the recent responses of this node's reverse proxy.
@@ -70,6 +72,7 @@ type Node struct {
 func (n *Node) Methods() map[string]session.Method {
 	return session.ByName(
 		logsCall.Handle(n.logs),
+		storedLogsCall.Handle(n.StoredLogs),
 		portsCall.Handle(n.portOwners),
 		imageCall.Handle(n.image),
 		usageCall.Handle(n.usage),
@@ -108,7 +111,7 @@ func Logs(ctx context.Context, s *session.Server, nodeID, taskID string, opts ap
 
 // logs writes a task's logs in the format in which the engine returns them.
 func (n *Node) logs(ctx context.Context, a logsArgs, w io.Writer) error {
-	logs, _, err := n.Engine.Logs(ctx, a.TaskID, a.Options)
+	logs, tty, err := n.Engine.Logs(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err
 	}
@@ -117,8 +120,7 @@ func (n *Node) logs(ctx context.Context, a logsArgs, w io.Writer) error {
 	if _, err := w.Write(nil); err != nil {
 		return err
 	}
-	_, err = io.Copy(w, logs)
-	return err
+	return copyMatching(w, logs, tty, a.Options)
 }
 
 type imageArgs struct {

@@ -101,7 +101,7 @@ func TestSelect(t *testing.T) {
 // routing mesh or DNS need it.
 func TestFieldsAreDecided(t *testing.T) {
 	kept := []string{"ClusterID", "DataPathPort", "AddrPools", "Underlay", "Node", "Tasks", "Networks", "Endpoints", "Remotes", "Peers", "Files", "Pieces", "TrustedProxies", "Console", "TaskDefaults"}
-	dropped := []string{"Index", "GossipKeys", "Trust", "WireGuardFrom", "ImageGC", "ImageLimit", "Addresses"}
+	dropped := []string{"Index", "GossipKeys", "Trust", "WireGuardFrom", "ImageGC", "ImageLimit", "LogLimits", "Addresses"}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[api.NodeState]()) {
 		if !slices.Contains(kept, f.Name) && !slices.Contains(dropped, f.Name) {
 			t.Errorf("is NodeState.%s kept after a reboot? Change Select, and list it here", f.Name)
