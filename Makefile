@@ -98,6 +98,8 @@ bench: build ## measure against Docker and Docker Swarm (as root)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench GitPush -benchtime $(ROUNDS)x ./internal/test/e2e
+	$(GO) test -run '^$$' -bench Search -benchtime 3x ./task/logstore
+	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench KeepLogs -benchtime 1x ./internal/test/e2e
 	$(GO) test -run '^$$' -bench Meter -benchtime 60x ./network/netkit/meshtest
 
 NODES     ?= 100,200,400,800

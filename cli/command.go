@@ -35,6 +35,7 @@ func (s *invocation) commands() *cli.Command {
 			s.commandGroup("swarm", "Manage Swarm", swarm.Commands()),
 			s.commandGroup("node", "Manage Swarm nodes", node.Commands()),
 			s.commandGroup("service", "Manage Swarm services", service.Commands()),
+			s.newCommand("shoal", service.LogsCommand()),
 			s.newCommand("shoal", service.ExecCommand()),
 			s.newCommand("shoal", service.RunCommand()),
 			s.commandGroup("secret", "Manage Swarm secrets", file.SecretCommands()),

@@ -39,7 +39,7 @@ func caFlags() flags.Set {
 }
 
 func updateFlags() flags.Set {
-	return append(slices.Concat(oidcFlags(), addressFlags(), logDriverFlags(), wireGuardFlags()),
+	return append(slices.Concat(oidcFlags(), addressFlags(), logDriverFlags(), logLimitFlags(), wireGuardFlags()),
 		flags.Text("acme-email", "", "Contact email address for the certificate authority (CA) that issues certificates for automatic HTTPS"),
 		flags.Var("acme-root", "", "pem-file", "Path to the root certificate that verifies the server of a private ACME "+
 			"certificate authority (CA)", command.ReadPEM),
@@ -108,6 +108,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 			setLabel(&cluster.Spec, "shoal."+strings.Replace(flag, "-", ".", 1), in.Text(flag))
 		}
 	}
+	setLogLimits(in.Set, &cluster.Spec)
 	if err := setIssuers(in.Set, &cluster.Spec); err != nil {
 		return err
 	}

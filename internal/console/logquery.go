@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/containerd/errdefs"
@@ -98,6 +99,21 @@ func (q logQuery) Live() bool { return q.Until.IsZero() }
 
 // Filtered reports whether the query filters log lines by text, level or stream.
 func (q logQuery) Filtered() bool { return q.search != nil || q.least > debugLevel || q.Stream != "" }
+
+// nodeFilter returns a pattern with which the nodes leave out most lines that do not match. It is only the longest
+// word of the search text, because the nodes see color codes between words, which the page ignores.
+func (q logQuery) nodeFilter() string {
+	longest := ""
+	for word := range strings.FieldsFuncSeq(q.Text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		if len(word) > len(longest) {
+			longest = word
+		}
+	}
+	if q.Pattern || longest == "" {
+		return ""
+	}
+	return "(?i)" + longest
+}
 
 // logLine is a log line prepared for display on a page.
 type logLine struct {

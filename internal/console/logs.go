@@ -37,7 +37,7 @@ type logPage struct {
 	Lines    []logLine
 	Invalid  bool // Invalid is true if the search query could not be parsed.
 	Notes    []string
-	// Searched is how many log lines were read for each task. 0 means that all lines in the time range were read.
+	// Searched is how many log lines were read for each service. 0 means that all lines in the time range were read.
 	Searched int
 	Asked    time.Time // Asked is the time of the query. Live updates add the lines written after this time.
 }
@@ -121,9 +121,9 @@ func (p *logPage) Command() string {
 
 // read fills the page with the most recent log lines that match the query.
 func (p *logPage) read(v *visit, sources logSources, names *taskNames) error {
-	options := logRange{tail: "all"}
+	options := logRange{tail: "all", merged: true, grep: p.nodeFilter()}
 	if p.From.IsZero() {
-		p.Searched = min(maxLogLines, max(20, 2*maxLogLines/max(1, sources.tasks)))
+		p.Searched = min(maxLogLines, max(20, 2*maxLogLines/max(1, len(sources.list))))
 		if p.Filtered() {
 			p.Searched *= searchDeep
 		}

@@ -114,6 +114,8 @@ func (v *visit) someTaskLogs(s api.ServiceOverview) (out logSources, err error) 
 type logRange struct {
 	tail, since, until string
 	follow             bool
+	merged             bool // the tail counts the lines of all tasks of a service together, including removed tasks
+	grep               string
 }
 
 // readLog reads a log from the API, passing the given options as query parameters.
@@ -145,6 +147,12 @@ func (v *visit) openLog(ctx context.Context, s logSource, lines logRange) (*http
 	}
 	if lines.until != "" {
 		query.Set("until", lines.until)
+	}
+	if lines.merged {
+		query.Set("merged", "1")
+	}
+	if lines.grep != "" {
+		query.Set("grep", lines.grep)
 	}
 	if lines.follow {
 		query.Set("follow", "1")

@@ -58,6 +58,7 @@ func (in *stateApplier) apply(ctx context.Context, s *api.NodeState) error {
 	in.local.floating.Set(s)
 	served := in.serve(ctx, s)
 	in.images.SetLimit(s.ImageLimit)
+	in.local.logs.Set(s)
 	in.local.worker.Set(s)
 	in.peers.managers.Update(s.Node, s.Peers)
 	in.once.Do(func() { close(in.heard) })

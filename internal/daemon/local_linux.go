@@ -22,6 +22,7 @@ import (
 	"shoal/task/imagegc"
 	"shoal/task/images"
 	"shoal/task/lease"
+	"shoal/task/logstore"
 	"shoal/task/usage"
 	"shoal/task/volume"
 )
@@ -41,6 +42,7 @@ type local struct {
 	floating    *floating.Holder
 	worker      *task.Worker
 	leases      Leases
+	logs        *logstore.Collector
 	usage       *usage.Sampler
 	images      *imagegc.Collector    // runs only if the node can contact the managers
 	state       func() *api.NodeState // returns the last desired state from the managers; nil before the first state arrives
@@ -115,10 +117,11 @@ func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outb
 	if fetcher != nil {
 		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
 	}
-	executor = volume.NewExecutor(executor, h.engine)
+	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine)
+	executor = l.logs.Observe(volume.NewExecutor(executor, h.engine))
 	l.worker = task.New(task.Config{
 		Executor:     startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
-		Report:       reportTo(l.usage.Report, outbox.Report),
+		Report:       reportTo(l.usage.Report, l.logs.WithLastLines(outbox.Report)),
 		StateDir:     workerDir(h.cfg.DataDir),
 		Booted:       h.platform.Booted(),
 		RestoreFiles: h.engine.RestoreFiles,

@@ -170,6 +170,7 @@ func (a *assembly) addRemote() {
 		Canary:       canaryMetrics(a.mesh.http),
 		RouteTraffic: a.mesh.http.Traffic,
 		AccessLog:    accessLog(routerDir(a.cfg.DataDir), a.platform.Hostname()),
+		StoredLogs:   a.local.logs.Query,
 		Volumes:      a.volumes,
 		Builder:      a.builder,
 		Paths:        a.local.underlay.Status,

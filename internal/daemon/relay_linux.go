@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/rpc"
 	"shoal/internal/httpapi"
 	"shoal/task/remote"
@@ -25,7 +27,28 @@ func (n *node) TaskLogs(ctx context.Context, nodeID, taskID string, opts api.Log
 	if m.manager.Leading() {
 		return remote.Logs(ctx, m.manager.sessions, nodeID, taskID, opts)
 	}
-	return m.leaderLogs(ctx, taskID, opts)
+	return m.streamFromLeader(ctx, http.MethodGet, httpapi.OutputPath(taskID, opts), nil)
+}
+
+// StoredLogs queries the log store of a node.
+func (n *node) StoredLogs(ctx context.Context, nodeID string, q api.LogQuery) (io.ReadCloser, error) {
+	m := n.current()
+	if m == nil || m.manager == nil {
+		return nil, errNotIn
+	}
+	if m.manager.Leading() {
+		return remote.StoredLogs(ctx, m.manager.sessions, nodeID, q)
+	}
+	raw, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	out, err := m.streamFromLeader(ctx, http.MethodPost, endpoint.NodeLogs.PathTo(nodeID), bytes.NewReader(raw))
+	// An older leader does not know the path, and refuses other managers' requests for unknown paths.
+	if errdefs.IsPermissionDenied(err) {
+		return nil, errdefs.ErrNotImplemented.WithMessage("the leader's version of shoal cannot read stored logs; upgrade it")
+	}
+	return out, err
 }
 
 // AccessLog reads the log of HTTP requests that a node's built-in reverse proxy routed to a service.
@@ -37,13 +60,13 @@ func (n *node) AccessLog(ctx context.Context, nodeID string, o api.AccessOptions
 	return remote.Access(ctx, m.manager.sessions, nodeID, o)
 }
 
-// leaderLogs reads a task's output through the leader.
-func (m *member) leaderLogs(ctx context.Context, taskID string, opts api.LogOptions) (io.ReadCloser, error) {
+// streamFromLeader sends an API request to the leader, and returns the body of the response.
+func (m *member) streamFromLeader(ctx context.Context, method, path string, body io.Reader) (io.ReadCloser, error) {
 	way, base, ok := m.manager.forward.Leader()
 	if !ok {
 		return nil, errdefs.ErrUnavailable.WithMessage("the swarm has no leader")
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+httpapi.OutputPath(taskID, opts), nil)
+	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
 	if err != nil {
 		return nil, err
 	}

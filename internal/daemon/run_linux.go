@@ -83,7 +83,7 @@ func (m *member) runParts(ctx context.Context) error {
 
 // work returns the long-running functions of the node's local components, except for the network driver.
 func (l *local) work() []func(context.Context) error {
-	work := []func(context.Context) error{l.worker.Run, l.nodenet.Run, l.net.Run, l.mesh.Run, l.nameServer.Run, l.usage.Record}
+	work := []func(context.Context) error{l.worker.Run, l.nodenet.Run, l.net.Run, l.mesh.Run, l.nameServer.Run, l.usage.Record, l.logs.Run}
 	if l.mesh.networkless == "" {
 		work = append(work, l.floating.Run)
 	}

@@ -35,6 +35,8 @@ func (s *server) serverRoutes() routeTable {
 		bindRaw(endpoint.Metrics.Spec, s.serveMonitor),
 		bindRaw(endpoint.ScrapeTargets.Spec, s.serveMonitor),
 		bindRaw(endpoint.AuditEntries.Spec, s.auditLog),
+		bindRaw(endpoint.Logs.Spec, s.searchLogs),
+		bindRaw(endpoint.NodeLogs.Spec, s.nodeLogs),
 		bindRaw(endpoint.AccessLog.Spec, s.serviceAccess),
 		bindRaw(endpoint.TaskOutput.Spec, s.taskOutput),
 		bindRaw(endpoint.Exec.Spec, s.taskExec),

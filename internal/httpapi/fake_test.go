@@ -199,6 +199,7 @@ func (l leader) Applied() uint64       { return 0 }
 
 // fakeLogs returns one line on stdout and one on stderr for each task.
 type fakeLogs struct {
+	stored func(api.LogQuery) (io.ReadCloser, error)
 	open   func(ctx context.Context, taskID string, o api.LogOptions) (io.ReadCloser, error)
 	access func(ctx context.Context, nodeID string, o api.AccessOptions) (io.ReadCloser, error)
 }
@@ -211,6 +212,13 @@ func (f *fakeLogs) TaskLogs(ctx context.Context, _, taskID string, o api.LogOpti
 		logEntry{1, "2026-11-22T10:00:01.000000001Z", "hello from " + taskID},
 		logEntry{2, "2026-11-22T10:00:02.000000001Z", "oops from " + taskID},
 	))), nil
+}
+
+func (f *fakeLogs) StoredLogs(_ context.Context, _ string, q api.LogQuery) (io.ReadCloser, error) {
+	if f.stored == nil {
+		return nil, errdefs.ErrNotImplemented.WithMessage("upgrade it")
+	}
+	return f.stored(q)
 }
 
 func (f *fakeLogs) AccessLog(ctx context.Context, nodeID string, o api.AccessOptions) (io.ReadCloser, error) {

@@ -149,6 +149,7 @@ func merging(t testing.TB, n int) func() {
 		if err := m.once(t.Context(), func() ([]serviceapi.LogSource, bool) { return slices.Clone(sources), true }); err != nil {
 			t.Fatal(err)
 		}
+		const frameHeader = 8
 		if got := w.Body.Len(); got != 10*n*(frameHeader+2) {
 			t.Fatalf("%d bytes", got)
 		}

@@ -88,6 +88,9 @@ type Logs interface {
 	// task has a terminal. With Details, each line has the engine's details and a space after the timestamp.
 	// A manager that is not the leader requests the output from the leader, at OutputPath.
 	TaskLogs(ctx context.Context, nodeID, taskID string, opts api.LogOptions) (io.ReadCloser, error)
+	// StoredLogs queries a node's log store, and returns the answer in the format of package logstream. The error is
+	// errdefs.ErrNotImplemented if the node or the leader is too old.
+	StoredLogs(ctx context.Context, nodeID string, q api.LogQuery) (io.ReadCloser, error)
 	// AccessLog returns the HTTP requests that a node's built-in reverse proxy routed to a service. The
 	// format is that of the log of a task without a terminal, and each timestamp is the time when the request
 	// ended. AccessLog only works on the leader.
@@ -125,7 +128,8 @@ type Config struct {
 	Log       *zap.Logger
 }
 
-// server handles the HTTP API requests. Its only state is cached information about the local Docker Engine.
+// server handles the HTTP API requests. Its only state is cached information about the local Docker Engine
+// and about the tasks in recent logs.
 type server struct {
 	node    Node
 	logs    Logs
@@ -146,6 +150,8 @@ type server struct {
 	registryTime time.Duration
 	// leaderWait is how long a request waits for a leader. It equals the constant leaderWait, except in tests.
 	leaderWait time.Duration
+
+	loggedTasks loggedTasks
 }
 
 // New returns the API's handler. It only serves connections that Serve has

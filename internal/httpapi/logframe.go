@@ -2,11 +2,9 @@ package httpapi
 
 import (
 	"bufio"
-	"bytes"
-	"encoding/binary"
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"sort"
@@ -15,17 +13,8 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/logstream"
 	"shoal/service/serviceapi"
-)
-
-// Stream numbers and header size of a multiplexed log.
-const (
-	streamStdout = 1
-	streamStderr = 2
-	streamError  = 3 // Clients stop reading at the first message on this stream.
-	frameHeader  = 8
-	// maxFrame is the maximum size of one log message. Docker Engine splits messages at 16 KiB.
-	maxFrame = 1 << 20
 )
 
 // message is a piece of a task's log output: one line, or a part of a long line.
@@ -40,81 +29,15 @@ type message struct {
 	problemKey string
 }
 
-// readMessages splits an engine's log into messages, until the log ends or emit returns
-// false.
-func readMessages(r io.Reader, src serviceapi.LogSource, details bool, emit func(message) bool) error {
-	next := framed(r)
-	if src.TTY {
-		next = lines(r)
+// logTime formats the timestamp of a message.
+func logTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
 	}
-	for {
-		stream, text, err := next()
-		if len(text) > 0 {
-			m := message{src: src, stream: stream}
-			m.at, m.text = splitTime(text)
-			if details {
-				before, after, _ := bytes.Cut(m.text, []byte(" "))
-				m.details, m.text = string(before), after
-			}
-			if !emit(m) {
-				return nil
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
+	return t.UTC().Format(logstream.TimeLayout)
 }
 
-// framed reads messages in stdcopy's format, one for each frame.
-func framed(r io.Reader) func() (byte, []byte, error) {
-	br := bufio.NewReader(r)
-	return func() (byte, []byte, error) {
-		var head [frameHeader]byte
-		if _, err := io.ReadFull(br, head[:]); err != nil {
-			return 0, nil, err
-		}
-		size := binary.BigEndian.Uint32(head[4:])
-		if size > maxFrame {
-			return 0, nil, fmt.Errorf("log message of %d bytes is too large: the limit is %d", size, maxFrame)
-		}
-		text := make([]byte, size)
-		if _, err := io.ReadFull(br, text); err != nil {
-			return 0, nil, fmt.Errorf("log message is truncated: %w", io.ErrUnexpectedEOF)
-		}
-		if head[0] != streamStdout && head[0] != streamStderr {
-			return 0, nil, errors.New(strings.TrimSpace(string(text))) // the engine's error message
-		}
-		return head[0], text, nil
-	}
-}
-
-// lines reads the raw output of a terminal, all of which is on stdout.
-func lines(r io.Reader) func() (byte, []byte, error) {
-	br := bufio.NewReaderSize(r, 64<<10)
-	return func() (byte, []byte, error) {
-		text, err := br.ReadSlice('\n')
-		if errors.Is(err, bufio.ErrBufferFull) {
-			err = nil
-		}
-		return streamStdout, bytes.Clone(text), err
-	}
-}
-
-// splitTime separates the timestamp from a log line. Timestamps are always requested from Docker Engine,
-// because they are needed to sort the messages.
-func splitTime(text []byte) (at string, rest []byte) {
-	first, rest, ok := bytes.Cut(text, []byte(" "))
-	if _, err := time.Parse(time.RFC3339Nano, string(first)); !ok || err != nil {
-		return "", text
-	}
-	return string(first), rest
-}
-
-// logWriter writes messages in the same format as Docker's daemon.
+// logWriter writes messages, by default in the same format as Docker's daemon.
 type logWriter struct {
 	buf  *bufio.Writer
 	ctl  *http.ResponseController
@@ -123,10 +46,16 @@ type logWriter struct {
 	told map[string]bool // told holds the problems that were already reported in a warning, keyed by message.problemKey.
 	hold int             // number of most recent messages to hold back for the tail option; 0 if messages are written immediately
 	held []message
+	// encode writes one message to buf.
+	encode func(message) error
+	// anyTask is the task that is named in a message about a whole service or node, because Docker's client needs one.
+	anyTask string
 }
 
 func newLogWriter(w http.ResponseWriter, o api.LogOptions, tty bool) *logWriter {
-	return &logWriter{buf: bufio.NewWriter(w), ctl: http.NewResponseController(w), opts: o, tty: tty, told: map[string]bool{}}
+	l := &logWriter{buf: bufio.NewWriter(w), ctl: http.NewResponseController(w), opts: o, tty: tty, told: map[string]bool{}}
+	l.encode = l.writeFrame
+	return l
 }
 
 func (l *logWriter) flush() error {
@@ -144,11 +73,23 @@ func (l *logWriter) write(m message) error {
 		l.told[m.problemKey] = true
 	}
 	if l.hold > 0 && m.problemKey == "" {
-		if len(l.held) >= 2*l.hold {
-			l.held = append(l.held[:0], l.held[len(l.held)-l.hold:]...)
+		if len(l.held)/2 >= l.hold {
+			l.held = append(l.held[:0], l.lastHeld()...)
 		}
 		l.held = append(l.held, m)
 		return nil
+	}
+	return l.encode(m)
+}
+
+func (l *logWriter) writeFrame(m message) error {
+	if m.stream == logstream.Gap {
+		// The format's error stream is not used, because clients stop reading at the first message on that stream.
+		m.stream, m.text = logstream.Stderr, fmt.Appendf(nil, "warning: %s\n", m.text)
+		m.src.TaskID = cmp.Or(m.src.TaskID, l.anyTask)
+		if m.src.TaskID == "" && l.opts.Details {
+			return nil
+		}
 	}
 	var line []byte
 	if l.opts.Timestamps && m.at != "" {
@@ -157,17 +98,7 @@ func (l *logWriter) write(m message) error {
 	if l.opts.Details {
 		line = append(line, logDetails(m)+" "...)
 	}
-	line = append(line, m.text...)
-	if !l.tty {
-		var head [frameHeader]byte
-		head[0] = m.stream
-		binary.BigEndian.PutUint32(head[4:], uint32(len(line)))
-		if _, err := l.buf.Write(head[:]); err != nil {
-			return err
-		}
-	}
-	_, err := l.buf.Write(line)
-	return err
+	return logstream.WriteEngine(l.buf, l.tty, m.stream, append(line, m.text...))
 }
 
 // fail ends the log with an error message, at which clients stop reading. Raw terminal output has no error
@@ -179,15 +110,27 @@ func (l *logWriter) fail(why error) {
 		panic(http.ErrAbortHandler)
 	}
 	l.opts.Details, l.opts.Timestamps = false, false
-	_ = errors.Join(l.write(message{stream: streamError, text: []byte(why.Error())}), l.flush())
+	_ = errors.Join(l.write(message{stream: logstream.Error, text: []byte(why.Error())}), l.flush())
 }
 
 // holdLast buffers messages until release is called, which then writes only the last tail messages.
 // The value "all" is not a number, so it yields 0, and no messages are held back.
 func (l *logWriter) holdLast(tail string) { l.hold, _ = strconv.Atoi(tail) }
 
+// lastHeld returns the held messages that belong to the tail. Gap marks do not count as lines.
+func (l *logWriter) lastHeld() []message {
+	first := len(l.held)
+	for lines := 0; first > 0 && lines < l.hold; {
+		first--
+		if l.held[first].stream != logstream.Gap {
+			lines++
+		}
+	}
+	return l.held[first:]
+}
+
 func (l *logWriter) release() error {
-	last := l.held[max(0, len(l.held)-l.hold):]
+	last := l.lastHeld()
 	l.hold, l.held = 0, nil
 	for _, m := range last {
 		if err := l.write(m); err != nil {
@@ -202,19 +145,21 @@ func (l *logWriter) warn(src serviceapi.LogSource, err error) error {
 	return l.write(warning(src, err))
 }
 
-// warning returns a warning about an incomplete log, as a line on stderr with the task's details. It does not
-// use the format's error stream, because clients stop reading at the first message on that stream.
+// warning returns the gap mark for a log that could not be read to its end.
 func warning(src serviceapi.LogSource, err error) message {
 	what := "log of task " + src.TaskID
-	if src.TaskID == src.NodeID {
+	switch src.TaskID {
+	case "":
+		what = "log"
+	case src.NodeID:
 		what = "access log"
 	}
 	return message{
 		src:        src,
-		stream:     streamStderr,
+		stream:     logstream.Gap,
 		at:         time.Now().UTC().Format(time.RFC3339Nano),
 		problemKey: fmt.Sprintf("%s: %v", src.NodeID, err),
-		text:       fmt.Appendf(nil, "warning: %s on node %s is incomplete: %v\n", what, src.Hostname, err),
+		text:       fmt.Appendf(nil, "%s on node %s is incomplete: %v", what, src.Hostname, err),
 	}
 }
 

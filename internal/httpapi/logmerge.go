@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"shoal/cluster/lib/logstream"
 	"shoal/service/serviceapi"
 )
 
@@ -51,6 +51,10 @@ var errNoAnswer = errors.New("the node does not answer")
 // updates p as it reads.
 func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *place, ch chan<- message) error {
 	o := p.options(m.opts)
+	grep, err := logstream.NewGrep(o.Grep) // Nodes of release fffd74c do not filter.
+	if err != nil {
+		return err
+	}
 	rc, err := m.open(ctx, src, o)
 	if errdefs.IsNotFound(err) {
 		return nil // The task's container was removed.
@@ -65,17 +69,23 @@ func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *p
 			_ = rc.Close() // The log has been read, so a close error does not matter.
 		}
 	}()
-	return readMessages(rc, src, o.Details, func(msg message) bool {
-		if !p.pass(msg) {
-			return true
-		}
-		select {
-		case ch <- msg:
-			return true
-		case <-ctx.Done():
-			return false
-		}
+	emit := grep.Filter(func(e logstream.Message) bool {
+		msg := message{src: src, stream: e.Stream, at: logTime(e.Time), details: e.Details, text: e.Text}
+		return !p.pass(msg) || sendMessage(ctx, ch, msg)
 	})
+	if o.Follow && src.TaskID != src.NodeID { // An access log does not come from an engine.
+		emit = logstream.WithoutRepeats(emit)
+	}
+	return logstream.ReadEngine(rc, src.TTY, o.Details, emit)
+}
+
+func sendMessage(ctx context.Context, ch chan<- message, m message) bool {
+	select {
+	case ch <- m:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // open opens a task's log. The timeout only applies until the log starts, and not to reading the log.
@@ -119,25 +129,44 @@ type head struct {
 
 // once writes all existing log messages, sorted by time, without following the logs.
 func (m *logMerger) once(ctx context.Context, list sourceList) error {
+	sources, _ := list()
+	var logs []logReader
+	for _, src := range sources {
+		p := &place{}
+		if m.places != nil {
+			m.places[src.TaskID] = p
+		}
+		logs = append(logs, m.engineReader(src, p))
+	}
+	return m.merge(ctx, logs)
+}
+
+// logReader sends the existing messages of a task or a node to a channel, in order of time.
+type logReader struct {
+	src  serviceapi.LogSource
+	read func(context.Context, chan<- message) error
+}
+
+func (m *logMerger) engineReader(src serviceapi.LogSource, p *place) logReader {
+	return logReader{src, func(ctx context.Context, ch chan<- message) error { return m.readFrom(ctx, src, p, ch) }}
+}
+
+// merge writes the messages of several logs, sorted by time.
+func (m *logMerger) merge(ctx context.Context, logs []logReader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer cancel()
 
-	sources, _ := list()
 	var heads []*head
-	for _, src := range sources {
+	for _, log := range logs {
 		ch := make(chan message, logBufferSize)
-		h := &head{src: src, ch: ch, place: len(heads)}
+		h := &head{src: log.src, ch: ch, place: len(heads)}
 		var each context.Context
 		each, h.cancel = context.WithCancel(ctx)
-		p := &place{}
-		if m.places != nil {
-			m.places[src.TaskID] = p
-		}
 		readers.Go(func() {
 			defer close(ch)
-			h.err = m.readFrom(each, src, p, ch)
+			h.err = log.read(each, ch)
 		})
 		heads = append(heads, h)
 	}
@@ -191,13 +220,24 @@ func (b *byTime) Pop() any {
 // fill waits for a source's next message. If the source ended, next stays nil and ch
 // becomes nil.
 func (m *logMerger) fill(ctx context.Context, h *head) error {
-	if h.next != nil || h.ch == nil {
-		return nil
+	for h.next == nil && h.ch != nil {
+		if err := m.receive(ctx, h); err != nil {
+			return err
+		}
 	}
-	quiet := time.NewTimer(logIdleTimeout)
-	defer quiet.Stop()
+	return nil
+}
+
+func (m *logMerger) receive(ctx context.Context, h *head) error {
+	var quiet <-chan time.Time
+	if len(h.ch) == 0 {
+		quiet = time.After(logIdleTimeout)
+	}
 	select {
 	case msg, ok := <-h.ch:
+		if msg.stream == logstream.Alive {
+			return m.out.flush()
+		}
 		if ok {
 			h.next = &msg
 			return nil
@@ -208,83 +248,11 @@ func (m *logMerger) fill(ctx context.Context, h *head) error {
 			return m.out.warn(h.src, h.err)
 		}
 		return nil
-	case <-quiet.C:
+	case <-quiet:
 		h.ch = nil
 		h.cancel()
 		return m.out.warn(h.src, fmt.Errorf("%w for %s", errNoAnswer, logIdleTimeout))
 	case <-ctx.Done():
 		return ctx.Err()
-	}
-}
-
-// follow writes messages as they arrive, from current and future tasks.
-func (m *logMerger) follow(ctx context.Context, changes *store.Feed, list sourceList) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var readers sync.WaitGroup
-	defer readers.Wait()
-	defer cancel()
-
-	type ending struct {
-		src serviceapi.LogSource
-		err error
-	}
-	messages, ended := make(chan message, logBufferSize), make(chan ending)
-	seen := map[string]bool{}
-	running, more := 0, true
-	start := func() {
-		var sources []serviceapi.LogSource
-		sources, more = list()
-		for _, src := range sources {
-			if seen[src.TaskID] {
-				continue
-			}
-			seen[src.TaskID] = true
-			running++
-			readers.Go(func() {
-				err := m.followWithRetry(ctx, src, messages)
-				select {
-				case ended <- ending{src, err}:
-				case <-ctx.Done():
-				}
-			})
-		}
-	}
-	for running > 0 || more {
-		var err error
-		select {
-		case msg := <-messages:
-			err = m.out.write(msg)
-		case e := <-ended:
-			running--
-			if err = m.drain(messages); err == nil && e.err != nil {
-				err = m.out.warn(e.src, e.err)
-			}
-		case <-changes.Ready():
-			changes.Take()
-			start()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if err == nil && len(messages) == 0 {
-			err = m.out.flush()
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// drain writes the buffered messages.
-func (m *logMerger) drain(messages <-chan message) error {
-	for {
-		select {
-		case msg := <-messages:
-			if err := m.out.write(msg); err != nil {
-				return err
-			}
-		default:
-			return nil
-		}
 	}
 }

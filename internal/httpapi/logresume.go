@@ -1,11 +1,14 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/store"
 	"shoal/service/serviceapi"
 )
 
@@ -29,11 +32,17 @@ type place struct {
 	skip  int // number of messages with that timestamp that will be received again after resuming, and must be skipped
 
 	opened bool // whether the last attempt to open the log got a response
+
+	// These fields say where reading starts.
+	stored string // the timestamp up to which the node's store has supplied the messages
+	tail   string // replaces the tail option
+	done   bool   // the log has no further messages
 }
 
 // options returns the log options that resume reading at this position.
 func (p *place) options(o api.LogOptions) api.LogOptions {
 	o.Timestamps = true // needed to sort the messages
+	o.Since, o.Tail = cmp.Or(p.stored, o.Since), cmp.Or(p.tail, o.Tail)
 	if p.at != "" {
 		o.Since, o.Tail, p.skip = p.at, "all", p.count
 	}
@@ -43,6 +52,8 @@ func (p *place) options(o api.LogOptions) api.LogOptions {
 // pass advances the position, and reports whether a log message is new rather than a duplicate caused by resuming.
 func (p *place) pass(m message) bool {
 	switch {
+	case p.at == "" && m.at != "" && m.at <= p.stored:
+		return false
 	case m.at == "" || m.at > p.at:
 		if m.at != "" {
 			p.at, p.count, p.skip = m.at, 1, 0
@@ -71,6 +82,9 @@ func (m *logMerger) followWithRetry(ctx context.Context, src serviceapi.LogSourc
 	backoff := reconcile.Backoff{Min: resumeMin, Max: resumeMax}
 	if before := m.places[src.TaskID]; before != nil {
 		p = *before
+	}
+	if p.done {
+		return nil
 	}
 	for {
 		p.opened = false
@@ -106,6 +120,78 @@ func (m *logMerger) followWithRetry(ctx context.Context, src serviceapi.LogSourc
 			return nil
 		}
 		if !backoff.Wait(ctx) {
+			return nil
+		}
+	}
+}
+
+// follow writes messages as they arrive, from current and future tasks.
+func (m *logMerger) follow(ctx context.Context, changes *store.Feed, list sourceList) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer cancel()
+
+	type ending struct {
+		src serviceapi.LogSource
+		err error
+	}
+	messages, ended := make(chan message, logBufferSize), make(chan ending)
+	seen := map[string]bool{}
+	running, more := 0, true
+	start := func() {
+		var sources []serviceapi.LogSource
+		sources, more = list()
+		for _, src := range sources {
+			if seen[src.TaskID] {
+				continue
+			}
+			seen[src.TaskID] = true
+			running++
+			readers.Go(func() {
+				err := m.followWithRetry(ctx, src, messages)
+				select {
+				case ended <- ending{src, err}:
+				case <-ctx.Done():
+				}
+			})
+		}
+	}
+	for running > 0 || more {
+		var err error
+		select {
+		case msg := <-messages:
+			err = m.out.write(msg)
+		case e := <-ended:
+			running--
+			if err = m.drain(messages); err == nil && e.err != nil {
+				err = m.out.warn(e.src, e.err)
+			}
+		case <-changes.Ready():
+			changes.Take()
+			start()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if err == nil && len(messages) == 0 {
+			err = m.out.flush()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// drain writes the buffered messages.
+func (m *logMerger) drain(messages <-chan message) error {
+	for {
+		select {
+		case msg := <-messages:
+			if err := m.out.write(msg); err != nil {
+				return err
+			}
+		default:
 			return nil
 		}
 	}

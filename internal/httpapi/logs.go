@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,12 +18,15 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/logstream"
 	"shoal/cluster/lib/parse"
 	"shoal/service/serviceapi"
 )
 
 const mediaRaw = "application/vnd.docker.raw-stream"
 
+// serviceLogs serves Docker's endpoint. With the parameter merged, which the console uses, the tail counts the lines of
+// all tasks together, including removed tasks.
 func (s *server) serviceLogs(w http.ResponseWriter, r *request) error {
 	opts, err := logOptions(r)
 	if err != nil {
@@ -33,14 +37,24 @@ func (s *server) serviceLogs(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	tty := svc.Spec.TaskTemplate.ContainerSpec != nil && svc.Spec.TaskTemplate.ContainerSpec.TTY
-	list := func() ([]serviceapi.LogSource, bool) { return serviceapi.LogSources(r.control.Refreshed(), svc.ID) }
-	if opts.Tail != "all" {
-		list = withoutPast(list)
+	q := logRequest{opts: opts, perTask: opts.Tail != "all" && !parse.QueryFlag(r.URL.Query().Get("merged"))}
+	q.sources = func() ([]serviceapi.LogSource, bool) { return serviceapi.LogSources(r.control.Refreshed(), svc.ID) }
+	if q.perTask {
+		q.sources, q.Tasks = withoutPast(q.sources), map[string]string{}
+		current, _ := q.sources()
+		for _, src := range current {
+			q.Tasks[src.TaskID] = svc.ID
+		}
+	} else {
+		if err := checkMergedTail(opts.Tail); err != nil {
+			return err
+		}
+		q.Services, q.nodes = []string{svc.ID}, routers(r.control.View())
 	}
 	if w, err = r.stream(w, r.control.ServiceCheck(svc.ID, access.Read)); err != nil {
 		return err
 	}
-	return s.streamLogs(w, r, opts, tty, list)
+	return s.streamLogs(w, r, q, tty)
 }
 
 // withoutPast removes from a list of log sources the tasks that were already old when the list was first
@@ -65,20 +79,28 @@ func (s *server) taskLogs(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	first, _, err := serviceapi.FindLogSource(r.control, r.vars["id"])
+	check := r.control.TaskCheck(first.TaskID, access.Read)
+	q := logRequest{opts: opts, perTask: true}
+	if t, ok := s.loggedTasks.find(r.control, r.vars["id"]); ok && errdefs.IsNotFound(err) {
+		first, check = serviceapi.LogSource{TaskID: t.ID, ServiceID: t.ServiceID}, r.control.ServiceCheck(t.ServiceID, access.Read)
+		q.nodes, err = selectNodes(r.control.View(), []string{t.NodeID})
+	}
 	if err != nil {
 		return err
 	}
-	if w, err = r.stream(w, r.control.TaskCheck(first.TaskID, access.Read)); err != nil {
+	if w, err = r.stream(w, check); err != nil {
 		return err
 	}
 	seen := false
-	return s.streamLogs(w, r, opts, first.TTY, func() ([]serviceapi.LogSource, bool) {
+	q.Tasks = map[string]string{first.TaskID: first.ServiceID}
+	q.sources = func() ([]serviceapi.LogSource, bool) {
 		src, ready, err := serviceapi.FindLogSource(r.control.Refreshed(), first.TaskID)
 		if seen = seen || ready; err != nil || !ready {
 			return nil, err == nil && !seen
 		}
 		return []serviceapi.LogSource{src}, false // a task has one container, so no other source can appear
-	})
+	}
+	return s.streamLogs(w, r, q, first.TTY)
 }
 
 // serveLocally handles a request to follow logs on the manager that received it, using that manager's own
@@ -146,7 +168,7 @@ func OutputPath(taskID string, o api.LogOptions) string {
 			q.Set(name, "1")
 		}
 	}
-	for name, value := range map[string]string{"tail": o.Tail, "since": o.Since, "until": o.Until} {
+	for name, value := range map[string]string{"tail": o.Tail, "since": o.Since, "until": o.Until, "grep": o.Grep} {
 		if value != "" {
 			q.Set(name, value)
 		}
@@ -170,8 +192,17 @@ func logOptions(r *request) (api.LogOptions, error) {
 		//lint:ignore ST1005 Docker's words
 		return o, errors.New("Bad parameters: you must choose at least one stream")
 	}
-	err := logRange(r, &o)
+	err := cmp.Or(logRange(r, &o), logGrep(r, &o))
 	return o, err
+}
+
+// logGrep parses the regular expression that lines must match.
+func logGrep(r *request, o *api.LogOptions) error {
+	o.Grep = r.URL.Query().Get("grep")
+	if _, err := logstream.NewGrep(o.Grep); err != nil {
+		return invalid("grep: %v", err)
+	}
+	return nil
 }
 
 // logRange parses which lines of a log are requested.
@@ -209,34 +240,14 @@ func logRange(r *request, o *api.LogOptions) error {
 
 // streamLogs responds with the merged logs of all sources. With the follow option, it continues until no more
 // output can appear.
-func (s *server) streamLogs(w http.ResponseWriter, r *request, o api.LogOptions, tty bool, sources sourceList) error {
+func (s *server) streamLogs(w http.ResponseWriter, r *request, q logRequest, tty bool) error {
 	media := mediaRaw
 	if !tty && !r.version.less(version{1, 42}) {
 		media = endpoint.MediaMultiplexed
 	}
 	w.Header().Set("Content-Type", media)
 	w.WriteHeader(http.StatusOK)
-	out := newLogWriter(w, o, tty)
-	if err := out.flush(); err != nil {
-		return nil // the client disconnected
-	}
-	m := &logMerger{logs: s.logs, opts: o, out: out, source: func(taskID string) (serviceapi.LogSource, bool) {
-		src, _, err := serviceapi.FindLogSource(r.control.Refreshed(), taskID)
-		return src, err == nil
-	}}
-	var err error
-	if o.Follow {
-		feed := r.control.Watch(api.KindTask, api.KindService)
-		defer feed.Close()
-		err = m.follow(r.Context(), feed, sources)
-	} else {
-		err = m.once(r.Context(), sources)
-	}
-	if err != nil {
-		s.log.Debug("log stream ended: " + err.Error())
-	}
-	if lost := r.lost(); lost != nil {
-		out.fail(lost)
-	}
+	q.isDocker = true
+	s.writeLogs(r, q, newLogWriter(w, q.opts, tty))
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -290,12 +291,12 @@ func TestWithoutPast(t *testing.T) {
 		looks = looks[1:]
 		return look, true
 	})
-	if got, _ := list(); len(got) != 1 || got[0] != now {
+	if got, _ := list(); !reflect.DeepEqual(got, []serviceapi.LogSource{now}) {
 		t.Errorf("at first: %+v", got)
 	}
 	now.Past = true
 	looks[0][1] = now
-	if got, _ := list(); len(got) != 2 || got[0] != now || got[1] != next {
+	if got, _ := list(); !reflect.DeepEqual(got, []serviceapi.LogSource{now, next}) {
 		t.Errorf("later: %+v", got)
 	}
 }

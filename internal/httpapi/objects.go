@@ -172,6 +172,11 @@ func (s *server) taskList(w http.ResponseWriter, r *request) error {
 
 func (s *server) taskInspect(w http.ResponseWriter, r *request) error {
 	t, err := serviceapi.Task(r.control, r.vars["id"])
+	if errdefs.IsNotFound(err) {
+		if removed, ok := s.loggedTasks.find(r.control, r.vars["id"]); ok {
+			return writeJSON(w, http.StatusOK, removed)
+		}
+	}
 	if err != nil {
 		return err
 	}

@@ -223,6 +223,8 @@ func ask(w *world, r *route, stack string) (path, body string) {
 		body = `{"Data":"eQ=="}`
 	case strings.HasSuffix(r.Pattern, "rollback"):
 		path += fmt.Sprintf("?to=1&version=%d", first(&w.node.store.View().Services, name).GetMeta().Version)
+	case r.Pattern == "/shoal/logs":
+		path += "?name=" + stack
 	case r.Pattern == "/events":
 		path += "?since=1&until=2"
 	case strings.HasSuffix(r.Pattern, "logs"), strings.HasSuffix(r.Pattern, "output"):

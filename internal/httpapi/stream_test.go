@@ -106,7 +106,7 @@ func (w *world) openAll(t *testing.T, manager, address, token string) (all []*op
 	}
 	for _, path := range []string{
 		"/services/shop/logs?follow=1&stdout=1", "/tasks/" + task + "/logs?follow=1&stdout=1",
-		"/shoal/tasks/" + task + "/output?follow=1&stdout=1", "/shoal/services/shop/access?follow=1",
+		"/shoal/tasks/" + task + "/output?follow=1&stdout=1", "/shoal/services/shop/access?follow=1", "/shoal/logs?name=shop&follow=1",
 	} {
 		all = append(all, w.open(t, manager+" "+path, token, "GET", address+path, nil))
 	}

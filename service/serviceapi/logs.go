@@ -13,6 +13,8 @@ type LogSource struct {
 	TaskID    string
 	NodeID    string
 	ServiceID string
+	Service   string // the service's name
+	Name      string // the task's name without its ID
 	Hostname  string // the node's hostname, or the node's ID if the node was removed
 	TTY       bool
 	Down      bool // the node is not READY and is unlikely to respond
@@ -21,6 +23,8 @@ type LogSource struct {
 	// Past is set for an exited task that is not the newest task in its slot. If at least one slot of the
 	// service should be running, Past is also set for exited tasks in slots that should not be running.
 	Past bool
+	// LastLines is the end of a failed task's output.
+	LastLines []api.LogLine
 }
 
 // LogSources returns the tasks of a service that may have logs, ordered by task ID, and reports whether the
@@ -70,13 +74,14 @@ func FindLogSource(c *control.Control, ref string) (s LogSource, ready bool, err
 }
 
 func logSource(v *store.View, t *api.Task) (LogSource, bool) {
-	s := LogSource{TaskID: t.ID, NodeID: t.NodeID, ServiceID: t.ServiceID, Hostname: t.NodeID}
+	s := LogSource{TaskID: t.ID, NodeID: t.NodeID, ServiceID: t.ServiceID, Hostname: t.NodeID, LastLines: t.LastLines()}
 	if n, ok := v.Nodes.Get(t.NodeID); ok {
 		s.Hostname, s.Down = n.Description.Hostname, n.Status.State != swarm.NodeStateReady
 	}
 	s.Starting, s.Ended = api.Before(t.Status.State, swarm.TaskStateRunning), api.Terminal(t.Status.State)
 	if r, ok := v.Revisions.Get(t.Revision); ok && r.Spec.TaskTemplate.ContainerSpec != nil {
 		s.TTY = r.Spec.TaskTemplate.ContainerSpec.TTY
+		s.Service, s.Name = r.Spec.Name, api.SlotName(r.Spec.Name, t)
 	}
 	created := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
 	return s, t.NodeID != "" && (created || t.Status.State == swarm.TaskStateRunning)

@@ -34,7 +34,7 @@ func settingActions() []action {
 func drawClusterSettings(d *play.Draft) story.Args {
 	all := story.NewArgs(
 		"allow-privileged", true, "backup-every", "24h", "http-trusted-proxies", "10.9.0.0/16", "image-gc", "90%", "image-limit", "50MB/s",
-		"traefik-labels", true, "volume-homes", true, "ui", "console.test",
+		"traefik-labels", true, "volume-homes", true, "ui", "console.test", "logs-keep", "7d", "logs-size", "50MB", "logs-disk", "20%",
 	)
 	return slices.DeleteFunc(all, func(story.Arg) bool { return d.Chance(0.7) })
 }

@@ -18,6 +18,7 @@ import (
 func taskActions() []action {
 	return []action{
 		{"try-exec", 2, nil, tryExec},
+		{"try-logs", 1, nil, tryLogs},
 		{"try-route", 2, drawRoute, tryRoute},
 		{"try-route-errors", 1, nil, tryRouteErrors},
 	}

@@ -8,6 +8,7 @@ try-events
 try-audit
 try-log-only-role
 try-exec
+try-logs
 try-route port=80 scheme=http tls=internal sticky=true health=/health allow=198.18.0.0/16 strip=true timeout=30s max-body=10m
 try-route forward-auth=http://192.168.255.1:9091/verify auth=ann:$2y$05$aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa strip-auth=true
 try-route-errors
@@ -22,7 +23,7 @@ try-client-cert
 try-policy
 try-quota
 try-cluster-settings allow-privileged=true backup-every=24h http-trusted-proxies=10.9.0.0/16 image-gc=90% image-limit=50MB/s
-try-cluster-settings traefik-labels=true volume-homes=true ui=console.test
+try-cluster-settings traefik-labels=true volume-homes=true ui=console.test logs-keep=7d logs-size=50MB logs-disk=20%
 try-node-label host=h1 label=relay=true
 try-node-label host=h2 label=metered=false
 try-node-label host=h2 label=stay=false
