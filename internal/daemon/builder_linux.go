@@ -17,6 +17,7 @@ func (a *assembly) newBuilder() *builder.Builder {
 		Disk:       usage.FileSystemOf,
 		EngineDisk: a.disk.measure,
 		CopyImage:  a.fetcher.Copy,
+		KeepImage:  a.local.images.Keep,
 		MissingStacks: func(ctx context.Context, stacks []string) ([]string, error) {
 			return buildapi.MissingStacksCall.Ask(ctx, a.peers.client.ToLeader, stacks)
 		},

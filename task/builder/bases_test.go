@@ -56,3 +56,25 @@ func TestOnlyMissingBasesAreFetched(t *testing.T) {
 		t.Errorf("fetched %q", fetched)
 	}
 }
+
+func TestBasesAreKeptDuringTheBuild(t *testing.T) {
+	r := newRig(t, nil)
+	request := &api.BuildRequest{Bases: []api.ImageCopy{{Name: "base"}}}
+	var steps []string
+	r.keepImage = func(name string) func() {
+		steps = append(steps, "keep "+name)
+		return func() {
+			if r.images[request.Image()] != "" {
+				steps = append(steps, "release after the build")
+			}
+		}
+	}
+	r.copyImage = func(context.Context, api.ImageCopy) error {
+		steps = append(steps, "fetch")
+		return nil
+	}
+	_, err := r.runEngine(t.Context(), request, &Files{}, io.Discard)
+	if got := strings.Join(steps, ", "); err != nil || got != "keep base, fetch, release after the build" {
+		t.Errorf("steps %q, error %v", got, err)
+	}
+}

@@ -49,6 +49,8 @@ type Config struct {
 	Disk func(dir string) (api.FileSystem, error)
 	// CopyImage gets an image from other nodes.
 	CopyImage func(ctx context.Context, image api.ImageCopy) error
+	// KeepImage protects an image from garbage collection until release is called.
+	KeepImage func(name string) (release func())
 	// EngineDisk measures the file system that holds the engine's data.
 	EngineDisk func(ctx context.Context) (api.FileSystem, error)
 	// MissingStacks asks the leader which of the given stacks do not exist.
@@ -62,6 +64,7 @@ type Config struct {
 type Builder struct {
 	engine    Engine
 	copyImage func(ctx context.Context, image api.ImageCopy) error
+	keepImage func(name string) (release func())
 	cache     *cache
 	history   *history
 	cleaner   *cleaner
@@ -78,6 +81,7 @@ func New(cfg Config) *Builder {
 	return &Builder{
 		engine:    cfg.Engine,
 		copyImage: cfg.CopyImage,
+		keepImage: cfg.KeepImage,
 		cache:     contexts,
 		history:   builds,
 		cleaner:   &cleaner{cfg: cfg, contexts: contexts, history: builds, log: log},
@@ -174,6 +178,10 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (res
 
 // runEngine provides the images that a Dockerfile needs, and has the engine build it.
 func (b *Builder) runEngine(ctx context.Context, r *api.BuildRequest, files *Files, progress io.Writer) (id string, err error) {
+	for _, base := range r.Bases {
+		release := b.keepImage(base.Name)
+		defer release()
+	}
 	if err := b.fetchBases(ctx, r, progress); err != nil {
 		return "", err
 	}

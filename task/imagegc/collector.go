@@ -68,6 +68,7 @@ type Collector struct {
 	// removing is held while an image is being removed, so that a newly assigned task does not find the image
 	// just before the image disappears.
 	removing sync.RWMutex
+	keeps    map[string]int // the number of unreleased Keep calls for each image name; guarded by removing
 
 	updated      time.Time // when the image record was last updated
 	backoffUntil time.Time // no garbage collection is attempted before this time
@@ -81,7 +82,7 @@ type Collector struct {
 
 // New returns a Collector; Run starts it.
 func New(cfg Config) *Collector {
-	return &Collector{cfg: cfg, log: cfg.Log.Named("images"), built: builtTags{}}
+	return &Collector{cfg: cfg, log: cfg.Log.Named("images"), built: builtTags{}, keeps: map[string]int{}}
 }
 
 // Stuck returns the reason why no image can be removed even though disk usage is above the threshold. It
@@ -228,7 +229,7 @@ func (c *Collector) needed(ctx context.Context, images []api.LocalImage) ([]stri
 	return c.cfg.Needed(ctx, images)
 }
 
-// remove removes an image, unless a task on this node has started to need the image in the meantime.
+// remove removes an image, unless a task or build on this node has started to need the image in the meantime.
 func (c *Collector) remove(ctx context.Context, i *Image) (gone bool, err error) {
 	c.removing.Lock()
 	defer c.removing.Unlock()
@@ -238,7 +239,7 @@ func (c *Collector) remove(ctx context.Context, i *Image) (gone bool, err error)
 			own.Add(a.Revision)
 		}
 	}
-	if own.Has(i.LocalImage) {
+	if own.Has(i.LocalImage) || c.isKept(i.LocalImage) {
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

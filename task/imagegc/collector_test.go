@@ -115,6 +115,11 @@ func TestCollector(t *testing.T) {
 			}
 		}, "", "containers use 1, shoal did not pull 4"},
 		"another image is built on it": {func(r *rig) { r.present[0].IsParent = true }, "web:2", ""},
+		"one of two builds still uses it": {func(r *rig) {
+			r.Keep("web:1")
+			r.Keep("web:1")()
+		}, "web:2", ""},
+		"a build has finished": {func(r *rig) { r.Keep("web:1")() }, "web:1", ""},
 		// The leader did not know about the task yet when it listed the needed images.
 		"a task was just assigned": {func(r *rig) { r.state.Tasks = assigned("web:1") }, "web:2", ""},
 	} {
