@@ -1,6 +1,7 @@
 package clusterapi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,7 +28,9 @@ func normalizeLogDriver(defaults *swarm.TaskDefaults) error {
 	case d.Name == "" || strings.ContainsAny(d.Name, " \t\r\n"):
 		return control.Invalid("default log driver %q (--log-driver): must be the name of a log driver, such as local or journald", d.Name)
 	case d.Name == "json-file" || d.Name == "local":
-		return validateLogFileOptions(d)
+		return cmp.Or(validateLogFileOptions(d), validateLogAttributes(d))
+	default:
+		return validateLogAttributes(d)
 	}
 	return nil
 }

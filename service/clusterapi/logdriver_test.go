@@ -30,6 +30,12 @@ func TestDefaultLogDriver(t *testing.T) {
 	controltest.WantError(t, set("json-file", "max-size", "big"), errdefs.IsInvalidArgument, "max-size=big")
 	controltest.WantError(t, set("json-file", "maxsize", "1m"), errdefs.IsInvalidArgument, "no such option")
 	controltest.WantError(t, set("local", "max-file", "1"), errdefs.IsInvalidArgument, "cannot compress a single file")
+	controltest.WantError(t, set("json-file", "env-regex", "*"), errdefs.IsInvalidArgument, "env-regex=*")
+	controltest.WantError(t, set("json-file", "tag", "{{.Name"), errdefs.IsInvalidArgument, "unclosed action")
+	controltest.WantError(t, set("splunk", "tag", "{{.Service.Name}}"), errdefs.IsInvalidArgument, "has no field Service")
+	if err := set("splunk", "tag", `{{lower .Name}}/{{index .ContainerLabels "a.b"}}{{with .ContainerLabels}}{{.team}}{{end}}`); err != nil {
+		t.Fatal(err)
+	}
 	if err := set("splunk", "splunk-token", "hunter2"); err != nil {
 		t.Fatal(err)
 	}
