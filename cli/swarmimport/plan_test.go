@@ -79,6 +79,9 @@ func accept() Checks {
 			if r.SubnetSize > 29 || r.Spec.Dispatcher.HeartbeatPeriod == time.Millisecond {
 				return errors.New("the cluster is bad")
 			}
+			if d := r.Spec.TaskDefaults.LogDriver; d != nil {
+				return check(d.Name)
+			}
 			return nil
 		},
 		Together: func(swarm.InitRequest, []string, []network.CreateRequest, []swarm.ServiceSpec) (map[string]error, error) {
@@ -299,6 +302,20 @@ func TestClusterSettings(t *testing.T) {
 	}
 	if len(plan.Notes) != 2 || !strings.Contains(plan.Notes[0], "new networks will get /29") {
 		t.Errorf("notes: %q", plan.Notes)
+	}
+}
+
+func TestDefaultLogDriver(t *testing.T) {
+	state := example()
+	state.Cluster.Spec.TaskDefaults.LogDriver = &swarm.Driver{Name: "journald", Options: map[string]string{"tag": "shop"}}
+	plan := newPlan(state, accept())
+	if d := plan.Objects.Cluster.Spec.TaskDefaults.LogDriver; d == nil || d.Name != "journald" || d.Options["tag"] != "shop" || len(plan.Notes) > 0 {
+		t.Errorf("a valid driver: got %v, notes %q", d, plan.Notes)
+	}
+	state.Cluster.Spec.TaskDefaults.LogDriver = &swarm.Driver{Name: "bad"}
+	plan = newPlan(state, accept())
+	if d := plan.Objects.Cluster.Spec.TaskDefaults.LogDriver; d != nil || len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], "it is bad") {
+		t.Errorf("an invalid driver: got %v, notes %q", d, plan.Notes)
 	}
 }
 
