@@ -14,7 +14,7 @@ func TestReplicaOnAnotherDisk(t *testing.T) {
 		"intact":       "",
 		"missing file": "touch -r dir ../time; rm dir/db; touch -r ../time dir",
 		"other data":   "touch -r dir/db ../time; printf other | dd of=dir/db conv=notrunc; touch -r ../time dir/db",
-		"other owner":  "chown 7 dir/db",
+		"other mode":   "chmod u+x dir/db",
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t, t.TempDir(), t.TempDir()+"/copy")
