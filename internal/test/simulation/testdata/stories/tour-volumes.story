@@ -1,4 +1,5 @@
 # The labels and commands of volumes.
+# A restore moves only a complete volume replica to the trash. At 100kB/s, the second restore may find an incomplete one.
 seed 1
 cluster managers=1 workers=1
 db-create name=db1 volume=data1 copies=2 copies.every=10s copies.failover=manual copies.limit=100kB/s large=true
