@@ -39,20 +39,29 @@ func (u *engineDisk) add(f *types.DiskUsage, kind types.DiskUsageObject) {
 	u.containers, u.volumes, u.cache = append(u.containers, f.Containers...), append(u.volumes, f.Volumes...), append(u.cache, f.BuildCache...)
 }
 
+// imagePart sums up the images. The engine does not say which images share a layer, so shared layers count as
+// reclaimable only if no image is in use.
+func (u *engineDisk) imagePart() *api.DiskPart {
+	p := &api.DiskPart{Total: len(u.images), Size: positive(u.layers)}
+	for _, i := range u.images {
+		if i.Containers > 0 {
+			p.Active++
+		}
+		if i.Containers == 0 && i.SharedSize >= 0 { // -1 means that the engine does not know the value
+			p.Reclaimable += positive(i.Size - i.SharedSize)
+		}
+	}
+	mayBeUsed := func(i *image.Summary) bool { return i.Containers != 0 }
+	if p.Reclaimable > p.Size || !slices.ContainsFunc(u.images, mayBeUsed) {
+		p.Reclaimable = p.Size
+	}
+	return p
+}
+
 // summarize computes the disk usage totals for each object type, in the same way as "docker system df".
 func (u *engineDisk) summarize(out *api.NodeDisk) {
 	if u.has[types.ImageObject] {
-		p, used := &api.DiskPart{Total: len(u.images), Size: positive(u.layers)}, int64(0)
-		for _, i := range u.images {
-			if i.Containers > 0 {
-				p.Active++
-			}
-			if i.Containers != 0 && i.Size >= 0 && i.SharedSize >= 0 { // -1 means that the engine does not know the value
-				used += i.Size - i.SharedSize
-			}
-		}
-		p.Reclaimable = positive(u.layers - used)
-		out.Images = p
+		out.Images = u.imagePart()
 	}
 	if u.has[types.ContainerObject] {
 		p := &api.DiskPart{Total: len(u.containers)}

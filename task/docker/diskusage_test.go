@@ -38,7 +38,7 @@ func TestDiskSummary(t *testing.T) {
 	u.summarize(&got)
 	got.Services = u.services(map[string]uint64{"1": 11, "3": 12})
 	if d := cmp.Diff(api.NodeDisk{
-		Images:     &api.DiskPart{Total: 3, Active: 1, Size: 100, Reclaimable: 60},
+		Images:     &api.DiskPart{Total: 3, Active: 1, Size: 100, Reclaimable: 30},
 		Containers: &api.DiskPart{Total: 3, Active: 2, Size: 9, Reclaimable: 3},
 		Volumes:    &api.DiskPart{Total: 4, Active: 1, Size: 15, Reclaimable: 8},
 		BuildCache: &api.DiskPart{Total: 3, Active: 1, Size: 6, Reclaimable: 2},
@@ -52,6 +52,15 @@ func TestDiskSummary(t *testing.T) {
 	u.summarize(&got)
 	if got.Images == nil || got.Containers != nil || got.Volumes != nil || got.BuildCache != nil {
 		t.Errorf("only images were measured: %+v", got)
+	}
+}
+
+func TestSharedLayersInUseAreNotReclaimable(t *testing.T) {
+	for containers, want := range map[int64]uint64{0: 105, 1: 5} {
+		u := engineDisk{layers: 105, images: []*image.Summary{{Size: 100, SharedSize: 100, Containers: containers}, {Size: 105, SharedSize: 100}}}
+		if got := u.imagePart().Reclaimable; got != want {
+			t.Errorf("with %d containers, %d bytes are reclaimable, want %d", containers, got, want)
+		}
 	}
 }
 
