@@ -2,6 +2,9 @@ package serviceapi
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -16,6 +19,12 @@ import (
 func addActivity(c *control.Control, v *store.View, s *api.Service, o *api.ServiceOverview) {
 	if s.Schedule != nil && o.Condition != api.Stopped {
 		o.Schedule = scheduleNote(c, v, s)
+		if runs := s.Schedule.Runs; len(runs) > 0 && runs[len(runs)-1].Result == api.RunFailed && o.Condition == api.Healthy {
+			o.Condition, o.Why = api.Warned, describeRun(api.RunSummary{Run: runs[len(runs)-1]})
+		}
+	}
+	if starts := slices.Collect(maps.Values(periodicStarts(v, s))); len(starts) > 0 {
+		o.Schedule = "next run at " + formatScheduleTime(slices.MinFunc(starts, time.Time.Compare).UTC().Truncate(time.Second))
 	}
 	p, has := problemOf(c, v, s, *o)
 	if !has && s.JobStatus == nil && o.Running < o.Desired && health.MayStayExited(s.Spec) {
@@ -44,7 +53,7 @@ func idleState(v *store.View, s *api.Service, o api.ServiceOverview) api.IdleSta
 		return api.IdleStopped
 	case s.Schedule != nil && len(s.Schedule.AllOpen()) > 0:
 		return ""
-	case s.Schedule != nil:
+	case o.Schedule != "":
 		return api.IdleBetweenRuns
 	case o.Desired == 0 && s.Wake() != nil:
 		return api.IdleAsleep

@@ -95,8 +95,10 @@ func serviceOverview(v *store.View, s *api.Service, warnings []string) api.Servi
 	facts := health.Service{Stopped: s.Settings().Stopped, Update: health.StoredUpdate(s), Warnings: warnings}
 	facts.Routes = routeapi.Health(v, s).Status()
 	var tasks []*api.Task
+	periodic := periodicStarts(v, s)
 	for t := range v.Tasks.By(store.ByService, s.ID) {
-		if scheduler.Wanted(t) && t.OneOff == nil && t.Status.State != swarm.TaskStateComplete {
+		_, isIdle := periodic[t.ID]
+		if scheduler.Wanted(t) && t.OneOff == nil && t.Status.State != swarm.TaskStateComplete && !isIdle {
 			tasks = append(tasks, t)
 			facts.Tasks = append(facts.Tasks, taskHealth(v, t))
 		}
