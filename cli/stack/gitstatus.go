@@ -18,7 +18,7 @@ func gitCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "status", Args: "STACK", Usage: "Show the health of a stack and its services, and the result of its last deployment",
-			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage)}, Arity: command.One, Run: runStatus,
+			Flags: flags.Set{flags.Text("format", "f", format.InspectUsage), command.NoTruncFlag()}, Arity: command.One, Run: runStatus,
 			Examples: stackStatusExamples,
 		},
 		{

@@ -3,7 +3,6 @@ package stack
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -37,7 +36,7 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	return s.write(cli.Out)
+	return s.print(cli)
 }
 
 func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatus, error) {
@@ -56,6 +55,11 @@ func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatu
 		return s, fmt.Errorf("nothing found in stack: %s", stack)
 	}
 	s.Services, s.Health = healthRows(services, nil), health.SummarizeStack(services)
+	if s.GitStatus != nil && s.Health != string(api.ServiceUnhealthy) {
+		if git := gitSummary(*s.GitStatus); git.NeedsAttention || len(services) == 0 {
+			s.Health = git.Health
+		}
+	}
 	releases, err := cli.Cluster().Releases(ctx, stack)
 	if err != nil && !errdefs.IsNotFound(err) {
 		return s, err
@@ -66,7 +70,7 @@ func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatu
 	return s, nil
 }
 
-func (s stackStatus) write(w io.Writer) error {
+func (s stackStatus) print(cli *command.CLI) error {
 	var p format.Page
 	line := func(label, value string) {
 		if value != "" {
@@ -90,8 +94,9 @@ func (s stackStatus) write(w io.Writer) error {
 	}
 	if len(s.Services) > 0 {
 		p.Line("")
-		// The table goes to the page and not to the terminal, so that reasons are never cut.
-		if err := healthTable(s.Services).Write(&p, "table "+healthColumns); err != nil {
+		table := healthTable(s.Services)
+		table.Default, table.Width = healthColumns, cli.TableWidth
+		if err := table.Write(&p, ""); err != nil {
 			return err
 		}
 	}
@@ -101,5 +106,5 @@ func (s stackStatus) write(w io.Writer) error {
 			p.Line("%s", strings.TrimRight(text, "\r\n"))
 		}
 	}
-	return p.Flush(w)
+	return p.Flush(cli.Out)
 }

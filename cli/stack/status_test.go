@@ -1,0 +1,26 @@
+package stack
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/cli/command"
+	"shoal/cluster/lib/format"
+	"shoal/service/health"
+)
+
+func TestStatusFitsTheTerminal(t *testing.T) {
+	row := healthRow{Name: "shop_web", Replicas: "0/1", Summary: health.Summary{Health: "down", Reason: strings.Repeat("why ", 40)}}
+	var out strings.Builder
+	if err := (stackStatus{Services: []healthRow{row}}).print(&command.CLI{Out: &out, TableWidth: 60}); err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.SplitSeq(out.String(), "\n") {
+		if format.Width(line) > 60 {
+			t.Errorf("the line is too wide: %q", line)
+		}
+	}
+	if strings.Count(out.String(), "why") != 40 {
+		t.Errorf("the reason was cut:\n%s", &out)
+	}
+}
