@@ -25,7 +25,7 @@ const listTimeout = 3 * time.Second
 // In each of these patterns, the one group that matches is the unknown name.
 var (
 	unknownService = regexp.MustCompile(`(?m)\b(?:service|task) (\S+) not found|(?:no such (?:task or )?service:|no service or task) (\S+)$`)
-	unknownStack   = regexp.MustCompile(`(?m)[Nn]othing found in stack: (\S+)$|\bstack (\S+) (?:not found|has no releases|does not deploy from)`)
+	unknownStack   = regexp.MustCompile(`(?m)[Nn]othing found in stack: (\S+)$|\b(?:stack|quota) (\S+) (?:not found|has no releases|does not deploy from)`)
 	unknownEither  = regexp.MustCompile(`(?m)no such stack or service: (\S+)$`)
 )
 

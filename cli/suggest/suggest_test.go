@@ -12,6 +12,7 @@ func TestSuggestions(t *testing.T) {
 		"no such service: prox\nno such service: worker":     "\nDid you mean 'proxy'?\nDid you mean 'shop_worker'?",
 		"Nothing found in stack: shpo":                       "\nDid you mean 'shop'?",
 		"stack blg has no releases: see 'shoal stack ls'":    "\nDid you mean 'blog'?",
+		"Error response from daemon: quota shpo not found":   "\nDid you mean 'shop'?",
 		"no such stack or service: sho":                      "\nDid you mean 'shop'?",
 		"Error response from daemon: task prxy not found":    "\nDid you mean 'proxy'?",
 		"nothing found in stack: shop":                       "",
