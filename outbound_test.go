@@ -83,6 +83,8 @@ var connectingFiles = map[string]string{
 	"task/docker/buildlimit.go":         guardedAddress,
 	"task/docker/build.go":              guardedAddress,
 	"task/docker/image.go":              guardedAddress,
+	"task/docker/forward.go":            clusterAddress,
+	"task/docker/forward_linux.go":      clusterAddress,
 	"task/docker/listening.go":          clusterAddress,
 	"task/volume/target/link.go":        adminAddress,
 	"task/volume/target/s3request.go":   adminAddress,

@@ -34,6 +34,8 @@ type Autoscaler struct {
 	cfg AutoscalerConfig
 	log *zap.Logger
 
+	tools toolUses
+
 	mu   sync.Mutex
 	last map[string]autoscale.Decision // the last decision for each service, keyed by service ID
 }
@@ -133,6 +135,7 @@ func (a *Autoscaler) round(ctx context.Context, services map[string]*scaled, now
 			m.settings, m.version = settings, s.Version
 		}
 		in := a.input(v, s, now)
+		a.tools.limitIdle(id, in.Tasks, now)
 		if s.Wake() != nil {
 			in.Sleepless = why()
 		}
@@ -143,6 +146,7 @@ func (a *Autoscaler) round(ctx context.Context, services map[string]*scaled, now
 			a.scale(ctx, s, api.ScaleStep{At: now.UTC(), From: in.Replicas, To: d.Replicas, Why: d.Why})
 		}
 	}
+	a.tools.prune(services)
 	a.remember(decisions)
 }
 

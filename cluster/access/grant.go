@@ -20,10 +20,12 @@ const (
 	Update Verb = "update"
 	Remove Verb = "remove"
 	Exec   Verb = "exec"
+	// PortForward allows connections to every TCP port of a task, including ports on its loopback interface.
+	PortForward Verb = "port-forward"
 )
 
 // Verbs returns all verbs.
-func Verbs() []Verb { return []Verb{Read, Create, Update, Remove, Exec} }
+func Verbs() []Verb { return []Verb{Read, Create, Update, Remove, Exec, PortForward} }
 
 // Kind is the type of object that a request acts on, for access control.
 type Kind string

@@ -512,6 +512,21 @@ func (c *Client) RebuiltImage(ctx context.Context, params endpoint.RebuiltImageP
 	return Call(ctx, c, endpoint.RebuiltImage, "", params, endpoint.None{})
 }
 
+// PortForward opens one TCP connection to a port of a task; both bodies are streams of frames.
+func (c *Client) PortForward(ctx context.Context, id string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.PortForward, id, params, body)
+}
+
+// CopyFiles copies a tar archive from or to a task; both bodies are streams of frames.
+func (c *Client) CopyFiles(ctx context.Context, id string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.CopyFiles, id, params, body)
+}
+
+// Debug runs a container in the namespaces of a task; both bodies are streams of frames.
+func (c *Client) Debug(ctx context.Context, id string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.Debug, id, params, body)
+}
+
 // Volumes lists the volumes that have a home node, and the other named volumes that services mount.
 func (c *Client) Volumes(ctx context.Context, params endpoint.VolumeParams) ([]api.VolumeStatus, error) {
 	return Call(ctx, c, endpoint.Volumes, "", params, endpoint.None{})

@@ -118,6 +118,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		Node:       n,
 		Logs:       n,
 		Execs:      n,
+		Tools:      n,
 		Doctor:     n,
 		Published:  n.published(routing),
 		Events:     hub,

@@ -318,6 +318,7 @@ func (a *assembly) work() []func(context.Context) error {
 		a.client.Run,
 		a.renewer.Run,
 		l.net.RotateKeys,
+		a.engine.CollectDebugContainers,
 		l.inUse.Run,
 		l.images.Run,
 		a.builder.Run,

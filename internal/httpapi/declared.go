@@ -42,6 +42,10 @@ func (s *server) serverRoutes() routeTable {
 		bindRaw(endpoint.Exec.Spec, s.taskExec),
 		bindRaw(endpoint.RunCommand.Spec, s.runLike),
 		bindRaw(endpoint.Build.Spec, s.buildImage),
+
+		bindTool(s, endpoint.PortForward.Spec, portForwardTool),
+		bindTool(s, endpoint.CopyFiles.Spec, copyTool),
+		bindTool(s, endpoint.Debug.Spec, debugTool),
 	}
 }
 

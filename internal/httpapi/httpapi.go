@@ -110,6 +110,7 @@ type Config struct {
 	Node    Node
 	Logs    Logs
 	Execs   Execs
+	Tools   Tools
 	Doctor  Doctor
 	Events  *events.Hub  // events of the cluster
 	Journal Journal      // if nil, the audit log only records changes to the cluster state
@@ -134,6 +135,7 @@ type server struct {
 	node    Node
 	logs    Logs
 	execs   Execs
+	tools   Tools
 	doctor  Doctor
 	events  *events.Hub
 	journal Journal
@@ -152,6 +154,7 @@ type server struct {
 	leaderWait time.Duration
 
 	loggedTasks loggedTasks
+	forwards    auditedForwards
 }
 
 // New returns the API's handler. It only serves connections that Serve has
@@ -167,6 +170,7 @@ func New(c Config) (http.Handler, error) {
 		node:         c.Node,
 		logs:         c.Logs,
 		execs:        c.Execs,
+		tools:        c.Tools,
 		doctor:       c.Doctor,
 		events:       c.Events,
 		journal:      c.Journal,

@@ -107,6 +107,9 @@ func (a Decision) Pin(spec *swarm.ServiceSpec) {
 	}
 }
 
+// Warnings returns the messages of the policies that only warn.
+func (a Decision) Warnings(v *store.View) []string { return Warnings(v, a.problems) }
+
 // Record stores the admission result with the service. It fails if the policies have changed since the check.
 func (a Decision) Record(tx *store.Tx, s *api.Service) error {
 	if !a.checked {

@@ -25,6 +25,16 @@ func (c *Control) foreignImages(v *store.View, stack string, spec *swarm.Service
 	return out
 }
 
+// MayDebugWith returns an error if the caller may not use an image for a debug container in a stack.
+func (c *Control) MayDebugWith(v *store.View, stack, image string) error {
+	for _, p := range c.imagePrivileges(v, stack, image) {
+		if !c.rights.MayWith(access.Exec, access.Services, stack, p) {
+			return c.MayNot("debug with %s: an administrator can allow it with --allow %s", p.Field, p)
+		}
+	}
+	return nil
+}
+
 // imagePrivileges returns the privileges that the caller needs to use an image in a stack. No privilege is
 // needed for the stack's own images, for the images of a preview environment's parent stack, or for the
 // images of any stack whose services the caller may update. Images that the cluster did not build need no

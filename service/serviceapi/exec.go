@@ -24,7 +24,7 @@ func RunningTask(c *control.Control, ref string) (*api.Task, error) {
 	v := c.Visible()
 	t, err := runningTask(v, ref)
 	if err != nil {
-		return nil, err
+		return nil, suggestService(v, ref, err)
 	}
 	return t, c.May(access.Exec, access.Services, control.TaskName(v, t), service.StackOf(v, control.TaskLabels(v, t)))
 }
@@ -91,12 +91,10 @@ func runs(t *api.Task) bool { return t.Status.State == swarm.TaskStateRunning &&
 
 func onlyTask(v *store.View, s *api.Service) (*api.Task, error) {
 	var up []*api.Task
-	var names []string
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		// Skip tasks that are about to stop, because the user is unlikely to mean them.
 		if runs(t) && api.Before(t.DesiredState, swarm.TaskStateShutdown) && t.OneOff == nil {
 			up = append(up, t)
-			names = append(names, api.SlotName(s.Spec.Name, t))
 		}
 	}
 	switch len(up) {
@@ -105,12 +103,21 @@ func onlyTask(v *store.View, s *api.Service) (*api.Task, error) {
 	case 0:
 		return nil, errdefs.ErrConflict.WithMessage("no task of service " + s.Spec.Name + " is running")
 	}
+	return nil, AmbiguousTask(s, up)
+}
+
+// AmbiguousTask returns the error that asks the user to name one of a service's running tasks.
+func AmbiguousTask(s *api.Service, up []*api.Task) error {
+	var names []string
+	for _, t := range up {
+		names = append(names, api.SlotName(s.Spec.Name, t))
+	}
 	slices.Sort(names)
 	const some = 10
 	if len(names) > some {
 		names = append(names[:some], "...")
 	}
-	return nil, control.Invalid("service %s has %d running tasks: name one of %s", s.Spec.Name, len(up), strings.Join(names, ", "))
+	return control.Invalid("service %s has %d running tasks: name one of %s", s.Spec.Name, len(up), strings.Join(names, ", "))
 }
 
 // AllowPrivilegedExec returns an error unless both the cluster and the caller's role allow running a command

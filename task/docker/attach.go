@@ -33,8 +33,12 @@ func (e *Executor) Attach(ctx context.Context, taskID string, o api.ExecOptions)
 	if err != nil {
 		return nil, err
 	}
-	a := &Attached{engine: c, id: id, tty: o.TTY}
-	a.conn, err = c.ContainerAttach(ctx, a.id, container.AttachOptions{Stream: true, Stdin: o.Stdin, Stdout: true, Stderr: true, DetachKeys: noDetachKeys})
+	return attachTo(ctx, c, id, o.TTY, o.Stdin)
+}
+
+func attachTo(ctx context.Context, c *client.Client, id string, tty, stdin bool) (a *Attached, err error) {
+	a = &Attached{engine: c, id: id, tty: tty}
+	a.conn, err = c.ContainerAttach(ctx, a.id, container.AttachOptions{Stream: true, Stdin: stdin, Stdout: true, Stderr: true, DetachKeys: noDetachKeys})
 	if err != nil {
 		return nil, translateError(err)
 	}

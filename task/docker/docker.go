@@ -96,6 +96,7 @@ type Executor struct {
 	signals   *signals
 	ends      *containerExits
 	received  *received
+	debug     debugSessions
 	// failures records the images that could not be pulled.
 	failures *failures
 	disk     *diskUsage
@@ -153,6 +154,7 @@ func New(cfg Config) *Executor {
 		signals: newSignals(), ends: newContainerExits(), failures: newFailures(), disk: newDiskUsage(),
 		files: newFileStore(cfg.FilesDir, onTmpfs), resolvers: newFileStore(resolversDir(cfg.StateDir), onDisk), received: newReceived(cfg.StateDir),
 		projects: projectfiles.New(projectsDir(cfg.StateDir)),
+		debug:    debugSessions{leftover: notify.NewChan()},
 	}
 }
 

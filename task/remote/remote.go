@@ -5,6 +5,7 @@
 //   - resolving an image name to an image
 //   - reading the log of HTTP requests that the node has answered
 //   - reading the resource usage of the node and its tasks
+//   - forwarding a port to a task, copying its files and running a debug container
 //   - running volume jobs and image builds
 package remote
 
@@ -96,7 +97,7 @@ func (n *Node) Methods() map[string]session.Method {
 
 // StreamMethods returns the node's remote methods that take an input stream.
 func (n *Node) StreamMethods() map[string]session.StreamMethod {
-	return session.ByName(execCall.Handle(n.exec), buildCall.Handle(n.build))
+	return session.ByName(execCall.Handle(n.exec), buildCall.Handle(n.build), toolCall.Handle(n.tool))
 }
 
 type logsArgs struct {

@@ -1,0 +1,48 @@
+package endpoint
+
+import (
+	"net/http"
+
+	"shoal/cluster/access"
+)
+
+// ToolParams are the parameters of PortForward, CopyFiles and Debug.
+type ToolParams struct {
+	// DryRun only checks that the service or task exists, and that the caller may use the tool on it. The request and the
+	// response have no body.
+	DryRun bool `query:"dryRun"`
+}
+
+// The endpoints of the task tools. The path names a service, a slot or a task. Package tunnel implements the streams.
+var (
+	PortForward = declare[ToolParams, Stream, Stream](Spec{
+		Name:          "PortForward",
+		Summary:       "opens one TCP connection to a port of a task; both bodies are streams of frames",
+		Method:        http.MethodPost,
+		Path:          "/shoal/tasks/{id}/port-forward",
+		Rights:        May(access.PortForward, access.Services),
+		RunsOn:        LeaderDuplex,
+		RequestMedia:  MediaExec,
+		ResponseMedia: MediaExec,
+	})
+	CopyFiles = declare[ToolParams, Stream, Stream](Spec{
+		Name:          "CopyFiles",
+		Summary:       "copies a tar archive from or to a task; both bodies are streams of frames",
+		Method:        http.MethodPost,
+		Path:          "/shoal/tasks/{id}/copy",
+		Rights:        May(access.Exec, access.Services),
+		RunsOn:        LeaderDuplex,
+		RequestMedia:  MediaExec,
+		ResponseMedia: MediaExec,
+	})
+	Debug = declare[ToolParams, Stream, Stream](Spec{
+		Name:          "Debug",
+		Summary:       "runs a container in the namespaces of a task; both bodies are streams of frames",
+		Method:        http.MethodPost,
+		Path:          "/shoal/tasks/{id}/debug",
+		Rights:        May(access.Exec, access.Services),
+		RunsOn:        LeaderDuplex,
+		RequestMedia:  MediaExec,
+		ResponseMedia: MediaExec,
+	})
+)

@@ -1,0 +1,51 @@
+package tunnel
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+)
+
+// Endpoint is the API endpoint of a tool.
+type Endpoint = endpoint.Endpoint[endpoint.ToolParams, endpoint.Stream, endpoint.Stream]
+
+// Open starts a tool on the service or task that ref names. The stream ends when it is closed or ctx is canceled.
+func Open(ctx context.Context, c *client.Client, e Endpoint, ref string, options any) (*Stream, api.ToolTarget, error) {
+	var target api.ToolTarget
+	var first bytes.Buffer
+	if err := api.WriteFrameJSON(&first, api.FrameOptions, options); err != nil {
+		return nil, target, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	rest, out := io.Pipe()
+	// Ending the request body with an error keeps net/http from reusing a connection that the daemon is about to close.
+	abort := func() { _ = rest.Close() }
+	context.AfterFunc(ctx, abort)
+	response, err := client.Open(ctx, c, e, ref, endpoint.ToolParams{}, readCloser{io.MultiReader(&first, rest), abort})
+	if err != nil {
+		cancel()
+		return nil, target, err
+	}
+	context.AfterFunc(ctx, func() { _ = response.Body.Close() })
+	kind, payload, err := api.ReadFrame(response.Body)
+	if err != nil || kind != api.FrameTarget || json.Unmarshal(payload, &target) != nil {
+		cancel()
+		return nil, target, ErrLost
+	}
+	return Client(readCloser{response.Body, cancel}, out), target, nil
+}
+
+type readCloser struct {
+	io.Reader
+	close func()
+}
+
+func (r readCloser) Close() error {
+	r.close()
+	return nil
+}

@@ -1,0 +1,34 @@
+package tunnel
+
+import (
+	"io"
+	"net"
+)
+
+// Send copies all data of a reader to the peer, and then calls CloseWrite.
+func (s *Stream) Send(from io.Reader) error {
+	if _, err := io.Copy(s, from); err != nil {
+		return err
+	}
+	return s.CloseWrite()
+}
+
+// Deliver copies the peer's data to a TCP connection, and then closes the connection for writing.
+func (s *Stream) Deliver(to net.Conn) error {
+	// Hide the method ReadFrom, which would report the errors of the stream as errors of the TCP connection.
+	if _, err := io.Copy(struct{ io.Writer }{to}, s); err != nil {
+		return err
+	}
+	if half, ok := to.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite() // This fails if the other side has already closed the connection.
+	}
+	return nil
+}
+
+// Reset aborts a TCP connection, so that the other side does not mistake partial data for complete data.
+func Reset(conn net.Conn) {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+	_ = conn.Close()
+}

@@ -1,0 +1,111 @@
+package serviceapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/clusterapi"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
+	"shoal/service/serviceapi"
+)
+
+// shopToolUser returns a caller who may read the services of the stack shop, and has one more verb.
+func shopToolUser(w *controltest.World, verb string, allow ...string) *control.Control {
+	role := api.Role{Name: verb, Rules: []api.Rule{{Verbs: []string{"read", verb}, Kinds: []string{"service"}}}}
+	if err := clusterapi.SetRole(w.T.Context(), w.Control, role); err != nil {
+		w.T.Fatal(err)
+	}
+	return w.WithToken(api.TokenRequest{Role: verb, Stacks: []string{"shop"}, Allow: allow})
+}
+
+func TestFindTarget(t *testing.T) {
+	w := controltest.New(t)
+	w.Create(controltest.Spec("shop_web", controltest.InStack("shop")))
+	w.Create(controltest.Spec("blog_db", controltest.InStack("blog")))
+	forwarder := shopToolUser(w, "port-forward")
+	for ref, hint := range map[string]string{"shop_wbe.1": ": did you mean shop_web.1?", "web": ": did you mean shop_web?", "blog_db": "", "blog_d": ""} {
+		_, err := serviceapi.FindTarget(forwarder, ref, access.PortForward)
+		if want := "service or task " + ref + " not found" + hint; !errdefs.IsNotFound(err) || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	_, err := serviceapi.FindTarget(forwarder, "shop_web", access.Exec)
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "may not exec")
+	_, err = serviceapi.FindTarget(shopToolUser(w, "exec"), "shop_web", access.PortForward)
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "may not port-forward")
+}
+
+func TestTargetTasks(t *testing.T) {
+	w := controltest.New(t)
+	target := serviceapi.Target{Service: w.Create(controltest.Spec("web"))}
+	add := func(id string, state, desired swarm.TaskState) {
+		w.Put(&api.Task{
+			Meta: api.Meta{ID: id}, ServiceID: target.Service.ID, NodeID: "node1", Slot: 1,
+			DesiredState: desired, Status: swarm.TaskStatus{State: state}, Unhealthy: id == "unhealthy",
+		})
+	}
+	add("stopping", swarm.TaskStateRunning, swarm.TaskStateShutdown)
+	_, err := target.Tasks(w.View(), true)
+	controltest.WantError(t, err, errdefs.IsConflict, "no task of service web is running")
+	w.Put(&api.Task{
+		Meta: api.Meta{ID: "crashing"}, ServiceID: target.Service.ID, Failures: 3,
+		DesiredState: swarm.TaskStateReady, Status: swarm.TaskStatus{State: swarm.TaskStatePending, Err: "exit code 2"},
+	})
+	_, err = target.Tasks(w.View(), true)
+	controltest.WantError(t, err, errdefs.IsConflict, "exit code 2")
+	add("starting", swarm.TaskStateStarting, swarm.TaskStateRunning)
+	add("unhealthy", swarm.TaskStateRunning, swarm.TaskStateRunning)
+	_, err = target.Tasks(w.View(), true)
+	controltest.WantError(t, err, errdefs.IsUnavailable, "shoal explain web")
+	add("healthy", swarm.TaskStateRunning, swarm.TaskStateRunning)
+	for onlyHealthy, count := range map[bool]int{true: 1, false: 3} {
+		if got, err := target.Tasks(w.View(), onlyHealthy); len(got) != count || got[0].ID != "healthy" {
+			t.Errorf("onlyHealthy=%v: %v, %v", onlyHealthy, got, err)
+		}
+	}
+}
+
+func TestPortForwardToHostNetwork(t *testing.T) {
+	w := controltest.New(t)
+	check := func(s *api.Service, allow ...string) error {
+		c := shopToolUser(w, "port-forward", allow...)
+		return serviceapi.PortForwardCheck(c, serviceapi.Target{Service: s, Stack: "shop"}, &api.Task{Revision: s.Revision})(c)
+	}
+	agent := w.Create(controltest.Spec("shop_agent", controltest.InStack("shop"), controltest.OnNetworks("host")))
+	controltest.WantError(t, check(agent), errdefs.IsPermissionDenied, "--allow host-network")
+	if err := check(agent, "host-network"); err != nil {
+		t.Error(err)
+	}
+	if err := check(w.Create(controltest.Spec("shop_web", controltest.InStack("shop")))); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAdmitDebug(t *testing.T) {
+	w, _ := controltest.NewPolicyWorld(t)
+	target := serviceapi.Target{Service: w.Create(controltest.Spec("shop_web", controltest.InStack("shop"))), Stack: "shop"}
+	caller := shopToolUser(w, "exec")
+	admit := func(image string) (api.ToolRequest, []string, error) {
+		return serviceapi.AdmitDebug(t.Context(), caller, target, &api.Task{NodeID: "node1"}, api.DebugOptions{Image: image})
+	}
+	_, _, err := admit("Not An Image")
+	controltest.WantError(t, err, errdefs.IsInvalidArgument, "Not An Image")
+	_, _, err = admit("shoal.internal/blog/web")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "--allow image:shoal.internal/blog/web")
+	w.Policy("own", api.PolicySpec{Registries: []string{"registry.test/*"}})
+	_, _, err = admit("other.test/tools")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "other.test/tools")
+	if r, _, err := admit("registry.test/tools"); err != nil || r.PullLimit == nil {
+		t.Errorf("an allowed image must keep the caller's outbound limit: %+v, %v", r, err)
+	}
+	w.Policy("own", api.PolicySpec{Mode: api.PolicyWarn, Registries: []string{"registry.test/*"}})
+	if _, warnings, err := admit("other.test/tools"); err != nil || !strings.Contains(strings.Join(warnings, ""), "other.test/tools") {
+		t.Errorf("warnings %q, %v", warnings, err)
+	}
+}

@@ -1,0 +1,153 @@
+package serviceapi
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/nearest"
+	"shoal/cluster/store"
+	"shoal/service"
+	"shoal/service/control"
+)
+
+// Target is the service, slot or task that a user has named for shoal port-forward, cp or debug.
+type Target struct {
+	Service      *api.Service
+	Stack        string
+	slot, taskID string // Both are empty if any task of the service will do.
+}
+
+// FindTarget resolves the same references as RunningTask, and checks that the caller has a permission for the service.
+func FindTarget(c *control.Control, ref string, verb access.Verb) (Target, error) {
+	v := c.Visible()
+	t, err := findTarget(v, ref)
+	if err != nil {
+		return t, suggestService(v, ref, err)
+	}
+	t.Stack = service.StackOf(c.View(), t.Service.Spec.Labels)
+	return t, c.May(verb, access.Services, t.Service.Spec.Name, t.Stack)
+}
+
+func findTarget(v *store.View, ref string) (Target, error) {
+	if s, err := control.FindService(v, ref); err == nil && (s.Spec.Name == ref || s.ID == ref) {
+		return Target{Service: s}, nil
+	}
+	if name, slot, ok := cutLast(ref, "."); ok {
+		if s, ok := v.Services.One(store.ByName, name); ok && len(inSlot(v, s, slot)) > 0 {
+			return Target{Service: s, slot: slot}, nil
+		}
+	}
+	// A mistyped name such as "db" must not select an unrelated task whose ID happens to begin with these letters.
+	const shortestID = 6
+	task, err := control.FindTask(v, ref)
+	if errdefs.IsNotFound(err) || len(ref) < shortestID {
+		return Target{}, control.NotFound("service or task", ref)
+	}
+	if err != nil {
+		return Target{}, err
+	}
+	s, err := control.FindService(v, task.ServiceID)
+	return Target{Service: s, taskID: task.ID}, err
+}
+
+// suggestService adds the most similar service in the view to a not-found error.
+func suggestService(v *store.View, ref string, err error) error {
+	if !errdefs.IsNotFound(err) {
+		return err
+	}
+	name, _, _ := cutLast(ref, ".")
+	var names, inStacks []string
+	for s := range v.Services.All() {
+		names = append(names, s.Spec.Name)
+		if s.Spec.Name == s.Spec.Labels[api.StackLabel]+"_"+name {
+			inStacks = append(inStacks, s.Spec.Name)
+		}
+	}
+	slices.Sort(names)
+	best := nearest.Word(name, names)
+	if best != name && len(inStacks) > 0 {
+		best = slices.Min(inStacks)
+	}
+	if best == "" || best == name {
+		return err
+	}
+	return errdefs.ErrNotFound.WithMessage(fmt.Sprintf("%v: did you mean %s?", err, best+ref[len(name):]))
+}
+
+// IsService reports whether the user has left the choice of the task to the cluster.
+func (t Target) IsService() bool { return t.slot == "" && t.taskID == "" }
+
+// Tasks returns the tasks that a tool can use. Healthy tasks come first, and among them the oldest, so that consecutive
+// connections reach the same task. If there is no task, the error is of the kind "unavailable" if waiting may help.
+func (t Target) Tasks(v *store.View, onlyHealthy bool) ([]*api.Task, error) {
+	s, ok := v.Services.Get(t.Service.ID)
+	if !ok {
+		return nil, control.NotFound(api.KindService, t.Service.Spec.Name)
+	}
+	var healthy, others []*api.Task
+	named := t.namedTasks(v)
+	slices.SortFunc(named, func(a, b *api.Task) int {
+		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID))
+	})
+	for _, task := range named {
+		switch {
+		case t.taskID == "" && !api.Before(task.DesiredState, swarm.TaskStateShutdown):
+		case runs(task) && !task.Unhealthy:
+			healthy = append(healthy, task)
+		case !onlyHealthy && (runs(task) || task.Status.State == swarm.TaskStateStarting):
+			others = append(others, task)
+		}
+	}
+	if len(healthy)+len(others) == 0 {
+		return nil, t.noTask(v, s, named)
+	}
+	return append(healthy, others...), nil
+}
+
+// crashLoopFailures is the number of failures in a row after which a tool does not wait for a slot's next task.
+const crashLoopFailures = 3
+
+// noTask explains why none of the named tasks can be used.
+func (t Target) noTask(v *store.View, s *api.Service, named []*api.Task) error {
+	if t.taskID != "" && len(named) > 0 {
+		_, err := running(v, t.taskID, named)
+		return cmp.Or(err, errdefs.ErrConflict.WithMessage("task "+t.taskID+" is unhealthy"))
+	}
+	expected := slices.DeleteFunc(named, func(task *api.Task) bool { return !task.Expected() })
+	text := fmt.Sprintf("no task of %s is running", t)
+	if len(expected) > 0 && expected[0].Status.Err != "" {
+		text += " (" + expected[0].Status.Err + ")"
+	}
+	text += fmt.Sprintf(": see 'shoal explain %s'", s.Spec.Name)
+	isAsleep := len(expected) == 0 && t.taskID == "" && s.Wake() != nil
+	if isAsleep || slices.ContainsFunc(expected, func(task *api.Task) bool { return task.Failures < crashLoopFailures }) {
+		return errdefs.ErrUnavailable.WithMessage(text)
+	}
+	return errdefs.ErrConflict.WithMessage(text)
+}
+
+// String names the service or slot.
+func (t Target) String() string {
+	if t.slot != "" {
+		return t.Service.Spec.Name + "." + t.slot
+	}
+	return "service " + t.Service.Spec.Name
+}
+
+func (t Target) namedTasks(v *store.View) (named []*api.Task) {
+	if t.slot != "" {
+		return inSlot(v, t.Service, t.slot)
+	}
+	for task := range v.Tasks.By(store.ByService, t.Service.ID) {
+		if task.ID == t.taskID || t.taskID == "" && task.OneOff == nil {
+			named = append(named, task)
+		}
+	}
+	return named
+}
