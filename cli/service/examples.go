@@ -6,7 +6,7 @@ import "shoal/cli/command"
 var (
 	execExamples = []command.Example{
 		{Purpose: "Open a shell in a task of a service", Command: "shoal exec -it web sh"},
-		{Purpose: "Run a command in the second replica", Command: "shoal exec web.2 cat /etc/hosts"},
+		{Purpose: "Run a command in the second replica", Command: "shoal exec web.2 -- cat /etc/hosts"},
 	}
 	explainExamples = []command.Example{
 		{Purpose: "Find out why a service is not running", Command: "shoal explain web"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 
 	"github.com/moby/term"
@@ -26,7 +27,7 @@ const exitInterrupted = 130
 // ExecCommand returns the "shoal exec" command.
 func ExecCommand() command.Spec {
 	return command.Spec{
-		Name: "exec", Args: "TASK COMMAND [ARG...]", Usage: "Execute a command in a running task on any node",
+		Name: "exec", Args: "SERVICE|TASK [--] COMMAND [ARG...]", Usage: "Execute a command in a running task on any node",
 		Arity: command.Arity{Min: 2, Max: -1}, Verbatim: true, Run: runExec,
 		Flags: flags.Set{
 			flags.Bool("detach", "d", "Detached mode: run command in the background"),
@@ -43,11 +44,14 @@ func ExecCommand() command.Spec {
 }
 
 func runExec(ctx context.Context, cli *command.CLI, in command.Input) error {
+	cmd, err := execCommandLine(in.Args[1:])
+	if err != nil {
+		return err
+	}
 	options := api.ExecOptions{
-		Cmd: in.Args[1:], User: in.Text("user"), Dir: in.Text("workdir"), Privileged: in.Bool("privileged"),
+		Cmd: cmd, User: in.Text("user"), Dir: in.Text("workdir"), Privileged: in.Bool("privileged"),
 		TTY: in.Bool("tty"), Stdin: in.Bool("interactive") && !in.Bool("detach"), Detach: in.Bool("detach"),
 	}
-	var err error
 	if options.Env, err = spec.Environment(in.Set); err != nil {
 		return err
 	}
@@ -57,6 +61,19 @@ func runExec(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return errors.New("the input device is not a TTY")
 	}
 	return x.run(ctx, in.Args[0])
+}
+
+// execCommandLine returns the command in the arguments that follow the task.
+func execCommandLine(args []string) ([]string, error) {
+	switch {
+	case args[0] == "--" && len(args) == 1:
+		return nil, errors.New("the command after -- is missing")
+	case args[0] == "--":
+		return args[1:], nil
+	case strings.HasPrefix(args[0], "-"):
+		return nil, fmt.Errorf("the option %s must come before the service or task, as in 'shoal exec -it web -- sh'", args[0])
+	}
+	return args, nil
 }
 
 // execution is the client's side of a command running in a task.
@@ -104,14 +121,19 @@ func (x *execution) takeTerminal() (restore func(), err error) {
 	if !x.raw() {
 		return func() {}, nil
 	}
-	state, err := term.SetRawTerminal(x.fd)
+	return makeRaw(x.fd, x.resize)
+}
+
+// makeRaw switches a terminal to raw mode, and calls resized when its size changes. Calling restore undoes both.
+func makeRaw(fd uintptr, resized func()) (restore func(), err error) {
+	state, err := term.SetRawTerminal(fd)
 	if err != nil {
 		return nil, fmt.Errorf("switch the terminal to raw mode: %w", err)
 	}
-	stop := command.OnResize(x.fd, x.resize)
+	stop := command.OnResize(fd, resized)
 	return func() {
 		stop()
-		_ = term.RestoreTerminal(x.fd, state)
+		_ = term.RestoreTerminal(fd, state)
 	}, nil
 }
 
@@ -152,8 +174,10 @@ func (x *execution) resize() {
 }
 
 // size returns the size of the local terminal, or zero if the size is unknown.
-func (x *execution) size() api.Size {
-	size, err := term.GetWinsize(x.fd)
+func (x *execution) size() api.Size { return terminalSize(x.fd) }
+
+func terminalSize(fd uintptr) api.Size {
+	size, err := term.GetWinsize(fd)
 	if err != nil {
 		return api.Size{}
 	}

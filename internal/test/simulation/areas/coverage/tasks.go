@@ -19,6 +19,7 @@ func taskActions() []action {
 	return []action{
 		{"try-exec", 2, nil, tryExec},
 		{"try-logs", 1, nil, tryLogs},
+		{"try-tools", 0, nil, tryTools},
 		{"try-route", 2, drawRoute, tryRoute},
 		{"try-route-errors", 1, nil, tryRouteErrors},
 	}

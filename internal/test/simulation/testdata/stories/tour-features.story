@@ -34,3 +34,4 @@ try-floating-ip
 try-reconnect
 try-default-ipv6
 try-alerts crash=true
+try-tools

@@ -1,0 +1,52 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/tunnel"
+)
+
+// waitNoticeDelay is how long a tool waits for a task before it tells the user.
+const waitNoticeDelay = 3 * time.Second
+
+// checkTool checks that the user may use a tool on a service or task. The request has no body, because an older daemon
+// would wait for the end of the body before it says that it does not have the endpoint.
+func checkTool(ctx context.Context, cli *command.CLI, tool tunnel.Endpoint, ref string) error {
+	if ref == "" {
+		return errors.New("the name of the service or task is empty")
+	}
+	response, err := client.Open(ctx, cli.Cluster(), tool, ref, endpoint.ToolParams{DryRun: true}, nil)
+	if client.IsUnknownEndpoint(err) {
+		return errors.New("a manager runs an older version of shoal that does not support this command: upgrade the managers")
+	}
+	if err != nil {
+		return err
+	}
+	return response.Body.Close()
+}
+
+func openTool(ctx context.Context, cli *command.CLI, tool tunnel.Endpoint, ref string, options any) (*tunnel.Stream, api.ToolTarget, error) {
+	if err := checkTool(ctx, cli, tool, ref); err != nil {
+		return nil, api.ToolTarget{}, err
+	}
+	if command.IsTerminal(cli.Err) {
+		notice := time.AfterFunc(waitNoticeDelay, func() { fmt.Fprintf(cli.Err, "Waiting for a running task of %s\n", ref) })
+		defer notice.Stop()
+	}
+	return tunnel.Open(ctx, cli.Cluster(), tool, ref, options)
+}
+
+// unlessInterrupted replaces an error that Ctrl-C has caused with the exit code for Ctrl-C.
+func unlessInterrupted(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return command.ExitError{Code: exitInterrupted}
+	}
+	return err
+}

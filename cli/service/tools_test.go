@@ -1,0 +1,35 @@
+package service
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestParsePortPair(t *testing.T) {
+	for text, want := range map[string]portPair{"80": {80, 80}, "8080:80/tcp": {8080, 80}, ":80": {0, 80}} {
+		if got, err := parsePortPair(text); err != nil || got != want {
+			t.Errorf("%s: %v, %v", text, got, err)
+		}
+	}
+	for _, text := range []string{"", "0", "80:", "65536", "65536:80", "http", "53/udp", "1:2:3"} {
+		if _, err := parsePortPair(text); err == nil || !strings.Contains(err.Error(), `"`+text+`"`) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestSplitCopyArgument(t *testing.T) {
+	for argument, want := range map[string]string{"web.1:/a:b": "web.1 /a:b", "./a:b": " ./a:b", "/a:b": " /a:b", "dir/a:b": " dir/a:b", "-": " -"} {
+		if task, path := splitCopyArgument(argument); task+" "+path != want {
+			t.Errorf("%s: task %q, path %q", argument, task, path)
+		}
+	}
+}
+
+func TestExecCommandLine(t *testing.T) {
+	for args, want := range map[string]string{"ls -- a": "ls -- a", "-- ls -- a": "ls -- a", "--": "", "-it -- sh": ""} {
+		if got, err := execCommandLine(strings.Fields(args)); strings.Join(got, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("%s: %q, %v", args, got, err)
+		}
+	}
+}
