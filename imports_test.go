@@ -30,6 +30,7 @@ var limits = []struct {
 	{
 		folders: []string{
 			"cluster/api", "cluster/endpoint", "cluster/client", "service/compose", "service/deploy", "service/health", "service/manage", "cli",
+			"cluster/tunnel",
 		},
 		may: clientPackages,
 		why: "clients use the API, not the code that implements it",
@@ -55,7 +56,7 @@ var ground = []string{"cluster/api", "cluster/lib"}
 
 // clientPackages lists the packages that work without a daemon.
 var clientPackages = []string{
-	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "lb/route",
+	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "cluster/tunnel", "lb/route",
 	"service/autoscale", "service/buildcontext", "service/compose", "service/deploy", "service/health", "service/manage",
 	"service/git", "service/gitcontext", "service/policy/report", "service/quota",
 	"task/volume/backup", "task/volume/target", "task/volume/tree",
