@@ -24,7 +24,7 @@ func RunningTask(c *control.Control, ref string) (*api.Task, error) {
 	v := c.Visible()
 	t, err := runningTask(v, ref)
 	if err != nil {
-		return nil, suggestService(v, ref, err)
+		return nil, err
 	}
 	return t, c.May(access.Exec, access.Services, control.TaskName(v, t), service.StackOf(v, control.TaskLabels(v, t)))
 }

@@ -29,11 +29,9 @@ func TestFindTarget(t *testing.T) {
 	w.Create(controltest.Spec("shop_web", controltest.InStack("shop")))
 	w.Create(controltest.Spec("blog_db", controltest.InStack("blog")))
 	forwarder := shopToolUser(w, "port-forward")
-	for ref, hint := range map[string]string{"shop_wbe.1": ": did you mean shop_web.1?", "web": ": did you mean shop_web?", "blog_db": "", "blog_d": ""} {
+	for _, ref := range []string{"shop_web.1", "web", "blog_db"} {
 		_, err := serviceapi.FindTarget(forwarder, ref, access.PortForward)
-		if want := "service or task " + ref + " not found" + hint; !errdefs.IsNotFound(err) || err.Error() != want {
-			t.Errorf("got %v, want %s", err, want)
-		}
+		controltest.WantError(t, err, errdefs.IsNotFound, "service or task "+ref+" not found")
 	}
 	_, err := serviceapi.FindTarget(forwarder, "shop_web", access.Exec)
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "may not exec")

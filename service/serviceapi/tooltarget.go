@@ -10,7 +10,6 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
-	"shoal/cluster/lib/nearest"
 	"shoal/cluster/store"
 	"shoal/service"
 	"shoal/service/control"
@@ -28,7 +27,7 @@ func FindTarget(c *control.Control, ref string, verb access.Verb) (Target, error
 	v := c.Visible()
 	t, err := findTarget(v, ref)
 	if err != nil {
-		return t, suggestService(v, ref, err)
+		return t, err
 	}
 	t.Stack = service.StackOf(c.View(), t.Service.Spec.Labels)
 	return t, c.May(verb, access.Services, t.Service.Spec.Name, t.Stack)
@@ -54,30 +53,6 @@ func findTarget(v *store.View, ref string) (Target, error) {
 	}
 	s, err := control.FindService(v, task.ServiceID)
 	return Target{Service: s, taskID: task.ID}, err
-}
-
-// suggestService adds the most similar service in the view to a not-found error.
-func suggestService(v *store.View, ref string, err error) error {
-	if !errdefs.IsNotFound(err) {
-		return err
-	}
-	name, _, _ := cutLast(ref, ".")
-	var names, inStacks []string
-	for s := range v.Services.All() {
-		names = append(names, s.Spec.Name)
-		if s.Spec.Name == s.Spec.Labels[api.StackLabel]+"_"+name {
-			inStacks = append(inStacks, s.Spec.Name)
-		}
-	}
-	slices.Sort(names)
-	best := nearest.Word(name, names)
-	if best != name && len(inStacks) > 0 {
-		best = slices.Min(inStacks)
-	}
-	if best == "" || best == name {
-		return err
-	}
-	return errdefs.ErrNotFound.WithMessage(fmt.Sprintf("%v: did you mean %s?", err, best+ref[len(name):]))
 }
 
 // IsService reports whether the user has left the choice of the task to the cluster.

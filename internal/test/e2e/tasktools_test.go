@@ -37,7 +37,7 @@ func TestTaskTools(t *testing.T) {
 	}
 	expectVersion("v1")
 	refused(t, h.Shoal("port-forward", "web", "8080"), "local port 8080", "in use")
-	refused(t, h.Shoal("port-forward", "wbe", "8081"), "did you mean web?")
+	refused(t, h.Shoal("port-forward", "webb", "8081"), "Did you mean 'web'?")
 	update(t, h, "--image", testbed.WebV2, "web")
 	expectVersion("v2")
 
