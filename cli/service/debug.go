@@ -12,7 +12,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/spec"
-	"shoal/cli/suggest"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/visible"
@@ -66,7 +65,7 @@ func runDebug(ctx context.Context, cli *command.CLI, in command.Input) (err erro
 	exitCode, err := debugSession(ctx, cli, in.Args[0], o, fd)
 	switch {
 	case err != nil:
-		return unlessInterrupted(ctx, command.ExitError{Code: exitUnknown, Msg: cli.Explain(suggest.Error(ctx, cli, err))})
+		return unlessInterrupted(ctx, command.ExitError{Code: exitUnknown, Msg: cli.Explain(err)})
 	case exitCode != 0:
 		return command.ExitError{Code: exitCode}
 	}
