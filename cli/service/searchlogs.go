@@ -79,8 +79,7 @@ func runSearchLogs(ctx context.Context, cli *command.CLI, in command.Input) erro
 		params.Grep = "(?i)" + params.Grep
 	}
 	response, err := cli.Cluster().Logs(ctx, params)
-	// An older leader refuses an unknown path with this text if another manager has forwarded the request.
-	if client.IsUnknownEndpoint(err) || err != nil && strings.HasSuffix(err.Error(), "this connection is not allowed to use the API") {
+	if client.IsUnknownEndpoint(err) {
 		return errors.New(`a manager runs an older version of shoal, which does not store logs: upgrade the managers, or use "shoal service logs SERVICE"`)
 	}
 	if err != nil {

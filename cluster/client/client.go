@@ -63,6 +63,10 @@ func (e *Error) Unwrap() error {
 // IsUnknownEndpoint reports whether a request failed because the daemon or the leader is too old to have the endpoint.
 func IsUnknownEndpoint(err error) bool {
 	e, ok := errors.AsType[*Error](err)
+	if ok && e.Status == http.StatusForbidden {
+		// An older leader refuses an unknown path with this text if another manager has forwarded the request.
+		return e.Message == "this connection is not allowed to use the API"
+	}
 	return ok && e.Status == http.StatusNotFound && e.Message == "page not found"
 }
 

@@ -64,3 +64,11 @@ func TestErrorsKeepTheirKind(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownEndpointBehindFollower(t *testing.T) {
+	for message, want := range map[string]bool{"this connection is not allowed to use the API": true, "token ci may not exec service": false} {
+		if got := IsUnknownEndpoint(&Error{Status: http.StatusForbidden, Message: message}); got != want {
+			t.Errorf("%q: IsUnknownEndpoint is %v", message, got)
+		}
+	}
+}
