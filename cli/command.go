@@ -135,6 +135,9 @@ func unknownCommand(root, parent *cli.Command, name string) error {
 	for _, c := range parent.VisibleCommands() {
 		names = append(names, c.Name)
 	}
+	if parent.Name == "shoal" && slices.Contains([]string{"status", "ls", "list"}, name) {
+		name = "ps" // Other tools use these names for their overview.
+	}
 	if same := root.Command(name); same != nil {
 		fmt.Fprintf(&msg, "Did you mean '%s'?\n\n", same.HelpName)
 	} else if best := nearest.Word(name, names); best != "" {

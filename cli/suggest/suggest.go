@@ -101,6 +101,11 @@ func similar(name string, known []string) []string {
 	if found := inStacks(name); len(found) > 0 || len(name) < minTypoLength {
 		return found
 	}
+	// People also name a stack where a service is expected.
+	related := slices.DeleteFunc(slices.Clone(known), func(other string) bool { return !strings.HasPrefix(other, name+"_") })
+	if len(related) > 0 {
+		return related[:min(len(related), maxSuggestions)]
+	}
 	candidates := slices.Clone(known)
 	for _, full := range known {
 		if _, key, _ := strings.Cut(full, "_"); len(key) >= minTypoLength {

@@ -15,6 +15,7 @@ func TestSuggestions(t *testing.T) {
 		"Error response from daemon: quota shpo not found":   "\nDid you mean 'shop'?",
 		"no such stack or service: sho":                      "\nDid you mean 'shop'?",
 		"Error response from daemon: task prxy not found":    "\nDid you mean 'proxy'?",
+		"task shop not found":                                "\nDid you mean 'shop_db' or 'shop_worker'?",
 		"nothing found in stack: shop":                       "",
 		"revision 9 of service proxy not found":              "",
 		"no such service: x":                                 "",
