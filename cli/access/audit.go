@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,6 +41,13 @@ func AuditCommand() command.Spec {
 	}
 }
 
+// isReversed reports whether both Unix timestamps are set, and until is before since.
+func isReversed(since, until string) bool {
+	start, startErr := strconv.ParseFloat(since, 64)
+	end, endErr := strconv.ParseFloat(until, 64)
+	return startErr == nil && endErr == nil && end < start
+}
+
 func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Bool("verify") {
 		return auditVerify(ctx, cli, in)
@@ -58,10 +66,13 @@ func runAudit(ctx context.Context, cli *command.CLI, in command.Input) error {
 			}
 			at, err := parse.Timestamp(text, time.Now()) // The time is interpreted with this machine's clock and time zone.
 			if err != nil {
-				return fmt.Errorf("invalid value for --%s: %w", name, err)
+				return fmt.Errorf("invalid value for --%s: %q must be a duration such as 42m or 2d, or a time such as 2026-01-02T13:23:37Z", name, text)
 			}
 			*into = at
 		}
+	}
+	if isReversed(q.Since, q.Until) {
+		cli.Warnf("no entry can match: --until %s is before --since %s", in.Text("until"), in.Text("since"))
 	}
 	how := in.Text("format")
 	if how != "json" && !in.Bool("follow") {
