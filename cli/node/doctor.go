@@ -40,7 +40,7 @@ func (examine Examine) run(ctx context.Context, cli *command.CLI, in command.Inp
 	case in.Changed("format"):
 		err = cli.PrintTable(findingTable(findings), in.Text("format"))
 	default:
-		err = cli.PrintMarked(printFindings(findings, in.Bool("all")).String())
+		err = cli.PrintMarked(printFindings(findings, in.Bool("all"), cli.TableWidth).String())
 	}
 	if err == nil && doctor.Failed(findings) {
 		return command.ExitError{Code: 1}
@@ -57,7 +57,7 @@ func diagnose(ctx context.Context, cli *command.CLI) ([]doctor.Finding, error) {
 }
 
 // printFindings groups findings by check, in the daemon's order.
-func printFindings(findings []doctor.Finding, all bool) *format.Page {
+func printFindings(findings []doctor.Finding, all bool, width int) *format.Page {
 	var p format.Page
 	check := ""
 	count := map[doctor.Level]int{}
@@ -74,9 +74,9 @@ func printFindings(findings []doctor.Finding, all bool) *format.Page {
 		if subject != "" {
 			subject += ": "
 		}
-		p.Line("  %-4s  %s%s", strings.ToUpper(string(f.Level)), subject, f.Text)
+		command.AddParagraph(&p, width, fmt.Sprintf("  %-4s  ", strings.ToUpper(string(f.Level))), subject+f.Text)
 		if f.Todo != "" {
-			p.Line("        -> %s", f.Todo)
+			command.AddParagraph(&p, width, "        -> ", f.Todo)
 		}
 	}
 	if p.Len() > 0 {

@@ -83,8 +83,8 @@ func (s stackStatus) print(cli *command.CLI) error {
 	line("Health", s.Health)
 	if r := s.Release; r != nil {
 		line("Release", strings.TrimSuffix(fmt.Sprintf("%d, %s, %s, by %s", r.Number, r.Result, format.Ago(r.Time), r.Who), ", by "))
-		if s.GitStatus == nil && !r.Worked() { // For a stack from git, the output of the deployment has the problem.
-			line("Problem", r.Problem)
+		if s.GitStatus == nil && !r.Worked() && r.Problem != "" { // For a stack from git, the output of the deployment has the problem.
+			command.AddParagraph(&p, cli.TableWidth, "Problem:     ", r.Problem)
 		}
 	}
 	for _, service := range s.Services {
