@@ -110,17 +110,24 @@ func (c *Collector) takeTurn(ctx context.Context, s *source, followers *sync.Wai
 	defer cancel()
 	err := c.collect(turn, s)
 	info := s.info.Load()
-	switch {
+	follow := func() {
+		if !s.following.Swap(true) {
+			followers.Go(func() { c.follow(ctx, s) })
+		}
+	}
+	switch isSlow := errors.Is(err, context.DeadlineExceeded); {
 	case ctx.Err() != nil, errors.Is(err, errFollowing):
 	case s.removed.Load():
 		c.forget(s, err)
-	case errors.Is(err, context.DeadlineExceeded):
+	case isSlow && info != nil && info.Follow:
+		// The engine reads a log from its start for every request, so further turns might never reach the new lines.
+		follow()
+	case isSlow:
 		c.due.Add(s.id)
 	case err != nil:
 		c.failed(s, err)
 	case info != nil && info.Running && info.Follow && !s.unreadable.Load() && !c.store.isOff():
-		s.following.Store(true)
-		followers.Go(func() { c.follow(ctx, s) })
+		follow()
 	}
 }
 

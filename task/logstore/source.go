@@ -135,7 +135,7 @@ func (c *Collector) copy(ctx context.Context, s *source, info Container) error {
 	return err
 }
 
-// follow copies a container's lines through the engine's API until the container exits.
+// follow copies a container's lines through the engine's API, without a timeout, until the container exits.
 func (c *Collector) follow(ctx context.Context, s *source) {
 	defer s.following.Store(false)
 	s.busy <- struct{}{}
@@ -143,7 +143,12 @@ func (c *Collector) follow(ctx context.Context, s *source) {
 	if s.forgotten.Load() {
 		return
 	}
-	err := c.store.newWriter(*s.info.Load()).copyStream(ctx, c.engine, s.flushes)
+	info, flushes := *s.info.Load(), s.flushes
+	if !info.Running {
+		flushes = nil
+	}
+	err := c.store.newWriter(info).copyStream(ctx, c.engine, flushes)
+	s.complete.Store(err == nil && !info.Running)
 	s.collected.Store(0) // If the container still runs, the next listing starts another stream.
 	if err != nil && ctx.Err() == nil {
 		c.failed(s, err)
