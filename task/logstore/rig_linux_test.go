@@ -24,7 +24,6 @@ import (
 // rig is a Collector with a fake engine. A container is named SERVICE.SLOT, which is also its ID and its task's ID.
 type rig struct {
 	task.Executor
-	Engine
 	t         testing.TB
 	dir       string
 	disk      api.FileSystem
