@@ -66,6 +66,9 @@ func (s *Store) prune(now time.Time) {
 		for len(v.segments) > 0 && now.Sub(v.segments[0].modified) > b.keep {
 			s.dropOldest(v, "--logs-keep")
 		}
+		if now.Sub(utc(v.Lost)) > b.keep { // The missing lines would have expired by now.
+			v.Lost, v.LostWhy = 0, ""
+		}
 		isObsolete := len(v.segments) == 0 && now.Sub(time.Unix(0, max(v.Dropped, v.Lost)))/2 > b.keep
 		if s.limits.Off || isObsolete {
 			s.warn("cannot remove the logs of a service", os.RemoveAll(v.dir))

@@ -124,6 +124,8 @@ func TestFullDisk(t *testing.T) {
 	}
 	r.disk.Free = r.disk.Size
 	r.expect(everything, "1\n2\n[gap]")
+	r.collector.store.prune(time.Now().Add(defaultKeep + time.Hour))
+	r.expect(api.LogQuery{Since: r.clock.Add(time.Second)}, "")
 }
 
 func TestDamageIsMarked(t *testing.T) {
