@@ -56,7 +56,7 @@ type Manager struct {
 }
 
 // NotHere is the error message for an attempt to restore a backup on a machine that is already part of a cluster.
-const NotHere = `this node is part of a swarm, but a backup can be restored only on a node that is not in a swarm: run "shoal swarm leave --force" first, which also removes the node's containers and data`
+const NotHere = `this node is part of a swarm, but a backup can be restored only on a node that is not in a swarm: run "shoal swarm leave --force" first, which also removes the node's containers and data, including its stored logs`
 
 // Addresses holds the listen, advertise and data path addresses of a restored manager. They have the same
 // meaning as for swarm init.

@@ -79,9 +79,18 @@ func (l *nodeLoop) stopAndClean() error {
 // reverse proxy's directory, which the daemon has open. The identity file is removed first, so that the node
 // is in no cluster if the daemon crashes partway through.
 func (l *nodeLoop) wipe() error {
-	names := []string{
-		identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", "logs", nodenet.Dir, "router/access", "router/tickets",
+	if err := l.wipeExceptLogs(); err != nil {
+		return err
 	}
+	return l.removeData("logs")
+}
+
+// wipeExceptLogs keeps the stored logs of tasks. They are valid in a restored cluster, and no backup has them.
+func (l *nodeLoop) wipeExceptLogs() error {
+	return l.removeData(identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets")
+}
+
+func (l *nodeLoop) removeData(names ...string) error {
 	for _, name := range names {
 		if err := os.RemoveAll(filepath.Join(l.dir, name)); err != nil {
 			return fmt.Errorf("remove the node's data: %w", err)

@@ -70,15 +70,15 @@ func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool,
 			return err
 		}
 	}
-	if err := l.wipe(); err != nil {
+	if err := l.wipeExceptLogs(); err != nil {
 		return err
 	}
 	if err := l.unpack(id, bundle, from.Saved, state.View()); err != nil {
-		return errors.Join(err, l.wipe())
+		return errors.Join(err, l.wipeExceptLogs())
 	}
 	r, err := l.startRestored(state.View().Cluster().Lock)
 	if err != nil {
-		return errors.Join(err, l.wipe())
+		return errors.Join(err, l.wipeExceptLogs())
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

@@ -54,7 +54,11 @@ func TestBackup(t *testing.T) {
 	}
 	do(t, lost.Crash)
 	refused(t, fresh.Shoal("backup", "restore", "--passphrase-file", wrong, file), "wrong passphrase")
+	testbed.Must(t, fresh.Run(t.Context(), "sh", "-c", "mkdir -p /var/lib/shoal/logs && touch /var/lib/shoal/logs/kept"))
 	contains(t, testbed.Must(t, fresh.Shoal("backup", "restore", "--passphrase-file", secret, file)), "and replaces "+lost.Name, "shoal swarm join --token")
+	if _, err := os.Stat(filepath.Join(fresh.DataDir(), "logs", "kept")); err != nil {
+		t.Errorf("the restore has deleted the stored logs: %v", err)
+	}
 
 	hasRoles(t, fresh, map[string]string{fresh.Name: "Ready Leader", worker.Name: "Ready"})
 	testbed.Eventually(t, patience, running(t, fresh, "web", 4))
