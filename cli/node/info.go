@@ -194,6 +194,15 @@ func writeCluster(p *format.Page, s swarm.Info, c *swarm.ClusterInfo) {
 	if d := c.Spec.TaskDefaults.LogDriver; d != nil {
 		p.Line("  Default Log Driver: %s", d.Name)
 	}
+	if keep := c.Spec.Labels[api.LogsKeepLabel]; keep != "" {
+		p.Line("  Log Retention: %s", keep)
+	}
+	if size := c.Spec.Labels[api.LogsSizeLabel]; size != "" {
+		p.Line("  Log Size Per Service: %s", size)
+	}
+	if share := c.Spec.Labels[api.LogsDiskLabel]; share != "" {
+		p.Line("  Log Disk Share: %s", share)
+	}
 }
 
 // words splits a JSON key into words: DataPlane becomes "Data Plane".
