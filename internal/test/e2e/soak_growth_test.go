@@ -35,7 +35,7 @@ var soakGauges = []soakGauge{
 	{name: "helper-MB", allHosts: true, allowed: 8, read: ofHelpers(memoryMB)},
 	{name: "helper-fds", allHosts: true, allowed: 6, read: ofHelpers(descriptors)},
 	// Each manager's raft log gets its space one megabyte at a time.
-	{name: "data-MB", allHosts: true, allowed: 4, read: dataWithoutAccessLogsMB},
+	{name: "data-MB", allHosts: true, allowed: 4, read: dataWithoutLogsMB},
 	{name: "containers", allHosts: true, allowed: 2, read: engineFiles("containers/*")},
 	{name: "volumes", allHosts: true, allowed: 1, read: engineFiles("volumes/*/_data")},
 	// The table and its write-ahead log grow in the volume and in its replica, but by less than a third copy.
@@ -159,9 +159,18 @@ func memoryMB(pid int) (float64, error) {
 	return float64((resident-shared)*os.Getpagesize()) / 1e6, err
 }
 
+// descriptors leaves out one descriptor for the log file of each existing container, because tasks move between hosts.
 func descriptors(pid int) (float64, error) {
-	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-	return float64(len(entries)), err
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
+	entries, err := os.ReadDir(dir)
+	logs := map[string]bool{}
+	for _, e := range entries {
+		// The target of a removed file ends with "(deleted)".
+		if target, _ := os.Readlink(filepath.Join(dir, e.Name())); strings.HasSuffix(target, "-json.log") {
+			logs[target] = true
+		}
+	}
+	return float64(len(entries) - len(logs)), err
 }
 
 // procLines counts the entries of a table in the /proc directory of a process, including the table's header.
@@ -184,15 +193,22 @@ func engineFiles(pattern string) func(*testbed.Host) (float64, error) {
 	}
 }
 
-// dataWithoutAccessLogsMB returns the disk space of a daemon's data directory. It leaves out the reverse proxy's
-// access logs, which have a fixed limit but need several hours to reach it under this load.
-func dataWithoutAccessLogsMB(h *testbed.Host) (float64, error) {
+// dataWithoutLogsMB returns the disk space of a daemon's data directory. It leaves out the reverse proxy's
+// access logs and the logs of tasks, which have fixed limits but need hours or days to reach them under this load.
+func dataWithoutLogsMB(h *testbed.Host) (float64, error) {
 	all, err := diskMB(h.DataDir())
 	if err != nil {
 		return 0, err
 	}
 	accessLogs, err := diskMB(filepath.Join(h.DataDir(), "router/access"))
-	return all - accessLogs, err
+	if err != nil {
+		return 0, err
+	}
+	taskLogs, err := diskMB(filepath.Join(h.DataDir(), "logs"))
+	if errors.Is(err, fs.ErrNotExist) { // No task on this host has written a line yet.
+		err = nil
+	}
+	return all - accessLogs - taskLogs, err
 }
 
 // diskMB returns the disk space that a directory tree uses.
