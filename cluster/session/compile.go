@@ -147,7 +147,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 	if !ok {
 		return nil
 	}
-	t = t.ForNode()
+	t = withoutLastLines(t.ForNode())
 	a := &api.Assignment{Task: t, Revision: rev, Draining: now.draining(t), Stay: v.Stays(t)}
 	c := rev.Spec.TaskTemplate.ContainerSpec
 	svc, ok := v.Services.Get(t.ServiceID)

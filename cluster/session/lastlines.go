@@ -32,3 +32,13 @@ func keepLastLines(v *store.View, t *api.Task, lines []api.LogLine) {
 		t.Reason = &reason
 	}
 }
+
+// withoutLastLines returns a task for its node, which has the lines already and writes its tasks to disk at each change.
+func withoutLastLines(t *api.Task) *api.Task {
+	if len(t.LastLines()) == 0 {
+		return t
+	}
+	brief := *t
+	brief.Reason = t.Reason.WithoutLastLines()
+	return &brief
+}

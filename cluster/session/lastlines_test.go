@@ -32,3 +32,16 @@ func TestLastLinesAreBounded(t *testing.T) {
 		inCluster += kept
 	}
 }
+
+func TestLastLinesAreNotSentToNodes(t *testing.T) {
+	s := store.New()
+	revision := &api.Revision{Meta: api.Meta{ID: api.NewID()}}
+	if err := s.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(revision) }); err != nil {
+		t.Fatal(err)
+	}
+	failed := &api.Task{Revision: revision.ID, Status: swarm.TaskStatus{State: swarm.TaskStateFailed}}
+	keepLastLines(s.View(), failed, []api.LogLine{{Text: "panic"}})
+	if sent := assignment(s.View(), failed, tables{}).Task; len(sent.LastLines()) != 0 || len(failed.LastLines()) != 1 {
+		t.Errorf("the node gets %v, and the store keeps %v", sent.LastLines(), failed.LastLines())
+	}
+}
