@@ -50,6 +50,9 @@ func (a *area) remedies(r *play.Run, v *api.Volume) (commands [][]string) {
 		return [][]string{{"volume", "rm", "--force", v.Name}}
 	case v.State == api.VolumeRemoving || v.Operation != nil && v.Problem == "":
 		return nil
+	case len(v.Conflict) > 0 && slices.ContainsFunc(r.Hosts(), (*world.Host).IsClone):
+		// A clone has the same generation as its original, so only the operator knows which data is newer.
+		return homeChoices(r, v, dataHost)
 	case v.Lost != "" && (isDamaged || isRestored):
 		if v.Backup != nil {
 			return [][]string{failover, {"volume", "restore", "--force", v.Name}, confirm}
@@ -60,9 +63,6 @@ func (a *area) remedies(r *play.Run, v *api.Volume) (commands [][]string) {
 			return [][]string{confirm}
 		}
 		return [][]string{failover, confirm}
-	case len(v.Conflict) > 0 && slices.ContainsFunc(r.Hosts(), (*world.Host).IsClone):
-		// A clone has the same generation as its original, so only the operator knows which data is newer.
-		return homeChoices(r, v, dataHost)
 	case (v.Problem != "" || v.Home != "" && !isReady(r.State(), v.Home)) && (isDamaged || isRestored || isHostGone):
 		return homeChoices(r, v, dataHost)
 	}
