@@ -19,6 +19,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/admission"
 	"shoal/service/control"
+	"shoal/service/releases"
 	"shoal/service/specs"
 )
 
@@ -29,6 +30,8 @@ const (
 	followTick = 5 * time.Second
 	// registryTimeout is the total timeout for the registry requests for one service.
 	registryTimeout = 30 * time.Second
+	// deploymentWait limits how long automatic updates wait for a deployment, whose client may have been killed.
+	deploymentWait = time.Hour
 	// After a registry responds with 429, it is not queried for as long as it asks, within these limits.
 	leastBusy, mostBusy = 15 * time.Minute, 24 * time.Hour
 	// maxSkipped is how many rolled-back images a service remembers. Only the latest maxTried versions are
@@ -130,6 +133,9 @@ func (f *follower) round(ctx context.Context, services []*api.Service) {
 		if last.what == what && time.Since(last.at) < every || time.Now().Before(f.notBefore) || !mayFollow(f.c.View(), s) {
 			continue
 		}
+		if isBeingDeployed(f.c.View(), s, f.c.Now()) {
+			continue
+		}
 		// Do not use a cached response from before a user's deployment, because it could undo that deployment.
 		fresh := time.Now().Add(-every + followTick)
 		if last.what != what && s.UpdatedAt.After(fresh) {
@@ -166,6 +172,14 @@ func mayFollow(v *store.View, s *api.Service) bool {
 		return onlyImageDiffers(*s.Previous, &s.Spec)
 	}
 	return true
+}
+
+// isBeingDeployed reports whether a deployment of the service's stack is in progress. An automatic update would overtake
+// the deployment's migrations, and the deployment would then apply a plan that is outdated.
+func isBeingDeployed(v *store.View, s *api.Service, now time.Time) bool {
+	return slices.ContainsFunc(releases.Of(v, s.Spec.Labels[api.StackLabel]), func(r releases.Stored) bool {
+		return r.Result == api.ReleaseDeploying && now.Sub(r.Time).Abs() < deploymentWait
+	})
 }
 
 func onlyImageDiffers(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {

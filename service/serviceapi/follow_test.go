@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/clusterapi"
 	"shoal/service/control/controltest"
+	"shoal/service/releaseapi"
 	"shoal/service/serviceapi"
 )
 
@@ -122,6 +123,26 @@ func TestFollowDigest(t *testing.T) {
 		r.push("1.4.2", "b") // Move the tag back to the earlier digest.
 		r.after(6*time.Minute, other, "1.4.2", "b")
 		r.after(time.Hour, id, "1.4.2", "c")
+	})
+}
+
+func TestFollowWaitsForADeployment(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		id := r.Create(following("shop_a", "digest")).ID
+		report := func(deployment string, result api.ReleaseResult) {
+			if _, err := releaseapi.Record(r.T.Context(), r.Control, "shop", api.Deployment{ID: deployment, Result: result}); err != nil {
+				r.T.Fatal(err)
+			}
+		}
+		report("first", api.ReleaseDeploying)
+		r.push("1.4.2", "b")
+		r.after(20*time.Minute, id, "1.4.2", "a")
+		report("first", api.ReleaseSucceeded)
+		r.after(time.Minute, id, "1.4.2", "b")
+
+		report("abandoned", api.ReleaseDeploying)
+		r.push("1.4.2", "c")
+		r.after(61*time.Minute, id, "1.4.2", "c")
 	})
 }
 
