@@ -74,6 +74,7 @@ func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, err
 		e.probes.sockets.addFindings(out)
 	case errdefs.IsNotFound(err):
 		e.probes.end(id)
+		e.copies.forget(id)
 	}
 	return out, err
 }
@@ -85,7 +86,7 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	in, err := c.ContainerInspect(ctx, id)
+	in, err := e.inspectDuringCopy(ctx, c, id)
 	if err != nil {
 		err = translateError(err)
 		if out := e.ends.get(id); out != nil && errdefs.IsUnavailable(err) {
@@ -100,6 +101,9 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 		return nil, nil, nil, &engineError{text: "container " + id + " is being removed", kind: errdefs.ErrNotFound}
 	}
 	out := observed(&in)
+	if out.Health == task.Unhealthy && e.copies.get(id).blockedLastCheck(in.State.Health.Log) {
+		out.Health = task.Starting // The container's health is unknown until the next health check.
+	}
 	out.Signalled = e.signals.to(id)
 	return out, &in, e.probes.conditionOf(c, &in), nil
 }
@@ -315,6 +319,7 @@ func (e *Executor) Start(ctx context.Context, id string) error {
 // Stop implements task.Executor. The engine uses the stop signal and grace period that are configured on the
 // container.
 func (e *Executor) Stop(ctx context.Context, id string) error {
+	defer e.copies.interrupt(id)()
 	return e.do(ctx, func(c *client.Client) error {
 		return c.ContainerStop(ctx, id, container.StopOptions{})
 	})
@@ -322,6 +327,7 @@ func (e *Executor) Stop(ctx context.Context, id string) error {
 
 // Remove implements task.Executor.
 func (e *Executor) Remove(ctx context.Context, id string) error {
+	defer e.copies.interrupt(id)()
 	return e.do(ctx, func(c *client.Client) error {
 		in, err := c.ContainerInspect(ctx, id)
 		if err != nil {

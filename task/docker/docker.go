@@ -97,6 +97,7 @@ type Executor struct {
 	ends      *containerExits
 	received  *received
 	debug     debugSessions
+	copies    copyLocks
 	// failures records the images that could not be pulled.
 	failures *failures
 	disk     *diskUsage

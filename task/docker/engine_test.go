@@ -40,7 +40,7 @@ func TestEngine(t *testing.T) {
 		"Ends": testEnds, "Adoption": testAdoption, "Mapping": testMapping, "Description": testDescription, "Taken port": testTakenPort,
 		"Grown network": testGrownNetwork, "Other volume options": testOtherVolumeOptions, "Volumes in scope": testVolumesInScope,
 		"Resolver": testResolver, "Listed volumes": testListedVolumes, "Preparation": testPreparation,
-		"Log rotation": testLogRotation, "Build cache": testBuildCache,
+		"Log rotation": testLogRotation, "Build cache": testBuildCache, "Stop during copy": testStopDuringCopy,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newBench(t, host)) })
 	}

@@ -31,7 +31,7 @@ func (e *Executor) RunningTask(ctx context.Context, taskID string) (*RunningTask
 	c, id, err := e.taskContainer(ctx, taskID)
 	t := &RunningTask{executor: e, engine: c}
 	if err == nil {
-		t.container, err = c.ContainerInspect(ctx, id)
+		t.container, err = e.inspectDuringCopy(ctx, c, id)
 	}
 	if errdefs.IsNotFound(err) || err == nil && !t.container.State.Running {
 		return nil, errdefs.ErrUnavailable.WithMessage("the container is not running")

@@ -111,7 +111,7 @@ func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.V
 		return nil, translateError(err)
 	}
 	for _, s := range found {
-		in, err := c.ContainerInspect(ctx, s.ID)
+		in, err := e.inspectDuringCopy(ctx, c, s.ID)
 		if errdefs.IsNotFound(err) || err == nil && in.State.Pid == 0 {
 			continue
 		}

@@ -114,11 +114,11 @@ func (t *toolRun) followSize(ctx context.Context, c *docker.Attached, size api.S
 	}
 }
 
-// copyStallTimeout ends a copy that makes no progress, because the engine cannot inspect or stop a container during a copy.
+// copyStallTimeout ends a copy that makes no progress, because the engine runs no health checks or commands during a copy.
 const copyStallTimeout = time.Minute
 
 func (t *toolRun) copy(ctx context.Context, o api.CopyOptions) (err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := t.task.BeginCopy(ctx)
 	defer cancel(nil)
 	stalled := time.AfterFunc(copyStallTimeout, func() { cancel(fmt.Errorf("the copy was canceled: it made no progress for %s", copyStallTimeout)) })
 	defer stalled.Stop()
