@@ -62,6 +62,10 @@ func (x *extraction) begin(h *tar.Header, destination string) error {
 		if h.Typeflag == tar.TypeLink {
 			return outside(h.Linkname)
 		}
+		// A second copy to the same destination would follow the link to a directory that the task has chosen.
+		if h.Typeflag == tar.TypeSymlink && target == filepath.Clean(destination) {
+			return fmt.Errorf("%s is a symbolic link: use -L to copy its target, or copy the link into a directory", x.in.top)
+		}
 		if x.root, err = os.OpenRoot(filepath.Dir(target)); err != nil {
 			return err
 		}

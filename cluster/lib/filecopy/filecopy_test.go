@@ -126,3 +126,17 @@ func TestRoundTrip(t *testing.T) {
 		t.Errorf("link to %q: %v", target, err)
 	}
 }
+
+func TestDestinationNeverBecomesLink(t *testing.T) {
+	var link bytes.Buffer
+	if err := tar.NewWriter(&link).WriteHeader(&tar.Header{Name: "data", Typeflag: tar.TypeSymlink, Linkname: t.TempDir()}); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := Extract(bytes.NewReader(link.Bytes()), "data", filepath.Join(dir, "backup"), Options{}); err == nil {
+		t.Error("the destination has become a link, which the next copy would follow")
+	}
+	if err := Extract(&link, "data", dir, Options{}); err != nil {
+		t.Errorf("copy a link into a directory: %v", err)
+	}
+}
