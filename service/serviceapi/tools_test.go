@@ -107,3 +107,19 @@ func TestAdmitDebug(t *testing.T) {
 		t.Errorf("warnings %q, %v", warnings, err)
 	}
 }
+
+func TestShortNameSelectsNoTask(t *testing.T) {
+	w := controltest.New(t)
+	s := w.Create(controltest.Spec("web"))
+	w.Put(&api.Task{
+		Meta: api.Meta{ID: "db7k2m9x"}, ServiceID: s.ID, Revision: s.Revision, NodeID: "node1", Slot: 1,
+		Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
+	})
+	for ref, want := range map[string]bool{"db": false, "db7": false, "db7k": true} {
+		_, execErr := serviceapi.RunningTask(w.Control, ref)
+		_, toolErr := serviceapi.FindTarget(w.Control, ref, access.Exec)
+		if (execErr == nil) != want || (toolErr == nil) != want {
+			t.Errorf("%s: exec: %v; other tools: %v", ref, execErr, toolErr)
+		}
+	}
+}

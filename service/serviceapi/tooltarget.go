@@ -42,10 +42,8 @@ func findTarget(v *store.View, ref string) (Target, error) {
 			return Target{Service: s, slot: slot}, nil
 		}
 	}
-	// A mistyped name such as "db" must not select an unrelated task whose ID happens to begin with these letters.
-	const shortestID = 6
-	task, err := control.FindTask(v, ref)
-	if errdefs.IsNotFound(err) || len(ref) < shortestID {
+	task, err := findTask(v, ref)
+	if errdefs.IsNotFound(err) {
 		return Target{}, control.NotFound("service or task", ref)
 	}
 	if err != nil {
