@@ -54,6 +54,7 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	if len(opts.Cmd) == 0 || opts.Cmd[0] == "" {
 		return invalid("No exec command specified")
 	}
+	defer s.wakeForExec(r)()
 	t, err := serviceapi.RunningTask(r.control, r.vars["id"])
 	if err == nil && opts.Privileged {
 		err = serviceapi.AllowPrivilegedExec(r.control, t)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -123,4 +124,29 @@ func TestExec(t *testing.T) {
 			t.Errorf("%s: %s %s, want %d %s", c.ref, resp.Status, raw, c.status, c.says)
 		}
 	}
+}
+
+// awakeCounter counts the calls of KeepAwake and their releases.
+type awakeCounter struct {
+	Tools
+	kept, released atomic.Int32
+}
+
+func (a *awakeCounter) KeepAwake(string) func() {
+	a.kept.Add(1)
+	return func() { a.released.Add(1) }
+}
+
+func TestExecKeepsServiceAwake(t *testing.T) {
+	h := newHarness(t, noEngine)
+	h.found()
+	h.create("web", 1, `,"Labels":{"shoal.autoscale":"0-1"},"EndpointSpec":{"Ports":[{"TargetPort":80}]}`)
+	var frames bytes.Buffer
+	_ = api.WriteFrameJSON(&frames, api.FrameOptions, api.ExecOptions{Cmd: []string{"true"}})
+	_ = api.WriteFrame(&frames, api.FrameEOF, nil)
+	status, _, body := h.call("POST", "/shoal/tasks/web/exec", frames.String())
+	if kept := h.tools.kept.Load(); status != http.StatusOK || kept != 1 {
+		t.Fatalf("%d calls of KeepAwake; response: %d %s", kept, status, body)
+	}
+	eventually(t, func() bool { return h.tools.released.Load() == 1 })
 }

@@ -315,6 +315,7 @@ type harness struct {
 	node   *fakeNode
 	logs   *fakeLogs
 	execs  *echoExec
+	tools  awakeCounter
 	hub    *events.Hub
 	socket string
 	client *http.Client
@@ -335,7 +336,10 @@ func newHarness(t *testing.T, dockerHost string) *harness {
 	t.Helper()
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel))
 	h := &harness{t: t, node: newFakeNode(log), logs: &fakeLogs{}, execs: &echoExec{make(chan string, 1)}, hub: events.NewHub(), socket: filepath.Join(t.TempDir(), "api.sock")}
-	handler, err := New(Config{Endpoints: features.Endpoints(), Node: h.node, Logs: h.logs, Execs: h.execs, Doctor: fakeDoctor{}, Events: h.hub, DockerHost: dockerHost, Build: testBuild, Log: log})
+	handler, err := New(Config{
+		Endpoints: features.Endpoints(), Node: h.node, Logs: h.logs, Execs: h.execs, Tools: &h.tools, Doctor: fakeDoctor{},
+		Events: h.hub, DockerHost: dockerHost, Build: testBuild, Log: log,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

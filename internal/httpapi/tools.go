@@ -137,6 +137,25 @@ func (s *server) serveTool(w http.ResponseWriter, r *request, target serviceapi.
 	return err
 }
 
+// wakeForExec starts the service of an exec request if it has scaled to zero, and keeps it running until release is called.
+// The caller reports any error when it looks up the task.
+func (s *server) wakeForExec(r *request) (release func()) {
+	target, err := serviceapi.FindTarget(r.control, r.vars["id"], access.Exec)
+	if err != nil || target.Service.Wake() == nil {
+		return func() {}
+	}
+	release = s.tools.KeepAwake(target.Service.ID)
+	waiting, cancel := context.WithTimeout(r.Context(), taskWait)
+	defer cancel()
+	backoff := reconcile.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}
+	for range backoff.Attempts(waiting) {
+		if _, err := target.Tasks(r.control.View(), true); !errdefs.IsUnavailable(err) || s.node.Control() == nil {
+			break
+		}
+	}
+	return release
+}
+
 // tryTasks runs a tool on the first task whose node accepts the request.
 func (s *server) tryTasks(w http.ResponseWriter, r *request, target serviceapi.Target, t tool) (shouldRetry bool, failure error) {
 	v := r.control.View()
