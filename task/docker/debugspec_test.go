@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/docker/docker/api/types/container"
@@ -25,5 +26,17 @@ func TestDebugImageCannotPoseAsTask(t *testing.T) {
 		if value, isSet := labels[label]; !isSet || value != "" {
 			t.Errorf("label %s is not cleared: %v", label, labels)
 		}
+	}
+}
+
+func TestPrivilegedDebugOnlyAddsCapabilities(t *testing.T) {
+	limits := &container.HostConfig{CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"}}
+	task := &container.InspectResponse{ContainerJSONBase: &container.ContainerJSONBase{HostConfig: limits}}
+	got := debugHostConfig(task, api.DebugOptions{Privileged: true})
+	if !slices.Contains(got.CapAdd, "ALL") || len(got.CapDrop) > 0 {
+		t.Errorf("added %v, dropped %v", got.CapAdd, got.CapDrop)
+	}
+	if got.Privileged || !slices.Equal(got.SecurityOpt, limits.SecurityOpt) {
+		t.Errorf("privileged: %v, security options: %v", got.Privileged, got.SecurityOpt)
 	}
 }

@@ -52,6 +52,7 @@ func TestTaskTools(t *testing.T) {
 	if r.Code != 7 || missing(r.Stdout, "500000", ":8000", "CapBnd:\t0000000000000000") != "" {
 		t.Errorf("debug: %+v", r)
 	}
+	refused(t, h.Shoal("debug", "web", "--image", testbed.WebV1, "--privileged", "--", "true"), "--allow-privileged")
 	shown(t, func() testbed.Result { return h.Shoal("audit") }, "port-forward", "port 8000", "to /data", "debug")
 
 	expectDebugContainers := func(want int, flags string) {
