@@ -108,7 +108,7 @@ func (s *server) selectLogs(r *request, names []string, nodes []serviceapi.LogSo
 	for _, name := range names {
 		// Looking for a task makes the nodes read the index of every service.
 		if known, _ := serviceapi.SelectLogs(r.control, []string{name}, api.LogIndex{}); len(known.Services) == 0 {
-			q.Slots = append(q.Slots, name)
+			q.Slots = append(q.Slots, serviceapi.SlotNames(r.control.Visible(), name)...)
 			if prefix := serviceapi.TaskIDPrefix(name); prefix != "" {
 				q.Tasks = append(q.Tasks, prefix)
 			}

@@ -110,3 +110,15 @@ func TestLogsThatTheStoreDoesNotHave(t *testing.T) {
 		t.Errorf("the list of tasks has log lines: %s", body)
 	}
 }
+
+func TestLogsOfSlotByHostname(t *testing.T) {
+	w := newWorld(t)
+	w.logs.open = byTask(nil).open
+	task := w.taskOf("blog")
+	slot := "blog." + task.NodeID
+	w.storeLines(
+		api.LoggedTask{ID: "here", ServiceID: task.ServiceID, Name: slot},
+		api.LoggedTask{ID: "elsewhere", ServiceID: task.ServiceID, Name: "blog.othernode"},
+	)
+	w.expectLog("", "name=blog.n1", "stored "+slot)
+}

@@ -88,11 +88,22 @@ func SelectLogs(c *control.Control, names []string, stored api.LogIndex) (LogSel
 	return out, err
 }
 
+// SlotNames returns the slots that a name may refer to. Users write agent.HOSTNAME for the slot agent.NODE-ID.
+func SlotNames(v *store.View, name string) []string {
+	slots := []string{name}
+	for n := range v.Nodes.All() {
+		if serviceName, ok := strings.CutSuffix(name, "."+n.Description.Hostname); ok {
+			slots = append(slots, serviceName+"."+n.ID)
+		}
+	}
+	return slots
+}
+
 // tasksNamed returns the tasks with an ID, or those of a slot such as web.1.
 func tasksNamed(v *store.View, name string, stored api.LogIndex) (found []api.LoggedTask) {
-	prefix := TaskIDPrefix(name)
+	prefix, slots := TaskIDPrefix(name), SlotNames(v, name)
 	for _, t := range stored.Tasks {
-		if t.ID != "" && (t.Name == name || prefix != "" && strings.HasPrefix(t.ID, prefix)) {
+		if t.ID != "" && (slices.Contains(slots, t.Name) || prefix != "" && strings.HasPrefix(t.ID, prefix)) {
 			found = append(found, t)
 		}
 	}
@@ -101,9 +112,13 @@ func tasksNamed(v *store.View, name string, stored api.LogIndex) (found []api.Lo
 			found = append(found, api.LoggedTask{ID: t.ID, ServiceID: t.ServiceID})
 		}
 	}
-	if s, ok := v.Services.One(store.ByName, name[:max(0, strings.LastIndexByte(name, '.'))]); ok {
+	for _, slot := range slots {
+		s, ok := v.Services.One(store.ByName, slot[:max(0, strings.LastIndexByte(slot, '.'))])
+		if !ok {
+			continue
+		}
 		for t := range v.Tasks.By(store.ByService, s.ID) {
-			if api.SlotName(s.Spec.Name, t) == name {
+			if api.SlotName(s.Spec.Name, t) == slot {
 				found = append(found, api.LoggedTask{ID: t.ID, ServiceID: s.ID})
 			}
 		}
