@@ -148,18 +148,24 @@ func (l *logWriter) warn(src serviceapi.LogSource, err error) error {
 // warning returns the gap mark for a log that could not be read to its end.
 func warning(src serviceapi.LogSource, err error) message {
 	what := "log of task " + src.TaskID
-	switch src.TaskID {
-	case "":
-		what = "log"
-	case src.NodeID:
+	// Compare the text, because the error may have come through another manager.
+	isDisconnected := strings.Contains(err.Error(), "node "+src.NodeID+" is not connected")
+	switch {
+	case src.TaskID == src.NodeID:
 		what = "access log"
+	case src.TaskID == "" || src.Down || isDisconnected: // One warning covers all tasks of the node.
+		what = "log"
+	}
+	why := strings.ReplaceAll(err.Error(), "node "+src.NodeID, "node "+src.Hostname)
+	if isRemoved := src.Hostname == src.NodeID; isRemoved && isDisconnected {
+		why = "the node was removed from the cluster"
 	}
 	return message{
 		src:        src,
 		stream:     logstream.Gap,
 		at:         time.Now().UTC().Format(time.RFC3339Nano),
 		problemKey: fmt.Sprintf("%s: %v", src.NodeID, err),
-		text:       fmt.Appendf(nil, "%s on node %s is incomplete: %v", what, src.Hostname, err),
+		text:       fmt.Appendf(nil, "%s on node %s is incomplete: %s", what, src.Hostname, why),
 	}
 }
 

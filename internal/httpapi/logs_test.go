@@ -325,3 +325,16 @@ func TestFollowBeforeTheStart(t *testing.T) {
 		}
 	})
 }
+
+func TestWarningAboutDisconnectedNode(t *testing.T) {
+	for hostname, want := range map[string]string{
+		"n1":    "log on node n1 is incomplete: node n1 is not connected: try again",
+		"node1": "log on node node1 is incomplete: the node was removed from the cluster",
+	} {
+		src := source("a")
+		src.Hostname = hostname
+		if got := string(warning(src, errors.New("node node1 is not connected: try again")).text); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
