@@ -2,6 +2,7 @@ package service
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -87,7 +88,7 @@ func runSearchLogs(ctx context.Context, cli *command.CLI, in command.Input) erro
 	}
 	defer response.Body.Close()
 	p := &logPrinter{cli: cli, in: in, out: bufio.NewWriter(visible.Raw(cli.Out)), prefixes: map[string]string{}}
-	err = errors.Join(p.printAll(bufio.NewReaderSize(response.Body, 64<<10)), p.out.Flush())
+	err = p.printAll(bufio.NewReaderSize(response.Body, 64<<10))
 	if ctx.Err() != nil {
 		return command.ExitError{Code: 130} // An interrupt (Ctrl-C) is the normal way to stop --follow, so print no error.
 	}
@@ -103,38 +104,73 @@ type logPrinter struct {
 	width    int               // the length of the longest name so far
 }
 
+// logBatchBytes limits how far the printer reads ahead to align the names of tasks.
+const logBatchBytes = 1 << 20
+
+// receivedLine is a log line with the JSON that it was decoded from.
+type receivedLine struct {
+	api.LogLine
+	raw []byte
+}
+
 func (p *logPrinter) printAll(body *bufio.Reader) error {
-	isJSON := p.in.Text("format") == "json"
 	for {
+		lines, more, readErr := p.readBatch(body)
+		if err := cmp.Or(p.printBatch(lines), readErr); err != nil || !more {
+			return err
+		}
+	}
+}
+
+// readBatch returns the lines that have arrived. It waits for the rest of a tail, which the manager sends all at once.
+func (p *logPrinter) readBatch(body *bufio.Reader) (lines []receivedLine, more bool, err error) {
+	isTail := cmp.Or(p.in.Text("tail"), "all") != "all" && !p.in.Bool("follow")
+	for size := 0; size < logBatchBytes; {
 		raw, err := body.ReadBytes('\n')
 		if errors.Is(err, io.EOF) && len(raw) == 0 {
-			return nil
+			return lines, false, nil
 		}
 		if err != nil {
-			return fmt.Errorf("the connection to the manager was lost, so the log is incomplete: %w", err)
+			return lines, false, fmt.Errorf("the connection to the manager was lost, so the log is incomplete: %w", err)
 		}
 		var line api.LogLine
 		if err := json.Unmarshal(raw, &line); err != nil {
-			return fmt.Errorf("read the log: %w", err)
+			return lines, false, fmt.Errorf("read the log: %w", err)
 		}
+		if line.Stream == api.LogError {
+			return lines, false, errors.New(line.Text)
+		}
+		lines = append(lines, receivedLine{line, raw})
+		size += len(raw)
+		if !isTail && body.Buffered() == 0 {
+			break
+		}
+	}
+	return lines, true, nil
+}
+
+func (p *logPrinter) printBatch(lines []receivedLine) (err error) {
+	for _, line := range lines {
+		if line.Stream != api.LogGap {
+			p.width = max(p.width, len(logTaskName(line.LogLine)))
+		}
+	}
+	isJSON := p.in.Text("format") == "json"
+	for _, line := range lines {
 		switch {
-		case line.Stream == api.LogError:
-			return errors.New(line.Text)
 		case isJSON:
-			_, err = p.out.Write(raw)
+			_, err = p.out.Write(line.raw)
 		case line.Stream == api.LogGap:
 			err = p.out.Flush()
 			p.cli.Warnf("%s", visible.Text(line.Text))
 		default:
-			_, err = p.out.WriteString(p.prefix(line) + line.Text + "\n")
-		}
-		if err == nil && body.Buffered() == 0 {
-			err = p.out.Flush()
+			_, err = p.out.WriteString(p.prefix(line.LogLine) + line.Text + "\n")
 		}
 		if err != nil {
 			return err
 		}
 	}
+	return p.out.Flush()
 }
 
 // prefixColors leaves out red, which would look like an error.
@@ -148,14 +184,17 @@ func (p *logPrinter) prefix(line api.LogLine) (text string) {
 	if p.in.Bool("raw") {
 		return text
 	}
+	name := logTaskName(line)
+	if _, ok := p.prefixes[line.TaskID]; !ok {
+		p.prefixes[line.TaskID] = prefixColors[len(p.prefixes)%len(prefixColors)].Paint(p.cli.Out, name)
+	}
+	return text + p.prefixes[line.TaskID] + strings.Repeat(" ", p.width-len(name)) + " | "
+}
+
+func logTaskName(line api.LogLine) string {
 	task := line.Task
 	if _, place, _ := strings.Cut(strings.TrimPrefix(task, line.Service), "."); len(place) >= len(line.TaskID) {
 		task = line.Service // The task is named after the ID of its node.
 	}
-	name := task + "." + line.TaskID[:min(6, len(line.TaskID))] + "@" + line.Node
-	if _, ok := p.prefixes[line.TaskID]; !ok {
-		p.prefixes[line.TaskID] = prefixColors[len(p.prefixes)%len(prefixColors)].Paint(p.cli.Out, name)
-	}
-	p.width = max(p.width, len(name))
-	return text + p.prefixes[line.TaskID] + strings.Repeat(" ", p.width-len(name)) + " | "
+	return task + "." + line.TaskID[:min(6, len(line.TaskID))] + "@" + line.Node
 }
