@@ -23,6 +23,8 @@ type stackStatus struct {
 	// Release is the latest release. It is nil for a stack that has no recorded release.
 	Release  *api.Release `json:",omitempty"`
 	Services []healthRow
+
+	nodes []api.NodeOverview
 }
 
 func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -36,7 +38,11 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	return s.print(cli)
+	if err := s.print(cli); err != nil {
+		return err
+	}
+	warnOfNodes(cli, s.nodes)
+	return nil
 }
 
 func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatus, error) {
@@ -50,6 +56,7 @@ func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatu
 	if err != nil {
 		return s, err
 	}
+	s.nodes = overview.Nodes
 	services := slices.DeleteFunc(overview.Services, func(o api.ServiceOverview) bool { return o.Stack != stack })
 	if len(services) == 0 && s.GitStatus == nil {
 		return s, fmt.Errorf("nothing found in stack: %s", stack)
