@@ -44,6 +44,9 @@ func ExecCommand() command.Spec {
 }
 
 func runExec(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := checkTargetName(in.Args[0]); err != nil {
+		return err
+	}
 	cmd, err := execCommandLine(in.Args[1:])
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"shoal/cli/command"
@@ -16,11 +17,23 @@ import (
 // waitNoticeDelay is how long a tool waits for a task before it tells the user.
 const waitNoticeDelay = 3 * time.Second
 
+// checkTargetName rejects names that cannot be part of a URL path. The daemon would report an unknown endpoint, as an
+// older version does.
+func checkTargetName(ref string) error {
+	switch {
+	case ref == "":
+		return errors.New("the name of the service or task is empty")
+	case strings.Contains(ref, "/") || ref == "." || ref == "..":
+		return fmt.Errorf("invalid service or task name %q: use a name that 'shoal ps' lists, without a prefix such as svc/", ref)
+	}
+	return nil
+}
+
 // checkTool checks that the user may use a tool on a service or task. The request has no body, because an older daemon
 // would wait for the end of the body before it says that it does not have the endpoint.
 func checkTool(ctx context.Context, cli *command.CLI, tool tunnel.Endpoint, ref string) error {
-	if ref == "" {
-		return errors.New("the name of the service or task is empty")
+	if err := checkTargetName(ref); err != nil {
+		return err
 	}
 	response, err := client.Open(ctx, cli.Cluster(), tool, ref, endpoint.ToolParams{DryRun: true}, nil)
 	if client.IsUnknownEndpoint(err) {

@@ -138,6 +138,10 @@ func backupTable(all []api.VolumeSnapshot) format.Table {
 }
 
 func runBackupRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
+	// The daemon would report an unknown endpoint for these names, as an older version does.
+	if name := in.Args[0]; name == "" || strings.Contains(name, "/") {
+		return fmt.Errorf("invalid volume name %q: it must not be empty or contain a slash", name)
+	}
 	if len(in.List("backup")) == 0 {
 		return fmt.Errorf(`--backup is missing: name the ID of each backup to remove; "shoal volume backups %s" lists them`, in.Args[0])
 	}
