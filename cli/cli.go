@@ -97,6 +97,9 @@ func (s *invocation) run(ctx context.Context, args []string) error {
 		}
 		sorted, err := l.Flags.Parse(rest, !l.Verbatim)
 		if err != nil {
+			if len(sorted.Args) > 1 && strings.Contains(l.Args, "[-- COMMAND") {
+				err = fmt.Errorf("%w\nIf the flag belongs to the command %q, put -- before that command", err, sorted.Args[1])
+			}
 			return usageError(cmd, err)
 		}
 		if sorted.Help {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -115,7 +116,7 @@ func (x *execution) run(ctx context.Context, task string) error {
 		// A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
 		go x.forwardStdin(nil)
 	}
-	return x.show(ctx, response.Body)
+	return x.show(ctx, task, response.Body)
 }
 
 // takeTerminal switches the local terminal to raw mode and forwards window resizes if the remote command uses
@@ -187,8 +188,12 @@ func terminalSize(fd uintptr) api.Size {
 	return api.Size{Height: uint(size.Height), Width: uint(size.Width)}
 }
 
+// missingProgram matches the error that the engine sends as the output of a command that does not exist.
+var missingProgram = regexp.MustCompile(`^OCI runtime exec failed: .*exec: ".*(executable file not found|no such file or directory)`)
+
 // show prints the command's output and returns its exit code as an error.
-func (x *execution) show(ctx context.Context, from io.Reader) error {
+func (x *execution) show(ctx context.Context, task string, from io.Reader) error {
+	isMissing := false
 	for {
 		kind, payload, err := api.ReadFrame(from)
 		switch {
@@ -203,8 +208,14 @@ func (x *execution) show(ctx context.Context, from io.Reader) error {
 		case api.FrameStderr:
 			_, err = visible.Raw(x.CLI.Err).Write(payload)
 		case api.FrameResult:
-			return execResultError(payload)
+			err = execResultError(payload)
+			if exit, ok := errors.AsType[command.ExitError](err); ok && isMissing && exit.Msg == "" {
+				exit.Msg = fmt.Sprintf("the task has no program %q: 'shoal debug %s' opens a shell with tools beside the task", x.options.Cmd[0], task)
+				return exit
+			}
+			return err
 		}
+		isMissing = isMissing || missingProgram.Match(payload)
 		if err != nil {
 			return err
 		}

@@ -1,8 +1,14 @@
 package service
 
 import (
+	"bytes"
+	"errors"
+	"io"
 	"strings"
 	"testing"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
 )
 
 func TestParsePortPair(t *testing.T) {
@@ -30,6 +36,22 @@ func TestExecCommandLine(t *testing.T) {
 	for args, want := range map[string]string{"ls -- a": "ls -- a", "-- ls -- a": "ls -- a", "--": "", "-it -- sh": ""} {
 		if got, err := execCommandLine(strings.Fields(args)); strings.Join(got, " ") != want || (err != nil) != (want == "") {
 			t.Errorf("%s: %q, %v", args, got, err)
+		}
+	}
+}
+
+func TestExecSuggestsDebug(t *testing.T) {
+	for output, want := range map[string]bool{
+		`OCI runtime exec failed: exec failed: unable to start container process: exec: "sh": executable file not found in $PATH`: true,
+		"sh: nosuch: not found": false,
+	} {
+		var frames bytes.Buffer
+		_ = api.WriteFrame(&frames, api.FrameStdout, []byte(output))
+		_ = api.WriteFrameJSON(&frames, api.FrameResult, api.ExecResult{ExitCode: 127})
+		x := &execution{CLI: &command.CLI{Out: io.Discard}, options: api.ExecOptions{Cmd: []string{"sh"}}}
+		exit, _ := errors.AsType[command.ExitError](x.show(t.Context(), "web", &frames))
+		if exit.Code != 127 || strings.Contains(exit.Msg, "'shoal debug web'") != want {
+			t.Errorf("%s: %#v", output, exit)
 		}
 	}
 }

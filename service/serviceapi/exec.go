@@ -111,7 +111,9 @@ func onlyTask(v *store.View, s *api.Service) (*api.Task, error) {
 	case 1:
 		return up[0], nil
 	case 0:
-		return nil, errdefs.ErrConflict.WithMessage("no task of service " + s.Spec.Name + " is running")
+		target := Target{Service: s}
+		// The error is always a conflict, because exec does not wait for a task.
+		return nil, errdefs.ErrConflict.WithMessage(target.noTask(v, s, target.namedTasks(v)).Error())
 	}
 	return nil, AmbiguousTask(s, up)
 }

@@ -57,6 +57,8 @@ func TestTargetTasks(t *testing.T) {
 	})
 	_, err = target.Tasks(w.View(), true)
 	controltest.WantError(t, err, errdefs.IsConflict, "exit code 2")
+	_, err = serviceapi.RunningTask(w.Control, "web")
+	controltest.WantError(t, err, errdefs.IsConflict, "(exit code 2): see 'shoal explain web'")
 	add("starting", swarm.TaskStateStarting, swarm.TaskStateRunning)
 	add("unhealthy", swarm.TaskStateRunning, swarm.TaskStateRunning)
 	_, err = target.Tasks(w.View(), true)
