@@ -40,21 +40,11 @@ func runningTask(v *store.View, ref string) (*api.Task, error) {
 			}
 		}
 	}
-	t, err := findTask(v, ref)
+	t, err := control.FindTask(v, ref)
 	if err != nil {
 		return nil, err
 	}
 	return running(v, ref, []*api.Task{t})
-}
-
-// shortestTaskPrefix keeps a mistyped name such as "db" from selecting an unrelated task whose ID begins with these letters.
-const shortestTaskPrefix = 4
-
-func findTask(v *store.View, ref string) (*api.Task, error) {
-	if _, isID := v.Tasks.Get(ref); !isID && len(ref) < shortestTaskPrefix {
-		return nil, control.NotFound(api.KindTask, ref)
-	}
-	return control.FindTask(v, ref)
 }
 
 func cutLast(s, sep string) (before, after string, found bool) {

@@ -110,7 +110,7 @@ func TestAdmitDebug(t *testing.T) {
 	}
 }
 
-func TestShortNameSelectsNoTask(t *testing.T) {
+func TestOnlyExecAcceptsShortTaskIDs(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web"))
 	w.Put(&api.Task{
@@ -120,7 +120,7 @@ func TestShortNameSelectsNoTask(t *testing.T) {
 	for ref, want := range map[string]bool{"db": false, "db7": false, "db7k": true} {
 		_, execErr := serviceapi.RunningTask(w.Control, ref)
 		_, toolErr := serviceapi.FindTarget(w.Control, ref, access.Exec)
-		if (execErr == nil) != want || (toolErr == nil) != want {
+		if execErr != nil || (toolErr == nil) != want {
 			t.Errorf("%s: exec: %v; other tools: %v", ref, execErr, toolErr)
 		}
 	}

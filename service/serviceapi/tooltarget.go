@@ -124,3 +124,14 @@ func (t Target) namedTasks(v *store.View) (named []*api.Task) {
 	}
 	return named
 }
+
+// shortestTaskPrefix keeps a mistyped name such as "db" from selecting an unrelated task whose ID begins with these letters.
+// exec has no such limit, because scripts for earlier releases may use shorter prefixes.
+const shortestTaskPrefix = 4
+
+func findTask(v *store.View, ref string) (*api.Task, error) {
+	if _, isID := v.Tasks.Get(ref); !isID && len(ref) < shortestTaskPrefix {
+		return nil, control.NotFound(api.KindTask, ref)
+	}
+	return control.FindTask(v, ref)
+}
