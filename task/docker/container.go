@@ -337,6 +337,7 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 			return err
 		}
 		e.probes.end(id)
+		e.copies.forget(id)
 		if in.Config != nil {
 			e.files.drop(in.Config.Labels[labelTaskID])
 			e.resolvers.drop(in.Config.Labels[labelTaskID])

@@ -16,6 +16,9 @@ import (
 // copyCheckInterval is how long a copy may delay the stop or the replacement of its task.
 const copyCheckInterval = 5 * time.Second
 
+// longCopy is the shortest copy that explains the timeout of a health check. Frequent short copies must not hide a hung task.
+const longCopy = time.Second
+
 var errCopyInterrupted = errors.New("the copy was canceled: the task is stopping")
 
 // copyLocks tracks the copies of each container, by container ID.
@@ -27,18 +30,35 @@ type copyLocks struct {
 }
 
 type copyLock struct {
-	copies  int
-	changed time.Time                 // changed is when a copy last began or ended.
-	before  container.InspectResponse // before is the container's state when that copy began.
+	copies    int
+	longEnded time.Time                 // longEnded is when the last long copy ended.
+	before    container.InspectResponse // before is the container's state when the last copy began.
 }
 
-func (l *copyLocks) add(in container.InspectResponse, delta int) {
+func (l *copyLocks) begin(in container.InspectResponse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.of == nil {
 		l.of = map[string]copyLock{}
 	}
-	l.of[in.ID] = copyLock{l.of[in.ID].copies + delta, time.Now(), in}
+	lock := l.of[in.ID]
+	lock.copies++
+	lock.before = in
+	l.of[in.ID] = lock
+}
+
+func (l *copyLocks) end(id string, took time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lock, ok := l.of[id]
+	if !ok { // The container was removed.
+		return
+	}
+	lock.copies--
+	if took >= longCopy {
+		lock.longEnded = time.Now()
+	}
+	l.of[id] = lock
 }
 
 func (l *copyLocks) get(id string) copyLock {
@@ -65,7 +85,7 @@ func (l copyLock) blockedLastCheck(log []*container.HealthcheckResult) bool {
 		return false
 	}
 	last := log[len(log)-1]
-	return last.ExitCode == -1 && (l.copies > 0 || last.Start.Before(l.changed))
+	return last.ExitCode == -1 && (l.copies > 0 || last.Start.Before(l.longEnded))
 }
 
 // BeginCopy returns the context for CopyFrom or CopyTo, which is canceled if the task must stop or its process exits. The
@@ -74,9 +94,10 @@ func (t *RunningTask) BeginCopy(parent context.Context) (ctx context.Context, ca
 	ctx, cancel = context.WithCancelCause(parent)
 	locks, id, pid := &t.executor.copies, t.container.ID, t.container.State.Pid
 	isVisible := inContainer(pid, id)
-	locks.add(t.container, 1)
+	began := time.Now()
+	locks.begin(t.container)
 	go func() {
-		defer locks.add(t.container, -1)
+		defer func() { locks.end(id, time.Since(began)) }()
 		for {
 			select {
 			case <-ctx.Done():

@@ -58,11 +58,37 @@ func TestHealthCheckDuringCopy(t *testing.T) {
 		{Start: ended.Add(time.Second), ExitCode: -1}:  false,
 	} {
 		log := []*container.HealthcheckResult{check}
-		if got := (copyLock{changed: ended}).blockedLastCheck(log); got != want {
+		if got := (copyLock{longEnded: ended}).blockedLastCheck(log); got != want {
 			t.Errorf("%+v: blocked is %v", check, got)
 		}
 		if (copyLock{}).blockedLastCheck(log) {
 			t.Errorf("%+v counts as blocked without a copy", check)
 		}
+	}
+}
+
+func TestOnlyLongCopiesExplainATimeout(t *testing.T) {
+	var locks copyLocks
+	in := container.InspectResponse{ContainerJSONBase: &container.ContainerJSONBase{ID: "web"}}
+	timedOut := []*container.HealthcheckResult{{Start: time.Now().Add(-time.Minute), ExitCode: -1}}
+	for i, step := range []struct {
+		took time.Duration
+		want bool
+	}{{time.Millisecond, false}, {time.Minute, true}, {time.Millisecond, true}} {
+		locks.begin(in)
+		locks.end(in.ID, step.took)
+		if got := locks.get(in.ID).blockedLastCheck(timedOut); got != step.want {
+			t.Errorf("copy %d took %s: blocked is %v", i+1, step.took, got)
+		}
+	}
+}
+
+func TestCopyOfRemovedContainerLeavesNoRecord(t *testing.T) {
+	var locks copyLocks
+	locks.begin(container.InspectResponse{ContainerJSONBase: &container.ContainerJSONBase{ID: "web"}})
+	locks.forget("web")
+	locks.end("web", time.Minute)
+	if len(locks.of) != 0 {
+		t.Errorf("remaining records: %v", locks.of)
 	}
 }
