@@ -55,6 +55,15 @@ func (t *RunningTask) CopyTo(ctx context.Context, o api.CopyOptions, from io.Rea
 	if err != nil {
 		return err
 	}
+	// The task may have stopped while this copy waited for another one. The engine would still write to its volumes, which
+	// may be moving or have a new writer.
+	now, err := t.engine.ContainerInspect(ctx, t.container.ID)
+	if err != nil {
+		return translateError(err)
+	}
+	if !now.State.Running {
+		return errCopyInterrupted
+	}
 	mounts := mountsOf(&t.container)
 	archive, out := io.Pipe()
 	extracted := make(chan error, 1)

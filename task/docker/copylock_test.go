@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,6 +48,9 @@ func testStopDuringCopy(t *testing.T, b *bench) {
 	<-copying.Done()
 	if err := context.Cause(copying); !errors.Is(err, errCopyInterrupted) {
 		t.Errorf("the copy ended with: %v", err)
+	}
+	if err := running.CopyTo(ctx, api.CopyOptions{Path: "/", ToTask: true}, strings.NewReader("")); !errors.Is(err, errCopyInterrupted) {
+		t.Errorf("a copy to the stopped task ended with: %v", err)
 	}
 }
 
