@@ -26,7 +26,7 @@ var (
 	}
 	createExamples = []command.Example{
 		{Purpose: "Run three replicas behind port 8080 of every node", Command: "shoal service create --name web --replicas 3 -p 8080:80 nginx"},
-		{Purpose: "Serve a domain with automatic HTTPS", Command: "shoal service create --name app --label shoal.http=app.example.com nginx"},
+		{Purpose: "Serve a domain with automatic HTTPS", Command: "shoal service create --name app --http app.example.com nginx"},
 		{Purpose: "Keep data in a volume", Command: "shoal service create --name cache --mount src=cache,dst=/data redis"},
 		{Purpose: "Run a job every night at 3:30", Command: "shoal service create --name backup --mode replicated-job --schedule '30 3 * * *' acme/backup"},
 	}
