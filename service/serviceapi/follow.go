@@ -214,6 +214,9 @@ func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) 
 	if err != nil || next == "" {
 		return err
 	}
+	if isBeingDeployed(f.c.View(), s, f.c.Now()) {
+		return control.ErrOutOfSequence // The deployment began while the registry was being asked.
+	}
 	by, err := f.c.AsRequester(s)
 	if err == nil {
 		err = updateImage(ctx, by, s, next, skipped)
