@@ -164,7 +164,13 @@ func (p *planner) onlyPreparationFailed() bool {
 	oldLeft := p.settled.hasOutdated()
 	for _, s := range p.slots {
 		oldLeft = oldLeft || p.oldTask(s) != nil
-		if current, _ := s.split(p.service.Revision); p.failed(s) && !p.keepsOldTask(s) && !neverStarted(s, current) {
+		if !p.failed(s) || p.keepsOldTask(s) {
+			continue
+		}
+		current, _ := s.split(p.service.Revision)
+		// A task that has exceeded its start timeout is replaced while its container still runs.
+		isStarting := func(t *task) bool { return t.Revision == current.Revision && t.Status.State == swarm.TaskStateStarting }
+		if !neverStarted(s, current) || slices.ContainsFunc(s.tasks, isStarting) {
 			return false
 		}
 	}

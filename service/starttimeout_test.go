@@ -80,3 +80,20 @@ func TestStartTimeout(t *testing.T) {
 		}
 	})
 }
+
+// TestStartTimeoutAfterTheOldTaskHasStopped checks that such an update does not count as safe to try again.
+func TestStartTimeoutAfterTheOldTaskHasStopped(t *testing.T) {
+	for order, wantKept := range map[string]bool{swarm.UpdateOrderStopFirst: false, swarm.UpdateOrderStartFirst: true} {
+		inWorld(t, 2, func(w *world) {
+			slowly(w)
+			w.create(2, "1s", onPort(80), updating(swarm.UpdateConfig{Parallelism: 1, Order: order}), timeout("10s"))
+			w.wait(time.Minute)
+			w.change("20s")
+			w.wait(time.Minute)
+			w.expectUpdate(swarm.UpdateStatePaused, "update paused")
+			if s := w.service(); s.StatusReason().OldTaskKept != wantKept {
+				t.Errorf("%s: %s%s", order, s.UpdateStatus.Message, w.dump())
+			}
+		})
+	}
+}

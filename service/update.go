@@ -230,7 +230,10 @@ func lastFailure(s *slot, revision string) *task {
 		if t.Revision != revision {
 			continue
 		}
-		if found == nil || failed(t) && (!failed(found) || t.CreatedAt.After(found.CreatedAt)) {
+		switch {
+		case found == nil, failed(t) && (!failed(found) || t.CreatedAt.After(found.CreatedAt)):
+			found = t
+		case !failed(found) && t.wanted(): // The result must not depend on the order of the tasks.
 			found = t
 		}
 	}
