@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -150,10 +151,15 @@ func (a *area) cannotServe(t *task) bool {
 	case t.StatusReason().Code == api.ReasonWaitsForLease && strings.Contains(t.Status.Err, "node rm --force"):
 		return true
 	}
+	var startTimeout time.Duration
+	if s, exists := a.state.Services.Get(t.ServiceID); exists {
+		startTimeout = s.Settings().StartTimeout
+	}
 	attempts := a.tasksWhere(func(o *task) bool { return o.Revision == t.Revision })
 	return slices.ContainsFunc(attempts, func(o *task) bool {
 		isBadProgram := o.host != nil && (o.app.Kind == engine.Crash || o.app.Kind == engine.Deaf || o.app.Kind == engine.Job && !o.RunsOnce())
-		return isBadProgram || a.cannotBePrepared(o) || len(o.MissingPorts()) > 0 && o.app.Port != servicePort
+		isTooSlow := startTimeout > 0 && o.app.Ready >= startTimeout
+		return isBadProgram || isTooSlow || a.cannotBePrepared(o) || len(o.MissingPorts()) > 0 && o.app.Port != servicePort
 	})
 }
 
