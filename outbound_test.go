@@ -57,6 +57,7 @@ var connectingFiles = map[string]string{
 	"internal/httpapi/forward.go":       clusterAddress,
 	"cluster/access/idtoken/keys.go":    adminAddress,
 	"cluster/lib/outbound/outbound.go":  guardedAddress,
+	"cluster/lib/release/source.go":     adminAddress,
 	"service/policy/facts/pages.go":     guardedAddress,
 	"service/policy/facts/registry.go":  guardedAddress,
 	"service/policy/facts/scanner.go":   adminAddress,

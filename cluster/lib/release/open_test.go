@@ -1,0 +1,75 @@
+package release_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/cluster/lib/release"
+	"shoal/internal/test/releasetest"
+)
+
+var (
+	amd64 = release.Platform{OS: "linux", Arch: "amd64"}
+	arm64 = release.Platform{OS: "linux", Arch: "arm64"}
+)
+
+const (
+	archiveName = "shoal-1.2.3-linux-amd64.tar.gz"
+	debName     = "shoal_1.2.3_amd64.deb"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got the error %v, want one with %q", err, text)
+	}
+}
+
+func TestOpen(t *testing.T) {
+	key := releasetest.NewKey(t)
+	dir := releasetest.Write(t, releasetest.Options{Version: "1.2.3", Platform: amd64, Key: key, Deb: true})
+	server := httptest.NewServer(http.StripPrefix("/v1.2.3", http.FileServer(http.Dir(dir))))
+	defer server.Close()
+	url := server.URL + "/v1.2.3"
+	for location, want := range map[string]string{
+		dir:                     debName,
+		"file://" + dir:         debName,
+		dir + "/SHA256SUMS":     debName,
+		dir + "/" + archiveName: archiveName,
+		url:                     debName,
+		url + "/":               debName,
+		url + "/release.json":   debName,
+		url + "/" + archiveName: archiveName,
+	} {
+		r, err := release.Open(t.Context(), location, key.Public)
+		check(t, err)
+		file, err := r.Find(amd64, release.RPM, release.Deb, release.Archive)
+		check(t, err)
+		if file.Name != want || r.Version != "1.2.3" || r.DataFormat != release.DataFormat {
+			t.Errorf("%s: found %s in %+v, want %s", location, file.Name, r.Manifest, want)
+		}
+		_, err = r.Find(arm64, release.Archive)
+		wantError(t, err, "no archive file for the architecture linux/arm64")
+
+		packed, err := r.Fetch(t.Context(), file, t.TempDir())
+		check(t, err)
+		binary := filepath.Join(t.TempDir(), "shoal")
+		check(t, release.ExtractBinary(packed, binary, amd64))
+		wantError(t, release.ExtractBinary(packed, binary, arm64), "is for linux/amd64, not for linux/arm64")
+		check(t, release.CheckBinary(binary, amd64))
+		if content, _ := os.ReadFile(binary); !strings.HasSuffix(string(content), "1.2.3") {
+			t.Errorf("%s: extracted %q", location, content)
+		}
+	}
+}

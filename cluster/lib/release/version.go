@@ -1,0 +1,77 @@
+// Package release describes a published version of shoal: its number, its files, and how they are verified.
+// The releases of stacks are something else: see package service/releases.
+//
+// A release is a flat directory, on a disk or under a base URL:
+//
+//	SHA256SUMS       the checksums of the files below, as sha256sum prints them
+//	SHA256SUMS.sig   the publisher's signature of SHA256SUMS; missing in an unsigned release
+//	release.json     the Manifest
+//	shoal*           archives and packages, named by FileName
+//
+// install.sh reads the same layout, and so do installed versions when they upgrade: names must not change.
+package release
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Number is the version of this source tree. The Makefile reads it from this line.
+const Number = "0.4.0"
+
+// DataFormat is the highest format of a node's data directory that this version reads.
+const DataFormat = 3
+
+// Version is a release number, such as 0.4.0.
+type Version struct {
+	Major, Minor, Patch int
+}
+
+// ParseVersion parses a release number, or the version that a daemon reports. It ignores a leading "v" and build
+// metadata after a "+".
+func ParseVersion(text string) (Version, error) {
+	number, _, _ := strings.Cut(strings.TrimPrefix(Name(text), "v"), "+")
+	invalid := fmt.Errorf("version %q is not a release number such as %s", text, Number)
+	parts := strings.Split(number, ".")
+	if len(parts) != 3 {
+		return Version{}, invalid
+	}
+	var values [3]int
+	for i, part := range parts {
+		value, err := strconv.Atoi(part)
+		if err != nil || value < 0 || strconv.Itoa(value) != part {
+			return Version{}, invalid
+		}
+		values[i] = value
+	}
+	return Version{Major: values[0], Minor: values[1], Patch: values[2]}, nil
+}
+
+// Name returns the release number for the version that a daemon reports. Releases before 0.4.0 report their commit,
+// abbreviated to seven or more digits. Any other text is returned unchanged.
+func Name(reported string) string {
+	const abbreviated = 7
+	if len(reported) < abbreviated || strings.Trim(reported, "0123456789abcdef") != "" {
+		return reported
+	}
+	switch reported[:abbreviated] {
+	case "b284747":
+		return "0.1.0"
+	case "51ccca4":
+		return "0.2.0"
+	case "fffd74c":
+		return "0.3.0"
+	}
+	return reported
+}
+
+// Compare returns -1 if v is older than other, 1 if it is newer, and 0 if both are the same.
+func (v Version) Compare(other Version) int {
+	return cmp.Or(cmp.Compare(v.Major, other.Major), cmp.Compare(v.Minor, other.Minor), cmp.Compare(v.Patch, other.Patch))
+}
+
+func (v Version) String() string {
+	return fmt.Sprintf("%d.%d.%d", v.Major, v.Minor, v.Patch)
+}
