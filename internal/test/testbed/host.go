@@ -31,6 +31,8 @@ type Host struct {
 	// The path on the real machine of the root file system with the host's programs, or "" if the host uses
 	// the machine's programs.
 	root string
+	// supervisor is the PID of the process that boots the host's systemd, or 0 if the host has no systemd.
+	supervisor int
 
 	behind *Host     // The NAT router that the host is behind, or nil if the host is on the public network.
 	slow   *slowLink // slow is nil unless this process is slowing down the host's network link.
@@ -56,7 +58,7 @@ func (h *Host) Dir() string { return filepath.Join(h.bed.Dir(), h.Name) }
 // file converts the path of a host's private file to the path at which the real machine sees that file.
 func (h *Host) file(path string) string {
 	if h.root != "" { // This host has its own root file system, whose files are visible only in the host's mount namespace.
-		return filepath.Join("/proc", strconv.Itoa(h.pid), "root", path)
+		return filepath.Join("/proc", strconv.Itoa(h.initPID()), "root", path)
 	}
 	return filepath.Join(h.Dir(), path)
 }
@@ -157,10 +159,11 @@ func (h *Host) Command(ctx context.Context, argv ...string) *exec.Cmd {
 
 // StartOn starts a command that Command prepared.
 func (h *Host) StartOn(cmd *exec.Cmd) error {
-	if h.pid == 0 {
+	pid := h.initPID()
+	if pid == 0 {
 		return fmt.Errorf("host %s is not up", h.Name)
 	}
-	return enter(h.pid, allNamespaces, cmd.Start)
+	return enter(pid, allNamespaces, cmd.Start)
 }
 
 // environment returns this process's environment, without the variables that would point a Docker or shoal
@@ -198,9 +201,13 @@ func (h *Host) find(name string) string {
 	if strings.Contains(name, "/") {
 		return name
 	}
+	root := ""
+	if h.root != "" {
+		root = h.file("/") // includes the programs that were installed after the boot
+	}
 	for _, dir := range filepath.SplitList(h.path()) {
 		file := filepath.Join(dir, name)
-		if info, err := os.Stat(filepath.Join(h.root, file)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+		if info, err := os.Stat(filepath.Join(root, file)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
 			return file
 		}
 	}

@@ -76,6 +76,10 @@ func enter(pid, namespaces int, fn func() error) error {
 			return fmt.Errorf("open process %d: %w", pid, err)
 		}
 		defer unix.Close(fd)
+		// If the PID was reused, a command such as "systemctl reboot" would run on the real machine.
+		if namespaces&unix.CLONE_NEWPID != 0 && !isFirst(pid) {
+			return fmt.Errorf("process %d is not the init process of a test host", pid)
+		}
 		if namespaces&unix.CLONE_NEWNS != 0 {
 			// A mount namespace cannot be joined while the working
 			// directory is shared with other threads.

@@ -63,7 +63,7 @@ func (p process) wait(ctx context.Context) error {
 
 // processes returns the host's processes whose arguments match the predicate.
 func (h *Host) processes(is func(argv []string) bool) ([]process, error) {
-	space, err := os.Readlink(namespaceOf(h.pid))
+	space, err := os.Readlink(namespaceOf(h.initPID()))
 	if err != nil {
 		return nil, fmt.Errorf("host %s is not up: %w", h.Name, err)
 	}

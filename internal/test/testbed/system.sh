@@ -25,6 +25,7 @@ done
 mkdir -p "$dir/root" "$dir/upper" "$dir/work" "$dir/docker"
 export base dir name
 exec unshare --cgroup --mount --pid --uts --ipc --fork /bin/sh -euc '
+	[ $$ = 1 ] # only a PID namespace keeps a reboot away from the real machine
 	mount --make-rprivate /
 	root=$dir/root
 	over() { # $1 as it is in the base; what is written there is lost
@@ -36,6 +37,10 @@ exec unshare --cgroup --mount --pid --uts --ipc --fork /bin/sh -euc '
 		mount --bind "$root" "$root"
 		over /usr
 		over /etc
+	else
+		over ""
+	fi
+	if [ -z "$base" ] && [ ! -e "$dir/machine-id" ]; then # the first boot of a copy of this machine
 		for link in /bin /sbin /lib*; do
 			[ ! -L "$link" ] || cp -a "$link" "$root"
 		done
@@ -43,8 +48,6 @@ exec unshare --cgroup --mount --pid --uts --ipc --fork /bin/sh -euc '
 		(cd "$root/etc" && rm -rf fstab crypttab docker shoal default/shoal systemd/system)
 		mkdir -p "$root/etc/systemd/system/multi-user.target.wants"
 		ln -s /lib/systemd/system/docker.service "$root/etc/systemd/system/multi-user.target.wants"
-	else
-		over ""
 	fi
 	mkdir -p "$root/var/lib/docker"
 	mount --bind "$dir/docker" "$root/var/lib/docker" # an engine needs a file system for overlays of its own
@@ -56,6 +59,13 @@ exec unshare --cgroup --mount --pid --uts --ipc --fork /bin/sh -euc '
 	for unit in systemd-sysctl systemd-binfmt systemd-modules-load systemd-networkd systemd-networkd-wait-online; do
 		ln -s /dev/null "$root/run/systemd/system/$unit.service"
 	done
+	for unit in mount automount; do # at shutdown, systemd would clear the binary formats of the real machine
+		ln -s /dev/null "$root/run/systemd/system/proc-sys-fs-binfmt_misc.$unit"
+	done
+	# Unlike the system call, this file would reboot the real machine.
+	[ ! -e "$root/proc/sysrq-trigger" ] || mount --bind /dev/null "$root/proc/sysrq-trigger"
+	cat /proc/sys/kernel/random/uuid >"$dir/boot-id"
+	mount --bind "$dir/boot-id" "$root/proc/sys/kernel/random/boot_id"
 	mount -t tmpfs tmpfs "$root/tmp"
 	for shared; do
 		mkdir -p "$root$shared"
@@ -87,7 +97,8 @@ exec unshare --cgroup --mount --pid --uts --ipc --fork /bin/sh -euc '
 		done
 	fi
 	cat /etc/resolv.conf >"$root/etc/resolv.conf"
-	tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id" # without it, systemd enables all units
+	[ -e "$dir/machine-id" ] || tr -d - </proc/sys/kernel/random/uuid >"$dir/machine-id"
+	cat "$dir/machine-id" >"$root/etc/machine-id" # without it, systemd enables all units
 	echo "$name" >"$root/etc/hostname"
 	echo "127.0.0.1 localhost $name" >"$root/etc/hosts"
 	cd "$root"
