@@ -58,6 +58,23 @@ func (p *peer) link() link.Link {
 	return link.Link{RoundTrip: p.trips.shortest(), Underlay: p.underlay}
 }
 
+// probeLink returns the path that the timeouts of a probe must allow for. Until the node's daemon has answered a ping,
+// only the TCP probes that its kernel answered show how far away it is.
+func (p *peer) probeLink() link.Link {
+	l := p.link()
+	if p.trips.n == 0 {
+		l.RoundTrip = p.tcpTrips.shortest()
+	}
+	return l
+}
+
+// measuredTCP records how long a node's kernel took to answer a TCP probe.
+func (g *Gossip) measuredTCP(p *peer, roundTrip time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p.tcpTrips.add(roundTrip)
+}
+
 // measured records a direct answer to a ping. The caller holds g.mu.
 func (g *Gossip) measured(p *peer, sent time.Time) {
 	wasFar := p.link().Far()

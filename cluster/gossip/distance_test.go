@@ -68,6 +68,30 @@ func TestSlowLinks(t *testing.T) {
 	}
 }
 
+// TestDistantDaemonNeverAnswered covers a distant node whose daemon is stopped while the others start, or that has just
+// joined and still waits for the gossip keys. No ping has measured its round-trip time, but its host is reachable.
+func TestDistantDaemonNeverAnswered(t *testing.T) {
+	for _, roundTrip := range []time.Duration{300 * time.Millisecond, 500 * time.Millisecond, time.Second} {
+		t.Run(fmt.Sprint(roundTrip), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w := newWorld(t, 3)
+				w.loss = 0.05
+				w.far = func(int, int) time.Duration { return roundTrip / 2 }
+				w.hosts[0].start()
+				w.hosts[1].start()
+				defer w.stopAll()
+				w.await(20*time.Second, "only the daemon is down", func() bool { return w.count(DaemonDown) == 2 })
+				time.Sleep(time.Minute)
+				if n := w.convicted(Unreachable); n > 0 {
+					t.Errorf("a host that answers was found unreachable %d times", n)
+				}
+				w.hosts[2].kill()
+				w.await(20*time.Second, "the failed host is found", func() bool { return w.count(Unreachable) == 2 })
+			})
+		})
+	}
+}
+
 // TestNearNodesStayFast checks that distant nodes do not slow down failure detection between nearby nodes.
 func TestNearNodesStayFast(t *testing.T) {
 	bubble(t, func(t *testing.T) {

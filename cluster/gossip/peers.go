@@ -21,17 +21,18 @@ type peer struct {
 
 	manager, underlay, metered, down bool // These flags come from the managers' state.
 
-	listed  bool      // true if memberlist considers the peer alive
-	tried   bool      // true if the current memberlist instance has listed the peer or has tried to join it
-	missed  bool      // true if the peer answered a probe while memberlist did not consider it alive
-	direct  time.Time // when the peer's daemon last answered this node directly
-	trips   roundTrips
-	stamps  pingNonces
-	pongs   chan pong // delivers ping answers to the probe in progress
-	silent  bool      // true if the peer did not answer within the time that a node in a LAN needs
-	probing bool      // true while a goroutine is probing the peer
-	wake    notify.Chan
-	moved   notify.Chan // notified when the peer's address may have changed
+	listed   bool       // true if memberlist considers the peer alive
+	tried    bool       // true if the current memberlist instance has listed the peer or has tried to join it
+	missed   bool       // true if the peer answered a probe while memberlist did not consider it alive
+	direct   time.Time  // when the peer's daemon last answered this node directly
+	trips    roundTrips // measured by pings
+	tcpTrips roundTrips // measured by TCP probes
+	stamps   pingNonces
+	pongs    chan pong // delivers ping answers to the probe in progress
+	silent   bool      // true if the peer did not answer within the time that a node in a LAN needs
+	probing  bool      // true while a goroutine is probing the peer
+	wake     notify.Chan
+	moved    notify.Chan // notified when the peer's address may have changed
 
 	pinged bool            // true if a memberlist ping to the peer, from this or another node, got no answer
 	since  time.Time       // the start time of the probe that found the peer unreachable

@@ -77,7 +77,9 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 			defer func() { <-standing }()
 			ctx, cancel := context.WithTimeout(ctx, pace.tcpTimeout)
 			defer cancel()
+			sent := time.Now()
 			if g.net.ProbeTCP(ctx, addr) {
+				g.measuredTCP(p, time.Since(sent))
 				select {
 				case doors <- struct{}{}:
 				default:
@@ -143,11 +145,11 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 func (g *Gossip) pace(p *peer, thorough bool) pace {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	full := paceOf(p.link(), p.trips.n == 0 && p.Reachability != DaemonDown || g.isMeteredPath(p))
+	full := paceOf(p.probeLink(), p.trips.n == 0 && p.Reachability != DaemonDown || g.isMeteredPath(p))
 	if thorough {
 		return full
 	}
-	return full.recheck(p.link())
+	return full.recheck(p.probeLink())
 }
 
 // noteSilence marks a peer as unresponsive, so that this node starts searching for nodes whose address has

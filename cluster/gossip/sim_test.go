@@ -199,7 +199,9 @@ func (h *simHost) kill() {
 	h.w.mu.Lock()
 	h.power = false
 	h.w.mu.Unlock()
-	h.stop()
+	if h.cancel != nil {
+		h.stop()
+	}
 }
 
 func (h *simHost) boot() {
