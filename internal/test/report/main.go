@@ -107,13 +107,27 @@ func (r *report) take(line string) string {
 	return ""
 }
 
-// causes returns the first line of each of the last messages that a failed test logged.
-func causes(name string, said []string) (out string) {
-	own := slices.DeleteFunc(slices.Clone(said), func(line string) bool { return !strings.Contains(line, "_test.go:") })
-	for _, line := range own[max(0, len(own)-shown):] {
-		out += name + ": " + strings.TrimLeft(line, " ")
+// causeLines is how many lines of each message of a failed test are repeated at the end of the report.
+const causeLines = 4
+
+// causes returns the first lines of each of the last messages that a failed test logged.
+func causes(name string, said []string) string {
+	const continued = "        " // how package testing indents the further lines of a message
+	var messages []string
+	room := 0
+	for _, line := range said {
+		switch {
+		case strings.Contains(line, "_test.go:"):
+			messages = append(messages, name+": "+strings.TrimLeft(line, " "))
+			room = causeLines - 1
+		case room > 0 && strings.HasPrefix(line, continued):
+			messages[len(messages)-1] += line
+			room--
+		default:
+			room = 0
+		}
 	}
-	return out
+	return strings.Join(messages[max(0, len(messages)-shown):], "")
 }
 
 // unfinished returns the output of tests that were running when their package

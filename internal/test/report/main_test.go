@@ -75,3 +75,15 @@ FAIL`,
 		})
 	}
 }
+
+func TestCausesKeepTheStartOfLongMessages(t *testing.T) {
+	got := causes("TestX", []string{
+		"    a_test.go:2: h1:\n", "        one\n", "        two\n", "        three\n", "        four\n",
+		"    a_test.go:3: short\n",
+		"    testing.go:9: the log of h1:\n", "        started\n",
+	})
+	want := "TestX: a_test.go:2: h1:\n        one\n        two\n        three\nTestX: a_test.go:3: short\n"
+	if got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
