@@ -8,7 +8,7 @@ import "time"
 // raft term, so every manager in the group has it, regardless of its release.
 //
 // The value of an epoch is the time at which its raft group began, because time is the only thing that two
-// managers can compare without knowing about each other. Release b284747 instead counted recoveries from
+// managers can compare without knowing about each other. Release 0.1.0 instead counted recoveries from
 // zero, and gave restored backups random epochs above that range. Clusters keep such epochs until their next
 // recovery.
 type Epoch uint64
@@ -23,7 +23,7 @@ const (
 	// clock. The limit leaves room for later epochs even if the clock is set far into the future.
 	lastTime = 1<<timeBits - 1<<20
 
-	randomKind = 2 << timeBits // marks the random epochs of backups that were restored by release b284747
+	randomKind = 2 << timeBits // marks the random epochs of backups that were restored by release 0.1.0
 	timedKind  = 3 << timeBits
 )
 

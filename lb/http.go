@@ -77,7 +77,7 @@ func (n entry) httpBackends(e *api.Endpoint, ingress string, fit test) (out []HT
 }
 
 // webPorts returns the reverse proxy's ports (80 and 443) that a service publishes itself. Leaders that run
-// release 51ccca4 report them only to the nodes that run the service's tasks.
+// release 0.2.0 report them only to the nodes that run the service's tasks.
 func webPorts(e *api.Endpoint) (out []WebPort) {
 	for _, p := range e.Ports {
 		if api.IsWebPort(p.Protocol, uint32(p.Published)) {

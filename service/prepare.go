@@ -86,7 +86,7 @@ func (p *planner) toldToRunTooEarly(current, old *task) bool {
 }
 
 // refusedForPortOf reports whether a node rejected a new task only because the old task is using its
-// host-mode port. Nodes of release fffd74c do that for tasks on cluster networks, after pulling the image.
+// host-mode port. Nodes of release 0.3.0 do that for tasks on cluster networks, after pulling the image.
 // They cannot prepare the new task any further while the old task runs.
 func (p *planner) refusedForPortOf(current, old *task) bool {
 	if current.Status.State != swarm.TaskStateRejected || current.NodeID != old.NodeID {

@@ -263,7 +263,7 @@ func TestToleratedRejectionIsTriedAgain(t *testing.T) {
 	})
 }
 
-// TestNodeThatCannotPrepareBesideAPort simulates a node running release fffd74c, which rejects a new task
+// TestNodeThatCannotPrepareBesideAPort simulates a node running release 0.3.0, which rejects a new task
 // while the old task still uses the same host port.
 func TestNodeThatCannotPrepareBesideAPort(t *testing.T) {
 	for owner, want := range map[string]string{"the old task": "1:2", "another container": "1:1"} {

@@ -15,7 +15,7 @@ import (
 // trimSlots discards the replacement. See api.Task.Resumable.
 
 // confirmTimeout is how long the planner waits for a node that has come back to report the status of a task.
-// Nodes that run shoal release fffd74c do not resend the status of a task that is older than their daemon
+// Nodes that run shoal release 0.3.0 do not resend the status of a task that is older than their daemon
 // process.
 const confirmTimeout = 3 * time.Second
 

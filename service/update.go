@@ -244,7 +244,7 @@ func lastFailure(s *slot, revision string) *task {
 const rolledBack = "update rolled back "
 
 // oldTaskKept is the suffix of the status message of an update that was paused only because new tasks could
-// not be prepared. Clients of the older release fffd74c search for this text to learn that the update can
+// not be prepared. Clients of the older release 0.3.0 search for this text to learn that the update can
 // safely be retried.
 const oldTaskKept = "; the old task was not stopped"
 

@@ -49,7 +49,7 @@ func problemsOf(overviews []api.ServiceOverview, services []swarm.Service) map[s
 }
 
 // addProblems adds the problems of their services to the status of the stacks in "stack ls". The status of a stack that
-// is deployed from git has them already, unless the leader runs release fffd74c.
+// is deployed from git has them already, unless the leader runs release 0.3.0.
 func addProblems(stacks format.Table, problems map[string][]api.ServiceProblem) {
 	for _, row := range stacks.Rows {
 		notes, status := problemNotes(problems[row["Name"].(string)]), row["Status"].(string)

@@ -11,7 +11,7 @@ const (
 	// running. Some kernels do not support this.
 	FeatureWake Feature = "wake"
 	// FeatureLabels means that the daemon understands the service and cluster labels that were added after
-	// release 51ccca4. The function newLabels lists these labels.
+	// release 0.2.0. The function newLabels lists these labels.
 	FeatureLabels Feature = "labels"
 	// FeatureStacks means that the daemon supports stack releases, preview environments, stacks deployed from
 	// git, and webhooks. A manager without this feature cannot read those objects.
@@ -19,14 +19,14 @@ const (
 	// FeatureBuilds means that the node can build images.
 	FeatureBuilds Feature = "builds"
 	// FeatureDataSafety means that the daemon supports data identities for volumes, the volume trash, and the
-	// settings for volumes, backups and alerts that were added after release fffd74c.
+	// settings for volumes, backups and alerts that were added after release 0.3.0.
 	FeatureDataSafety Feature = "data-safety"
 	// FeatureDefaultLogDriver means that the daemon supports the cluster's default log driver.
 	FeatureDefaultLogDriver Feature = "default-log-driver"
 )
 
 // Features returns the capabilities that every node of this release reports. Daemons of the older release
-// 51ccca4 check only for the capabilities that come before FeatureLabels in the list.
+// 0.2.0 check only for the capabilities that come before FeatureLabels in the list.
 func Features() []Feature {
 	return []Feature{
 		"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", FeatureLabels, FeatureVolumes,

@@ -113,7 +113,7 @@ type GitDeployment struct {
 	Unreported string `json:",omitempty"`
 	// Rebuild is set if the commit was already deployed, and is deployed again because one of its images was lost.
 	Rebuild bool `json:",omitempty"`
-	// Asked is the value of GitStack.Asked when the deployment began. It is 0 if release fffd74c began it.
+	// Asked is the value of GitStack.Asked when the deployment began. It is 0 if release 0.3.0 began it.
 	Asked uint64 `json:",omitempty"`
 	// Retries counts how often a webhook has had the commit tried again with the same images.
 	Retries int `json:",omitempty"`

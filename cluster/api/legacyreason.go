@@ -22,7 +22,7 @@ var (
 	legacyFailures = regexp.MustCompile(` with failures in (\d+) `)
 )
 
-// legacyReason derives a reason from the text of a status that has none: release fffd74c and Docker Swarm store and
+// legacyReason derives a reason from the text of a status that has none: release 0.3.0 and Docker Swarm store and
 // send only the text. It is the only function that interprets such text. The strings are copies of what those
 // programs write, so they must not change when shoal's own messages do.
 func legacyReason(field statusText, text string) Reason {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestLegacyReason has texts as release fffd74c writes them. They must not change when shoal's messages do.
+// TestLegacyReason has texts as release 0.3.0 writes them. They must not change when shoal's messages do.
 func TestLegacyReason(t *testing.T) {
 	const culprit = " due to failure or early termination of task t1"
 	for field, cases := range map[statusText]map[string]Reason{

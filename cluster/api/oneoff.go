@@ -114,7 +114,7 @@ func readBeforeTimeout(v string, _ *Settings) error {
 	return err
 }
 
-// Clients of release fffd74c search the update status message for these strings to learn the state of the
+// Clients of release 0.3.0 search the update status message for these strings to learn the state of the
 // pre-update command.
 const (
 	// BeforeWaits is the prefix of the update status message while the pre-update command has not finished.

@@ -41,7 +41,7 @@ type ServiceOverview struct {
 	// Canary is the name of the canary that runs alongside the service. It is empty if there is no canary.
 	Canary  string `json:",omitempty"`
 	Changed time.Time
-	// Problem is set if the service does not run as it was deployed. Release fffd74c does not send it, Idle or Schedule.
+	// Problem is set if the service does not run as it was deployed. Release 0.3.0 does not send it, Idle or Schedule.
 	Problem *ServiceProblem `json:",omitempty"`
 	// Idle is set if the service runs no task on purpose.
 	Idle IdleState `json:",omitempty"`

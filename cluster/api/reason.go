@@ -81,7 +81,7 @@ const (
 )
 
 // The reasons why the routes of a service do not serve; see RouteStatus. If one of them fails an update, the
-// update has ReasonTaskFailed, as clients of release fffd74c expect.
+// update has ReasonTaskFailed, as clients of release 0.3.0 expect.
 const (
 	ReasonRouteStarting ReasonCode = "RouteStarting" // no task accepts connections yet, but the tasks still have time
 	ReasonRouteRefused  ReasonCode = "RouteRefused"  // no task accepts connections on the port of a route
@@ -193,7 +193,7 @@ func ErrorReason(err error) *Reason {
 
 // ReasonsParameter is the query parameter with which a client asks the Docker API endpoints for services,
 // tasks and nodes to include machine-readable status reasons. The responses then use ServiceWithReason,
-// TaskWithReason and NodeWithReason. Release fffd74c ignores the parameter.
+// TaskWithReason and NodeWithReason. Release 0.3.0 ignores the parameter.
 const ReasonsParameter = "reasons"
 
 // ServiceWithReason is a service as Docker's API has it, and the reason for its UpdateStatus.
@@ -202,7 +202,7 @@ type ServiceWithReason struct {
 	Reason *Reason `json:",omitempty"`
 	// Route is set if the service's routes do not serve.
 	Route *RouteStatus `json:",omitempty"`
-	// RolledBackImages is the stored service's field of the same name. Release fffd74c does not send it.
+	// RolledBackImages is the stored service's field of the same name. Release 0.3.0 does not send it.
 	RolledBackImages []string `json:",omitempty"`
 }
 

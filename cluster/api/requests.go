@@ -145,7 +145,7 @@ type ClientCert struct {
 	CA      string
 	Expires time.Time
 	// Name is the name to pass to "token rm". It has a suffix if the requested name was already in use.
-	// Managers running release fffd74c do not send this field.
+	// Managers running release 0.3.0 do not send this field.
 	Name string `json:",omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // FeatureValueSyntax means that the daemon accepts days and weeks in all labels that are durations, and
-// "yes", "no", "on" and "off" in all labels that are booleans. The older shoal release fffd74c would ignore
+// "yes", "no", "on" and "off" in all labels that are booleans. The older shoal release 0.3.0 would ignore
 // or misread such a value.
 const FeatureValueSyntax Feature = "value-syntax"
 
@@ -21,10 +21,10 @@ type NewerValue struct {
 	Portable string
 }
 
-// labelSyntax is a group of labels whose values the older shoal release fffd74c parses with the same rules.
+// labelSyntax is a group of labels whose values the older shoal release 0.3.0 parses with the same rules.
 type labelSyntax struct {
 	labels []string
-	// portable converts a label value to the syntax that the older shoal release fffd74c can parse. It
+	// portable converts a label value to the syntax that the older shoal release 0.3.0 can parse. It
 	// returns invalid values unchanged.
 	portable func(value string) string
 }

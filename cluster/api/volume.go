@@ -106,7 +106,7 @@ const (
 )
 
 // VolumeGoneMarker is a substring of every message returned by VolumeMissing, including the messages of
-// release fffd74c.
+// release 0.3.0.
 const VolumeGoneMarker = " is gone from its home "
 
 // VolumeMissing returns the message that reports that a volume's home node has lost the data, including the reason.

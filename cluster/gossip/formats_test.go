@@ -9,7 +9,7 @@ import (
 	"shoal/internal/test/golden"
 )
 
-// released is a gossip packet that was recorded from the code at commit b284747.
+// released is a gossip packet that was recorded from the code at release 0.1.0.
 const released = "AVDwZVSGbrFeiWSINQYENZjdXXJMAaqeg8AZUJT3NseEGbWdCaAoIZ9HdeoGWzlrSEroaiw="
 
 func TestFormats(t *testing.T) {

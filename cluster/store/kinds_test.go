@@ -25,7 +25,7 @@ func TestEveryKindIsDescribed(t *testing.T) {
 		t.Errorf("a view has %d tables for %d kinds, and a kindSet must have a bit for each", tables, len(kinds))
 	}
 
-	// Release 51ccca4 has these kinds. Its managers cannot read any other.
+	// Release 0.2.0 has these kinds. Its managers cannot read any other.
 	oldest := strings.Fields("cluster node service revision task network secret config piece registry guest " +
 		"token role quota policy verdict audit audit-block audit-delivery")
 	// Snapshots have the kinds in this order.

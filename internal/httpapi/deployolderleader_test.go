@@ -13,7 +13,7 @@ import (
 	"shoal/service/deploy"
 )
 
-// olderReleases renames what a leader of release fffd74c does not know in the reports of a deployment. The real
+// olderReleases renames what a leader of release 0.3.0 does not know in the reports of a deployment. The real
 // handlers then refuse these reports in the same way as that leader.
 type olderReleases struct{ next http.RoundTripper }
 

@@ -51,7 +51,7 @@ var errNoAnswer = errors.New("the node does not answer")
 // updates p as it reads.
 func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *place, ch chan<- message) error {
 	o := p.options(m.opts)
-	grep, err := logstream.NewGrep(o.Grep) // Nodes of release fffd74c do not filter.
+	grep, err := logstream.NewGrep(o.Grep) // Nodes of release 0.3.0 do not filter.
 	if err != nil {
 		return err
 	}

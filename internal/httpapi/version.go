@@ -60,7 +60,7 @@ func (v version) check() error {
 	return nil
 }
 
-// maxVersionOfOldLeaders is the newest Docker API version that a leader running shoal release 51ccca4 accepts.
+// maxVersionOfOldLeaders is the newest Docker API version that a leader running shoal release 0.2.0 accepts.
 var maxVersionOfOldLeaders = version{1, 50}
 
 // versionHeader is the HTTP header that carries the client's real API version when the path of a forwarded
@@ -68,7 +68,7 @@ var maxVersionOfOldLeaders = version{1, 50}
 const versionHeader = "Shoal-Api-Version"
 
 // lowerVersion lowers the API version in the path of a forwarded request, so that the leader accepts the
-// request regardless of which release it runs. A leader running release 51ccca4 then responds as it would to
+// request regardless of which release it runs. A leader running release 0.2.0 then responds as it would to
 // an older client, and rejects fields that it does not know.
 func lowerVersion(r *http.Request) {
 	r.Header.Del(versionHeader) // Drop any value that the client sent, because only managers may set this header.

@@ -201,7 +201,7 @@ func TestNodeSettings(t *testing.T) {
 			t.Errorf("%s=%s: %v", key, value, err)
 		}
 	}
-	// Release 51ccca4 accepted any value. An invalid one has no effect, and the client warns about it.
+	// Release 0.2.0 accepted any value. An invalid one has no effect, and the client warns about it.
 	for key, value := range map[string]string{api.RelayLabel: "maybe", api.StayLabel: "always", api.RemoveAfterLabel: "soon"} {
 		if err := add(key, value); err != nil {
 			t.Errorf("%s=%s: %v", key, value, err)

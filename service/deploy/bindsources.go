@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/endpoint"
 )
 
-// adaptBindMounts removes the option that creates the missing source of a bind mount, if a leader of release fffd74c
+// adaptBindMounts removes the option that creates the missing source of a bind mount, if a leader of release 0.3.0
 // could give the task to a node that rejects the option. A later leader avoids such nodes. It returns a warning.
 func (p *planner) adaptBindMounts(ctx context.Context, op Operation) (warnings []string) {
 	container := op.service.Spec.TaskTemplate.ContainerSpec
@@ -31,7 +31,7 @@ func (p *planner) adaptBindMounts(ctx context.Context, op Operation) (warnings [
 		"which needs Docker Engine 23 or later to create them"}
 }
 
-// mayRejectCreatedSources reports whether the leader runs release fffd74c, and a node has an engine that cannot create
+// mayRejectCreatedSources reports whether the leader runs release 0.3.0, and a node has an engine that cannot create
 // the source of a bind mount. If the cluster does not say, the mounts stay as they are, and a node names the problem.
 func (p *planner) mayRejectCreatedSources(ctx context.Context) bool {
 	// A later leader has this endpoint, and refuses the empty image name without any work.

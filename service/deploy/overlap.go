@@ -19,7 +19,7 @@ func (d Deployer) Announce(ctx context.Context, stack string) uint64 {
 func (d Deployer) announce(ctx context.Context, stack string, as api.ReleaseResult) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, recordWithin)
 	defer cancel()
-	// A leader of release fffd74c refuses the request. Any other error also affects the next request, which reports it.
+	// A leader of release 0.3.0 refuses the request. Any other error also affects the next request, which reports it.
 	answer, _ := d.Cluster.RecordRelease(ctx, stack, api.Deployment{ID: api.NewID(), Result: as})
 	return answer.Number
 }

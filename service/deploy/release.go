@@ -31,7 +31,7 @@ func (d *deployment) beginRelease(ctx context.Context) *openRelease {
 	r := &openRelease{deployment: d, report: api.Deployment{ID: api.NewID(), Source: d.stack.Source, Result: api.ReleaseDeploying}}
 	r.report.Origin = d.stack.Origin
 	_, err := r.send(ctx)
-	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release fffd74c refuses the field.
+	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release 0.3.0 refuses the field.
 		r.report.Origin = api.Origin{}
 		_, err = r.send(ctx)
 	}

@@ -194,7 +194,7 @@ func (c *serverCheck) lacksResult(spec swarm.ServiceSpec, ports Ports) bool {
 }
 
 // awaitPortResult withholds the success of a service whose ports could not be checked. After answerWithin it only warns,
-// because nodes of release fffd74c never answer, and a missing answer is no reason to roll back.
+// because nodes of release 0.3.0 never answer, and a missing answer is no reason to roll back.
 func (w *waiter) awaitPortResult(f *follower, now time.Time) {
 	f.server.unansweredSince = health.Since(f.server.unansweredSince, true, now)
 	if now.Sub(f.server.unansweredSince) < answerWithin {

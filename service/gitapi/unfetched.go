@@ -17,7 +17,7 @@ const allPaths = "/"
 // setUnfetched tells the deployment which submodules and Git LFS files the commit's directory does not have. live is the
 // stack's last successful deployment, or nil.
 //
-// Release fffd74c fetched none of them. A stack that it has deployed keeps deploying without a path until that path has
+// Release 0.3.0 fetched none of them. A stack that it has deployed keeps deploying without a path until that path has
 // been fetched once.
 func (d *deployment) setUnfetched(unfetched []api.GitUnfetched, live *api.GitDeployment) {
 	var before []string

@@ -17,7 +17,7 @@ type Summary struct {
 	NeedsAttention bool
 }
 
-// Summarize returns the health of a service. It also accepts an overview from release fffd74c, which has only a condition.
+// Summarize returns the health of a service. It also accepts an overview from release 0.3.0, which has only a condition.
 func Summarize(o api.ServiceOverview) Summary {
 	p, has := ProblemOf(o, Update{})
 	if o.Problem != nil {
@@ -51,7 +51,7 @@ func SummarizeStack(services []api.ServiceOverview) string {
 	return string(worst)
 }
 
-// IdleOf says why a service runs no task on purpose, or returns "". It also accepts an overview from release fffd74c.
+// IdleOf says why a service runs no task on purpose, or returns "". It also accepts an overview from release 0.3.0.
 func IdleOf(o api.ServiceOverview) api.IdleState {
 	switch {
 	case o.Idle != "" || o.Running > 0 || o.Problem != nil:

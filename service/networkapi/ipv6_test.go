@@ -66,7 +66,7 @@ func TestIPv6Networks(t *testing.T) {
 	}
 }
 
-// TestRestoreIPv6 checks that IPv6 settings are restored after a leader that runs release 51ccca4 has
+// TestRestoreIPv6 checks that IPv6 settings are restored after a leader that runs release 0.2.0 has
 // rewritten all objects.
 func TestRestoreIPv6(t *testing.T) {
 	w := controltest.New(t)

@@ -33,7 +33,7 @@ func RestoreIPv6(ctx context.Context, c *control.Control) error {
 }
 
 // restorePool restores the cluster's IPv6 pool and its IPv6 default for new networks. Earlier releases drop
-// the fields that they do not know, and release fffd74c turns the default on when a network requests IPv6.
+// the fields that they do not know, and release 0.3.0 turns the default on when a network requests IPv6.
 func restorePool(tx *store.Tx) error {
 	cl := tx.Cluster()
 	// marked is true if some cluster network has the flag Spec.IPv6Enabled set. unmarked is true if some
@@ -56,7 +56,7 @@ func restorePool(tx *store.Tx) error {
 // restoredNetwork returns a copy of a network with repaired IPv6 settings, or nil if the network needs no repair.
 func restoredNetwork(tx *store.Tx, n *api.Network) *api.Network {
 	switch {
-	case n.Spec.IPv6Enabled && !n.NodeLocal() && !n.IPv6.IsValid(): // Release 51ccca4 wrote this network without its IPv6 prefix.
+	case n.Spec.IPv6Enabled && !n.NodeLocal() && !n.IPv6.IsValid(): // Release 0.2.0 wrote this network without its IPv6 prefix.
 		n = api.Clone(n)
 		n.IPv6 = cmp.Or(userSubnet(n), knownPool(tx.Cluster()))
 		return n

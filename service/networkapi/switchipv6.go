@@ -57,7 +57,7 @@ func putDefault(tx *store.Tx, cl *api.Cluster, enabled bool) error {
 }
 
 // markIPv6 sets the stored Spec.IPv6Enabled of an overlay network, but only while IPv6 is the cluster's
-// default. The reason is that a manager of release fffd74c turns that default on when it becomes the leader
+// default. The reason is that a manager of release 0.3.0 turns that default on when it becomes the leader
 // and finds a network with the flag set. In both releases, Network.IPv6 determines whether a network actually
 // has IPv6.
 func markIPv6(n *api.Network, cl *api.Cluster) {

@@ -37,7 +37,7 @@ func stored(w *controltest.World, id string) *api.Network {
 func withIPv6(r *network.CreateRequest) { r.EnableIPv6 = new(true) }
 
 // TestDefaultIPv6Off turns off IPv6 as the default for new networks, and checks the state that a leader of
-// release fffd74c would read. Such a leader enables IPv6 on new networks if the cluster has an IPv6Pool, and
+// release 0.3.0 would read. Such a leader enables IPv6 on new networks if the cluster has an IPv6Pool, and
 // sets IPv6Pool if any network has Spec.IPv6Enabled.
 func TestDefaultIPv6Off(t *testing.T) {
 	w := worldWithIPv6(t)

@@ -47,7 +47,7 @@ type Service struct {
 	// Followed is set if the service got its image from an automatic image update.
 	Followed bool `json:",omitempty"`
 	// Requester is the user who submitted the spec. A rollback keeps that user's restrictions. Releases
-	// recorded by shoal version fffd74c have no Requester.
+	// recorded by shoal version 0.3.0 have no Requester.
 	Requester *api.Requester `json:",omitempty"`
 }
 

@@ -93,7 +93,7 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 // it, or cannot promote them.
 func hasReplicas(v *store.View, answers api.VolumeAnswers, g volumes.Group, nodeID string) error {
 	if n, ok := v.Nodes.Get(nodeID); !ok || !slices.Contains(n.Features, api.FeatureDataSafety) {
-		return nil // Nodes that run release fffd74c do not report their volume replicas, so skip the check.
+		return nil // Nodes that run release 0.3.0 do not report their volume replicas, so skip the check.
 	}
 	for _, u := range g {
 		if answers[nodeID].Volumes[u.Name].Mounted {

@@ -17,7 +17,7 @@ import (
 	"shoal/service/volumeapi"
 )
 
-// TestIgnoredVolumeLabelsAreWarnings covers labels that release 51ccca4 accepted, as they meant nothing to it.
+// TestIgnoredVolumeLabelsAreWarnings covers labels that release 0.2.0 accepted, as they meant nothing to it.
 func TestIgnoredVolumeLabelsAreWarnings(t *testing.T) {
 	for _, labels := range [][]string{
 		{"shoal.team=x", "shoal.owner=y"}, {"shoal.copies=two"}, {"shoal.home=/srv"}, {"shoal.stopped=true"},

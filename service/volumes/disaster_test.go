@@ -89,7 +89,7 @@ func (w *world) rejoin(id string) string {
 	return next.id
 }
 
-// downgrade makes a node behave like shoal release fffd74c. It must be called before the node has any volume data.
+// downgrade makes a node behave like shoal release 0.3.0. It must be called before the node has any volume data.
 func (w *world) downgrade(id string) {
 	w.locked(func() { w.nodes[id].older = true })
 	w.editNode(id, func(n *api.Node) {

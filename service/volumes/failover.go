@@ -147,7 +147,7 @@ func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers,
 	newest := g.newestReplica()
 	passesOver := g.CopiedAt(newest).After(at)
 	// Mention that the newer volume replica goes to the trash only if both nodes support the volume trash. A
-	// node that runs release fffd74c overwrites the newer replica instead.
+	// node that runs release 0.3.0 overwrites the newer replica instead.
 	if passesOver && s.hasDataSafety(newest) && s.hasDataSafety(nodeID) {
 		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", s.NodeName(newest))
 	}

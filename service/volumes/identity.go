@@ -18,7 +18,7 @@ func (p *planner) identify(u *Use, g Group) {
 	if u.Home == "" || u.Unverified {
 		return
 	}
-	if u.Data.IsUnset() { // the record was written by release fffd74c, which has no data identities
+	if u.Data.IsUnset() { // the record was written by release 0.3.0, which has no data identities
 		u.setData(u.Data.Next(p.now))
 	}
 	if u.Identified || !u.Created || u.Lost != "" || !p.identifies(u.Home) {

@@ -457,7 +457,7 @@ func TestRemovedVolumeMayGetADriverWhileANodeIsDown(t *testing.T) {
 	})
 }
 
-// TestFailedMoveGoesBackToAnOlderHome tests a failed move from a home node that runs release fffd74c, which
+// TestFailedMoveGoesBackToAnOlderHome tests a failed move from a home node that runs release 0.3.0, which
 // reports no data identity for a volume that is intentionally empty.
 func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
 	simulate(t, 2, func(w *world) {
@@ -484,7 +484,7 @@ func TestFailedMoveGoesBackToAnOlderHome(t *testing.T) {
 }
 
 // TestFailoverDoesNotGoBackToAnEmptyOlderHome checks that a failed failover does not return to an emptied
-// home node that runs release fffd74c, because that release would start the service on the empty volume.
+// home node that runs release 0.3.0, because that release would start the service on the empty volume.
 func TestFailoverDoesNotGoBackToAnEmptyOlderHome(t *testing.T) {
 	simulate(t, 2, func(w *world) {
 		w.downgrade("n1")

@@ -27,7 +27,7 @@ type node struct {
 
 	lostAt     time.Time // when the node was disconnected; zero while it is connected
 	left       bool      // the machine has rejoined the cluster under another node ID
-	older      bool      // the node runs release fffd74c, which does not support volume data identities
+	older      bool      // the node runs release 0.3.0, which does not support volume data identities
 	mute       bool      // the node does not respond to requests about volumes
 	broken     bool      // the node cannot create containers
 	containers map[string]*container

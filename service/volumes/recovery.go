@@ -155,7 +155,7 @@ func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found [
 }
 
 // verifyWithoutIdentity locates the data of a volume when no data identity contradicts the record. Data
-// written by release fffd74c has no identity, and may still be newer than the data on the home node.
+// written by release 0.3.0 has no identity, and may still be newer than the data on the home node.
 func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts) location {
 	home, answered := facts[u.Home]
 	if u.Home == "" || !u.Created && !home.HasData && home.Lost == "" {

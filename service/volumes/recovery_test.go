@@ -208,7 +208,7 @@ func TestDivergedData(t *testing.T) {
 	all.run(t)
 }
 
-// TestClusterRestoreWithOlderNodes tests nodes of release fffd74c, which stores no volume data identities, so
+// TestClusterRestoreWithOlderNodes tests nodes of release 0.3.0, which stores no volume data identities, so
 // only a user can tell which of two volumes is newer.
 func TestClusterRestoreWithOlderNodes(t *testing.T) {
 	downgraded := func(w *world) {

@@ -206,7 +206,7 @@ func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation) bool {
 	for _, u := range g {
 		facts, _ := p.ask(op.From, u.Name, askAgain, "go back", op.ID)
 		f, answered := facts[op.From]
-		// LossAtHome only detects a recreated volume on the current home node. Release fffd74c reports no
+		// LossAtHome only detects a recreated volume on the current home node. Release 0.3.0 reports no
 		// data identity, so only the size at the last transfer distinguishes a recreated volume from one that
 		// is intentionally empty.
 		expectsData := p.hasDataSafety(op.From) || u.Bytes > 0
@@ -222,7 +222,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		u.decided(p.now)
 		v.Prunable = false // Assume that "docker volume prune" cannot delete the volume, until the new home node reports otherwise.
 		v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return op.Undelete != "" && h.NodeID == op.To && h.Aside == op.Undelete })
-		if data := u.Operation.Data; data.IsUnset() { // the operation was started by a leader on release fffd74c
+		if data := u.Operation.Data; data.IsUnset() { // the operation was started by a leader on release 0.3.0
 			v.Identified = false
 		} else {
 			u.setData(data)

@@ -59,7 +59,7 @@ func (n *Nodes) ImageInventory(ctx context.Context, nodeID string, q api.ImageQu
 	if err == nil || !isUnknownMethod(imageInventoryCall.Name, err) {
 		return out, err
 	}
-	// Nodes that run release fffd74c only answer a request that includes an image name, so a dummy name is sent.
+	// Nodes that run release 0.3.0 only answer a request that includes an image name, so a dummy name is sent.
 	found, err := imageCall.AskNode(ctx, n.Sessions, nodeID, imageArgs{Name: api.BuildRegistry + "/none", IDs: q.IDs})
 	out = api.ImageInventory{Held: map[string]api.HeldImage{}, Outdated: true}
 	for _, id := range found.Held {

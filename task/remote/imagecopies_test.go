@@ -18,7 +18,7 @@ type copierFunc func(context.Context, api.ImageCopy) error
 
 func (f copierFunc) Copy(ctx context.Context, c api.ImageCopy) error { return f(ctx, c) }
 
-// holdsAll answers like a node of release fffd74c that has every image.
+// holdsAll answers like a node of release 0.3.0 that has every image.
 func holdsAll() map[string]session.Method {
 	return map[string]session.Method{imageCall.Name: func(_ context.Context, args json.RawMessage, w io.Writer) error {
 		var a imageArgs

@@ -192,7 +192,7 @@ func TestNewVolumeSurvivesPrune(t *testing.T) {
 	}
 }
 
-// TestOlderLeaderStartsAnew covers a leader on release fffd74c. To let a volume start empty, such a leader
+// TestOlderLeaderStartsAnew covers a leader on release 0.3.0. To let a volume start empty, such a leader
 // only stops marking the volume as expected.
 func TestOlderLeaderStartsAnew(t *testing.T) {
 	h := newHost(t)

@@ -109,7 +109,7 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	if err != nil {
 		return next, fmt.Errorf("the copy of volume %s cannot be used: %w", v.Name, err)
 	}
-	// A leader on release fffd74c assigns no data identity. The data still needs an identity that supersedes
+	// A leader on release 0.3.0 assigns no data identity. The data still needs an identity that supersedes
 	// the identity of its source.
 	if r, _ := from.record(); v.Data.IsUnset() && !r.Data.IsUnset() {
 		next.Data = r.Data.Next(time.Now())

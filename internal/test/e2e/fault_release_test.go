@@ -28,12 +28,12 @@ volumes:
 // preview environments.
 const releasedWithoutPreviews = "51ccca41d678ff2768f9f21e56f0a7bcd2717e3c"
 
-// TestReleasesUnderFaults makes a manager running shoal version 51ccca4 join and lead a cluster that has a
+// TestReleasesUnderFaults makes a manager running shoal version 0.2.0 join and lead a cluster that has a
 // history of stack releases. After that manager is upgraded, a token scoped to the stack deploys a preview
 // environment. The preview environment must expire even though the leader fails.
 func TestReleasesUnderFaults(t *testing.T) {
 	if rounds(t, 0) == 0 {
-		t.Skip("two minutes, with release 51ccca4: set " + soakEnv)
+		t.Skip("two minutes, with release 0.2.0: set " + soakEnv)
 	}
 	before, now := buildCommit(t, releasedWithoutPreviews), testbed.Binary(t)
 	bed := testbed.Start(t, 3)
@@ -69,12 +69,12 @@ func TestReleasesUnderFaults(t *testing.T) {
 
 	for i := 0; leaderAmong(t, bed.Hosts()) != old; i++ {
 		if i == 20 {
-			t.Fatal("release 51ccca4 never led")
+			t.Fatal("release 0.2.0 never led")
 		}
 		u.restart(t, now, leaderAmong(t, bed.Hosts()))
 	}
 	if got := testbed.Must(t, h.Shoal("config", "ls", "-q")); got != "" {
-		t.Errorf("release 51ccca4 shows the configs %s", got)
+		t.Errorf("release 0.2.0 shows the configs %s", got)
 	}
 	with("VERSION=unrecorded")
 	s.deploy(t, 0, "stack.yml", "shop")

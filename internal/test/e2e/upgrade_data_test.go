@@ -75,7 +75,7 @@ func recordedServiceRuns(t *testing.T, h, client *testbed.Host) {
 	}
 }
 
-// hasRecordedObjects checks that the recorded data contains the kinds of objects that release fffd74c introduced.
+// hasRecordedObjects checks that the recorded data contains the kinds of objects that release 0.3.0 introduced.
 func hasRecordedObjects(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	for command, words := range map[string][]string{

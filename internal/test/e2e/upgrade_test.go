@@ -103,7 +103,7 @@ func TestUpgrade(t *testing.T) {
 	u.sameOnDisk(t) // stops the daemons
 }
 
-// acceptsLabels checks an upgraded cluster: labels may have days, and labels that meant nothing to release 51ccca4
+// acceptsLabels checks an upgraded cluster: labels may have days, and labels that meant nothing to release 0.2.0
 // are accepted with a warning.
 func acceptsLabels(t *testing.T, m *testbed.Host) {
 	warned := func(warning string, args ...string) {
@@ -304,7 +304,7 @@ func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// This format number is the only thing that makes releases before fffd74c refuse a manager's data directory.
+	// This format number is the only thing that makes releases before 0.3.0 refuse a manager's data directory.
 	const format = `"Format": 2,`
 	if !strings.Contains(string(identity), format) {
 		t.Fatalf("node.json does not have %s: %s", format, identity)

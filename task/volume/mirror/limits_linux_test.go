@@ -126,7 +126,7 @@ func TestReceiverWithoutRoomForXattrs(t *testing.T) {
 	p.sync("3")
 }
 
-// TestReceiverOfEarlierRelease simulates a receiver on release fffd74c by ending the index of an empty
+// TestReceiverOfEarlierRelease simulates a receiver on release 0.3.0 by ending the index of an empty
 // replica in that release's format.
 func TestReceiverOfEarlierRelease(t *testing.T) {
 	src := t.TempDir()

@@ -1,4 +1,4 @@
-# The stack of TestSoak. Release fffd74c deploys it first, so it uses no later features.
+# The stack of TestSoak. Release 0.3.0 deploys it first, so it uses no later features.
 x-logging: &logging {driver: json-file, options: {max-size: 1m}}
 
 services:

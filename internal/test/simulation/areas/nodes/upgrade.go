@@ -15,7 +15,7 @@ import (
 // restartTime is how long the operator waits for a node after the restart of its daemon.
 const restartTime = 20 * time.Second
 
-// releasedFeatures returns the features that a daemon of release fffd74c reports.
+// releasedFeatures returns the features that a daemon of release 0.3.0 reports.
 func releasedFeatures() []api.Feature {
 	return []api.Feature{
 		"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", api.FeatureLabels, api.FeatureVolumes,
@@ -30,7 +30,7 @@ func (a *area) upgradeActions() []play.Action {
 	}
 }
 
-// installOldRelease makes all hosts imitate release fffd74c. It is meant for the beginning of a story, when the cluster uses no
+// installOldRelease makes all hosts imitate release 0.3.0. It is meant for the beginning of a story, when the cluster uses no
 // feature that would keep it from going back.
 func (a *area) installOldRelease(r *play.Run, _ story.Args) {
 	for _, h := range slices.Backward(a.upgradeOrder(r)) {
