@@ -17,11 +17,11 @@ OUT     ?= bin/shoal
 ARCHS   ?= amd64 arm64 armv7
 
 # Version information of a build. A source archive has no history of its own, even
-# if it was unpacked within a repository: its version is "dev", without a commit.
+# if it was unpacked within a repository, so its build has no commit.
 # A changed tree has no commit either. The time is the commit's, for reproducible
 # builds.
 OWN     := $(if $(shell git rev-parse --show-prefix 2>&1),,$(shell git ls-files Makefile 2>/dev/null))
-VERSION := $(if $(OWN),$(shell git describe --tags --always --dirty),dev)
+VERSION := $(shell sed -n 's/^const Number = "\(.*\)"/\1/p' cluster/lib/release/version.go)
 COMMIT  := $(if $(OWN),$(shell git diff --quiet HEAD && git rev-parse --short=7 HEAD))
 BUILT   := $(if $(COMMIT),$(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd))
 

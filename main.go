@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/signal"
@@ -11,6 +12,7 @@ import (
 	"shoal/cli"
 	"shoal/cli/swarmimport"
 	"shoal/cluster/lib/build"
+	"shoal/cluster/lib/release"
 	"shoal/internal/daemon"
 )
 
@@ -20,7 +22,7 @@ var version, commit, built string
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	app := cli.App{
-		Build: build.Of(version, commit, built),
+		Build: build.Of(cmp.Or(version, release.Number), commit, built),
 		Daemon: func(ctx context.Context, c cli.DaemonConfig) error {
 			return daemon.Run(ctx, daemon.Config(c))
 		},

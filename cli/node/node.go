@@ -78,24 +78,26 @@ func Commands() []command.Spec {
 	}
 }
 
-func runList(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
+func runList(ctx context.Context, cli *command.CLI, client command.API, in command.Input) error {
 	if in.Filters().Contains("path") && !in.Bool("paths") {
 		return errors.New("the filter 'path' needs --paths")
 	}
 	if in.Bool("paths") {
 		return runPaths(ctx, cli, in)
 	}
-	nodes, err := api.NodeList(ctx, swarm.NodeListOptions{Filters: in.Filters()})
+	nodes, err := cli.Cluster().NodesWithReasons(ctx, in.Filters())
 	if err != nil {
 		return err
 	}
 	var info system.Info
 	if len(nodes) > 0 && !in.Bool("quiet") {
-		if info, err = api.Info(ctx); err != nil {
+		if info, err = client.Info(ctx); err != nil {
 			return err
 		}
 	}
-	slices.SortStableFunc(nodes, func(a, b swarm.Node) int { return format.Naturally(a.Description.Hostname, b.Description.Hostname) })
+	slices.SortStableFunc(nodes, func(a, b api.NodeWithReason) int {
+		return format.Naturally(a.Description.Hostname, b.Description.Hostname)
+	})
 	held, err := addresses(ctx, cli, info)
 	if err != nil {
 		return err
@@ -122,17 +124,20 @@ func addresses(ctx context.Context, cli *command.CLI, info system.Info) (map[str
 	return held, nil
 }
 
-// table builds the node list. The columns for floating IPs, network paths and warnings appear only if they
+// table builds the node list. The columns for shoal's version, floating IPs, network paths and warnings appear only if they
 // have values, because Docker has no such columns.
-func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths map[string]string) format.Table {
+func table(nodes []api.NodeWithReason, info system.Info, held map[string][]string, paths map[string]string) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
 			"ID": "ID", "Hostname": "HOSTNAME", "Status": "STATUS", "Availability": "AVAILABILITY",
 			"ManagerStatus": "MANAGER STATUS", "TLSStatus": "TLS STATUS", "EngineVersion": "ENGINE VERSION", "Self": "", "Addresses": "ADDRESSES", "Path": "PATH",
-			"Warnings": "WARNINGS",
+			"Warnings": "WARNINGS", "ShoalVersion": "SHOAL VERSION",
 		},
 		Default:  "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
-		Optional: []string{"EngineVersion", "ID"}, Wrapped: "Warnings",
+		Optional: []string{"EngineVersion", "ID", "ShoalVersion"}, Wrapped: "Warnings",
+	}
+	if slices.ContainsFunc(nodes, func(n api.NodeWithReason) bool { return n.ShoalVersion != "" }) {
+		t.Default += "\t{{.ShoalVersion}}"
 	}
 	if len(held) > 0 {
 		t.Default += "\t{{.Addresses}}"
@@ -140,7 +145,7 @@ func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths
 	if len(paths) > 0 {
 		t.Default += "\t{{.Path}}"
 	}
-	if slices.ContainsFunc(nodes, func(n swarm.Node) bool { return warnings(n) != "" }) {
+	if slices.ContainsFunc(nodes, func(n api.NodeWithReason) bool { return warnings(n.Node) != "" }) {
 		t.Default += "\t{{.Warnings}}"
 	}
 	for _, n := range nodes {
@@ -154,8 +159,9 @@ func table(nodes []swarm.Node, info system.Info, held map[string][]string, paths
 		t.Rows = append(t.Rows, format.Row{
 			"ID": n.ID, "Hostname": n.Description.Hostname, "Status": format.Title(n.Status.State),
 			"Availability": format.Title(n.Spec.Availability), "ManagerStatus": manager,
-			"TLSStatus": tlsStatus(n, info), "EngineVersion": n.Description.Engine.EngineVersion, "Self": n.ID == info.Swarm.NodeID && n.ID != "",
-			"Addresses": strings.Join(held[n.ID], ","), "Path": paths[n.ID], "Warnings": warnings(n),
+			"TLSStatus": tlsStatus(n.Node, info), "EngineVersion": n.Description.Engine.EngineVersion, "Self": n.ID == info.Swarm.NodeID && n.ID != "",
+			"Addresses": strings.Join(held[n.ID], ","), "Path": paths[n.ID], "Warnings": warnings(n.Node),
+			"ShoalVersion": n.ShoalVersion,
 		})
 	}
 	return t

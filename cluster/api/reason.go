@@ -216,4 +216,6 @@ type TaskWithReason struct {
 type NodeWithReason struct {
 	swarm.Node
 	Reason *Reason `json:",omitempty"`
+	// ShoalVersion is the version of the node's daemon. Release 0.3.0 does not send it.
+	ShoalVersion string `json:",omitempty"`
 }

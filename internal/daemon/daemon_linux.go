@@ -98,7 +98,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 	machine := membership.Machine{
 		Network:   platform.Network,
 		InUse:     func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
-		Features:  append(supportedFeatures(cfg.MetricsAddr, routing, log), addressFeatures(cfg)...),
+		Features:  append(supportedFeatures(cfg, routing, log), addressFeatures(cfg)...),
 		Underlay:  checkUnderlay,
 		HostAddrs: floating.HostAddrs,
 		Links:     newLinkProbe(cfg, log),

@@ -40,8 +40,8 @@ type describer struct {
 
 // supportedFeatures returns the capabilities that this daemon reports to the managers. If the daemon serves
 // metrics over the network, one entry also contains the metrics address.
-func supportedFeatures(metricsAddr string, routing *mesh, log *zap.Logger) []api.Feature {
-	all := api.Features()
+func supportedFeatures(cfg Config, routing *mesh, log *zap.Logger) []api.Feature {
+	all := append(api.Features(), api.VersionFeature(cfg.Build.Version))
 	if routing.holds {
 		all = append(all, api.FeatureWake)
 	}
@@ -52,8 +52,8 @@ func supportedFeatures(metricsAddr string, routing *mesh, log *zap.Logger) []api
 			all = append(all, api.FeatureIPv6)
 		}
 	}
-	if metricsAddr != "" {
-		all = append(all, api.MetricsFeature(metricsAddr))
+	if cfg.MetricsAddr != "" {
+		all = append(all, api.MetricsFeature(cfg.MetricsAddr))
 	}
 	return all
 }

@@ -252,7 +252,7 @@ func dockerNode(c *control.Control, n *api.Node) swarm.Node {
 
 // dockerNodeWithReason converts a node to the Docker API format, and adds the reason for the node's status.
 func dockerNodeWithReason(c *control.Control, n *api.Node) api.NodeWithReason {
-	out := api.NodeWithReason{Node: dockerNode(c, n)}
+	out := api.NodeWithReason{Node: dockerNode(c, n), ShoalVersion: n.ShoalVersion()}
 	if status, reason := n.StatusWithWarnings(); status.Message != "" {
 		out.Reason = &reason
 	}

@@ -2,7 +2,6 @@
 package build
 
 import (
-	"cmp"
 	"runtime/debug"
 )
 
@@ -24,7 +23,6 @@ func Of(version, commit, time string) Info {
 // with fills in the version control information that the go command embedded. There is no such information in
 // a build with -buildvcs=false or outside of a repository.
 func (i Info) with(noted *debug.BuildInfo) Info {
-	i.Version = cmp.Or(i.Version, "dev")
 	if i.Commit != "" || noted == nil {
 		return i
 	}

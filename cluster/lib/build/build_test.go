@@ -20,10 +20,10 @@ func TestWith(t *testing.T) {
 		noted  *debug.BuildInfo
 		want   Info
 	}{
-		"nothing":           {Info{}, nil, Info{Version: "dev"}},
-		"no repository":     {Info{}, noted("-compiler", "gc"), Info{Version: "dev"}},
-		"plain":             {Info{}, noted("vcs.revision", commit, "vcs.time", at, "vcs.modified", "false"), Info{"dev", "0123456", at}},
-		"changed":           {Info{}, noted("vcs.revision", commit, "vcs.time", at, "vcs.modified", "true"), Info{Version: "dev"}},
+		"nothing":           {Info{}, nil, Info{}},
+		"no repository":     {Info{}, noted("-compiler", "gc"), Info{}},
+		"plain":             {Info{}, noted("vcs.revision", commit, "vcs.time", at, "vcs.modified", "false"), Info{"", "0123456", at}},
+		"changed":           {Info{}, noted("vcs.revision", commit, "vcs.time", at, "vcs.modified", "true"), Info{}},
 		"make":              {linked, noted(), linked},
 		"both":              {linked, noted("vcs.revision", commit, "vcs.time", at, "vcs.modified", "false"), linked},
 		"make, changed":     {Info{Version: "v1-dirty"}, noted(), Info{Version: "v1-dirty"}},

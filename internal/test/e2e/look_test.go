@@ -11,6 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/lib/release"
 	"shoal/internal/test/testbed"
 )
 
@@ -46,6 +47,8 @@ func TestLook(t *testing.T) {
 		{"service inspect --format {{.Spec.Name}} " + web.ID[:5], "web\n", nil},
 		{"service inspect --pretty web", "", []string{"Name:\t\tweb", "Replicas:\t2", "PublishedPort = 8080", "tier=front"}},
 		{"node ls", "", []string{"HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER STATUS", "ENGINE VERSION", self + " *", "Ready", "Active", "Leader"}},
+		{"node ls --format {{.ShoalVersion}}", release.Number + "\n", nil},
+		{"version --format {{.Client.Version}}", release.Number + "\n", nil},
 		{"node ls -q", self + "\n", nil},
 		{"node ls --filter role=worker -q", "", nil},
 		{"node ls --format {{.Hostname}}", "h1\n", nil},
