@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 )
 
 // Write replaces the content of the file at path. It returns once the new content is on
@@ -52,6 +53,9 @@ func WriteWith(path string, perm fs.FileMode, write func(io.Writer) error) (err 
 // SyncDir flushes a directory to disk (fsync). Call it after a file in the directory was created, replaced or
 // removed.
 func SyncDir(path string) error {
+	if runtime.GOOS == "windows" {
+		return nil // Windows refuses to flush a handle that is not open for writing.
+	}
 	d, err := os.Open(path)
 	if err != nil {
 		return err
