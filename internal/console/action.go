@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/service/manage"
@@ -27,35 +27,30 @@ type action struct {
 	// submitted form must have.
 	command string
 	run     actionFunc
-	ask     string // The warning to confirm before the action runs, or "" if another button can undo the action.
+	style   buttonStyle
+
+	// An action with ask or plan runs only after the user has confirmed it. The title and ask are the heading and
+	// the text of the confirmation page, and can have placeholders.
+	title, ask string
+	plan       planFunc
+
+	// next is the page to open after the action has succeeded, such as "stacks/{stack}". By default, the user stays
+	// on the page with the button.
+	next string
+	// showsResult puts the result on a page instead of in a message that disappears. It is required for
+	// operation.secret.
+	showsResult bool
 }
 
-var actions = map[string]action{
-	"scale":    {"update service", "Scale", "service scale {service}={replicas}", scaleService, ""},
-	"restart":  {"update service", "Restart", "service restart {service}", changeState(manage.Client.Restart), ""},
-	"rollback": {"update service", "Roll back", "service rollback {service}", rollBack, ""},
-	"return":   {"update service", "Roll back to this revision", "service rollback --to {revision} {service}", rollBackTo, ""},
-	"stop":     {"update service", "Stop", "service stop {service}", changeState(manage.Client.Stop), ""},
-	"start":    {"update service", "Start", "service start {service}", changeState(manage.Client.Start), ""},
-	"run":      {"update service", "Run now", "service run {service}", runJob, ""},
-	"promote":  {"update service", "Promote", "service update --promote {service}", promoteCanary, ""},
-	"abort":    {"update service", "Abort", "service update --abort {service}", abortCanary, ""},
-	"remove": {
-		"remove service", "Remove", "service rm {service}", removeService,
-		"Removing the service cannot be undone: its revisions are deleted too. Volumes are kept.",
-	},
-	"drain":    {"update node", "Drain", "node update --availability drain {node}", drainNode, ""},
-	"activate": {"update node", "Activate", "node update --availability active {node}", activateNode, ""},
-	"manager":  {"update node", "Promote to manager", "node promote {node}", setRole(swarm.NodeRoleManager), ""},
-	"worker": {
-		"update node", "Demote to worker", "node demote {node}", setRole(swarm.NodeRoleWorker),
-		"The node will no longer keep a copy of the cluster state, and cannot serve this console. Make sure that enough managers remain.",
-	},
-	"forget": {
-		"remove node", "Remove from the swarm", "node rm {node}", removeNode,
-		"Tasks assigned to this node move to other nodes.",
-	},
-}
+// buttonStyle is the CSS class of a button.
+type buttonStyle string
+
+const (
+	primary buttonStyle = "primary" // The main action of a page or form.
+	danger  buttonStyle = "danger"  // An action that interrupts service or discards data.
+)
+
+func (a action) needsConfirmation() bool { return a.ask != "" || a.plan != nil }
 
 // button is an action together with the values for its placeholders. HTML templates render it as a button.
 type button struct {
@@ -68,7 +63,16 @@ type button struct {
 func (b button) Label() string { return b.label }
 
 // Ask returns the warning that the user must confirm before the action runs, or "" if there is no warning.
-func (b button) Ask() string { return b.ask }
+func (b button) Ask() string { return fill(b.ask, b.Values, strings.TrimSpace) }
+
+// Style returns the CSS class of the button.
+func (b button) Style() buttonStyle { return b.style }
+
+// ShowsResult reports whether the action's result has a page of its own.
+func (b button) ShowsResult() bool { return b.showsResult }
+
+// OpensPage reports whether the response to the button is a page.
+func (b button) OpensPage() bool { return b.needsConfirmation() || b.showsResult }
 
 // Allowed reports whether the user has the permission that the button's action requires.
 func (b button) Allowed(r rights) bool { return r.May(b.needs) }
@@ -113,16 +117,17 @@ const maxForm = 4 << 20
 
 // result is the outcome of an action, with the text that its command would print.
 type result struct {
-	OK   bool   `json:"ok"`
-	Text string `json:"text"`
-	Back string `json:"-"`
+	OK     bool   `json:"ok"`
+	Text   string `json:"text"`
+	Back   string `json:"-"`
+	Next   string `json:"next,omitempty"` // Next is the page that the browser opens.
+	Secret string `json:"-"`
 }
 
 // act handles a form submitted by a button in the web console, and runs the button's action.
 func (s *console) act(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	done := result{Back: r.Referer()}
-	a, ok := actions[r.PathValue("action")]
+	a, ok := s.actions[r.PathValue("action")]
 	err := r.ParseForm()
 	switch {
 	case !ok:
@@ -130,13 +135,32 @@ func (s *console) act(w http.ResponseWriter, r *http.Request) {
 	case err == nil:
 		err = a.check(r.PostForm)
 	}
-	if err != nil {
-		done.Text = err.Error()
-	} else {
-		done = s.start(r, a)
-		done.Back = r.Referer()
+	b := button{action: a, Name: r.PathValue("action"), Values: map[string]string{}}
+	for field := range r.PostForm {
+		b.Values[field] = r.PostForm.Get(field)
 	}
-	if strings.Contains(r.Header.Get("Accept"), "application/json") {
+	wantsJSON := strings.Contains(r.Header.Get("Accept"), "application/json")
+	confirmed := r.PostForm.Has(confirmedField)
+	var done result
+	switch {
+	case err != nil:
+		done.Text = err.Error()
+	case confirmed || !a.needsConfirmation():
+		done = s.start(r, a)
+	case wantsJSON:
+		done.Text = "This action must be confirmed. Reload the page and try again."
+	default:
+		s.confirm(w, r, b)
+		return
+	}
+	done.Back = backOf(r)
+	if done.OK {
+		done.Next = cmp.Or(done.Next, fill(a.next, b.Values, url.PathEscape))
+	}
+	if done.OK && confirmed {
+		done.Next = cmp.Or(done.Next, done.Back)
+	}
+	if wantsJSON {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(done) // The error is ignored because the browser may have disconnected.
 		return
@@ -171,8 +195,11 @@ func (s *console) start(r *http.Request, a action) result {
 		if err != nil {
 			o.print(err.Error())
 		}
-		done <- result{OK: err == nil, Text: o.output.String()}
+		done <- result{OK: err == nil, Text: o.output.String(), Next: o.next, Secret: o.secret}
 	}()
+	if a.showsResult {
+		return <-done
+	}
 	select {
 	case r := <-done:
 		return r

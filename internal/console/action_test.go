@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -94,7 +95,9 @@ func TestActions(t *testing.T) {
 		"worker":   {nil, "", "Node n1 is already a worker."},
 		"forget":   {[]string{"DELETE /nodes/n1"}, "", "n1"},
 	}
-	form := url.Values{"service": {"web"}, "node": {"n1"}, "replicas": {"3"}, "revision": {"2"}}
+	form := url.Values{"service": {"web"}, "node": {"n1"}, "replicas": {"3"}, "revision": {"2"}, confirmedField: {"true"}}
+	actions := serviceActions()
+	maps.Copy(actions, nodeActions())
 	for name := range actions {
 		want, ok := cases[name]
 		if !ok {

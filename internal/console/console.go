@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"html/template"
 	"io/fs"
+	"maps"
 	"net/http"
 	"path"
 	"strings"
@@ -56,6 +57,7 @@ type console struct {
 	mux       *http.ServeMux
 	guard     *http.CrossOriginProtection
 	runs      runs
+	actions   map[string]action
 }
 
 // New returns the HTTP handler for all paths below Prefix. The server must authenticate the caller before it
@@ -66,8 +68,13 @@ func New(c Config) (http.Handler, error) {
 		return nil, err
 	}
 	s.mux.HandleFunc("GET /assets/{file}", s.asset)
-	for pattern, page := range s.pages() {
-		s.mux.Handle("GET "+pattern, s.page(page))
+	for _, a := range s.areas() {
+		for pattern, page := range a.pages {
+			s.mux.Handle("GET "+pattern, s.page(page))
+		}
+		for pattern, handler := range a.handlers {
+			s.mux.Handle(pattern, handler)
+		}
 	}
 	s.mux.HandleFunc("GET /logs/lines", s.followLogs)
 	s.mux.HandleFunc("GET /tasks/{id}/shell/connect", s.connectShell)
@@ -91,7 +98,12 @@ func newConsole(c Config) (*console, error) {
 	if s.assets, err = hashOf(assets); err != nil {
 		return nil, err
 	}
-	s.templates, err = template.New("").Funcs(s.functions()).ParseFS(pages, "pages/*.html")
+	s.templates, s.actions = template.New(""), map[string]action{}
+	for _, a := range s.areas() {
+		s.templates.Funcs(a.functions)
+		maps.Copy(s.actions, a.actions)
+	}
+	s.templates, err = s.templates.ParseFS(pages, "pages/*.html")
 	return s, err
 }
 

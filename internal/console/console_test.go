@@ -232,14 +232,14 @@ func TestOtherSitesChangeNothing(t *testing.T) {
 	for _, header := range [][]string{
 		{"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "https://elsewhere.example.com"}, {"Origin", "null"},
 	} {
-		if status, text := send(t, s, http.MethodPost, "do/restart", "service=web", header...); status != http.StatusForbidden {
+		if status, text := send(t, s, http.MethodPost, "do/restart", "service=web&confirmed=true", header...); status != http.StatusForbidden {
 			t.Errorf("%v: %d %s", header, status, text)
 		}
 	}
 	if asked := c.requests(); strings.Contains(asked, "POST") {
 		t.Errorf("the cluster was asked for changes:\n%s", asked)
 	}
-	if status, text := send(t, s, http.MethodPost, "do/restart", "service=web", "Sec-Fetch-Site", "same-origin", "Accept", "application/json"); status != http.StatusOK || !strings.Contains(text, `"ok":true`) {
+	if status, text := send(t, s, http.MethodPost, "do/restart", "service=web&confirmed=true", "Sec-Fetch-Site", "same-origin", "Accept", "application/json"); status != http.StatusOK || !strings.Contains(text, `"ok":true`) {
 		t.Errorf("the console's own form: %d %s", status, text)
 	}
 	if asked := c.requests(); !strings.Contains(asked, "POST /services/") {
@@ -251,10 +251,10 @@ func TestActionsAreCommands(t *testing.T) {
 	c := &cluster{rights: api.Rights{All: true}, overview: api.Overview{Services: []api.ServiceOverview{{ID: "s1", Name: "web"}}}}
 	s := start(t, c)
 	for form, want := range map[string]string{
-		"do/scale?service=web":               `replicas is missing`,
-		"do/scale?service=web&replicas=many": `invalid replicas value`,
-		"do/nothing?service=web":             `page not found`,
-		"do/restart?service=--help":          `"ok":`, // "--help" is treated as a service name, not as a flag.
+		"do/scale?service=web":                     `replicas is missing`,
+		"do/scale?service=web&replicas=many":       `invalid replicas value`,
+		"do/nothing?service=web":                   `page not found`,
+		"do/restart?service=--help&confirmed=true": `"ok":`, // "--help" is treated as a service name, not as a flag.
 	} {
 		path, body, _ := strings.Cut(form, "?")
 		_, text := send(t, s, http.MethodPost, path, body, "Accept", "application/json")

@@ -21,7 +21,7 @@ func (s *console) functions() template.FuncMap {
 		"close":       s.mark.close,
 		"date":        func(t time.Time) string { return t.UTC().Format("2 Jan 2006") },
 		"differences": readableDifferences,
-		"do":          do,
+		"do":          s.do,
 		"idle":        health.IdleOf,
 		"image":       withoutDigest,
 		"brief":       withoutRegistry,
@@ -36,8 +36,8 @@ func (s *console) functions() template.FuncMap {
 }
 
 // do returns the button for an action. The arguments are the action's name followed by key-value pairs.
-func do(name string, pairs ...any) (button, error) {
-	a, ok := actions[name]
+func (s *console) do(name string, pairs ...any) (button, error) {
+	a, ok := s.actions[name]
 	if !ok || len(pairs)%2 != 0 {
 		return button{}, fmt.Errorf("unknown action %q, or odd number of key-value arguments (%d)", name, len(pairs))
 	}

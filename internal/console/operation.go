@@ -17,6 +17,8 @@ type operation struct {
 	manage.Client
 	form   url.Values
 	output capturedOutput
+	next   string // next overrides action.next.
+	secret string // secret is a value that the result page shows once, such as a new token.
 }
 
 // actionFunc performs an action that a user started in the web console. It prints the same output as the

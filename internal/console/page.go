@@ -26,6 +26,7 @@ type page struct {
 	// section is the navigation entry that the page belongs to. If it is empty, the template name is used.
 	section string
 	load    func(*visit) (any, error)
+	static  bool // static turns live updates off, for pages that consist of forms.
 }
 
 // visit represents a browser viewing a page, either as a single request or as a stream of live updates.
@@ -44,8 +45,11 @@ type pageTemplateData struct {
 	Rights                                       rights
 	// LoggedIn is true if the user logged in through the browser and can therefore log out.
 	LoggedIn bool
-	Data     any
-	Error    string
+	// Static is true if the page gets no live updates, and Back is the page that submitted a form to this page.
+	Static bool
+	Back   string
+	Data   any
+	Error  string
 }
 
 var errNoPage = errdefs.ErrNotFound.WithMessage("page not found")
@@ -100,7 +104,10 @@ func (s *console) render(v *visit, p page) (text string, status int, problem str
 			v.Header.Get(BaseHeader),
 			Prefix,
 		), Path: v.path, Title: strings.TrimPrefix(v.name()+" · "+p.title, " · "), Section: cmp.Or(p.section, p.template),
-		Version: s.version(), Release: s.build.Version, LoggedIn: loggedIn(v.Context()),
+		Version: s.version(), Release: s.build.Version, LoggedIn: loggedIn(v.Context()), Static: p.static,
+	}
+	if v.Method == http.MethodPost {
+		to.Static, to.Back = true, backOf(v.Request)
 	}
 	var err error
 	if to.Rights, err = v.rights(); err == nil {
@@ -124,6 +131,8 @@ func statusOf(err error) int {
 		return http.StatusNotFound
 	case errdefs.IsPermissionDenied(err):
 		return http.StatusForbidden
+	case errdefs.IsInvalidArgument(err):
+		return http.StatusBadRequest
 	case errdefs.IsUnauthorized(err):
 		return http.StatusUnauthorized
 	}

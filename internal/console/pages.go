@@ -33,6 +33,9 @@ type tab struct {
 	Current bool
 }
 
+// Icon returns the name of the entry's symbol in pages/icons.html.
+func (t tab) Icon() string { return t.section }
+
 // tabs returns the navigation entries for a page, omitting the entries that the user lacks permission for. If
 // a section has several entries, only the first permitted entry is returned.
 func tabs(on pageTemplateData) (out []tab) {

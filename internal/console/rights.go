@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"shoal/cluster/api"
 )
 
@@ -22,6 +24,15 @@ func (v *visit) rights() (r rights, err error) {
 		r.Rights, err = v.cluster.CallerRights(v.Context())
 		return r, err
 	})
+}
+
+// require returns an error if the user does not have a permission for any object.
+func (v *visit) require(permission string) error {
+	r, err := v.rights()
+	if err == nil && permission != "" && !r.May(permission) {
+		return errdefs.ErrPermissionDenied.WithMessage("your role does not have the permission: " + permission)
+	}
+	return err
 }
 
 // cachedResponse is a cached API response that successive renderings of a page share.

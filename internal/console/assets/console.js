@@ -65,18 +65,24 @@ for (const type of ["pointerover", "focusin"]) {
 document.addEventListener("submit", async (event) => {
   if (event.target.matches("[action=logout]")) sessionStorage.clear();
   const form = event.target.closest("form.do");
-  if (!form) return;
+  if (!form || "page" in form.dataset) return; // The response is a page, such as a confirmation.
   event.preventDefault();
-  if (form.ariaBusy || (form.dataset.ask && !confirm(`${form.dataset.ask}\n\n${command(form)}`))) return;
+  if (form.ariaBusy) return;
   form.ariaBusy = "true"; // a disabled button would lose the focus
   try {
-    const answer = await fetch(form.action, {
+    const answer = await fetch(form.getAttribute("action"), {
       method: "POST",
       headers: { Accept: "application/json" },
       body: new URLSearchParams(new FormData(form)),
     });
-    const { ok, text } = await answer.json();
+    const { ok, text, next } = await answer.json();
+    if (next) {
+      sessionStorage.setItem("result", JSON.stringify([command(form), text]));
+      location.assign(next);
+      return;
+    }
     note(command(form), text, !ok);
+    if (ok && form.matches(".fields")) form.reset();
   } catch {
     note(command(form), "No response from the cluster. Check whether the change was applied before you try again.", true);
   } finally {
@@ -96,3 +102,14 @@ function note(what, text, failed) {
   $("#notes").append(element);
   if (!failed) setTimeout(() => element.matches(":hover, :focus") || element.remove(), 10_000);
 }
+
+// An action that opens another page shows its result there.
+const result = sessionStorage.getItem("result");
+sessionStorage.removeItem("result");
+if (result) note(...JSON.parse(result), false);
+
+// Going back through the history restores what the user typed into a rejected form.
+$("[data-back]")?.addEventListener("click", (event) => {
+  event.preventDefault();
+  history.back();
+});
