@@ -18,6 +18,11 @@ for procs in /sys/fs/cgroup/cgroup.procs /sys/fs/cgroup/*/cgroup.procs; do
 		done
 		at=$at/$part
 	done
+	# The daemons of a plain host compete for processors one by one. All machines together would count as a
+	# single process, and starve beside a compiler. Let them count as ten.
+	top=$tree/$(echo "$group" | cut -d / -f 2)
+	[ ! -e "$top/cpu.shares" ] || echo 10240 >"$top/cpu.shares"
+	[ ! -e "$top/cpu.weight" ] || echo 1000 >"$top/cpu.weight"
 	echo $$ >"$at/cgroup.procs"
 	[ "$tree" = /sys/fs/cgroup ] && break
 done
