@@ -269,6 +269,7 @@ func (p *planner) applyFailureAction(action string, why api.Reason, text string)
 		p.pause(swarm.UpdateStateRollbackPaused, "rollback paused "+because+kept, why)
 		return
 	}
+	p.setRevisionFailed(true)
 	if action == swarm.UpdateFailureActionRollback {
 		if err := p.rollBack(rolledBack+because, api.Reason{Code: why.Code, Task: why.Task}); err != nil {
 			p.pause(swarm.UpdateStatePaused, fmt.Sprintf("update paused %s; rolling back is not possible: %v%s", because, err, kept), why)
@@ -433,6 +434,9 @@ func (p *planner) finish(filled []*slot, c swarm.UpdateConfig) {
 		failures = all
 	}
 	p.edit().RouteChange = nil
+	if failures == 0 {
+		p.setRevisionFailed(false)
+	}
 	now, st := p.now, *p.service.UpdateStatus
 	st.State, st.Message, st.CompletedAt = swarm.UpdateStateCompleted, completed("update", failures, all), &now
 	why := api.Reason{Code: api.ReasonUpdateCompleted, Failures: failures}

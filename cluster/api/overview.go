@@ -31,6 +31,8 @@ type ServiceOverview struct {
 	Condition       Condition
 	// Why describes the problem and, if known, how to fix it. It is empty for healthy services.
 	Why string `json:",omitempty"`
+	// Cause says in a few words what Why describes. It is empty if the cause is unknown, and in release 0.3.0.
+	Cause string `json:",omitempty"`
 	// Task is the name of the task that Why refers to, and Node is the node of that task.
 	Task string `json:",omitempty"`
 	Node string `json:",omitempty"`

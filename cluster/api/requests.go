@@ -125,6 +125,8 @@ type RevisionSummary struct {
 	Image     string
 	Tasks     int // Tasks is the number of running tasks that use this revision.
 	CreatedAt time.Time
+	// Failed is true if the last update to this revision was paused or rolled back. Release 0.3.0 does not send it.
+	Failed bool `json:",omitempty"`
 }
 
 // ClientCertRequest asks for a certificate for an API client.

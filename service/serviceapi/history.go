@@ -37,6 +37,7 @@ func History(c *control.Control, ref string) ([]api.RevisionSummary, error) {
 		sum := api.RevisionSummary{
 			Number: r.Number, Name: revisionName(r), Current: r.ID == s.Revision,
 			From: r.From, Changes: r.Changes, Tasks: tasks[r.ID], CreatedAt: r.CreatedAt,
+			Failed: slices.Contains(s.FailedRevisions, r.ID) || slices.Contains(s.Unprepared, r.ID),
 		}
 		if service.Unprepared(s, r) {
 			sum.Changes = append(slices.Clone(sum.Changes), api.BeforeLabel+" has not succeeded")

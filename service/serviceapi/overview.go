@@ -105,7 +105,9 @@ func serviceOverview(v *store.View, s *api.Service, warnings []string) api.Servi
 	}
 	verdict, worst := health.OfService(facts)
 	o.Condition, o.Why = verdict.Condition, verdict.Why
+	o.Cause = pauseCause(v, facts.Update)
 	if worst >= 0 {
+		o.Cause = cmp.Or(o.Cause, causeOf(v, tasks[worst]))
 		o.Task = api.SlotName(s.Spec.Name, tasks[worst])
 		if id := nodeOf(tasks[worst]); id != "" {
 			o.Node = control.NodeName(v, id)
