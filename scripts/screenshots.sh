@@ -8,6 +8,9 @@ bed="bin/testbed -b screenshots"
 shoal="$bed exec h1 shoal"
 trap '$bed down >/dev/null 2>&1; [ -z "${ui:-}" ] || kill "$ui" 2>/dev/null' EXIT
 
+# The console uses this font if it is installed.
+dpkg -s fonts-inter >/dev/null 2>&1 || apt-get install -y --no-install-recommends fonts-inter
+
 deploy() {
 	$shoal stack deploy --quiet --resolve-image never --timeout 3m "$@" -c - shop <scripts/screenshots.yml
 }
@@ -28,12 +31,12 @@ address=$($bed status | awk '$1 == "h1" { print $2 }')
 $bed exec h2 shoal swarm join --token "$($shoal swarm join-token -q worker)" "$address:2377" >/dev/null
 for image in web:1.4.2 web:1.4.3 api:2.8.0 orders:0.9.1 orders:0.9.2 search:3.1 postgres:17 invoices:1.2; do
 	for host in h1 h2; do
-		$bed exec $host docker tag 127.0.0.1:9/web:v1 "registry.example.com/shop/$image"
+		$bed exec $host docker tag 127.0.0.1:9/web:v1 "127.0.0.1:9/shop/$image"
 	done
 done
 deploy
-visit client 40 shop.example.com "http://$address/" &
-visit client 20 api.example.com "http://$address/" &
+visit client 40 shop.acme.test "http://$address/" &
+visit client 20 api.acme.test "http://$address/" &
 visit client 12 orders "http://$address:8081/" &
 visit client 10 search "http://$address:9200/" &
 visit h1 15 db http://127.0.0.1:5432/ &

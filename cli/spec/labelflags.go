@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/flags"
 	"shoal/cluster/api"
 	"shoal/service/autoscale"
+	"shoal/service/manage"
 )
 
 const httpPortLabel = api.HTTPLabel + ".port"
@@ -69,9 +69,7 @@ func ApplyLabelFlags(f flags.Set, s *swarm.ServiceSpec) error {
 		delete(labels, httpPortLabel)
 	}
 	if f.Changed("autoscale") && f.Text("autoscale") == "" {
-		maps.DeleteFunc(labels, func(name, _ string) bool {
-			return strings.HasPrefix(name+".", api.AutoscaleLabel+".") || name == api.IdleLabel || name == api.WakeExceptLabel
-		})
+		maps.DeleteFunc(labels, func(name, _ string) bool { return manage.IsAutoscaleLabel(name) })
 	}
 	s.Labels = labels
 	return nil

@@ -40,6 +40,8 @@ type action struct {
 	// showsResult puts the result on a page instead of in a message that disappears. It is required for
 	// operation.secret.
 	showsResult bool
+	// waits makes the response wait for the action however long it takes, because no page would show a late error.
+	waits bool
 }
 
 // buttonStyle is the CSS class of a button.
@@ -197,7 +199,7 @@ func (s *console) start(r *http.Request, a action) result {
 		}
 		done <- result{OK: err == nil, Text: o.output.String(), Next: o.next, Secret: o.secret}
 	}()
-	if a.showsResult {
+	if a.showsResult || a.waits {
 		return <-done
 	}
 	select {

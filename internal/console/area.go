@@ -18,6 +18,8 @@ func (s *console) areas() []area {
 	return []area{
 		{pages: s.pages(), functions: s.functions()},
 		{actions: serviceActions()},
+		settingsArea(),
+		s.stackArea(),
 
 		{actions: nodeActions()},
 	}

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"shoal/service/deploy"
 )
 
 const (
@@ -18,7 +20,8 @@ const (
 type confirmation struct {
 	Title    string
 	Text     string
-	Effects  []string // Effects lists what will change.
+	Effects  []string        // Effects lists what will change.
+	Changes  []deploy.Change // Changes is the plan of a change to services.
 	Warnings []string
 	// Fields is the form that the page submits. A plan can add fields, such as the version that it is based on.
 	Fields url.Values

@@ -172,6 +172,9 @@ func TestPagesFollow(t *testing.T) {
 		if err := json.Unmarshal([]byte(data), &event); err != nil {
 			t.Fatal(err)
 		}
+		if event.ID == "state" { // The heading counts the running tasks.
+			continue
+		}
 		if event.ID != "s-s1" || !strings.Contains(event.HTML, "7<span>/7</span>") {
 			t.Errorf("the first change is %+v, want the row of web with 7 tasks", event)
 		}
@@ -251,10 +254,10 @@ func TestActionsAreCommands(t *testing.T) {
 	c := &cluster{rights: api.Rights{All: true}, overview: api.Overview{Services: []api.ServiceOverview{{ID: "s1", Name: "web"}}}}
 	s := start(t, c)
 	for form, want := range map[string]string{
-		"do/scale?service=web":                     `replicas is missing`,
-		"do/scale?service=web&replicas=many":       `invalid replicas value`,
-		"do/nothing?service=web":                   `page not found`,
-		"do/restart?service=--help&confirmed=true": `"ok":`, // "--help" is treated as a service name, not as a flag.
+		"do/scale?service=web":                              `replicas is missing`,
+		"do/scale?service=web&replicas=many&confirmed=true": `invalid replicas value`,
+		"do/nothing?service=web":                            `page not found`,
+		"do/restart?service=--help&confirmed=true":          `"ok":`, // "--help" is treated as a service name, not as a flag.
 	} {
 		path, body, _ := strings.Cut(form, "?")
 		_, text := send(t, s, http.MethodPost, path, body, "Accept", "application/json")

@@ -53,6 +53,9 @@ type draftVariable struct {
 	Value string
 }
 
+// Masked reports whether the page hides the value.
+func (v draftVariable) Masked() bool { return v.Secret || credentialName.MatchString(v.Name) }
+
 // problem is an error or warning about a stack file. Line is 0 if the problem does not refer to a specific line.
 type problem struct {
 	Line         int
@@ -226,7 +229,7 @@ func (d *draft) Command() string {
 	}
 	for _, v := range d.Variables {
 		switch {
-		case v.Value != "" && v.Secret:
+		case v.Value != "" && v.Masked():
 			words = append(words, "--env "+v.Name+"=…")
 		case v.Value != "":
 			words = append(words, "--env "+shellWord(v.Name+"="+v.Value))

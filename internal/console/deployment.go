@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -112,6 +113,13 @@ func (a *runs) add(key string, r *run) (ok bool) {
 	return true
 }
 
+// forget drops a deployment's record, so that another one can start while it is still running.
+func (a *runs) forget(key string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.last, key)
+}
+
 func (a *runs) of(key string) *run {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -137,14 +145,30 @@ func (s *console) begin(d *draft, request *http.Request) bool {
 		d.Failed = "The form has no valid plan index. Review the new plan, then deploy again."
 		return false
 	}
-	r := &run{began: time.Now(), ended: make(chan struct{})}
-	if !s.runs.add(who.ID+"\n"+d.Stack, r) {
-		return true // The page shows the deployment that is already running.
+	err = s.startRun(request.Context(), runKey(who.Rights, d.Stack), func(ctx context.Context, r *run) error {
+		return r.deploy(ctx, v, d, index)
+	})
+	if err != nil && !errors.Is(err, errStillDeploying) { // The next page shows the deployment that is already running.
+		d.Failed = err.Error()
+		return false
 	}
-	ctx := context.WithoutCancel(request.Context()) // The API checks the user's permissions for each step.
+	return true
+}
+
+func runKey(who api.Rights, stack string) string { return who.ID + "\n" + stack }
+
+var errStillDeploying = errors.New("your previous deployment of this stack is still running: wait until it has ended")
+
+// startRun starts a deployment or a rollback in the background. It returns an error if the work fails immediately.
+func (s *console) startRun(ctx context.Context, key string, work func(context.Context, *run) error) error {
+	r := &run{began: time.Now(), ended: make(chan struct{})}
+	if !s.runs.add(key, r) {
+		return errStillDeploying
+	}
+	ctx = context.WithoutCancel(ctx) // The API checks the user's permissions for each step.
 	go func() {
 		defer close(r.ended)
-		if err := s.recovering("stack deploy", func() error { return r.deploy(ctx, v, d, index) }); err != nil {
+		if err := s.recovering("stack deploy", func() error { return work(ctx, r) }); err != nil {
 			r.errs.addLine(err.Error())
 			r.failed = true
 		}
@@ -152,12 +176,11 @@ func (s *console) begin(d *draft, request *http.Request) bool {
 	select {
 	case <-r.ended:
 		if r.failed {
-			d.Failed = r.errs.String()
+			return errors.New(r.errs.String())
 		}
-		return !r.failed
 	case <-time.After(earlyFailureWait):
-		return true
 	}
+	return nil
 }
 
 // deploy deploys the stack file that the user has edited, and records the progress. It deploys only if the
@@ -199,6 +222,11 @@ type deployment struct {
 	Name     string
 	Services []api.ServiceOverview
 	Ready    int
+	runStatus
+}
+
+// runStatus is the progress of a deployment that was started in the console.
+type runStatus struct {
 	// Known is true if this node ran this user's most recent deployment of the stack.
 	Known, Over, Failed bool
 	Began               time.Time
@@ -219,11 +247,16 @@ func (s *console) deployment(v *visit) (any, error) {
 			}
 		}
 	}
+	d.runStatus, err = s.runStatus(v, d.Name)
+	return d, err
+}
+
+func (s *console) runStatus(v *visit, stack string) (d runStatus, err error) {
 	who, err := v.rights()
 	if err != nil {
-		return nil, err
+		return d, err
 	}
-	if r := s.runs.of(who.ID + "\n" + d.Name); r != nil {
+	if r := s.runs.of(runKey(who.Rights, stack)); r != nil {
 		d.Over = r.over()
 		d.Known, d.Began, d.Steps, d.Errors = true, r.began, r.steps.String(), r.errs.String()
 		d.Failed = d.Over && r.failed

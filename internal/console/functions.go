@@ -3,7 +3,6 @@ package console
 import (
 	"fmt"
 	"html/template"
-	"net"
 	"strings"
 	"time"
 
@@ -15,10 +14,10 @@ import (
 func (s *console) functions() template.FuncMap {
 	return template.FuncMap{
 		"action":      actionWords,
-		"addresses":   addressesOf,
 		"allows":      allows,
 		"bytes":       func(n uint64) string { return size(float64(n)) },
 		"close":       s.mark.close,
+		"commit":      api.ShortCommit,
 		"date":        func(t time.Time) string { return t.UTC().Format("2 Jan 2006") },
 		"differences": readableDifferences,
 		"do":          s.do,
@@ -30,6 +29,7 @@ func (s *console) functions() template.FuncMap {
 		"plural":      plural,
 		"seen":        s.mark.seen,
 		"short":       short,
+		"digests":     shortDigests,
 		"tabs":        tabs,
 		"when":        when,
 	}
@@ -63,33 +63,4 @@ func plural(n any, one, many string) string {
 		return "1 " + one
 	}
 	return fmt.Sprint(n, " ", many)
-}
-
-// address is a URL or published port at which a service can be reached. URL is empty if a browser cannot open
-// the address.
-type address struct{ URL, Text string }
-
-// addressesOf returns the URLs of a service's reverse proxy routes, and the service's published ports on the
-// given host.
-func addressesOf(s api.ServiceOverview, host string) (out []address) {
-	for _, url := range s.Addresses {
-		_, name, _ := strings.Cut(url, "://")
-		out = append(out, address{url, name})
-	}
-	for _, p := range s.Ports {
-		out = append(out, address{portLink(host, p), ":" + strings.TrimSuffix(p, "/tcp")})
-	}
-	return out
-}
-
-// portLink returns the URL for a published port such as 8080/tcp. It returns "" if a browser cannot open the port.
-func portLink(host, port string) string {
-	number, protocol, _ := strings.Cut(port, "/")
-	if protocol != "tcp" || host == "" {
-		return ""
-	}
-	if number == "443" {
-		return "https://" + host
-	}
-	return "http://" + net.JoinHostPort(host, number)
 }

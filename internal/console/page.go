@@ -131,6 +131,8 @@ func statusOf(err error) int {
 		return http.StatusNotFound
 	case errdefs.IsPermissionDenied(err):
 		return http.StatusForbidden
+	case errdefs.IsConflict(err):
+		return http.StatusConflict
 	case errdefs.IsInvalidArgument(err):
 		return http.StatusBadRequest
 	case errdefs.IsUnauthorized(err):

@@ -42,7 +42,7 @@ func tabs(on pageTemplateData) (out []tab) {
 	for _, t := range []tab{
 		{"overview", "./", "Services", "read service", false},
 		{"logs", "logs", "Logs", "read service", false},
-		{"deploy", "deploy", "Deploy", "create service", false},
+		{"deploy", "deploy", "New stack", "create service", false},
 		{"nodes", "nodes", "Nodes", "read node", false},
 		{"networks", "networks", "Networks", "read network", false},
 		{"routes", "routes", "Routes", "read service", false},

@@ -20,10 +20,14 @@ const (
 	plotHeight = 100
 )
 
-// plot is a chart of one metric over the last hour.
+// plot is a chart of one metric.
 type plot struct {
 	Title     string
-	Now, Most string // Now and Most are the latest value and the peak value. They are empty if there is no data.
+	Now, Peak string
+	Levels    []string // Levels has the labels of the y-axis, from the top.
+	// Limit is the limit of one task, and LimitLine the SVG path of the limit of all tasks together.
+	Limit, LimitLine string
+	steps            int
 	// Line and Area are SVG paths. They have gaps where data is missing.
 	Line, Area string
 	Marks      []mark
@@ -33,10 +37,16 @@ type plot struct {
 	Values string
 }
 
-// mark is a marker on a plot for a time at which a user or the autoscaler changed the service.
+// Times returns the labels of the x-axis.
+func (p plot) Times() []time.Time {
+	length := time.Duration(p.steps) * p.Step
+	return []time.Time{p.Start, p.Start.Add(length / 2), p.Start.Add(length)}
+}
+
+// mark is a plotEvent with its position.
 type mark struct {
 	X    string
-	Kind string // Kind is "deployment" or "scaling".
+	Kind string
 	What string
 }
 
@@ -49,10 +59,10 @@ type metricFormat struct {
 }
 
 var (
-	cpuMetric        = metricFormat{"CPU", func(x float64) string { return number(x) + " " + pluralOf(x, "core", "cores") }, 0.05}
+	cpuMetric        = metricFormat{"CPU", func(x float64) string { return number(x) + " " + pluralOf(x, "core", "cores") }, 0.004}
 	memoryMetric     = metricFormat{"Memory", size, 16 << 20}
-	taskMetric       = metricFormat{"Tasks", number, 1}
-	connectionMetric = metricFormat{"Open connections", number, 1}
+	taskMetric       = metricFormat{"Tasks", number, 2}
+	connectionMetric = metricFormat{"Open connections", number, 2}
 	requestMetric    = metricFormat{"Requests", func(x float64) string { return number(x) + "/s" }, 1}
 	errorMetric      = metricFormat{"Errors (5xx)", func(x float64) string { return number(x) + "/s" }, 0.1}
 	latencyMetric    = metricFormat{"Latency (95 %)", func(x float64) string { return number(1000*x) + " ms" }, 0.01}
@@ -60,7 +70,11 @@ var (
 
 // size formats a number of bytes with three significant digits.
 func size(x float64) string {
-	return units.CustomSize("%.3g %s", x, 1024, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"})
+	names := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
+	if text := units.CustomSize("%.3g %s", x, 1024, names); !strings.Contains(text, "e+") {
+		return text
+	}
+	return units.CustomSize("%.0f %s", x, 1024, names) // Values from 1000 to 1023 need four digits.
 }
 
 func pluralOf(x float64, one, many string) string {
@@ -74,7 +88,7 @@ func pluralOf(x float64, one, many string) string {
 func number(x float64) string {
 	digits := 0
 	switch {
-	case x < 0.01:
+	case x < 0.1:
 		digits = 3
 	case x < 10:
 		digits = 2
@@ -84,21 +98,53 @@ func number(x float64) string {
 	return strconv.FormatFloat(math.Round(x*math.Pow10(digits))/math.Pow10(digits), 'f', -1, 64)
 }
 
-// draw returns the plot of a time series. ok is false if the series has no data.
-func (f metricFormat) draw(h *api.UsageHistory, s api.Series) (p plot, ok bool) {
-	p = plot{Title: f.title, Start: h.Start, Step: h.Step}
-	most, last := f.least, math.NaN()
-	peak := 0.0
+// lastAndPeak returns the latest and the highest known value. ok is false if no value is known.
+func lastAndPeak(s api.Series) (last, peak float64, ok bool) {
 	for _, x := range s {
 		if !math.IsNaN(x) {
-			most, peak, last, ok = max(most, x), max(peak, x), x, true
+			last, peak, ok = x, max(peak, x), true
 		}
 	}
+	return last, peak, ok
+}
+
+// axisTop returns a round value for the top of the y-axis, whose half is round too.
+func (f metricFormat) axisTop(peak float64) float64 {
+	peak = max(peak, f.least)
+	if f.title == memoryMetric.title {
+		return math.Exp2(math.Ceil(math.Log2(peak)))
+	}
+	unit := math.Pow10(int(math.Floor(math.Log10(peak))))
+	if peak == unit {
+		return unit
+	}
+	return 2 * unit * math.Ceil(peak/unit/2)
+}
+
+// maxLimitFactor is how far a limit may be above the peak to be drawn. A higher limit would flatten the curve.
+const maxLimitFactor = 20
+
+// draw returns the plot of a time series. taskLimit is the limit of each task, or 0. ok is false if there is no data.
+func (f metricFormat) draw(s, tasks api.Series, taskLimit float64) (p plot, ok bool) {
+	last, peak, ok := lastAndPeak(s)
 	if !ok {
 		return p, false
 	}
-	p.Now, p.Most = f.write(last), f.write(peak)
-	p.Line, p.Area = paths(s, most)
+	p = plot{Title: f.title, Now: f.write(last), Peak: f.write(peak), steps: len(s)}
+	top := f.axisTop(peak)
+	if taskLimit > 0 {
+		p.Limit = f.write(taskLimit)
+		limits := slices.Clone(tasks)
+		for i := range limits {
+			limits[i] *= taskLimit
+		}
+		if _, highest, _ := lastAndPeak(limits); highest <= maxLimitFactor*top {
+			top = f.axisTop(max(peak, highest))
+			p.LimitLine, _ = paths(limits, top)
+		}
+	}
+	p.Levels = []string{f.write(top), f.write(top / 2), "0"}
+	p.Line, p.Area = paths(s, top)
 	values := make([]string, len(s))
 	for i, x := range s {
 		if !math.IsNaN(x) {
@@ -116,7 +162,7 @@ func paths(s api.Series, most float64) (line, area string) {
 	x := func(i int) string { return coordinate(float64(i) * plotWidth / float64(max(1, len(s)-1))) }
 	for i := 0; i <= len(s); i++ {
 		if i < len(s) && !math.IsNaN(s[i]) {
-			y := coordinate(plotHeight - s[i]/most*(plotHeight-4))
+			y := coordinate(plotHeight - s[i]/most*plotHeight)
 			if from < 0 {
 				from = i
 				fmt.Fprintf(&l, "M%s %s", x(i), y)
@@ -132,10 +178,7 @@ func paths(s api.Series, most float64) (line, area string) {
 	return l.String(), a.String()
 }
 
-func coordinate(x float64) string { return strconv.FormatFloat(math.Round(10*x)/10, 'f', -1, 64) }
-
-// span returns the duration that a usage history covers.
-func span(h *api.UsageHistory, steps int) time.Duration { return time.Duration(steps) * h.Step }
+func coordinate(x float64) string { return strconv.Itoa(int(math.Round(x))) }
 
 // usageFor is how long a page caches usage metrics. Nodes take a measurement every 15 s.
 const usageFor = 15 * time.Second
@@ -175,70 +218,3 @@ func trimLeadingEmptySteps(h *api.UsageHistory) {
 
 // minPlotSteps is the minimum number of time steps that a plot shows.
 const minPlotSteps = 8
-
-// plots returns the plots of a service's resource usage over the last hour, with markers for changes to the service.
-func plots(h *api.UsageHistory, revisions []api.RevisionSummary, scaling *api.Autoscaling) (out []plot) {
-	if len(h.Services) == 0 {
-		return nil
-	}
-	s := h.Services[0]
-	marks := marksOf(h, len(s.CPU), revisions, scaling)
-	for _, one := range []struct {
-		figure metricFormat
-		values api.Series
-	}{
-		{cpuMetric, s.CPU},
-		{memoryMetric, s.Memory},
-		{taskMetric, s.Tasks},
-		{connectionMetric, s.Connections},
-		{requestMetric, s.Requests},
-		{errorMetric, s.Errors},
-		{latencyMetric, s.Latency},
-	} {
-		if p, ok := one.figure.draw(h, one.values); ok {
-			p.Marks = marks
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-func marksOf(h *api.UsageHistory, steps int, revisions []api.RevisionSummary, scaling *api.Autoscaling) (out []mark) {
-	add := func(at time.Time, kind, what string) {
-		part := float64(at.Sub(h.Start)) / float64(span(h, steps))
-		if part >= 0 && part <= 1 {
-			out = append(out, mark{coordinate(part * plotWidth), kind, what})
-		}
-	}
-	for _, r := range revisions {
-		what := "revision " + strconv.FormatUint(r.Number, 10)
-		if len(r.Changes) > 0 {
-			what += ": " + strings.Join(r.Changes, ", ")
-		}
-		add(r.CreatedAt, "deployment", what)
-	}
-	if scaling != nil && scaling.Last != nil {
-		add(scaling.Last.At, "scaling", fmt.Sprintf("scaled from %d to %d: %s", scaling.Last.From, scaling.Last.To, scaling.Last.Why))
-	}
-	return out
-}
-
-// sparklines are the small plots of a service in a list.
-type sparklines struct{ CPU, Memory plot }
-
-// sparklines returns the small CPU and memory plots of all services, keyed by service ID. A plot without data
-// is empty.
-func (v *visit) sparklines() map[string]sparklines {
-	h, err := v.history("")
-	if err != nil {
-		return nil // Show the services page without plots rather than failing the whole page.
-	}
-	out := make(map[string]sparklines, len(h.Services))
-	for _, s := range h.Services {
-		var one sparklines
-		one.CPU, _ = cpuMetric.draw(h, s.CPU)
-		one.Memory, _ = memoryMetric.draw(h, s.Memory)
-		out[s.ID] = one
-	}
-	return out
-}

@@ -2,39 +2,60 @@ package console
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 )
 
 func TestPlot(t *testing.T) {
 	unknown := math.NaN()
-	start := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
-	h := &api.UsageHistory{Start: start, Step: 15 * time.Minute}
 	for _, c := range []struct {
 		name                  string
 		values                api.Series
 		line, area, now, most string
 	}{
-		{"all", api.Series{0, 1, 2}, "M0 100L0 100L300 52L600 4", "M0 100L0 100L300 52L600 4L600 100Z", "2 cores", "2 cores"},
-		{"a gap", api.Series{2, unknown, 1}, "M0 4L0 4M600 52L600 52", "M0 100L0 4L0 100ZM600 100L600 52L600 100Z", "1 core", "2 cores"},
-		{"little", api.Series{0.025, 0}, "M0 52L0 52L600 100", "M0 100L0 52L600 100L600 100Z", "0 cores", "0.03 cores"},
+		{"all", api.Series{0, 1, 2}, "M0 100L0 100L300 50L600 0", "M0 100L0 100L300 50L600 0L600 100Z", "2 cores", "2 cores"},
+		{"a gap", api.Series{2, unknown, 1}, "M0 0L0 0M600 50L600 50", "M0 100L0 0L0 100ZM600 100L600 50L600 100Z", "1 core", "2 cores"},
+		{"little", api.Series{0.002, 0}, "M0 50L0 50L600 100", "M0 100L0 50L600 100L600 100Z", "0 cores", "0.002 cores"},
 	} {
-		p, ok := cpuMetric.draw(h, c.values)
-		if !ok || p.Line != c.line || p.Area != c.area || p.Now != c.now || p.Most != c.most {
+		p, ok := cpuMetric.draw(c.values, nil, 0)
+		if !ok || p.Line != c.line || p.Area != c.area || p.Now != c.now || p.Peak != c.most {
 			t.Errorf("%s: %+v", c.name, p)
 		}
 	}
-	if _, ok := cpuMetric.draw(h, api.Series{unknown, unknown}); ok {
+	if _, ok := cpuMetric.draw(api.Series{unknown, unknown}, nil, 0); ok {
 		t.Error("nothing known makes a plot")
 	}
-	marks := marksOf(h, 4, []api.RevisionSummary{
-		{Number: 2, CreatedAt: start.Add(30 * time.Minute), Changes: []string{"image a -> b"}}, {Number: 1, CreatedAt: start.Add(-time.Minute)},
-	}, &api.Autoscaling{Last: &api.ScaleStep{At: start.Add(time.Hour), From: 1, To: 2, Why: "CPU at 80 %"}})
-	want := []mark{{"300", "deployment", "revision 2: image a -> b"}, {"600", "scaling", "scaled from 1 to 2: CPU at 80 %"}}
-	if len(marks) != 2 || marks[0] != want[0] || marks[1] != want[1] {
-		t.Errorf("marks are %v, want %v", marks, want)
+}
+
+func TestPlotRangeLimitAndEvents(t *testing.T) {
+	start := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
+	h := &api.UsageHistory{Start: start, Step: 15 * time.Minute, Services: []api.ServiceUsageHistory{
+		{CPU: api.Series{9, 9, 0.5, 1.5}, Tasks: api.Series{1, 1, 1, 2}},
+	}}
+	killed := api.TaskWithReason{Reason: &api.Reason{Code: api.ReasonOOMKilled}}
+	killed.ID, killed.Status = "t1", swarm.TaskStatus{Err: "killed", Timestamp: start.Add(61 * time.Minute)}
+	events := plotEvents(
+		[]api.RevisionSummary{{Number: 2, CreatedAt: start.Add(45 * time.Minute), Changes: []string{"image"}}, {Number: 1, CreatedAt: start}},
+		&api.Autoscaling{Last: &api.ScaleStep{At: start.Add(time.Hour), From: 1, To: 2, Why: "CPU at 80 %"}},
+		[]api.TaskWithReason{killed},
+	)
+	_, length := plotRanges("30m")
+	p := plots(h, length, &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: 2e9}}, events)[0]
+	if p.Peak != "1.5 cores" || p.Limit != "2 cores" || p.LimitLine != "M0 50L0 50L600 0" || p.Levels[0] != "4 cores" {
+		t.Errorf("the plot is %+v", p)
+	}
+	want := []mark{
+		{"300", "deployment", "revision 2: image"},
+		{"600", "scaling", "scaled from 1 to 2: CPU at 80 %"},
+		{"600", "oom", "task t1 ran out of memory"},
+	}
+	if !slices.Equal(p.Marks, want) || !p.Times()[1].Equal(start.Add(45*time.Minute)) {
+		t.Errorf("the marks are %v, and the times %v", p.Marks, p.Times())
 	}
 }
 

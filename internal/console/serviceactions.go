@@ -6,7 +6,10 @@ import "shoal/service/manage"
 func serviceActions() map[string]action {
 	const update = "update service"
 	return map[string]action{
-		"scale": {needs: update, label: "Scale", command: "service scale {service}={replicas}", run: scaleService},
+		"scale": {
+			needs: update, label: "Scale", command: "service scale {service}={replicas}", run: scaleService,
+			title: "Scale {service} to {replicas}?", plan: planScale,
+		},
 		"start": {needs: update, label: "Start", command: "service start {service}", run: changeState(manage.Client.Start), style: primary},
 		"run":   {needs: update, label: "Run now", command: "service run {service}", run: runJob, style: primary},
 		"restart": {
@@ -14,11 +17,12 @@ func serviceActions() map[string]action {
 			title: "Restart {service}?", ask: "All tasks are replaced. Files that are not in a volume are lost.",
 		},
 		"rollback": {
-			needs: update, label: "Roll back", command: "service rollback {service}", run: rollBack,
+			needs: update, label: "Roll back", command: "service rollback {service}", run: rollBack, plan: planServiceRollback,
 			title: "Roll back {service}?", ask: "The service returns to its settings before the last change. Volumes keep their data.",
 		},
 		"return": {
 			needs: update, label: "Roll back to this revision", command: "service rollback --to {revision} {service}", run: rollBackTo,
+			plan:  planRevisionRollback,
 			title: "Roll back {service} to revision {revision}?", ask: "The number of replicas and the data in volumes do not change.",
 		},
 		"stop": {

@@ -14,83 +14,17 @@ import (
 	"shoal/service/health"
 )
 
-// First returns how many service problems are explained at the top of the overview page. The number is
-// limited because many problems usually share one cause, and the full service list follows below.
-func (s summary) First() int { return min(len(s.Troubled), 10) }
-
-// stack is a group of services on the overview page: either a stack, or the services that belong to no stack.
-type stack struct {
-	Name     string
-	Services []api.ServiceOverview
-}
-
-// summary is the data for the overview page, which is the console's start page.
-type summary struct {
-	api.Overview
-	Stacks []stack
-	// Troubled lists the services that need attention, worst first, and Down lists the nodes that need
-	// attention. Only the first few problems are explained at the top of the page. Updating is the number of
-	// services being updated.
-	Troubled []api.ServiceOverview
-	Down     []api.NodeOverview
-	Updating int
-	Host     string                // Host is the host used in links to published ports.
-	Used     map[string]sparklines // Used holds the resource usage over the last hour, keyed by service ID.
-	Changes  map[string]change     // Changes is keyed by service name.
-}
-
-func overview(v *visit) (any, error) {
-	var s summary
-	var err error
-	if s.Overview, err = v.cluster.Overview(v.Context(), endpoint.ServiceFilter{}); err != nil {
-		return nil, err
-	}
-	byStack := map[string][]api.ServiceOverview{}
-	for _, svc := range s.Services {
-		byStack[svc.Stack] = append(byStack[svc.Stack], svc)
-		switch {
-		case health.NeedsAttention(svc.Condition):
-			s.Troubled = append(s.Troubled, svc)
-		case svc.Condition == api.Updating:
-			s.Updating++
-		}
-	}
-	slices.SortStableFunc(s.Troubled, func(a, b api.ServiceOverview) int {
-		return cmp.Compare(health.Urgency(a.Condition), health.Urgency(b.Condition))
-	})
-	for name, services := range byStack {
-		s.Stacks = append(s.Stacks, stack{name, services})
-	}
-	slices.SortFunc(s.Stacks, func(a, b stack) int { // Services that belong to no stack come last.
-		return cmp.Or(-cmp.Compare(min(1, len(a.Name)), min(1, len(b.Name))), strings.Compare(a.Name, b.Name))
-	})
-	s.Used = v.sparklines()
-	if r, err := v.rights(); err == nil {
-		s.Changes = v.changes(r)
-	}
-	for _, n := range s.Nodes {
-		if health.NeedsAttention(n.Condition) {
-			s.Down = append(s.Down, n)
-		}
-		if s.Host == "" && n.Condition == api.Healthy {
-			s.Host = n.Addr
-		}
-	}
-	return s, nil
-}
-
 // details is the data for the detail page of a service.
 type details struct {
 	swarm.Service
-	Summary   api.ServiceOverview
+	Summary   serviceRow
 	Explained api.Explanation
 	History   []api.RevisionSummary
 	Tasks     []slot
 	More      int // More is the number of tasks that are not listed.
 	Output    *lastOutput
-	Host      string
 	Plots     []plot
-	Change    change
+	Ranges    []plotRange
 	Runs      []api.RunSummary // Runs lists the runs of a scheduled job, newest first.
 	Canary    *swarm.Service   // Canary is the canary that runs alongside the service, if there is one.
 	Share     string           // Share is the share of clients that is routed to the canary.
@@ -126,26 +60,23 @@ func service(v *visit) (any, error) {
 		return nil, err
 	}
 	if len(all.Services) == 1 {
-		d.Summary = all.Services[0]
-	}
-	if d.Summary.Task == "" {
-		// Clear the explanation in the service's summary, because it concerns the whole service rather than
-		// one task, and the notes on the page already explain such problems.
-		d.Summary.Why = ""
+		d.Summary = v.serviceRows(all.Services, all.Nodes)[0]
 	}
 	nodes := map[string]string{}
 	for _, n := range all.Nodes {
 		nodes[n.ID] = n.Name
-		if d.Host == "" && n.Condition == api.Healthy {
-			d.Host = n.Addr
-		}
 	}
 	if err := d.more(v); err != nil {
 		return nil, err
 	}
-	tasks, err := v.conn.TaskList(v.Context(), swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", d.ID))})
+	listed, err := v.cluster.TasksWithReasons(v.Context(), filters.NewArgs(filters.Arg("service", d.ID)))
 	if err != nil {
 		return nil, err
+	}
+	d.addPlots(v, listed)
+	var tasks []swarm.Task
+	for _, t := range listed {
+		tasks = append(tasks, t.Task)
 	}
 	d.Tasks = slots(d.Spec.Name, tasks, nodes)
 	d.Output = v.lastOutput(d.Tasks)
@@ -154,15 +85,17 @@ func service(v *visit) (any, error) {
 	return d, nil
 }
 
-// more fetches the optional parts of the service page, such as plots, job runs and the canary.
-func (d *details) more(v *visit) error {
-	// If the service's resource usage history is unavailable, show the page without charts instead of failing.
+// addPlots adds the plots for the chosen time range. If there are no metrics, the page is shown without plots.
+func (d *details) addPlots(v *visit, tasks []api.TaskWithReason) {
+	ranges, length := plotRanges(v.URL.Query().Get("range"))
+	d.Ranges = ranges
 	if h, err := v.history(d.ID); err == nil {
-		d.Plots = plots(h, d.History, d.Explained.Autoscaling)
+		d.Plots = plots(h, length, d.Spec.TaskTemplate.Resources, plotEvents(d.History, d.Explained.Autoscaling, tasks))
 	}
-	if r, err := v.rights(); err == nil {
-		d.Change = v.changes(r)[d.Spec.Name]
-	}
+}
+
+// more fetches the optional parts of the service page, such as job runs and the canary.
+func (d *details) more(v *visit) error {
 	if n := d.Explained.Running; n > 0 {
 		d.Done = 100 * (n - d.Explained.Outdated) / n
 	}

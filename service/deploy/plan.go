@@ -114,6 +114,9 @@ type Operation struct {
 // be deployed before a service that is waiting for a dependency.
 func (p *Plan) Operations() []Operation { return slices.Clone(p.operations) }
 
+// Release returns the number of the release that a rollback restores, or 0 for a deployment.
+func (p *Plan) Release() uint64 { return p.release }
+
 // Empty reports whether the cluster already matches the stack.
 func (p *Plan) Empty() bool {
 	return !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != Unchanged })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -172,4 +173,9 @@ func (c Client) rollBack(
 		return err
 	})
 	return id, err
+}
+
+// IsAutoscaleLabel reports whether a label is removed when autoscaling is turned off.
+func IsAutoscaleLabel(name string) bool {
+	return strings.HasPrefix(name+".", api.AutoscaleLabel+".") || name == api.IdleLabel || name == api.WakeExceptLabel
 }

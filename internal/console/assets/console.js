@@ -11,14 +11,14 @@ localize(document);
 setInterval(() => localize(document), 30_000);
 if (!$("[data-own]")) follow((part) => { localize(part); find(); }); // else the page has a stream of its own
 
-// Find
+// Find. If the page lists all services, they are filtered while the user types.
 
 function find() {
-  const words = ($("#find")?.value ?? "").toLowerCase().split(/\s+/).filter(Boolean);
-  for (const stack of document.querySelectorAll(".stack")) {
+  const words = ($("#find[data-instant]")?.value ?? "").toLowerCase().split(/\s+/).filter(Boolean);
+  for (const stack of document.querySelectorAll("tbody.stack")) {
     let shown = 0;
-    const name = $("h2", stack).firstChild.data.trim().toLowerCase();
-    for (const row of stack.querySelectorAll("tbody tr")) {
+    const name = stack.dataset.name.toLowerCase();
+    for (const row of stack.querySelectorAll("tr:not(.group)")) {
       const text = name + " " + row.textContent.toLowerCase();
       row.hidden = !words.every((word) => text.includes(word));
       shown += !row.hidden;
@@ -110,6 +110,7 @@ if (result) note(...JSON.parse(result), false);
 
 // Going back through the history restores what the user typed into a rejected form.
 $("[data-back]")?.addEventListener("click", (event) => {
+  if (history.length < 2) return;
   event.preventDefault();
   history.back();
 });

@@ -156,13 +156,15 @@ func manageService(t *testing.T, v *viewer, h1 *testbed.Host) {
 	v.sees("2 of 2 tasks run", "web.1", "web.2", "Revisions")
 	v.do(nil, chromium.Fill("input[name=replicas]", "3"))
 	v.click("form[action='do/scale'] button")
+	v.click("#confirm button")
 	v.sees("3 of 3 tasks run", "web.3")
 
 	// Update to an image that does not exist. The page must show the reason for the failure and offer a rollback.
 	testbed.Must(t, h1.Shoal("service", "update", "--detach", "--no-resolve-image", "--image", "127.0.0.1:9/web:missing", "web"))
-	v.sees("No such image", "127.0.0.1:9/web:missing")
+	v.sees("The image is not available", "No such image", "127.0.0.1:9/web:missing")
 	v.usable("services/web")
 	v.click("#revisions form[action='do/return'] button")
+	v.click("#confirm button")
 	v.sees("3 of 3 tasks run")
 	testbed.Eventually(t, patience, func() error {
 		if image := service(t, h1, "web").Spec.TaskTemplate.ContainerSpec.Image; image != testbed.WebV1 {
@@ -196,6 +198,7 @@ func visitPages(t *testing.T, v *viewer, h1 *testbed.Host) {
 
 	v.open("nodes/h2")
 	v.click("form[action='do/drain'] button")
+	v.click("#confirm button")
 	v.sees("drain", "No tasks run on this node")
 	for _, page := range []string{"services/shop_web", "logs", "nodes", "nodes/h2", "networks", "routes", "files", "access", "access/log", "join", "deploy?stack=shop", "nothing"} {
 		v.open(page)

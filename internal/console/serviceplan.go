@@ -1,0 +1,108 @@
+package console
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/autoscale"
+	"shoal/service/deploy"
+	"shoal/service/health"
+)
+
+// addChanges shows the changes of a plan on the confirmation page.
+func (c *confirmation) addChanges(changes ...deploy.Change) {
+	for _, change := range changes {
+		if change.Action != deploy.Unchanged {
+			c.Changes = append(c.Changes, change)
+		}
+	}
+	c.Unchanged = len(c.Changes) == 0
+}
+
+// planUpdate shows what giving a service another spec would do. It fails if the cluster would refuse the spec.
+func (c *confirmation) planUpdate(v *visit, current api.ServiceWithReason, spec swarm.ServiceSpec) error {
+	change, err := deploy.Deployer{Cluster: v.cluster}.PlanService(v.Context(), current, spec)
+	if err != nil {
+		return err
+	}
+	if change.Preview != nil && change.Preview.Refused != "" {
+		return errdefs.ErrInvalidArgument.WithMessage(change.Preview.Refused)
+	}
+	c.addChanges(change)
+	if replicasAreZero(spec) && !replicasAreZero(current.Spec) {
+		c.Warnings = append(c.Warnings, "All tasks of the service stop.")
+	}
+	return c.warnOfGit(v, spec.Labels[api.StackLabel])
+}
+
+func replicasAreZero(spec swarm.ServiceSpec) bool {
+	mode := spec.Mode.Replicated
+	return mode != nil && mode.Replicas != nil && *mode.Replicas == 0
+}
+
+func planScale(v *visit, c *confirmation) error {
+	current, err := v.cluster.ServiceWithReason(v.Context(), c.Fields.Get("service"))
+	if err != nil {
+		return err
+	}
+	spec, err := copySpec(current.Spec)
+	if err != nil {
+		return err
+	}
+	if _, err := editReplicas(c.Fields, &spec); err != nil {
+		return err
+	}
+	return c.planUpdate(v, current, spec)
+}
+
+func planServiceRollback(v *visit, c *confirmation) error {
+	current, err := v.cluster.ServiceWithReason(v.Context(), c.Fields.Get("service"))
+	if err != nil {
+		return err
+	}
+	if current.PreviousSpec == nil {
+		return errdefs.ErrInvalidArgument.WithMessage("service " + current.Spec.Name + " does not have a previous spec")
+	}
+	// A rollback neither stops nor starts a service, and does not revert the autoscaler's changes.
+	previous := autoscale.Keep(*current.PreviousSpec, &current.Spec, time.Now())
+	previous.Labels = api.KeepStopped(previous.Labels, current.Spec.Labels)
+	if health.NewUpdate(current.UpdateStatus, current.Reason).Rollback() {
+		c.Warnings = append(c.Warnings, "The last change was a rollback. Another rollback returns to the version that it replaced.")
+	}
+	if err := c.planUpdate(v, current, previous); err != nil || !c.Unchanged {
+		return err
+	}
+	// After an update that changed nothing, the API does not return the spec that a rollback restores.
+	c.Unchanged = false
+	return c.warnOfGit(v, current.Spec.Labels[api.StackLabel])
+}
+
+func planRevisionRollback(v *visit, c *confirmation) error {
+	current, err := v.cluster.ServiceWithReason(v.Context(), c.Fields.Get("service"))
+	if err != nil {
+		return err
+	}
+	history, err := v.cluster.ServiceHistory(v.Context(), current.ID)
+	if err != nil {
+		return err
+	}
+	for _, r := range history {
+		if strconv.FormatUint(r.Number, 10) != c.Fields.Get("revision") {
+			continue
+		}
+		c.Effects = []string{
+			"Tasks of other revisions are replaced by tasks with the image " + shortDigests(r.Image) + ".",
+			fmt.Sprintf("Variables, mounts, resources and ports return to those of revision %d.", r.Number),
+		}
+		if r.Failed {
+			c.Warnings = append(c.Warnings, "The last update to this revision failed.")
+		}
+		return c.warnOfGit(v, current.Spec.Labels[api.StackLabel])
+	}
+	return invalidField("revision", c.Fields.Get("revision"), "the service does not have this revision")
+}

@@ -1,0 +1,159 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/health"
+)
+
+// stackArea returns the page and the buttons of a stack, and the form that deploys a stack from git.
+func (s *console) stackArea() area {
+	return area{
+		pages: map[string]page{
+			"/stacks/{name}": {template: "stack", title: "Stack", section: "overview", load: s.stack},
+			"/deploy-git":    {template: "git form", title: "Deploy from git", section: "deploy", load: gitForm, static: true},
+		},
+		actions: map[string]action{
+			"rollback-stack": {
+				needs: "update service", label: "Roll back", command: "stack rollback --to {release} {stack}",
+				plan: planStackRollback, run: s.rollBackStack, next: "stacks/{stack}",
+				ask: "Services, secrets and configs return to that release. The data in volumes is not rolled back.",
+			},
+			"remove-stack": {
+				needs: "remove service", label: "Remove", command: "stack rm {stack}", style: danger, waits: true,
+				plan: planStackRemoval, run: removeStack, next: "./", title: "Remove the stack {stack}?",
+				ask: "Its services, networks, secrets, configs and releases are deleted. This cannot be undone.",
+			},
+			"deploy-git": {
+				needs: "update service", label: "Deploy", command: "stack deploy --git {url} {stack}", style: primary, waits: true,
+				plan: planGitStack, run: deployFromGit, next: "stacks/{stack}", title: "Deploy {stack} from git?",
+				ask: "The managers deploy the current commit and every later commit, with your permissions.",
+			},
+			"unfollow": {
+				needs: "remove service", label: "Disconnect", command: "stack unfollow {stack}", style: danger,
+				run: unfollowStack, title: "Stop deploying {stack} from git?",
+				ask: "The services keep running. A deployment in progress is canceled, and the git settings and variables are deleted.",
+			},
+		},
+	}
+}
+
+// stackPage is the data for the page of a stack.
+type stackPage struct {
+	Name, Health string
+	Size         int
+	Rows         []serviceRow
+	Problems     serviceProblems
+	Diagram      diagram
+	Releases     []releaseRow
+	Git          *api.GitStatus
+	Preview      *api.StackPreview // Preview is set if this stack is a preview environment.
+	Previews     []api.StackPreview
+	Webhooks     []api.HookSummary
+	Run          runStatus
+}
+
+func (s *console) stack(v *visit) (any, error) {
+	p := stackPage{Name: v.name()}
+	all, err := v.cluster.Overview(v.Context(), endpoint.ServiceFilter{})
+	if err != nil {
+		return nil, err
+	}
+	services := slices.DeleteFunc(all.Services, func(s api.ServiceOverview) bool { return s.Stack != p.Name })
+	if p.Git, err = v.gitStatus(p.Name); err != nil {
+		return nil, err
+	}
+	releases, err := v.cluster.Releases(v.Context(), p.Name)
+	// A role that is limited to single services cannot read the releases of their stack.
+	if err != nil && !errdefs.IsPermissionDenied(err) && !errdefs.IsNotFound(err) {
+		return nil, err
+	}
+	if len(services) == 0 && len(releases) == 0 && p.Git == nil {
+		return nil, errdefs.ErrNotFound.WithMessage("stack " + p.Name + " not found")
+	}
+	if p.Run, err = s.runStatus(v, p.Name); err != nil {
+		return nil, err
+	}
+	for _, r := range releases {
+		p.Releases = append(p.Releases, releaseRow{r})
+	}
+	p.Size, p.Health, p.Problems = len(services), health.SummarizeStack(services), problemsOf(services)
+	p.Rows = v.withSparklines(v.serviceRows(services[:min(len(services), servicesPerPage)], all.Nodes))
+	volumes := optionalPart(v, "volumes of the diagram", func(ctx context.Context) ([]api.VolumeStatus, error) {
+		return v.cluster.Volumes(ctx, endpoint.VolumeParams{})
+	})
+	routes := optionalPart(v, "routes of the diagram", v.cluster.HTTPRoutes)
+	p.Diagram = drawStack(p.Rows, v.dependencies(p.Name, releases), routes, volumes)
+	for _, preview := range optionalPart(v, "previews", v.cluster.StackPreviews) {
+		switch p.Name {
+		case preview.Of:
+			p.Previews = append(p.Previews, preview)
+		case preview.Stack:
+			p.Preview = &preview
+		}
+	}
+	for _, hook := range optionalPart(v, "webhooks of the stack", v.cluster.Webhooks) {
+		if hook.Stack == p.Name {
+			p.Webhooks = append(p.Webhooks, hook)
+		}
+	}
+	return p, nil
+}
+
+// dependencies returns the depends_on entries of a stack's services, keyed by service name. Only releases store them,
+// so they are read from the plan for a rollback to the latest release.
+func (v *visit) dependencies(stack string, releases []api.Release) map[string][]string {
+	i := slices.IndexFunc(releases, func(r api.Release) bool { return r.Number != 0 && r.Result != api.ReleaseDeploying })
+	if i < 0 {
+		return nil
+	}
+	plan := optionalPart(v, "dependencies", func(ctx context.Context) (api.Rollback, error) {
+		return v.cluster.PlanStackRollback(ctx, stack, endpoint.StackRollbackParams{To: strconv.FormatUint(releases[i].Number, 10)})
+	})
+	out := map[string][]string{}
+	for _, s := range plan.Services {
+		for _, d := range s.After {
+			out[s.Spec.Name] = append(out[s.Spec.Name], d.Service)
+		}
+	}
+	return out
+}
+
+// releaseRow is a release in the table on a stack's page.
+type releaseRow struct{ api.Release }
+
+// Color returns the condition whose color represents the release's result.
+func (r releaseRow) Color() api.Condition {
+	switch r.Result {
+	case api.ReleaseSucceeded:
+		return api.Healthy
+	case api.ReleaseDeploying, api.ReleaseConverging:
+		return api.Updating
+	case api.ReleaseFailed, api.ReleaseRolledBack:
+		return api.Failing
+	}
+	return api.Warned
+}
+
+// Origin says what the release was deployed from.
+func (r releaseRow) Origin() string {
+	_, commit, fromGit := strings.Cut(r.Source, "#")
+	switch {
+	case r.Outside:
+		return "manual change"
+	case r.RollbackTo != 0:
+		return "rollback to " + strconv.FormatUint(r.RollbackTo, 10)
+	case fromGit:
+		return "commit " + commit
+	case r.Source == "":
+		return "stack file"
+	}
+	return shortDigests(r.Source)
+}

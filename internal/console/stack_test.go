@@ -1,0 +1,68 @@
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/cluster/api"
+)
+
+func TestInterruptionsAskFirst(t *testing.T) {
+	f := newShopFixture(t)
+	f.web.PreviousSpec = new(f.web.Spec)
+	f.answers["/shoal/stack-previews"] = []api.StackPreview{{Stack: "shop"}}
+	for action, want := range map[string]string{
+		"stop": "Stop shop_web?", "restart": "All tasks are replaced", "remove": "cannot be undone", "scale": "All tasks",
+		"rollback": "The next commit", "return": "this revision failed", "abort": "canary", "promote": "canary",
+		"remove-stack": "its volumes are deleted too", "unfollow": "keep running",
+	} {
+		f.open("do/"+action, "service=shop_web&stack=shop&replicas=0&revision=1&back=//example.com//x", want, `name="back" value="./"`)
+	}
+	if len(f.writes) > 0 {
+		t.Errorf("sent %v without a confirmation", f.writes)
+	}
+}
+
+func TestGitFormKeepsOtherSettings(t *testing.T) {
+	f := newShopFixture(t)
+	f.open("deploy-git?stack=shop", "", "<code>TAG</code>")
+	f.open("do/deploy-git", "stack=a+b&url=x", `invalid stack name "a b"`)
+	plan := f.open("do/deploy-git", "stack=shop&url=https://git.example.com/shop.git&ref=next&variables=TOKEN=x",
+		"already exists", "lose their values: TAG", "TOKEN="+maskedValue)
+	f.open("do/deploy-git", hiddenFields(plan), `href="stacks/shop"`)
+	for _, want := range []string{`"Ref":"next"`, `"AgeKeys":"keys"`, `"Env":["TOKEN=x"]`} {
+		if sent := f.writes["/shoal/git-stacks"]; !strings.Contains(sent, want) {
+			t.Errorf("sent %s, want %s", sent, want)
+		}
+	}
+}
+
+func TestStackPage(t *testing.T) {
+	const text = "<script>x</script>"
+	f := newShopFixture(t)
+	f.answers["/shoal/overview"] = api.Overview{Services: []api.ServiceOverview{
+		{Name: "shop_db", Stack: "shop", Condition: api.Failing, Desired: 1, Why: text, Cause: "Out of memory"},
+		{Name: "shop_web", Stack: "shop", Condition: api.Healthy, Addresses: []string{"https://shop.example.com"}},
+		{Name: "blog_web", Stack: "blog"},
+	}}
+	f.answers["/shoal/stacks/shop/releases"] = []api.Release{
+		{Number: 2, Who: "ann", Source: "url#abc1234", Result: api.ReleaseFailed, Problem: text, Changes: []string{"a", "b", "c", text}},
+		{Number: 1, Result: api.ReleaseSucceeded},
+	}
+	web := api.RollbackService{Spec: f.web.Spec, After: []api.Dependency{{Service: "shop_db"}}}
+	f.answers["/shoal/stacks/shop/rollback"] = api.Rollback{Services: []api.RollbackService{web}}
+	f.answers["/shoal/git-stacks/shop"] = api.GitStack{Last: &api.GitDeployment{State: api.GitFailed, Subject: text, Output: "Step 1" + text}}
+	f.answers["/shoal/volumes"] = []api.VolumeStatus{{Name: "data", State: "ready", Services: []string{"shop_db"}}}
+	f.answers["/shoal/stack-previews"] = []api.StackPreview{{Stack: "shop--pr-1", Of: "shop"}}
+	f.answers["/shoal/hooks"] = []api.HookSummary{{HookSpec: api.HookSpec{Name: "on-push", Stack: "shop"}}}
+	page := f.open("stacks/shop", "", "Out of memory", `class="box failing"`, "HTTPS route", "depends on shop_db",
+		"Volume data of shop_db", "commit abc1234", ">ann<", "Step 1", "stacks/shop--pr-1", "on-push", "do/rollback-stack")
+	if strings.Contains(page, text) || strings.Contains(page, "blog_web") {
+		t.Errorf("the page has a user's markup, or a service of another stack:\n%s", page)
+	}
+	f.answers["/shoal/rights"] = api.Rights{Allowed: []string{"read service"}}
+	if page := f.open("stacks/shop", "", "Releases"); strings.Contains(page, `action="do/`) {
+		t.Errorf("a viewer gets buttons:\n%s", page)
+	}
+	f.open("stacks/none", "", "stack none not found")
+}

@@ -1,0 +1,112 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/deploy"
+)
+
+// invalidField returns the error for a form field whose value breaks a rule.
+func invalidField(field, value, rule string) error {
+	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("invalid %s %q: %s", field, value, rule))
+}
+
+func wholeNumber(form url.Values, field string) (uint64, error) {
+	n, err := strconv.ParseUint(form.Get(field), 10, 64)
+	if err != nil {
+		return 0, invalidField(field, form.Get(field), "must be a whole number, 0 or more")
+	}
+	return n, nil
+}
+
+// planStackRollback shows the plan of a rollback. Release 0 stands for the last release that worked.
+func planStackRollback(v *visit, c *confirmation) error {
+	stack := c.Fields.Get("stack")
+	to, err := wholeNumber(c.Fields, "release")
+	if err != nil {
+		return err
+	}
+	plan, err := deploy.Deployer{Cluster: v.cluster}.PlanRollback(v.Context(), stack, to, deploy.Options{})
+	if err != nil {
+		return err
+	}
+	if err := plan.Refused(); err != nil {
+		return err
+	}
+	c.Title = fmt.Sprintf("Roll back %s to release %d?", stack, plan.Release())
+	c.Command = fmt.Sprintf("shoal stack rollback --to %d %s", plan.Release(), shellWord(stack))
+	c.Fields.Set("release", strconv.FormatUint(plan.Release(), 10))
+	c.Fields.Set("index", strconv.FormatUint(plan.Index, 10))
+	c.addChanges(plan.Changes...)
+	releases, err := v.cluster.Releases(v.Context(), stack)
+	if err != nil {
+		return err
+	}
+	for _, r := range releases {
+		if r.Number == plan.Release() && !r.Worked() {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("Release %d did not succeed. Its result was: %s.", r.Number, r.Result))
+		}
+	}
+	return c.warnOfGit(v, stack)
+}
+
+// rollBackStack starts the rollback that the user has confirmed, unless the stack has changed since.
+func (s *console) rollBackStack(ctx context.Context, o *operation) error {
+	stack := o.form.Get("stack")
+	to, err := wholeNumber(o.form, "release")
+	if err != nil {
+		return err
+	}
+	index, err := wholeNumber(o.form, "index")
+	if err != nil {
+		return err
+	}
+	who, err := o.Cluster.CallerRights(ctx)
+	if err != nil {
+		return err
+	}
+	// A rollback must not wait for a deployment that is stuck. The leader lets the later one take over.
+	s.runs.forget(runKey(who, stack))
+	err = s.startRun(ctx, runKey(who, stack), func(ctx context.Context, r *run) error {
+		options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true}
+		return deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}.Rollback(ctx, stack, to, options)
+	})
+	return o.report("The rollback has started.", err)
+}
+
+func planStackRemoval(v *visit, c *confirmation) error {
+	stack := c.Fields.Get("stack")
+	services, listErr := v.conn.ServiceList(v.Context(), swarm.ServiceListOptions{Filters: deploy.StackFilter(stack)})
+	previews, previewErr := v.cluster.StackPreviews(v.Context())
+	git, gitErr := v.gitStatus(stack)
+	if err := errors.Join(listErr, previewErr, gitErr); err != nil {
+		return err
+	}
+	for _, s := range services {
+		c.Effects = append(c.Effects, s.Spec.Name+" stops and is removed.")
+	}
+	slices.Sort(c.Effects)
+	if git != nil {
+		c.Effects = append(c.Effects, "New commits are no longer deployed.")
+	}
+	if slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == stack }) {
+		c.Warnings = append(c.Warnings, "This stack is a preview environment, so its volumes are deleted too.")
+	} else {
+		c.Effects = append(c.Effects, "Volumes are kept.")
+	}
+	return nil
+}
+
+func removeStack(ctx context.Context, o *operation) error {
+	deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(e deploy.Event) { o.print(e.String()) }}
+	return deployer.Remove(ctx, o.form.Get("stack"))
+}

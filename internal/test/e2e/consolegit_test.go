@@ -1,0 +1,77 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"shoal/internal/test/chromium"
+	"shoal/internal/test/gitserver"
+	"shoal/internal/test/testbed"
+)
+
+// TestConsoleGit deploys a stack from git in the browser, breaks it with a commit, sees why, and rolls it back. Then
+// it changes a setting, and removes the stack.
+func TestConsoleGit(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 0)
+	m, outside := bed.Host(0), bed.Client()
+	l, err := outside.Listen("tcp", ":8000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	repo := gitserver.New(t)
+	address := "http://" + outside.IP.String() + ":8000" + repo.ServeHTTP(l)
+	first := repo.Commit("Open the shop", "compose.yml", shopFile(testbed.WebV1, `, environment: {VERSION: "${NAME}"}`)+"}")
+	testbed.Must(t, m.RunInput(t.Context(), strings.NewReader(gitserver.Token), m.ShoalBinary(), "secret", "create", "forge", "-"))
+	serves := func(want string) {
+		t.Helper()
+		shown(t, func() testbed.Result {
+			version, _ := ask(outside.HTTP(), url(m, "8080"))
+			return testbed.Result{Stdout: version}
+		}, want)
+	}
+
+	v := newViewer(t)
+	v.connect(m)
+	v.click("a[href='deploy-git']")
+	v.do(nil, chromium.Fill("[name=url]", address), chromium.Fill("[name=stack]", "shop"),
+		chromium.Fill("[name=credentials]", "forge"), chromium.Fill("[name=variables]", "NAME=spring"))
+	v.usable("deploy-git")
+	v.click("form[action='do/deploy-git'] button")
+	v.click("#confirm button")
+	v.sees(first[:7]+" deployed", "Open the shop", "succeeded")
+	serves("spring")
+
+	// The new container cannot start, so the update fails however slow the machine is.
+	broken := repo.Commit("Move the program", "compose.yml", shopFile(testbed.WebV1, ", entrypoint: [/moved]")+"}")
+	v.click("a[href='deploy-git?stack=shop']")
+	v.click("form[action='do/deploy-git'] button")
+	v.sees("These variables lose their values: NAME")
+	v.click("#confirm button")
+	v.sees(broken[:7]+" failed", "Move the program", "The container cannot start", "/moved")
+	v.usable("stacks/shop")
+
+	v.click("#actions form[action='do/rollback-stack'] button")
+	v.sees("Roll back shop to release 1?", "/moved", "The next commit will overwrite this change")
+	v.usable("the plan of a rollback")
+	v.click("#confirm button")
+	v.sees("rollback to 1", "finished")
+	serves("spring")
+
+	v.open("services/shop_web")
+	v.click("#revision-2 .condition.failing") // This waits for the mark of the failed revision.
+	v.click("a[href='services/shop_web/settings']")
+	v.do(nil, chromium.Fill("#value-0", "summer"))
+	v.usable("settings")
+	v.click("form[action='do/set-variables'] button")
+	v.sees("environment.VERSION", "tasks are replaced", "The next commit will overwrite this change")
+	v.click("#confirm button")
+	v.sees("Revisions")
+	serves("summer")
+
+	v.open("stacks/shop")
+	v.click("form[action='do/remove-stack'] button")
+	v.sees("shop_web stops and is removed")
+	v.click("#confirm button")
+	v.sees("No services yet")
+}

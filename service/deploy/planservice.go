@@ -1,0 +1,25 @@
+package deploy
+
+import (
+	"context"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+)
+
+// PlanService returns what updating one service to a spec would do. It changes nothing. If the cluster would refuse
+// the update, the change's Preview has the reason.
+func (d Deployer) PlanService(ctx context.Context, current api.ServiceWithReason, spec swarm.ServiceSpec) (Change, error) {
+	change := Change{Kind: string(api.KindService), Name: current.Spec.Name}
+	change.compare(current.Spec, spec, health.NewUpdate(current.UpdateStatus, current.Reason), nil)
+	if change.Action == Unchanged {
+		return change, nil
+	}
+	previews, err := d.Cluster.DryRunServices(ctx, []api.PreviewRequest{{ID: current.ID, Spec: spec}})
+	if len(previews) == 1 {
+		change.Preview = &previews[0]
+	}
+	return change, err
+}
