@@ -200,8 +200,30 @@ install: build ## install the binary, the systemd unit and shell completion
 	bin/shoal man '$(DESTDIR)$(MANDIR)'
 	@DESTDIR='$(DESTDIR)' scripts/service.sh start
 
-package: ## build dist/: .deb, .rpm and .tar.gz (ARCHS="amd64 arm64 armv7")
-	@VERSION='$(VERSION)' scripts/package.sh $(ARCHS)
+# RELEASE_URL is where the files of this release are published. The project has no such address yet.
+RELEASE_URL ?=
+SIGNING_KEY ?=
+PLATFORMS   ?=
+DIST        := dist
+
+.PHONY: release cross
+
+# The settings go through the environment, so that the shell does not interpret them.
+export RELEASE_URL SIGNING_KEY DIST
+
+release: ## build dist/ for a download page (SIGNING_KEY=file RELEASE_URL=url PLATFORMS="linux/amd64 darwin/arm64")
+	@$(GO) run ./internal/mkrelease -version '$(VERSION)' -commit '$(COMMIT)' -time '$(BUILT)' \
+		-dir "$$DIST" -url "$$RELEASE_URL" -key "$$SIGNING_KEY" $(PLATFORMS)
+
+package: ## the same for Linux only: .deb, .rpm and .tar.gz (ARCHS="amd64 arm64 armv7")
+	@$(MAKE) -s release PLATFORMS='$(addprefix linux/,$(ARCHS))'
+
+# Optimization and debug information would only cost time here. TestPlatforms vets the same code.
+cross: ## check that the clients for macOS and Windows compile and link
+	GOOS=darwin GOARCH=arm64 $(CROSS_BUILD)
+	GOOS=windows GOARCH=amd64 $(CROSS_BUILD)
+
+CROSS_BUILD := GOGC=400 $(GO) build -buildvcs=false -gcflags 'all=-N -l -dwarf=false' -ldflags '-s -w' -o /dev/null .
 
 uninstall: ## remove the installed files and the node's data
 	@DESTDIR='$(DESTDIR)' scripts/service.sh check

@@ -1,4 +1,4 @@
-# What scripts/package.sh makes .deb and .rpm files from.
+# The .deb and .rpm packages. internal/mkrelease sets the variables.
 name: shoal
 arch: ${ARCH}
 platform: linux
@@ -19,6 +19,8 @@ scripts:
   postinstall: packaging/installed.sh
   preremove: packaging/removing.sh
   postremove: packaging/removed.sh
+rpm:
+  buildhost: localhost # the real name would make the package differ between machines
 overrides:
   deb:
     recommends: [docker.io | docker-ce]

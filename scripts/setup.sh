@@ -18,6 +18,7 @@ conntrack conntrack
 ps procps
 curl curl
 git git
+openssl openssl
 cc tcc gcc
 /usr/lib/python3/dist-packages/docker/__init__.py python3-docker'
 

@@ -73,3 +73,57 @@ func TestOpen(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedRelease(t *testing.T) {
+	key := releasetest.NewKey(t)
+	line := strings.Repeat("0", 64) + "  other\n"
+	for _, test := range []struct {
+		file    string
+		content string // "" removes the file
+		key     *release.PublicKey
+		want    string
+	}{
+		{"unrelated", "x", releasetest.NewKey(t).Public, "signed with another key"},
+		{release.SignatureFile, "", key.Public, "has no signature"},
+		{release.ChecksumFile, line, key.Public, "signature of SHA256SUMS is invalid"},
+		{release.ChecksumFile, line, nil, "does not list release.json"},
+		{release.ChecksumFile, line + line, nil, `lists "other" twice`},
+		{release.ChecksumFile, "<html>", nil, "SHA256SUMS, line 1"},
+		{release.ChecksumFile, strings.Repeat(line, 1000), nil, "is larger than"},
+		{release.ChecksumFile, "", nil, "beside its packages"},
+		{release.ManifestFile, `{"Version":"1.2.3","DataFormat":9}`, key.Public, "release.json is corrupt"},
+		{archiveName, "x", key.Public, archiveName + " is corrupt"},
+		{archiveName, "", key.Public, "HTTP status 404"},
+	} {
+		dir, target := releasetest.Write(t, releasetest.Options{Version: "1.2.3", Platform: amd64, Key: key}), t.TempDir()
+		check(t, os.RemoveAll(filepath.Join(dir, test.file)))
+		if test.content != "" {
+			check(t, os.WriteFile(filepath.Join(dir, test.file), []byte(test.content), 0o644))
+		}
+		server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+		r, err := release.Open(t.Context(), "http://ann:hidden@"+server.Listener.Addr().String()+"?token=hidden", test.key)
+		if err == nil {
+			_, err = r.Fetch(t.Context(), r.Files[0], target)
+		}
+		server.Close()
+		wantError(t, err, test.want)
+		if err != nil && strings.Contains(err.Error(), "hidden") {
+			t.Errorf("the error has credentials: %v", err)
+		}
+		if left, _ := os.ReadDir(target); len(left) > 0 {
+			t.Errorf("%s: files are left: %v", test.want, left)
+		}
+	}
+}
+
+func TestInvalidManifest(t *testing.T) {
+	for want, manifest := range map[string]release.Manifest{
+		`version "1.2.3+a/b"`: {Version: "1.2.3+a/b", DataFormat: 1},
+		"data format 0":       {Version: "1.2.3"},
+	} {
+		dir := t.TempDir()
+		check(t, release.WriteIndex(dir, manifest, nil))
+		_, err := release.Open(t.Context(), dir, nil)
+		wantError(t, err, want)
+	}
+}

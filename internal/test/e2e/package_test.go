@@ -102,6 +102,8 @@ func TestPackageDeb(t *testing.T) {
 	contains(t, m.sh(t, "dpkg -L shoal"), "/usr/bin/shoal\n", "/usr/lib/systemd/system/shoal.service", "/usr/lib/sysctl.d/60-shoal.conf",
 		"/usr/share/bash-completion/completions/shoal", "/usr/share/zsh/", "/usr/share/fish/", "/usr/share/man/man1/shoal-service-create.1")
 	contains(t, m.sh(t, "systemctl cat shoal"), "ExecStart=/usr/bin/shoal daemon")
+	// Packages up to release 0.3.0 have the version 0.0.0+TIME.COMMIT, and apt must see an upgrade.
+	m.sh(t, "dpkg --compare-versions $(dpkg-deb -f "+deb+" Version) gt 0.0.0+99991231235959.fffd74c")
 
 	// Simulate an upgrade with a package that has the same files and a higher version number.
 	m.sh(t, "dpkg-deb -R "+deb+" /tmp/next; sed -i '/^Version:/s/$/.1/' /tmp/next/DEBIAN/control; dpkg-deb -Znone -b /tmp/next /tmp/next.deb")

@@ -1,0 +1,63 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+
+	"shoal/cluster/lib/release"
+	"shoal/internal/test/releasetest"
+	"shoal/internal/test/testbed"
+)
+
+// TestPackageInstaller runs install.sh on a node with dpkg, with rpm, and without a package manager.
+func TestPackageInstaller(t *testing.T) {
+	dir := os.Getenv(packagesEnv)
+	if dir == "" {
+		t.Skip("installs packages: make test-packages")
+	}
+	// Scripts in /usr/local/bin make Debian look like other systems.
+	const withoutDpkg = "ln -s /bin/false /usr/local/bin/dpkg-query"
+	const withRPM = `cat >/usr/local/bin/rpm <<'END'
+#!/bin/sh
+case "$*" in
+"--query --quiet rpm") ;;
+--upgrade*) exec /usr/bin/rpm --nodeps --force-debian "$@" ;;
+*) exec /usr/bin/rpm "$@" ;;
+esac
+END
+chmod +x /usr/local/bin/rpm`
+	for _, system := range []struct{ name, prepare, version string }{
+		{"deb", ":", "dpkg-query --show shoal"},
+		{"rpm", withRPM, "rpm --query shoal"},
+		{"archive", withoutDpkg, "! grep -q 'Package: shoal' /var/lib/dpkg/status && shoal --version"},
+	} {
+		t.Run(system.name, func(t *testing.T) {
+			older := releasetest.Write(t, releasetest.Options{Version: "0.2.0", DataFormat: 1})
+			m := newMachine(t, newDebian(t), dir, older)
+			m.sh(t, system.prepare)
+			install := "umask 077; sh " + dir + "/install.sh "
+			contains(t, m.sh(t, install), "shoal swarm init", "Installed shoal "+release.Number)
+			contains(t, m.sh(t, system.version), release.Number)
+			contains(t, m.sh(t, "stat -c %a /usr /usr/bin/shoal /usr/lib/systemd/system/shoal.service"), "755\n755\n644")
+			before, pid := m.deploy(t), m.daemon(t)
+
+			contains(t, m.sh(t, install), "already installed")
+			refused(t, m.try(install+"--allow-downgrade "+older), "has data format 2, but shoal 0.2.0 reads formats up to 1")
+			refused(t, m.try("runuser -u nobody -- sh -s / <"+dir+"/install.sh"), "requires root")
+			if m.daemon(t) != pid {
+				t.Error("the daemon was restarted without a change")
+			}
+
+			// Another build with the same number is replaced.
+			m.sh(t, "cd /usr/bin; cp shoal other; echo >>other; mv other shoal")
+			load := startLoad(t, m.client, url(m.Host, "8080"))
+			contains(t, m.sh(t, install), "Installed shoal")
+			if m.daemon(t) == pid {
+				t.Error("the old daemon runs after an upgrade")
+			}
+			testbed.Eventually(t, patience, func() error { return settled(m.Host, "web", 2) })
+			load.unharmed(t)
+			untouched(t, m.Host, "web", before)
+		})
+	}
+}
