@@ -85,10 +85,11 @@ func runList(ctx context.Context, cli *command.CLI, client command.API, in comma
 	if in.Bool("paths") {
 		return runPaths(ctx, cli, in)
 	}
-	nodes, err := cli.Cluster().NodesWithReasons(ctx, in.Filters())
+	listed, err := client.NodeList(ctx, swarm.NodeListOptions{Filters: in.Filters()})
 	if err != nil {
 		return err
 	}
+	nodes := withVersions(ctx, cli, in, listed)
 	var info system.Info
 	if len(nodes) > 0 && !in.Bool("quiet") {
 		if info, err = client.Info(ctx); err != nil {
