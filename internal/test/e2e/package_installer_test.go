@@ -35,7 +35,15 @@ chmod +x /usr/local/bin/rpm`
 			older := releasetest.Write(t, releasetest.Options{Version: "0.2.0", DataFormat: 1})
 			m := newMachine(t, newDebian(t), dir, older)
 			m.sh(t, system.prepare)
-			install := "umask 077; sh " + dir + "/install.sh "
+			install := "umask 077; PATH=/usr/local/bin:$PATH sh " + dir + "/install.sh "
+
+			// The unit of "make install" is refused. Removing it, as the error advises, is enough.
+			const unit = "/usr/local/lib/systemd/system/shoal.service"
+			const unitText = `[Service]\nExecStart=/bin/sleep 1d\n[Install]\nWantedBy=multi-user.target\n`
+			m.sh(t, "mkdir -p $(dirname "+unit+"); printf '"+unitText+"' >"+unit+"; systemctl enable --now shoal")
+			refused(t, m.try(install), "first remove "+unit)
+			m.sh(t, "rm "+unit)
+
 			contains(t, m.sh(t, install), "shoal swarm init", "Installed shoal "+release.Number)
 			contains(t, m.sh(t, system.version), release.Number)
 			contains(t, m.sh(t, "stat -c %a /usr /usr/bin/shoal /usr/lib/systemd/system/shoal.service"), "755\n755\n644")
