@@ -5,11 +5,13 @@ package main
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"shoal/cli"
+	"shoal/cli/nodeadd"
 	"shoal/cli/swarmimport"
 	"shoal/cluster/lib/build"
 	"shoal/cluster/lib/release"
@@ -18,6 +20,13 @@ import (
 
 // The linker sets the version, commit and build time; see the Makefile.
 var version, commit, built string
+
+var (
+	//go:embed packaging/shoal.service
+	unitFile string
+	//go:embed packaging/sysctl.conf
+	sysctlFile string
+)
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -34,6 +43,7 @@ func main() {
 		EnterCommit: daemon.EnterCommit,
 		Examine:     daemon.Examine,
 		Checks:      swarmimport.Checks(daemon.Checks()),
+		SystemFiles: nodeadd.SystemFiles{Unit: unitFile, Sysctl: sysctlFile},
 	}
 	code := app.Run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr)
 	stop()

@@ -14,6 +14,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cli/nodeadd"
 	"shoal/cli/swarmimport"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/build"
@@ -44,6 +45,8 @@ type App struct {
 	// Checks are the validations that report which objects a cluster would reject. They are nil on systems
 	// where the daemon cannot run.
 	Checks swarmimport.Checks
+	// SystemFiles are what "shoal node add" installs together with this binary.
+	SystemFiles nodeadd.SystemFiles
 }
 
 // Run runs one command until it finishes or ctx is canceled, and returns the exit code.

@@ -16,6 +16,7 @@ import (
 	"shoal/cli/hook"
 	"shoal/cli/network"
 	"shoal/cli/node"
+	"shoal/cli/nodeadd"
 	"shoal/cli/registry"
 	"shoal/cli/service"
 	"shoal/cli/stack"
@@ -33,7 +34,7 @@ func (s *invocation) commands() *cli.Command {
 		Name: "shoal", HelpName: "shoal", Usage: "Run services on a cluster of Docker engines",
 		Subcommands: []*cli.Command{
 			s.commandGroup("swarm", "Manage Swarm", swarm.Commands()),
-			s.commandGroup("node", "Manage Swarm nodes", node.Commands()),
+			s.commandGroup("node", "Manage Swarm nodes", append([]command.Spec{nodeadd.Command(s.app.SystemFiles)}, node.Commands()...)),
 			s.commandGroup("service", "Manage Swarm services", service.Commands()),
 			s.newCommand("shoal", service.LogsCommand()),
 			s.newCommand("shoal", service.ExecCommand()),

@@ -27,10 +27,16 @@ func (c *CLI) chosenLogin() (*login.Login, error) {
 	case c.local:
 		return nil, nil
 	}
-	if _, err := os.Lstat(DefaultSocket); !errors.Is(err, fs.ErrNotExist) && !isStaleSocket(DefaultSocket) {
+	if HasLocalDaemon() {
 		return nil, nil
 	}
 	return login.Last()
+}
+
+// HasLocalDaemon reports whether this machine has a daemon, which commands prefer to the most recent login.
+func HasLocalDaemon() bool {
+	_, err := os.Lstat(DefaultSocket)
+	return !errors.Is(err, fs.ErrNotExist) && !isStaleSocket(DefaultSocket)
 }
 
 // isStaleSocket reports whether a socket was left behind by a stopped daemon that is not part of a cluster. If the

@@ -35,6 +35,16 @@ func joinAddressOf(manager swarm.Node, cluster api.Swarm) joinAddress {
 	return j
 }
 
+// JoinAddresses returns the address at which new nodes reach a manager, followed by its address for hosts without
+// IPv4, if it has one.
+func JoinAddresses(manager swarm.Node, cluster api.Swarm) []string {
+	j := joinAddressOf(manager, cluster)
+	if j.ipv6.IsValid() {
+		return []string{j.addr, j.ipv6.String()}
+	}
+	return []string{j.addr}
+}
+
 // print shows the command that joins a node to the swarm. Scripts extract this command from standard output
 // by its words or by its line number, so the hint with the IPv6 address goes to standard error. The IPv6
 // address is quoted for the shell.

@@ -1,0 +1,110 @@
+package nodeadd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cli/login"
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+)
+
+// cluster is the cluster that the hosts belong to, or will belong to.
+type cluster struct {
+	name    string         // the host or address through which it is reached
+	manager *client.Client // nil until the cluster exists
+	swarm   api.Swarm
+	nodes   []swarm.Node
+}
+
+// read updates the cluster's settings and nodes.
+func (c *cluster) read(ctx context.Context) (err error) {
+	if c.swarm, err = client.GetDocker[api.Swarm](ctx, c.manager, "/swarm"); err != nil {
+		return err
+	}
+	c.nodes, err = c.listNodes(ctx)
+	return err
+}
+
+func (c *cluster) listNodes(ctx context.Context) ([]swarm.Node, error) {
+	return client.GetDocker[[]swarm.Node](ctx, c.manager, "/nodes")
+}
+
+// findCluster chooses the cluster: that of a manager among the hosts, or else the one that other commands would use.
+// Only if there is neither, the first host creates one.
+func (o *operation) findCluster(ctx context.Context) error {
+	hasCurrent := !o.newCluster && hasCurrentCluster(ctx, o.cli)
+	managers := filter(o.hosts, func(h *host) bool { return h.facts.swarm.ControlAvailable })
+	switch {
+	case len(managers) > 0:
+		if err := o.useClusterOf(ctx, managers[0]); err != nil {
+			return err
+		}
+		if hasCurrent && o.loginName == "" {
+			return nil
+		}
+		return o.planLogin(managers[0])
+	case hasCurrent:
+		return o.useCurrentCluster(ctx)
+	}
+	o.cluster.name = o.hosts[0].String()
+	if o.wireGuard {
+		o.cluster.swarm.WireGuard = &api.UnderlayInfo{}
+	}
+	return o.planLogin(o.hosts[0])
+}
+
+func (o *operation) useClusterOf(ctx context.Context, manager *host) error {
+	o.cluster = cluster{name: manager.String(), manager: manager.api()}
+	if err := o.cluster.read(ctx); err != nil {
+		return manager.wrap(err)
+	}
+	if o.newCluster || !namesCluster(o.cli) {
+		return nil
+	}
+	named, err := client.GetDocker[api.Swarm](ctx, o.cli.Cluster(), "/swarm")
+	if err != nil {
+		return errors.New(o.cli.Explain(err))
+	}
+	if named.ID != o.cluster.swarm.ID {
+		return fmt.Errorf("%s is a manager of another cluster than the one at %s", manager, o.cli.Host())
+	}
+	return nil
+}
+
+func (o *operation) useCurrentCluster(ctx context.Context) error {
+	if o.loginName != "" {
+		return fmt.Errorf("--name %s: a new login needs --new-cluster, or a manager among the hosts", o.loginName)
+	}
+	o.cluster = cluster{name: o.cli.Host(), manager: o.cli.Cluster()}
+	if err := o.cluster.read(ctx); err != nil {
+		return fmt.Errorf("read the cluster at %s: %s\nChoose a cluster with --context, or create one with --new-cluster",
+			o.cluster.name, o.cli.Explain(err))
+	}
+	if o.cluster.swarm.JoinTokens.Worker == "" {
+		return fmt.Errorf("adding nodes to the cluster at %s requires the admin role", o.cluster.name)
+	}
+	return nil
+}
+
+// namesCluster reports whether the user has chosen a cluster with a flag or a variable.
+func namesCluster(cli *command.CLI) bool {
+	return cli.Global.AnyChanged("context", "host") || command.Env("SHOAL_HOST", "") != "" || command.Env("SHOAL_CONTEXT", "") != ""
+}
+
+// hasCurrentCluster reports whether the user may mean an existing cluster. One that does not answer counts, too:
+// an outage must not lead to a second cluster.
+func hasCurrentCluster(ctx context.Context, cli *command.CLI) bool {
+	if namesCluster(cli) || len(login.Names()) > 0 {
+		return true
+	}
+	if !command.HasLocalDaemon() {
+		return false
+	}
+	local, err := swarmInfo(ctx, cli.Cluster())
+	return err != nil || local.LocalNodeState != swarm.LocalNodeStateInactive
+}

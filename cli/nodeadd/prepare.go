@@ -1,0 +1,87 @@
+package nodeadd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"shoal/cluster/lib/release"
+)
+
+// prepare checks the hosts, the cluster and the release, and makes the plan. It changes nothing.
+func (o *operation) prepare(ctx context.Context) error {
+	if err := o.connectAll(ctx); err != nil {
+		return err
+	}
+	if err := o.findCluster(ctx); err != nil {
+		return err
+	}
+	if err := o.checkCluster(ctx); err != nil {
+		return err
+	}
+	planner{source: o.source, asManagers: o.asManagers, swarm: o.cluster.swarm, nodes: o.cluster.nodes}.planAll(o.hosts)
+	var problems []error
+	for _, h := range o.hosts {
+		for _, problem := range h.plan.problems {
+			problems = append(problems, h.wrap(errors.New(problem)))
+		}
+	}
+	_, err := eachHost(o.newHosts(), maxParallel, o.checkAddresses)
+	if err := errors.Join(append(problems, err)...); err != nil {
+		return err
+	}
+	for _, h := range o.hosts {
+		if file := h.plan.file; h.plan.installsShoal() && o.files[file.Name] == nil {
+			if o.files[file.Name], err = o.source.load(ctx, file); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (o *operation) checkCluster(ctx context.Context) error {
+	if o.cluster.manager == nil {
+		return nil
+	}
+	if o.wireGuard && o.cluster.swarm.WireGuard == nil {
+		return errors.New(`--wireguard: the cluster exists without WireGuard: run "shoal swarm update --wireguard" first`)
+	}
+	version, err := daemonVersion(ctx, o.cluster.manager)
+	switch version = release.Name(version); {
+	case err != nil:
+		return fmt.Errorf("read the version of %s: %w", o.cluster.name, err)
+	case isOlder(version, oldestCompatible):
+		return fmt.Errorf("%s runs shoal %s: upgrade all nodes to %s first", o.cluster.name, version, oldestCompatible)
+	case isOlder(o.source.Version, version):
+		o.cli.Warnf("%s runs shoal %s, but new nodes get %s: see --release", o.cluster.name, version, o.source.Version)
+	}
+	return nil
+}
+
+// checkAddresses checks that a new host has the interface to advertise, and can reach the cluster.
+func (o *operation) checkAddresses(h *host) error {
+	if o.advertiseAddr != "" && !isIPAddress(o.advertiseAddr) {
+		const script = `[ -e "/sys/class/net/$1/address" ] || { echo the interfaces are $(ls /sys/class/net) >&2; exit 1; }`
+		if _, err := h.shell.run(script, o.advertiseAddr); err != nil {
+			return fmt.Errorf("--advertise-addr %q is no interface of the host: %w", o.advertiseAddr, err)
+		}
+	}
+	if o.cluster.manager == nil {
+		return nil
+	}
+	_, err := o.joinAddress(h)
+	return err
+}
+
+func (o *operation) newHosts() []*host {
+	return filter(o.hosts, func(h *host) bool { return h.plan.action.addsNode() })
+}
+
+func withAction(hosts []*host, a action) []*host {
+	return filter(hosts, func(h *host) bool { return h.plan.action == a })
+}
+
+func (o *operation) changesAnything() bool {
+	return o.login != nil || len(withAction(o.hosts, keep)) < len(o.hosts)
+}

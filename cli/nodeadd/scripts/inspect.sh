@@ -1,0 +1,61 @@
+# Prints facts about the host as lines of key=value. It changes nothing.
+has() { command -v "$1" >/dev/null; }
+free() { df -Pk "$1" | awk 'NR == 2 { print $4 }'; }
+# The second and fourth columns are the local address and the state, in hexadecimal.
+ports() { cat "/proc/net/$1" "/proc/net/${1}6" 2>/dev/null | awk -v s="$2" '$4 == s { sub(/.*:/, "", $2); printf "%s ", $2 }'; }
+
+echo "hostname=$(uname -n)"
+echo "system=$(uname -s)"
+echo "kernel=$(uname -r)"
+# Raspberry Pi OS may run 32-bit packages on a 64-bit kernel.
+echo "machine=$(dpkg --print-architecture 2>/dev/null || uname -m)"
+echo "boot=$(cat /proc/sys/kernel/random/boot_id)"
+[ -d /run/systemd/system ] || exit 0
+echo systemd=yes
+
+for manager in apt-get dnf zypper; do
+	if has $manager; then
+		echo "packages=$manager"
+		break
+	fi
+done
+echo "tcp=$(ports tcp 0A)"
+echo "udp=$(ports udp 07)"
+if systemctl is-active --quiet firewalld; then
+	echo firewall=firewalld
+elif grep -qs '^ENABLED=yes' /etc/ufw/ufw.conf; then
+	echo firewall=ufw
+fi
+
+if has dockerd; then
+	echo "engine=$(dockerd --version | awk '{ print $3 }' | tr -d ,)"
+elif [ -S /var/run/docker.sock ]; then
+	echo engine=unknown
+fi
+# A request would start an engine that is stopped, so its files are read instead.
+if systemctl is-active --quiet docker && has docker; then
+	echo "swarm=$(timeout 30 docker -H unix:///var/run/docker.sock info --format '{{.Swarm.LocalNodeState}}')"
+elif [ -e /var/lib/docker/swarm/docker-state.json ]; then
+	echo swarm=active
+fi
+
+binary=$(systemctl show --property ExecStart --value shoal | sed -n 's/^{ path=\([^ ]*\) .*/\1/p')
+[ -x "$binary" ] || binary=$(command -v shoal || :)
+if [ -n "$binary" ]; then
+	echo "binary=$binary"
+	echo "installed=$("$binary" --version | awk '{ print $3 }')"
+	if dpkg-query --search "$binary" >/dev/null 2>&1; then
+		echo package=deb
+	elif rpm --query --file "$binary" >/dev/null 2>&1; then
+		echo package=rpm
+	fi
+fi
+echo "unit=$(systemctl is-active shoal)"
+
+if [ -e "$data/node.json" ]; then
+	echo "format=$(data_format)"
+fi
+[ -d "$data" ] || data=/var/lib
+echo "datadir=$data"
+echo "freedata=$(free "$data")"
+echo "freeprograms=$(free /usr/lib)"

@@ -1,0 +1,127 @@
+package nodeadd
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"shoal/cluster/lib/bounded"
+	"shoal/cluster/lib/release"
+)
+
+// SystemFiles are the files of the folder packaging that a client installs together with its own binary.
+type SystemFiles struct {
+	Unit, Sysctl string
+}
+
+// source is the version of shoal that hosts get: a release, or the client's own binary.
+type source struct {
+	release.Manifest
+	release *release.Release // nil for the client's own binary
+	client  release.Platform
+	system  SystemFiles
+}
+
+func openSource(ctx context.Context, location, keyFile string, system SystemFiles) (source, error) {
+	if location == "" && keyFile != "" {
+		return source{}, errors.New("--key needs --release: this client's own binary has no signature")
+	}
+	if location == "" {
+		platform, err := release.PlatformOf(runtime.GOOS, runtime.GOARCH)
+		own := release.Manifest{Version: release.Number, DataFormat: release.DataFormat}
+		return source{Manifest: own, client: platform, system: system}, err
+	}
+	var key *release.PublicKey
+	if keyFile != "" {
+		var err error
+		if key, err = release.ReadPublicKey(keyFile); err != nil {
+			return source{}, fmt.Errorf("--key: %w", err)
+		}
+	}
+	opened, err := release.Open(ctx, location, key)
+	if err != nil {
+		return source{}, err
+	}
+	return source{Manifest: opened.Manifest, release: opened}, nil
+}
+
+// fileFor chooses the file for a host. A host that has shoal keeps its kind of installation.
+func (s source) fileFor(f facts) (release.File, error) {
+	platform, err := release.PlatformOf(f.system, f.machine)
+	if err != nil {
+		return release.File{}, err
+	}
+	const advice = `name a release with --release; in a clone, "make package" builds one in dist`
+	isOwn := s.release == nil
+	switch {
+	case isOwn && platform != s.client:
+		return release.File{}, fmt.Errorf("wrong architecture: the host is %s, and this client is %s: %s", platform, s.client, advice)
+	case isOwn && f.packageKind != "":
+		return release.File{}, fmt.Errorf("shoal was installed as a .%s package, so it needs a package: %s", f.packageKind, advice)
+	case isOwn:
+		return release.File{Name: "this client's binary", Platform: platform, Kind: release.Archive}, nil
+	case f.packageKind != "":
+		return s.release.Find(platform, f.packageKind)
+	case f.binary != "" || f.packageManager == "":
+		return s.release.Find(platform, release.Archive)
+	case f.packageManager == "apt-get":
+		return s.release.Find(platform, release.Deb, release.Archive)
+	}
+	return s.release.Find(platform, release.RPM, release.Archive)
+}
+
+// load returns the verified content of a file.
+func (s source) load(ctx context.Context, file release.File) ([]byte, error) {
+	if s.release == nil {
+		return s.packOwnBinary()
+	}
+	dir, err := os.MkdirTemp("", "shoal-release-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	path, err := s.release.Fetch(ctx, file, dir)
+	if err != nil {
+		return nil, err
+	}
+	// Extracting the binary checks its architecture. For an .rpm, the host does that.
+	if file.Kind != release.RPM {
+		if err := release.ExtractBinary(path, filepath.Join(dir, "shoal"), file.Platform); err != nil {
+			return nil, err
+		}
+	}
+	return bounded.ReadFile(path, release.MaxFileSize)
+}
+
+// packOwnBinary returns an archive with the same layout as that of a release.
+func (s source) packOwnBinary() ([]byte, error) {
+	binary, err := bounded.ReadFile("/proc/self/exe", release.MaxFileSize)
+	if err != nil {
+		return nil, fmt.Errorf("read this client's binary: %w", err)
+	}
+	var packed bytes.Buffer
+	zipped, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // The level is valid.
+	archive := tar.NewWriter(zipped)
+	add := func(name string, mode int64, content []byte) error {
+		if err := archive.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content))}); err != nil {
+			return err
+		}
+		_, err := archive.Write(content)
+		return err
+	}
+	err = errors.Join(
+		add(release.BinaryPath, 0o755, binary),
+		add("usr/lib/systemd/system/shoal.service", 0o644, []byte(strings.ReplaceAll(s.system.Unit, "@BINDIR@", "/usr/bin"))),
+		add("usr/lib/sysctl.d/60-shoal.conf", 0o644, []byte(s.system.Sysctl)),
+		archive.Close(),
+		zipped.Close(),
+	)
+	return packed.Bytes(), err
+}

@@ -1,0 +1,175 @@
+package e2e
+
+import (
+	"crypto/x509"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	shoalrelease "shoal/cluster/lib/release"
+	"shoal/internal/test/testbed"
+)
+
+var manifestUnderTest = shoalrelease.Manifest{Version: shoalrelease.Number, DataFormat: shoalrelease.DataFormat}
+
+// TestPackageNodeAddBareHosts goes from three hosts without Docker to an app with an HTTPS route in two commands.
+// The users are one whose sudo needs a password, one whose sudo needs none, and root.
+func TestPackageNodeAddBareHosts(t *testing.T) {
+	b := newSSHBed(t, 3, testbed.MakeBareSystem)
+	b.onAll(t, "! command -v docker && ! command -v shoal")
+	b.laptop.Authorize(b.machines[0].Host, "ann")
+	b.machines[0].sh(t, `usermod -aG sudo ann; echo "ann:it's \$ecret" | chpasswd`)
+	b.laptop.Authorize(b.machines[1].Host, "bob")
+	b.machines[1].sh(t, "echo 'bob ALL=NOPASSWD: ALL' >/etc/sudoers.d/bob")
+	busybox, err := os.ReadFile("/usr/bin/busybox")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.laptop.Write("web/busybox", busybox)
+	b.laptop.Write("web/index.html", []byte("hello"))
+	b.laptop.Write("web/Dockerfile", []byte("FROM scratch\nCOPY . /\nEXPOSE 80\nCMD [\"/busybox\", \"httpd\", \"-f\"]\n"))
+	b.laptop.Write("compose.yaml", []byte("services: {web: {build: web, deploy: {replicas: 3, labels: {shoal.http: shop.test}}}}"))
+	const hosts = "--manager ann@h1 bob@h2 root@h3"
+	add := strings.Fields(b.binary + " node add --sudo-password-stdin " + hosts)
+	b.unchangedBy(t, func() {
+		refused(t, b.add(t, hosts), "h1: user ann cannot become root", "--sudo-password-stdin")
+		refused(t, b.laptop.Run("wrong\n", add...), "h1: user ann cannot become root", "incorrect password")
+	})
+
+	out := testbed.Must(t, b.laptop.Run("it's $ecret\n", add...))
+	t.Log(out)
+	contains(t, out, "install Docker with apt-get", "add ann to the group docker", "3 managers and 0 workers")
+	testbed.Must(t, b.laptop.Shoal("up"))
+
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(testbed.Must(t, b.laptop.Shoal("http", "ca"))))
+	for _, m := range b.machines {
+		testbed.Eventually(t, patience, func() error {
+			response, err := browser(t, b.Client(), m.Host, roots, false).Get("https://shop.test/")
+			if err != nil {
+				return err
+			}
+			defer response.Body.Close()
+			if page, _ := io.ReadAll(response.Body); string(page) != "hello" {
+				return fmt.Errorf("%s answers %q", m.Name, page)
+			}
+			return nil
+		})
+		m.daemon(t)
+		m.sh(t, "! ls -d /usr/lib/shoal-install.* && ! journalctl | grep -F -e SWMTKN -e '$ecret'")
+	}
+	b.unchangedBy(t, func() {
+		contains(t, testbed.Must(t, b.laptop.Run("it's $ecret\n", add...)), "keep the node as it is", "3 managers")
+	})
+}
+
+// TestPackageNodeAddRefusals checks that a problem of one host or of the release changes no host, and that the
+// command continues after a failure.
+func TestPackageNodeAddRefusals(t *testing.T) {
+	b := newSSHBed(t, 2, testbed.MakeSystem)
+	h1, h2 := b.machines[0], b.machines[1]
+	const hosts = " root@h1 root@h2"
+	signed, key := b.repack(t, manifestUnderTest, "")
+	corrupt, otherKey := b.repack(t, manifestUnderTest, "cp /bin/true usr/bin/shoal")
+	run(t, "", "truncate", "--size=-1", b.file(corrupt, shoalrelease.Deb))
+	foreign, _ := b.repack(t, manifestUnderTest,
+		`cp /bin/true usr/bin/shoal; printf '\363' | dd of=usr/bin/shoal bs=1 seek=18 conv=notrunc`) // RISC-V
+	b.unchangedBy(t, func() {
+		refused(t, b.add(t, "--release "+corrupt+hosts), "is corrupt")
+		refused(t, b.add(t, "--release "+signed+" --key "+otherKey+hosts), "signed with another key")
+		refused(t, b.add(t, "--release "+foreign+hosts), "wrong architecture")
+		refused(t, b.add(t, "root@h1 root@h2:9"), "h2:9: no SSH connection", "Connection refused")
+		refused(t, b.add(t, "root@h1 root@"+h1.IP.String()), "the same machine as h1")
+		refused(t, b.add(t, "--advertise-addr eth7"+hosts), `"eth7" is no interface`, "eth0")
+
+		h2.sh(t, "mkdir /var/lib/shoal; mount -t tmpfs -o size=4m tmpfs /var/lib/shoal")
+		refused(t, b.add(t, hosts), "h2: not enough disk space: /var/lib/shoal has 4 MB free")
+		h2.sh(t, "umount /var/lib/shoal")
+		testbed.Must(t, h2.EngineDocker("swarm", "init", "--advertise-addr", h2.IP.String()))
+		refused(t, b.add(t, hosts), "h2: the Docker engine is in swarm mode", "h2: port 2377/tcp is in use")
+		testbed.Must(t, h2.EngineDocker("swarm", "leave", "--force"))
+
+		testbed.Eventually(t, patience, func() error { return b.add(t, "--dry-run"+hosts).Err() })
+		// "script" gives the command a terminal.
+		declined := b.laptop.Run("n\n", "script", "-qec", b.binary+" node add"+hosts, "/dev/null")
+		contains(t, declined.Stdout, "join as a worker", "Continue?", "Nothing was changed")
+	})
+
+	block := func(rule string) {
+		h1.sh(t, `nft 'add table inet test; add chain inet test in { type filter hook input priority 0; }
+			flush chain inet test in; add rule inet test in iifname eth0 `+rule+`'`)
+	}
+	release := "--release " + signed + " --key " + key
+	block("tcp dport 2377 reject")
+	refused(t, b.add(t, release+hosts), "h2: cannot connect to a manager", "Run the same command again")
+	block("udp dport 4789 drop")
+	// The laptop is logged in by now, so the manager need not be named.
+	refused(t, b.add(t, release+" root@h2"), "h2: the node is in the cluster, but does not work", "4789")
+	block("accept")
+	contains(t, testbed.Must(t, b.add(t, release+hosts)), "1 manager and 1 worker")
+	b.onAll(t, "dpkg --search /usr/bin/shoal")
+
+	old, _ := b.repack(t, shoalrelease.Manifest{Version: "0.2.0", DataFormat: 1}, "cp /bin/true usr/bin/shoal")
+	b.unchangedBy(t, func() { refused(t, b.add(t, "--release "+old+hosts), "h1: cannot downgrade", "data format 2") })
+
+	h2.leave(t)
+	h1.sh(t, "systemctl stop shoal")
+	refused(t, b.add(t, "root@h2"), "read the cluster at ssh://root@h1", "--new-cluster")
+	h1.sh(t, "systemctl start shoal")
+	contains(t, testbed.Must(t, b.add(t, "--new-cluster --wireguard root@h2")), "saved the login as h2")
+	refused(t, b.add(t, hosts), "h2: the host is a node of another cluster")
+	h1.leave(t)
+	contains(t, testbed.Must(t, b.add(t, "root@h1")), "cluster at ssh://root@h2", "1 manager and 1 worker")
+	contains(t, testbed.Must(t, b.laptop.Shoal("node", "ls", "--paths")), "h1", "h2")
+}
+
+// TestPackageNodeAddUpgrades upgrades three locked managers and a worker of the last release under load. One manager
+// was installed as by "make install", and the other nodes from a package.
+func TestPackageNodeAddUpgrades(t *testing.T) {
+	b := newSSHBed(t, 4, testbed.MakeSystem)
+	h1, h2, h3, h4 := b.machines[0], b.machines[1], b.machines[2], b.machines[3]
+	old, _ := b.repack(t, shoalrelease.Manifest{Version: "0.3.0", DataFormat: 3}, "cp "+buildReleased(t)+" usr/bin/shoal")
+	for _, m := range []machine{h1, h2, h4} {
+		m.sh(t, "dpkg -i "+old+"/*.deb")
+	}
+	h3.sh(t, "tar -C /usr/local --strip-components 1 -xf "+old+`/*.tar.gz
+		sed -i s,/usr/bin,/usr/local/bin, /usr/local/lib/systemd/system/shoal.service; systemctl enable --now shoal`)
+	h1.sh(t, "shoal swarm init --autolock")
+	for i, role := range []string{"manager", "manager", "worker"} {
+		b.machines[i+1].sh(t, "shoal swarm join --token "+h1.sh(t, "shoal swarm join-token -q "+role)+" "+h1.IP.String()+":2377")
+	}
+	for _, m := range b.machines {
+		testbed.AddImages(t, m.Host)
+	}
+	create(t, h1.Host, "--name", "web", "--replicas", "4", "--publish", "8080:80", testbed.WebV1)
+	served(t, b.Client(), url(h1.Host, "8080"), 4)
+	const containers = "docker -H unix:///run/docker.sock ps -q"
+	const hosts = " root@h4 root@h1 root@h2 root@h3"
+	b.unchangedBy(t, func() { refused(t, b.add(t, hosts), "h1: shoal was installed as a .deb package", "--release") })
+
+	// This binary answers --version, and fails as a daemon.
+	broken, _ := b.repack(t, manifestUnderTest, "cp /bin/cat usr/bin/shoal")
+	before := b.onAll(t, containers)
+	load := startLoad(t, b.Client(), url(h2.Host, "8080"))
+	refused(t, b.add(t, "--release "+broken+hosts), "the previous binary runs again", "stopped after 0 of 4 nodes")
+	b.onAll(t, `shoal --version | grep fffd74c; systemctl is-active shoal; test -z "$(dpkg --audit)"`)
+	testbed.Eventually(t, patience, func() error { return b.add(t, "--dry-run --release "+b.dist+hosts).Err() })
+
+	leader := h1.sh(t, "shoal node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk '/Leader/ { print $1 }'")
+	out := testbed.Must(t, b.add(t, "--release "+b.dist+hosts))
+	load.unharmed(t)
+	steps := strings.Join(regexp.MustCompile(`h\d: (installing|upgraded)`).FindAllString(out, -1), " ")
+	order := fmt.Sprintf(`^(h.: installing h.: upgraded ){2}%s: installing %[1]s: upgraded h4: installing h4: upgraded$`, leader)
+	if !regexp.MustCompile(order).MatchString(steps) {
+		t.Errorf("with the leader %s, the order was %s", leader, steps)
+	}
+	if after := b.onAll(t, containers); after != before {
+		t.Errorf("the containers have changed from %q to %q", before, after)
+	}
+	b.onAll(t, `/proc/$(systemctl show -P MainPID shoal)/exe --version | grep -F `+shoalrelease.Number)
+	h2.sh(t, `test -z "$(dpkg --verify shoal)"; dpkg-query --show shoal | grep -F `+shoalrelease.Number)
+	h3.sh(t, "test ! -e /usr/bin/shoal")
+}
