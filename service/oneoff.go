@@ -30,7 +30,7 @@ func NewOneOff(serviceID string, spec swarm.ServiceSpec, images api.ImageSet, o 
 		}
 	}
 	labels[api.ReadyLabel] = "start"
-	spec.Labels = labels
+	spec.Labels = api.WithHooksOf(labels, nil)
 
 	t := &spec.TaskTemplate
 	t.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}

@@ -25,6 +25,9 @@ type result struct {
 	cut       bool // the action was canceled, so err is meaningless
 	container *Container
 	seen      bool // container was inspected after the action
+
+	preStop *api.Assignment // the task, if its pre_stop hooks belong to the action
+	hookErr error           // why a post_start or pre_stop hook has failed
 }
 
 // listing is the outcome of listing the cluster's containers.
@@ -48,7 +51,7 @@ func (l *loop) begin(e *entry, do action, now time.Time) {
 	ctx, cancel := context.WithCancel(l.ctx)
 	e.busy, e.queued, e.cancel = do, nothing, cancel
 	l.workQueues[do].free--
-	r := result{id: e.id, do: do, container: e.container, seen: e.seen}
+	r := result{id: e.id, do: do, container: e.container, seen: e.seen, preStop: l.beginHooks(e, do)}
 	state, a, files := l.state, e.assignment, l.lostFiles(e, do)
 	l.actions.Go(func() {
 		defer cancel()
@@ -84,8 +87,14 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 		return
 	case start:
 		r.err = w.startContainer(ctx, a, r.container.ID)
+		if errors.Is(r.err, ErrHookStarted) {
+			r.err = nil
+		}
+	case postStart:
+		w.runPostStart(ctx, r, a)
 	case stop:
 		waitForBacklog(ctx, a, r.container)
+		r.hookErr = w.runPreStop(ctx, r.preStop)
 		r.err = x.Stop(ctx, r.container.ID)
 	case remove:
 		r.err = x.Remove(ctx, r.container.ID)
@@ -139,6 +148,7 @@ func (l *loop) finished(r result) {
 	l.markDirty(e)
 	e.saw(r.container, r.seen && !e.again && l.listed)
 	e.again = false
+	e.hooks.finished(r)
 	if r.cut {
 		return
 	}
@@ -251,11 +261,12 @@ func (l *loop) match(e *entry, c *Container) {
 	switch {
 	case e.busy != nothing:
 		e.again = true
-	case api.Terminal(e.status.State) && c.Phase != Running:
+	case api.Terminal(e.status.State) && c.Phase != Running && !c.HookRuns:
 		// The task has exited, so its container is not inspected. A node may keep hundreds of such containers
 		// for their logs.
 		e.saw(c, true)
-	case l.fresh || e.container == nil || e.container.ID != c.ID || e.container.Phase != c.Phase || e.container.Health != c.Health:
+	case l.fresh || e.container == nil || e.container.ID != c.ID || e.container.Phase != c.Phase || e.container.Health != c.Health,
+		e.container.HookRuns != c.HookRuns:
 		e.saw(c, false)
 	}
 }

@@ -52,6 +52,9 @@ type entry struct {
 	pulled    bool
 	resumes   bool // the task stays on this node across a reboot and has not run since the host booted
 
+	hooks      hookState
+	unassigned *api.Assignment // the last assignment of a task that has none any more, for its pre_stop hooks
+
 	busy   action
 	cancel context.CancelFunc // cancels the action in progress (busy)
 	again  bool               // the container may have changed during the action in progress
@@ -236,7 +239,7 @@ func (l *loop) applyDesiredState(s *api.NodeState) {
 	}
 	for id, e := range l.tasks {
 		if e.assignment != nil && s.Tasks[id] == nil {
-			e.assignment = nil
+			e.unassigned, e.assignment = e.assignment, nil
 			changed = true
 			l.statusStore.forget(id)
 			l.markDirty(e)
@@ -419,7 +422,7 @@ func (e *entry) desired() swarm.TaskState {
 
 // restartsInPlace reports whether an action restarts a container that was running before.
 func (e *entry) restartsInPlace(do action) bool {
-	return do == start && e.status.State == swarm.TaskStateRunning
+	return (do == start || do == postStart) && e.status.State == swarm.TaskStateRunning
 }
 
 func (l *loop) situation(e *entry) situation {
@@ -429,6 +432,7 @@ func (l *loop) situation(e *entry) situation {
 		host := !e.ran && !c.FinishedAt.IsZero() && c.FinishedAt.Before(l.cfg.Booted)
 		s.stoppedWithEngine = host || l.outage.covers(c.FinishedAt)
 	}
+	s.hooks, s.postStartDue = e.hooks, e.postStartDue()
 	s.replaced, s.resumes, s.confirmed = l.kept != nil && l.kept.Tasks[e.id] == nil, e.resumes, l.confirmed
 	if e.assignment != nil {
 		s.job = e.assignment.Task.RunsOnce()

@@ -34,13 +34,14 @@ const (
 	pull
 	create
 	start
+	postStart
 	stop
 	remove
 	forget // the task has no container left, so drop its entry
 )
 
 func (a action) String() string {
-	return [...]string{"nothing", "inspect", "pull", "create", "start", "stop", "remove", "forget"}[a]
+	return [...]string{"nothing", "inspect", "pull", "create", "start", "post-start", "stop", "remove", "forget"}[a]
 }
 
 // status is the worker's view of a task's status. Its Err field is for display only. The managers also write
@@ -82,6 +83,9 @@ type situation struct {
 	exclusive         bool       // the task may run only while it has a lease
 	lease             lease.State
 
+	hooks        hookState
+	postStartDue bool // the post_start hooks have yet to run
+
 	offlineSince time.Time // when this node lost its connection to the managers; zero while it is connected
 	// the host rebooted while no manager was reachable, and the managers do not wait for this task to come back
 	replaced  bool
@@ -120,7 +124,7 @@ func next(s situation, now time.Time) step {
 		case s.job && s.first && s.status.State == swarm.TaskStateRunning:
 			return s.observe(now) // report the real result, because whether the job task completed decides whether it runs again
 		}
-		return s.become(swarm.TaskStateShutdown, "shutdown", "", now)
+		return s.become(swarm.TaskStateShutdown, "shutdown", s.hooks.preStopError, now)
 	}
 	if st, ok := s.withoutLease(now); ok {
 		return st
@@ -156,6 +160,8 @@ func (s situation) observe(now time.Time) step {
 		switch {
 		case state == swarm.TaskStateRunning:
 			return s.become(swarm.TaskStateFailed, s.status.Message, errNotRunning, now)
+		case c.HookRuns:
+			return s.awaitHooks(api.PreStart, step{}, now)
 		case state == swarm.TaskStateStarting && c.Error != "":
 			return s.startFailed(s.status.Message, c.Error, now)
 		}
@@ -163,16 +169,21 @@ func (s situation) observe(now time.Time) step {
 		switch {
 		case s.status.Unhealthy:
 			return step{do: stop}
-		case c.Health == Unhealthy:
+		case c.Health == Unhealthy, s.hooks.postStartError != "":
 			// Keep the task's state until the container has stopped, because a replacement that started
 			// earlier would find the ports and volumes still in use. Until then, the managers only stop
 			// routing traffic to the task.
-			st := s.become(state, "stopping", unhealthy(c), now)
+			st := s.become(state, "stopping", cmp.Or(s.hooks.postStartError, unhealthy(c)), now)
 			st.status.Unhealthy = true
 			return st
+		case s.postStartDue:
+			return s.awaitHooks(api.PostStart, step{do: postStart}, now)
 		case c.Health == Starting && api.Before(state, swarm.TaskStateRunning):
 			if state != swarm.TaskStateStarting {
 				return s.become(swarm.TaskStateStarting, "starting", c.PortError, now)
+			}
+			if strings.HasPrefix(s.status.Message, runningHooks) {
+				return s.become(state, "starting", c.PortError, s.status.Timestamp)
 			}
 			return s.observePorts()
 		case api.Before(state, swarm.TaskStateRunning):
@@ -197,7 +208,7 @@ func (s situation) observe(now time.Time) step {
 		case state == swarm.TaskStateStarting && c.Error != "":
 			return s.startFailed(s.status.Message, c.Error, at)
 		case s.status.Unhealthy:
-			return s.become(swarm.TaskStateFailed, "started", exitError(c, unhealthy(c)), at)
+			return s.become(swarm.TaskStateFailed, "started", cmp.Or(s.hooks.postStartError, exitError(c, unhealthy(c))), at)
 		case c.ExitCode == 0 && s.stoppedWithEngine:
 			return s.become(swarm.TaskStateFailed, "started", errStoppedWithEngine, at)
 		case c.ExitCode == 0 && c.Signalled:
@@ -233,7 +244,7 @@ func (s situation) advance(now time.Time) step {
 		// while creating it.
 		return step{do: create}
 	case state == swarm.TaskStateReady, state == swarm.TaskStateStarting:
-		if s.container.Phase == Created && !api.Before(s.desired, swarm.TaskStateRunning) && s.mayStart() {
+		if s.container.Phase == Created && !s.container.HookRuns && !api.Before(s.desired, swarm.TaskStateRunning) && s.mayStart() {
 			return step{do: start}
 		}
 	}
@@ -288,10 +299,10 @@ func (s situation) done(do action, err error, now time.Time) step {
 }
 
 // interrupts reports whether an action in progress is no longer needed and should be canceled. Only an image
-// pull is worth canceling. The engine finishes all other operations anyway, and a caller that stops waiting
-// would not learn the result.
+// pull or a post_start hook is worth canceling. The engine finishes all other operations anyway, and a caller that
+// stops waiting would not learn the result.
 func interrupts(desired swarm.TaskState, doing action) bool {
-	return doing == pull && (desired == unlisted || stopWanted(desired))
+	return (doing == pull || doing == postStart) && (desired == unlisted || stopWanted(desired))
 }
 
 // stopWanted reports whether a desired state means that the task must not run. COMPLETE, the desired state of
@@ -307,7 +318,10 @@ func (s situation) otherProcess() bool {
 	return was != nil && was.ContainerID == s.container.ID && s.container.PID != 0 && was.PID != s.container.PID
 }
 
-func (s situation) running() bool { return s.container != nil && s.container.Phase == Running }
+// running reports whether the task has something to stop: its container, or a pre_start hook.
+func (s situation) running() bool {
+	return s.container != nil && (s.container.Phase == Running || s.container.HookRuns)
+}
 
 // become returns the step to a new status, with details from the container.
 func (s situation) become(state swarm.TaskState, message, err string, at time.Time) step {

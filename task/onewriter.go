@@ -58,7 +58,7 @@ func (e *entry) mayRun() bool {
 		return false
 	}
 	unknown := !e.seen && !api.Terminal(e.status.State)
-	return e.container.Phase == Running || e.busy == start || unknown
+	return e.container.Phase == Running || e.container.HookRuns || e.busy == start || unknown
 }
 
 // mustEndFirst reports whether the task old must exit before the task next may write to a volume. That is the

@@ -26,7 +26,7 @@ type Executor interface {
 	Watch(ctx context.Context, up func(), hint func(taskID string)) error
 
 	// List returns every container with the cluster's label. It fills in only the fields ID, TaskID, Phase,
-	// Health and Writes of each Container.
+	// Health, Writes and HookRuns of each Container.
 	List(ctx context.Context, clusterID string) ([]Container, error)
 
 	// Inspect returns all information about one container.
@@ -41,7 +41,7 @@ type Executor interface {
 	// the container, and is "" if there are none.
 	Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (containerID, warning string, err error)
 
-	// Start starts a container that was created.
+	// Start starts a container that was created, or its next pre_start hook: see ErrHookStarted.
 	Start(ctx context.Context, containerID string) error
 
 	// Stop sends the container its stop signal, waits for its grace period and then kills it. The signal and
@@ -90,6 +90,8 @@ type Container struct {
 	Health Health // the result of the container's health check, which Executor.List fills in
 	// Writes lists the names of the volumes that the container mounts with write access.
 	Writes []string // Executor.List fills in this field.
+	// HookRuns is true while a pre_start hook runs in place of the container, whose Phase is still Created.
+	HookRuns bool
 
 	PID        int
 	StopSignal string // the signal's name as the engine reports it; "" means SIGTERM

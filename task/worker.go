@@ -43,6 +43,9 @@ type Config struct {
 	// reboots. It is only needed if Resume is used.
 	RestoreFiles func(ctx context.Context, s *api.NodeState, a *api.Assignment, containerID string) error
 
+	// RunHook runs a post_start or pre_stop hook in a task's container. It is only needed for tasks with such hooks.
+	RunHook func(ctx context.Context, a *api.Assignment, hook api.LifecycleHook) error
+
 	// Booted is the time when the host booted, or zero if unknown. Containers that exited before this time
 	// were stopped by the host's shutdown.
 	Booted time.Time

@@ -1,5 +1,7 @@
 package task
 
+import "math"
+
 // stopsPerStart is the ratio of concurrent container stops to concurrent container starts. A stop spends most
 // of its time waiting for the grace period. Too few concurrent stops would make draining a node slow, and
 // unlimited stops would overload the engine.
@@ -39,6 +41,7 @@ func newWorkQueues(starts int) map[action]*workQueue {
 	all := []*workQueue{
 		newWorkQueue(pullsAtOnce, pull),
 		newWorkQueue(starts, start, create),
+		newWorkQueue(math.MaxInt, postStart), // A hook may wait for another task, or never exit.
 		newWorkQueue(starts*stopsPerStart, stop),
 		newWorkQueue(starts, remove),
 		newWorkQueue(inspectsAtOnce, inspect),

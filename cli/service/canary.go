@@ -17,6 +17,7 @@ import (
 	"shoal/cli/spec"
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy"
 	"shoal/service/manage"
 )
 
@@ -77,6 +78,9 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 		cli.Warn(PinImage(ctx, cli, &next.TaskTemplate, auth))
 	}
 	id := present.ID
+	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), id, next); err != nil {
+		return err
+	}
 	if exists {
 		answer, err := engine.ServiceUpdate(
 			ctx,

@@ -14,6 +14,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/registry"
 	"shoal/cli/spec"
+	"shoal/service/deploy"
 	"shoal/service/manage"
 )
 
@@ -44,6 +45,9 @@ func runCreate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	var unpinned []string
 	if !in.Bool("no-resolve-image") {
 		unpinned = PinImage(ctx, cli, task, options.EncodedRegistryAuth)
+	}
+	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), "", service); err != nil {
+		return err
 	}
 	response, err := api.ServiceCreate(ctx, service, options)
 	if err != nil {
@@ -86,6 +90,11 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 			}
 			if err := updateReferences(ctx, cli, in.Set, &now.Spec.TaskTemplate); err != nil {
 				return "", err
+			}
+			if in.AnyChanged("env-add", "secret-add") {
+				if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), now.ID, now.Spec); err != nil {
+					return "", err
+				}
 			}
 		}
 		task := &now.Spec.TaskTemplate

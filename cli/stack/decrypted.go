@@ -25,7 +25,7 @@ type runFunc = func(context.Context, *command.CLI, command.Input) error
 // program reads.
 func hidingDecrypted(run runFunc, printsData func(command.Input) bool) runFunc {
 	return func(ctx context.Context, cli *command.CLI, in command.Input) error {
-		if !in.Bool("decrypt") {
+		if !in.Bool("decrypt") && !in.Bool(allowSecretCommands) {
 			return run(ctx, cli, in)
 		}
 		return withRedaction(cli, strings.Join(in.Args, " "), !printsData(in), func() error { return run(ctx, cli, in) })

@@ -192,6 +192,7 @@ func (v *projectVolumes) addMounts(spec swarm.ServiceSpec) {
 // more services to the stack, and "shoal down -f test.yaml --volumes" must not delete their data.
 func (v *projectVolumes) addFiles(ctx context.Context, input compose.Input) error {
 	input.Name = v.stack
+	input.RunSecretCommand = skipSecretCommand
 	project, err := compose.Load(ctx, input)
 	if err != nil {
 		return err

@@ -140,7 +140,7 @@ func openFiles(ctx context.Context, cli *command.CLI, in command.Input, first []
 	f = &stackFiles{cli: cli, input: compose.Input{
 		Files: slices.Concat(first, namedFiles(in)), Stdin: cli.In, EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
 		Keys: keysFor(cli, in), Decrypted: cli.Decrypted, Verbatim: in.Bool("skip-interpolation"),
-		Semantics: semanticsOf(in.Bool("compose")),
+		Semantics: semanticsOf(in.Bool("compose")), RunSecretCommand: secretCommandRunner(ctx, cli, in),
 	}}
 	if f.input.Dir, err = os.Getwd(); err != nil {
 		return nil, err

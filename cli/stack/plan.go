@@ -17,6 +17,7 @@ import (
 
 func planFlags() flags.Set {
 	return fileFlags(
+		secretCommandsFlag(),
 		buildAllFlag(),
 		previewFlag(),
 		flags.Text("format", "", format.InspectUsage),

@@ -22,6 +22,7 @@ func UpCommand() command.Spec {
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
 		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
 		Flags: projectFlags(
+			secretCommandsFlag(),
 			flags.Bool("build", "", "Accepted as in docker compose: changed images are always built"),
 			flags.Bool("detach", "d", "Accepted as in docker compose: services always run in the background"),
 			flags.Bool("wait", "", "Accepted as in docker compose: the command always waits for the services"),

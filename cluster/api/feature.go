@@ -35,6 +35,8 @@ func Features() []Feature {
 		FeatureNamespaces,
 		FeatureProjectFiles,
 		FeatureProjects,
+		FeatureSecretVariables,
+		FeatureLifecycleHooks,
 		FeatureDownAfter,
 		FeatureDefaultLogDriver,
 		FeatureLogStore,
@@ -52,6 +54,9 @@ func UnknownLabel(labels map[string]string, features []Feature) *Setting {
 				return &l
 			}
 		}
+	}
+	if l := unknownHookLabel(labels); l != nil && !slices.Contains(features, FeatureLifecycleHooks) {
+		return l
 	}
 	if l := unknownNamespaceLabel(labels); l != nil && !slices.Contains(features, FeatureNamespaces) {
 		return l

@@ -236,13 +236,24 @@ const ZoneLabel = "zone"
 // Zone returns the value of a node's ZoneLabel.
 func (n *Node) Zone() string { return n.Spec.Labels[ZoneLabel] }
 
-// ImagesOf returns the images that a spec's containers need: first the container's own image, then the images
-// that it mounts.
+// ImagesOf returns the images that a spec's containers need: first the container's own image, then ExtraImages.
 func ImagesOf(spec *swarm.ServiceSpec) []string {
 	if spec == nil || spec.TaskTemplate.ContainerSpec == nil {
 		return nil
 	}
-	return append([]string{spec.TaskTemplate.ContainerSpec.Image}, MountedImages(spec.TaskTemplate.ContainerSpec)...)
+	return append([]string{spec.TaskTemplate.ContainerSpec.Image}, ExtraImages(spec)...)
+}
+
+// ExtraImages returns the images that a service's container mounts, and then the images of its lifecycle hooks.
+func ExtraImages(spec *swarm.ServiceSpec) []string {
+	return append(MountedImages(spec.TaskTemplate.ContainerSpec), hookImages(spec.Labels)...)
+}
+
+// SetExtraImages replaces the images that ExtraImages returns.
+func SetExtraImages(spec *swarm.ServiceSpec, images []string) {
+	mounted := min(len(images), len(MountedImages(spec.TaskTemplate.ContainerSpec)))
+	SetMountedImages(spec.TaskTemplate.ContainerSpec, images[:mounted])
+	spec.Labels = withHookImages(spec.Labels, images[mounted:])
 }
 
 // MountedImages returns the images that a container mounts.

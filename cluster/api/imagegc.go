@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
-	"github.com/docker/docker/api/types/mount"
 
 	"shoal/cluster/lib/parse"
 )
@@ -57,15 +56,8 @@ func (n *ImageNeeds) Add(r *Revision) {
 	for _, id := range r.Images.IDs {
 		n.add(id)
 	}
-	cs := r.Spec.TaskTemplate.ContainerSpec
-	if cs == nil {
-		return
-	}
-	n.add(cs.Image)
-	for _, m := range cs.Mounts {
-		if m.Type == mount.TypeImage {
-			n.add(m.Source)
-		}
+	for _, image := range ImagesOf(&r.Spec) {
+		n.add(image)
 	}
 }
 

@@ -73,6 +73,27 @@ var KnownSettings = []Setting{
 		read:    readBeforeTimeout,
 	},
 	{
+		Label: PreStartLabel, Value: "one command, or a list of lifecycle hooks in JSON",
+		Meaning: "runs in its own container before each task starts; if it fails, the task fails",
+		read:    func(v string, s *Settings) (err error) { s.PreStart, err = PreStart.Parse(v); return err },
+		Tasks:   Replaced, Guarded: true, Older: "reject the service's tasks",
+		Needs: func(s *Settings) (Privilege, bool) { return hookPrivilege(s.PreStart) },
+	},
+	{
+		Label: PostStartLabel, Value: "one command, or a list of lifecycle hooks in JSON",
+		Meaning: "runs in each task's container before the task gets traffic; if it fails, the task fails",
+		read:    func(v string, s *Settings) (err error) { s.PostStart, err = PostStart.Parse(v); return err },
+		Tasks:   Replaced, Guarded: true, Older: "reject the service's tasks",
+		Needs: func(s *Settings) (Privilege, bool) { return hookPrivilege(s.PostStart) },
+	},
+	{
+		Label: PreStopLabel, Value: "one command, or a list of lifecycle hooks in JSON",
+		Meaning: "runs in each task's container before the stop signal",
+		read:    func(v string, s *Settings) (err error) { s.PreStop, err = PreStop.Parse(v); return err },
+		Tasks:   Replaced, Guarded: true, Older: "reject the service's tasks",
+		Needs: func(s *Settings) (Privilege, bool) { return hookPrivilege(s.PreStop) },
+	},
+	{
 		Label: FollowLabel, Value: "digest, or a range of versions such as v1.* or ^1.4",
 		Meaning: "updates the service automatically when its image tag is rebuilt, or when the registry has a later version in this range",
 		read:    readFollow,

@@ -48,6 +48,8 @@ type Preview struct {
 	// Starts is set if the service is a job that the request does not start immediately, and describes when
 	// the job will start. Until then, the job's existing tasks are unaffected.
 	Starts string `json:",omitempty"`
+	// ResolvesSecrets is true if variables of the service get their values from secrets. Older leaders never set it.
+	ResolvesSecrets bool `json:",omitempty"`
 	// Volumes describes what would happen to each named volume.
 	Volumes []string `json:",omitempty"`
 	// Warnings lists issues with the service that the user should know about, but that are not errors.

@@ -27,6 +27,8 @@ type Settings struct {
 	StartTimeout time.Duration
 	// RevisionName is the user's name for the current revision, such as v1.4.
 	RevisionName string
+	// PreStart, PostStart and PreStop are the lifecycle hooks of each task.
+	PreStart, PostStart, PreStop []LifecycleHook `json:",omitempty"`
 	// Privileged, Devices and GPUs give containers access to their node, if the
 	// cluster's administrators allow it. GPUs is AllGPUs or a number.
 	Privileged bool     `json:",omitempty"`

@@ -167,16 +167,16 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 		a.Scope = t.OneOff.Scope
 	}
 	if c != nil && !api.Terminal(t.Status.State) {
-		a.ClusterAuth, a.MountAuths = secret.New(v.RegistryAuth(c.Image)), mountAuths(v, svc, c)
+		a.ClusterAuth, a.MountAuths = secret.New(v.RegistryAuth(c.Image)), mountAuths(v, svc, &rev.Spec)
 		a.PullLimit = v.ImageLimit(t.NodeID, &rev.Spec, !ok || svc.HasGuardedImages(t))
 	}
 	return a
 }
 
-// mountAuths returns the credentials for the images that a container mounts. svc is nil if the service
+// mountAuths returns the credentials for the images of mounts and lifecycle hooks. svc is nil if the service
 // was removed.
-func mountAuths(v *store.View, svc *api.Service, c *swarm.ContainerSpec) (out map[string][]secret.Value) {
-	for _, image := range api.MountedImages(c) {
+func mountAuths(v *store.View, svc *api.Service, spec *swarm.ServiceSpec) (out map[string][]secret.Value) {
+	for _, image := range api.ExtraImages(spec) {
 		given := ""
 		if svc != nil {
 			given = svc.RegistryAuthFor(image)

@@ -117,7 +117,7 @@ func (g *cloneGuard) stopContainers(ctx context.Context) error {
 	}
 	var stops errgroup.Group
 	for _, c := range containers {
-		if c.Phase == task.Running {
+		if c.Phase == task.Running || c.HookRuns {
 			stops.Go(func() error { return engine.Stop(ctx, c.ID) })
 		}
 	}

@@ -125,6 +125,7 @@ func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outb
 		StateDir:     workerDir(h.cfg.DataDir),
 		Booted:       h.platform.Booted(),
 		RestoreFiles: h.engine.RestoreFiles,
+		RunHook:      h.engine.RunHook,
 		Leases:       lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
 		Log:          h.log,
 	})

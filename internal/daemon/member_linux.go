@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"path/filepath"
 	"sync/atomic"
@@ -353,7 +354,7 @@ type startedHook struct {
 
 func (h startedHook) Start(ctx context.Context, containerID string) error {
 	err := h.Executor.Start(ctx, containerID)
-	if err == nil {
+	if err == nil || errors.Is(err, task.ErrHookStarted) {
 		h.started()
 	}
 	return err

@@ -58,6 +58,9 @@ func (e *engine) pass(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
+	if err := t.hideSecretVariables(path); err != nil {
+		return err
+	}
 	if t.serve != nil {
 		return t.serve(w)
 	}

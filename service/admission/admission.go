@@ -103,7 +103,7 @@ func Unchecked(v *store.View) (a Decision, known bool) {
 func (a Decision) Pin(spec *swarm.ServiceSpec) {
 	if c := spec.TaskTemplate.ContainerSpec; len(a.images) > 0 {
 		c.Image = a.images[0]
-		api.SetMountedImages(c, a.images[1:])
+		api.SetExtraImages(spec, a.images[1:])
 	}
 }
 

@@ -50,12 +50,12 @@ func markNew(v *store.View, policies []*api.Policy, old, spec *swarm.ServiceSpec
 
 // setImages copies the images from the policy subjects back into the spec.
 func setImages(spec *swarm.ServiceSpec, subjects []policy.Subject) {
-	var mounted []string
+	var extra []string
 	for _, s := range subjects[1:] {
-		mounted = append(mounted, s.Image)
+		extra = append(extra, s.Image)
 	}
 	spec.TaskTemplate.ContainerSpec.Image = subjects[0].Image
-	api.SetMountedImages(spec.TaskTemplate.ContainerSpec, mounted)
+	api.SetExtraImages(spec, extra)
 }
 
 // policiesNamed returns the policy with the given name, or all policies if name is "", sorted by name.

@@ -214,7 +214,7 @@ func (c converter) buildSecrets(path string, uses []types.ServiceSecretConfig) (
 		switch object, ok := c.model.Secrets[use.Source]; {
 		case !ok:
 			err = c.undefined(path, "secret", use.Source)
-		case bool(object.External) || object.Driver != "":
+		case bool(object.External) || object.Driver != "" && object.Driver != commandDriver:
 			err = c.checker.errorAt(path, "secret %s is stored in the cluster and is available only to tasks: "+
 				"a build secret must be defined with file or environment", use.Source)
 		default:

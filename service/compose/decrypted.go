@@ -26,7 +26,7 @@ type decrypted struct {
 }
 
 func newDecrypted(in Input) *decrypted {
-	if in.Keys == nil || in.Decrypted == nil {
+	if in.Keys == nil && in.RunSecretCommand == nil || in.Decrypted == nil {
 		return nil
 	}
 	return &decrypted{redactor: in.Decrypted, variables: map[string]secret.Value{}, noted: map[string]bool{}}

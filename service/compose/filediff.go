@@ -10,6 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
 )
 
 const (
@@ -118,6 +120,11 @@ var (
 
 // fileField translates a path such as TaskTemplate.ContainerSpec.Mounts[0].ReadOnly to volumes[0].read_only.
 func fileField(path string) string {
+	for _, stage := range api.LifecycleStages() {
+		if path == "Labels."+stage.Label() {
+			return string(stage)
+		}
+	}
 	var out []string
 	steps, parent := strings.Split(path, "."), ""
 	for i, step := range steps {

@@ -14,13 +14,14 @@ import (
 // Keep copies settings that were made outside the Compose file from a service's current spec to its new spec:
 //   - the number of replicas, unless the Compose file sets it
 //   - the counter of forced updates, unless the caller has raised it
-//   - the digests of mounted images
+//   - the digests of mounted images and of the images of lifecycle hooks
 //   - the label that managers add to a service that has Traefik labels
 //
 // The returned note tells the user if the kept number of replicas differs from the default.
 func Keep(next, had swarm.ServiceSpec) (_ swarm.ServiceSpec, note string) {
 	next.TaskTemplate.ForceUpdate = max(next.TaskTemplate.ForceUpdate, had.TaskTemplate.ForceUpdate)
 	next.TaskTemplate.ContainerSpec = api.KeepMountedImages(next.TaskTemplate.ContainerSpec, had.TaskTemplate.ContainerSpec)
+	next.Labels = api.KeepHookImages(next.Labels, had.Labels)
 	if next.Labels[api.HTTPLabel] == "" && had.Labels[api.HTTPLabel] == api.HTTPTraefik && api.ForTraefik(next.Labels) {
 		next.Labels = maps.Clone(next.Labels)
 		next.Labels[api.HTTPLabel] = api.HTTPTraefik

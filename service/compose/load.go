@@ -62,6 +62,9 @@ type Input struct {
 	// Decrypted receives the values that are decrypted with Keys. Errors and warnings may quote such a value
 	// once it is part of a Compose field, so the caller must redact its output. Decrypted may be nil.
 	Decrypted *redact.Redactor
+	// RunSecretCommand runs the commands from which secrets get their data, and Decrypted receives their output. It is
+	// nil unless the user has agreed to that. It is never called if Alone, Remote or Artifacts is set.
+	RunSecretCommand CommandRunner
 	// Verbatim disables variable interpolation.
 	Verbatim bool
 	// Alone is set if the stack was submitted by a remote user, who must not have access to this machine's
@@ -86,6 +89,7 @@ type Project struct {
 	layers   []*types.Project
 	checker  *checker
 	disk     disk
+	commands *secretCommands
 	env      map[string]string
 	Warnings []string
 	// refused is set if the Compose files contain unsupported fields. The project is then converted only to
@@ -109,6 +113,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		return nil, err
 	}
 	p := &Project{semantics: in.Semantics, selection: in.Selection, verbatim: in.Verbatim, remote: in.Remote}
+	p.commands = newSecretCommands(in)
 	missing, odd := map[string]bool{}, map[string]bool{}
 	looked := 0
 	vars := substitution{

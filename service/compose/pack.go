@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"shoal/cluster/api"
 )
 
 // Pack turns Compose files into an OCI artifact. Variables are not interpolated: the values in the input are
@@ -130,6 +132,11 @@ func (p *packer) service(s *source, field string, service *yaml.Node, dir, from 
 		p.refuse(s, n, field+".label_file", "a label file cannot be published: put the labels in the labels field")
 	}
 	p.credentials(s, field+".environment", child(service, "environment"))
+	for _, stage := range api.LifecycleStages() {
+		for i, hook := range listEntries(child(service, string(stage))) {
+			p.credentials(s, fmt.Sprintf("%s.%s[%d].environment", field, stage, i), child(hook, "environment"))
+		}
+	}
 	p.credentials(s, field+".build.args", child(child(service, "build"), "args"))
 	// Docker Compose interprets quotes and variables in env files unless their format is raw, but docker
 	// stack deploy does not. Mark short-syntax entries as raw to keep their meaning.
@@ -226,6 +233,9 @@ func hasPrivateKey(data []byte) bool {
 
 // looksSecret reports whether a variable's value looks like a credential or like a URL that contains a password.
 func looksSecret(name, value string) bool {
+	if strings.HasPrefix(value, api.SecretScheme) {
+		return false
+	}
 	variable := false
 	variablesIn(value, func(Declared) { variable = true })
 	if variable || value == "" || value[0] == '/' || slices.Contains([]string{"true", "false", "yes", "no", "0", "1"}, value) {

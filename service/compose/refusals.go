@@ -59,6 +59,7 @@ func (c converter) refusals(s *Stack) []error {
 	}
 	for _, service := range s.Services {
 		r.service("services."+service.Key, service.Spec)
+		r.secretVariables(service, s.Secrets)
 	}
 	return r.list
 }

@@ -81,6 +81,8 @@ func (c converter) service(key string, s types.ServiceConfig) (Service, error) {
 	} {
 		wrong = append(wrong, part())
 	}
+	c.nameSecretsByTarget(box.Env, s, box)
+	wrong = append(wrong, c.setHooks(path, s, spec))
 	return out, errors.Join(wrong...)
 }
 

@@ -318,7 +318,7 @@ func (c converter) secrets() (list []swarm.SecretSpec, wrong error) {
 			Annotations: swarm.Annotations{Name: c.objectName(key, object), Labels: withStackLabel(c.stack, object.Labels)},
 			Templating:  templating(object),
 		}
-		if object.Driver != "" {
+		if object.Driver != "" && object.Driver != commandDriver {
 			spec.Driver = &swarm.Driver{Name: object.Driver, Options: object.DriverOpts}
 		} else {
 			var err error
@@ -369,6 +369,8 @@ func (c converter) objectName(key string, o types.FileObjectConfig) string {
 // data returns the data of a secret or config.
 func (c converter) data(path string, o types.FileObjectConfig) ([]byte, error) {
 	switch {
+	case o.Driver == commandDriver:
+		return c.commandData(path, o)
 	case o.File != "":
 		if c.disk.none && c.refused {
 			return nil, nil // The checker already reports that files cannot be read here.

@@ -244,9 +244,28 @@ var Fields = []Field{
 	{"services.*.ports[].protocol", Honored, "tcp, udp, sctp"},
 	{"services.*.ports[].published", Honored, ""},
 	{"services.*.ports[].target", Honored, ""},
-	{"services.*.post_start", Refused, "not available for services"},
-	{"services.*.pre_start", Refused, "use a service with deploy.mode replicated-job, and depends_on"},
-	{"services.*.pre_stop", Refused, "not available for services"},
+	{"services.*.post_start", Honored, "[runs in each task](lifecycle.md) before it gets traffic"},
+	{"services.*.post_start[].command", Honored, ""},
+	{"services.*.post_start[].environment", Honored, ""},
+	{"services.*.post_start[].privileged", Honored, ""},
+	{"services.*.post_start[].user", Honored, ""},
+	{"services.*.post_start[].working_dir", Honored, ""},
+	{"services.*.pre_start", Honored, "[runs before each task](lifecycle.md); fields other than the following are refused"},
+	{"services.*.pre_start[].command", Honored, ""},
+	{"services.*.pre_start[].entrypoint", Honored, ""},
+	{"services.*.pre_start[].environment", Honored, ""},
+	{"services.*.pre_start[].image", Honored, ""},
+	{"services.*.pre_start[].per_replica", Honored, "the hook always runs for each task; " +
+		"without true, several replicas cause a warning"},
+	{"services.*.pre_start[].privileged", Honored, ""},
+	{"services.*.pre_start[].user", Honored, ""},
+	{"services.*.pre_start[].working_dir", Honored, ""},
+	{"services.*.pre_stop", Honored, "[runs in each task](lifecycle.md) before the stop signal"},
+	{"services.*.pre_stop[].command", Honored, ""},
+	{"services.*.pre_stop[].environment", Honored, ""},
+	{"services.*.pre_stop[].privileged", Honored, ""},
+	{"services.*.pre_stop[].user", Honored, ""},
+	{"services.*.pre_stop[].working_dir", Honored, ""},
 	{"services.*.privileged", Honored, "converted to the label shoal.privileged, if the swarm allows it; docker stack deploy ignores this field"},
 	{"services.*.profiles", Honored, "chosen with --profile or COMPOSE_PROFILES"},
 	{"services.*.provider", Refused, "not available for services"},
@@ -335,7 +354,8 @@ var Fields = []Field{
 	{"volumes.*.name", Honored, ""},
 
 	{"secrets", Honored, ""},
-	{"secrets.*.driver", Honored, "sent to the cluster, which rejects secret drivers that it does not have"},
+	{"secrets.*.driver", Honored, "`exec` [reads the secret from a command](secrets.md#from-a-vault); " +
+		"the cluster rejects other drivers"},
 	{"secrets.*.driver_opts", Honored, ""},
 	{"secrets.*.environment", Honored, ""},
 	{"secrets.*.external", Honored, ""},
@@ -377,6 +397,7 @@ func newTable(fields []Field) table {
 			}
 		}
 	}
+	t.refuseOtherHookFields()
 	return t
 }
 

@@ -118,6 +118,10 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 		}
 	}
 	for s := range v.Services.All() {
+		if !slices.Contains(features, api.FeatureSecretVariables) && api.UsesSecretVariables(&s.Spec) {
+			return errdefs.ErrFailedPrecondition.WithMessage(
+				fmt.Sprintf("service %s has %s variables, a feature which %s", s.Spec.Name, api.SecretScheme, remedy))
+		}
 		if l := api.UnknownLabel(s.Spec.Labels, features); l != nil {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s has a label %s, which %s", s.Spec.Name, l.Label, remedy))
 		}

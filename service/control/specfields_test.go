@@ -114,6 +114,7 @@ func TestEveryLabel(t *testing.T) {
 		api.AutoscaleScheduleLabel: "Mon-Fri 5-10", api.AutoscaleCooldownLabel: "10m", api.IdleLabel: "15m", api.WakeExceptLabel: "10.1.0.0/16",
 		api.CanaryOfLabel: "db", api.CanaryLabel: "10%", api.CanaryErrorsLabel: "1%", api.CanaryLatencyLabel: "500ms", api.CanaryForLabel: "30m",
 		api.BeforeLabel: "./manage.py migrate", api.BeforeEntrypointLabel: "env", api.BeforeTimeoutLabel: "10m",
+		api.PreStartLabel: "./prepare", api.PostStartLabel: "./warm", api.PreStopLabel: "./flush",
 		api.AllowFromLabel: "stack:monitoring", api.PreferLabel: "node.labels.zone", api.StayLabel: "true",
 		api.PrivilegedLabel: "true", api.DevicesLabel: "/dev/fuse", api.GPUsLabel: "all", api.RuntimeLabel: "runsc",
 		api.HostNamespacesLabel: "pid", api.NetworkModeLabel: "none", api.ProjectFilesLabel: `[{"Source":"./conf","Target":"/conf"}]`,

@@ -144,6 +144,9 @@ func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
 	for i, preview := range previews {
 		request := checks[i].request
 		name := request.Spec.Name
+		if keepsReferencesAsText(&request.Spec, preview) {
+			preview.Refused = olderLeaderKeepsText
+		}
 		if preview.Refused != "" {
 			p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", name, "service %s: %s", name, explainOlderLeader(preview.Refused, nil)))
 		}
@@ -169,6 +172,9 @@ func (c *Change) addPreview(check serviceCheck, preview api.Preview) {
 	c.Preview = &preview
 	if check.movesFrom != nil && c.Action == InPlace && moves(*check.movesFrom, check.request.Spec.Mode, preview) {
 		c.Action = Replace
+	}
+	if c.Action == Create || c.Action == Replace {
+		c.Notes = append(c.Notes, taskNotes(&check.request.Spec)...)
 	}
 	if preview.Starts != "" && c.Action == Replace {
 		c.Action = InPlace // The service's running tasks are not affected.

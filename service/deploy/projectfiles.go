@@ -117,9 +117,14 @@ func (p *Plan) describePaths(mounted []compose.MountedPath) {
 	}
 }
 
-// explainOlderLeader replaces the errors with which a leader of an earlier release refuses project files. Such a leader
-// knows neither the label, nor the size limit of the secrets. labels are those of the refused object.
+// explainOlderLeader replaces the errors with which a leader of an earlier release refuses hooks or project files.
+// It knows neither their labels, nor the size limit of the secrets. labels are those of the refused object.
 func explainOlderLeader(refusal string, labels map[string]string) string {
+	for _, stage := range api.LifecycleStages() {
+		if strings.Contains(refusal, fmt.Sprintf("label %q: no such setting", stage.Label())) {
+			return fmt.Sprintf("the leader runs an older version of shoal, which has no %s hooks: upgrade all nodes first", stage)
+		}
+	}
 	tooLarge := labels[api.ProjectPathLabel] != "" && strings.Contains(refusal, "data must be larger than 0 and less than")
 	if tooLarge || strings.Contains(refusal, fmt.Sprintf("label %q: no such setting", api.ProjectFilesLabel)) {
 		return "the leader runs an older version of shoal, which cannot mount the files of a Compose project: upgrade all nodes first"

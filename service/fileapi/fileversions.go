@@ -67,6 +67,10 @@ func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.Conf
 	if !newData(v, old, &spec) {
 		return endpoint.Replacement{ID: old.ID, Version: old.Number}, nil
 	}
+	// The dry run is for a deployment, which checks the services of its own stack with their new specs.
+	if err := checkVariables(c, old, spec.Data, MoveOthers); err != nil {
+		return endpoint.Replacement{}, err
+	}
 	all := slices.Collect(v.Files(kind).By(store.ByVersion, old.Spec.Name))
 	next := &api.File{Of: kind, Spec: spec}
 	users := slices.DeleteFunc(usersOf(v, all), func(name string) bool {
@@ -116,6 +120,9 @@ func replaceFile(
 	var moved []string
 	switch {
 	case newData(c.View(), old, &spec):
+		if err := checkVariables(c, old, spec.Data, movers); err != nil {
+			return endpoint.Replacement{}, err
+		}
 		m.to = serviceapi.NewFile(kind, spec)
 		err = putFile(ctx, c, m.to, spec.Data, func(tx *store.Tx) error {
 			var err error

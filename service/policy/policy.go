@@ -102,10 +102,13 @@ func CheckSpec(p *api.Policy, s Subject) (out []api.PolicyProblem) {
 	}
 	for _, r := range p.Spec.Require {
 		ok, err := meets(r.Expr, s)
+		text := cmp.Or(r.Message, "the service must meet this condition: "+r.Expr)
 		if ok {
+			if hook := failingHook(&p.Spec, r.Expr, s); hook != "" {
+				out = append(out, problem(p, s, RuleRequire, "%s: %s", hook, text))
+			}
 			continue
 		}
-		text := cmp.Or(r.Message, "the service must meet this condition: "+r.Expr)
 		if err != nil && r.Message == "" {
 			text += " (" + err.Error() + ")"
 		}

@@ -43,6 +43,7 @@ func (q *Request) filters() (all []filter, own int) {
 	add(len(q.Plugins) > 0, pluginNames(q.Plugins))
 	add(api.UnknownLabel(q.Labels, nil) != nil, labels(q.Labels))
 	add(q.CreatesBindSources, bindSources{})
+	add(q.SecretVariables, secretVariables{})
 	add(q.Networks, networks{})
 	add(q.Encrypted, encryption{})
 	add(len(q.On) > 0, freeRanges{q.On, q.Pools})

@@ -25,6 +25,8 @@ type Request struct {
 	Encrypted   bool    // one of the task's networks is encrypted
 	// CreatesBindSources is true if the node must create the missing sources of bind mounts.
 	CreatesBindSources bool
+	// SecretVariables is true if the node must give environment variables the values of secrets.
+	SecretVariables bool
 	// On lists the task's cluster networks, and Pools lists the address pools of the networks that can grow.
 	On     []*api.Network
 	Pools  []netip.Prefix
@@ -50,6 +52,7 @@ type Port struct {
 func NewRequest(r *api.Revision) (Request, error) {
 	q := Request{ServiceID: r.ServiceID, Labels: r.Spec.Labels, HostPorts: hostPorts(r)}
 	q.CreatesBindSources = createsBindSources(&r.Spec)
+	q.SecretVariables = api.UsesSecretVariables(&r.Spec)
 	if r.OneOff != "" {
 		q.ServiceID = "" // A one-off task does not count as a replica; see SetTask.
 	}

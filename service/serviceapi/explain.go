@@ -115,6 +115,8 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []st
 		notListeningWarnings(v, s, nil),
 		volumeapi.Notes(v, s),
 		followNotes(s),
+		secretVariableNotes(&s.Spec),
+		api.DescribeHooks(s.Spec.Labels),
 		beforeNotes(v, s),
 	)
 	if s.Schedule != nil && !s.Settings().Stopped {

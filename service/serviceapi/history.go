@@ -87,6 +87,7 @@ func specOf(r *api.Revision, present *swarm.ServiceSpec) swarm.ServiceSpec {
 	s := specs.Copy(*present)
 	s.TaskTemplate, s.EndpointSpec = r.Spec.TaskTemplate, r.Spec.EndpointSpec
 	s.Labels = withHostIPs(api.SetRevisionName(s.Labels, revisionName(r)), r)
+	s.Labels = api.WithHooksOf(s.Labels, r.Spec.Labels)
 	limitHostAccess(s.Labels, r)
 	return service.WithoutCronjobCapabilities(s)
 }

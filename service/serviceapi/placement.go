@@ -37,6 +37,7 @@ func Warnings(ctx context.Context, c *control.Control, ref string) []string {
 		admission.Warnings(v, s.Problems),
 		volumeapi.Warnings(v, s),
 		emptyVolumeWarnings(&s.Spec),
+		secretVariableWarnings(&s.Spec),
 	)
 	// skip this check for a new service in a stack, because the stack's other services may not be created yet
 	if s.Previous != nil || s.Spec.Labels[api.StackLabel] == "" {

@@ -51,6 +51,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		made := r.made[i]
 		out[i].Warnings, out[i].Volumes = notes[i], volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 		out[i].Warnings = append(out[i].Warnings, beforeWarnings(made.old, made.next)...)
+		out[i].ResolvesSecrets = made.next != nil && api.UsesSecretVariables(&made.next.Spec)
 		if made.old != nil && made.next != nil {
 			out[i].Warnings = append(out[i].Warnings, volumeapi.LostProtection(made.old.ID, &made.old.Spec, &made.next.Spec)...)
 		}
@@ -210,6 +211,7 @@ func deploymentNotes(ctx context.Context, c *control.Control, r dryRunResult) []
 		}
 		notes[i] = slices.Concat(admission.Warnings(r.after, s.Problems), routes.Warnings(s), absentClients(r.after, s), volumeapi.Warnings(r.after, s))
 		notes[i] = slices.Concat(notes[i], routeapi.UnreadLabelWarnings(r.after, s), emptyVolumeWarnings(&s.Spec))
+		notes[i] = append(notes[i], secretVariableWarnings(&s.Spec)...)
 		if owner != nil && asksForRoutes(s.Spec.Labels) { // mention the user's own reverse proxy in only one warning
 			notes[i] = append(notes[i], api.OwnRouter(owner.Spec.Name, owner.WebPorts()[0]))
 			owner = nil

@@ -46,6 +46,10 @@ func promotion(c *control.Control, v *store.View, stable *api.Service, ch *chang
 // changed the same fields, it returns an error that names the conflicting fields.
 func promoted(v *store.View, stable, canary *api.Service) (swarm.ServiceSpec, error) {
 	next := api.Promoted(stable.Spec, canary.Spec)
+	var err error
+	if next.Labels, err = withCanaryHooks(v, next.Labels, stable, canary); err != nil {
+		return next, err
+	}
 	if canary.CanaryBase == nil {
 		r, ok := v.Revisions.Get(stable.Revision)
 		if ok && r.CreatedAt.After(canary.CreatedAt) && !specs.Same(next, stable.Spec) {

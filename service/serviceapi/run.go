@@ -92,6 +92,9 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 		if err := c.MayReach(&tx.View, &api.Service{Meta: s.Meta, Spec: r.Spec}); err != nil {
 			return err
 		}
+		if err := CheckSecretValues(&tx.View, &r.Spec, nil); err != nil {
+			return err
+		}
 		if err := service.RunWithinQuota(tx, now, r); err != nil {
 			return err
 		}

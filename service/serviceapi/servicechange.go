@@ -279,6 +279,9 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := resolveFiles(tx, &s.Spec); err != nil {
 		return err
 	}
+	if err := checkSecretVariables(c, &tx.View, s); err != nil {
+		return err
+	}
 	c.SetRequester(&tx.View, s, old) // must come after resolveNetworks, because it compares specs that refer to networks by ID
 	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)

@@ -38,6 +38,7 @@ var hostname = regexp.MustCompile(`^[A-Za-z0-9](?:[-._]*[A-Za-z0-9]+)*\.?$`)
 // and are never silently ignored.
 func validateSpec(s *swarm.ServiceSpec) error {
 	for _, check := range []func(*swarm.ServiceSpec) error{
+		validateHooks,
 		validateName, validateAutoscale, validateSettings, routeapi.Validate, validateMode, validateExclusive, validateBefore, validateFollow, validateSize,
 		func(s *swarm.ServiceSpec) error { return validateTask(&s.TaskTemplate) },
 		validateHostname,
@@ -421,6 +422,12 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 		return err
 	}
 	if err := validateIPv6HostIPs(v, spec); err != nil {
+		return err
+	}
+	if err := validateHooks(spec); err != nil {
+		return err
+	}
+	if err := allowSecretVariables(v, spec, old); err != nil {
 		return err
 	}
 	if err := refuseExclusiveCanary(v, spec); err != nil {

@@ -47,6 +47,7 @@ func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container
 	e.resolvers.sweep(withResolver, has)
 	e.collectProjectFiles(found)
 	e.sweepLogProbes(ctx, found)
+	e.listPreStart(ctx, found, cs)
 	return cs, nil
 }
 
@@ -74,6 +75,8 @@ func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, err
 		e.probes.sockets.addFindings(out)
 	case errdefs.IsNotFound(err):
 		e.probes.end(id)
+		// A hook must not outlive its task. After an error, the next list of containers removes it.
+		_ = e.do(ctx, func(c *client.Client) error { return e.removePreStart(ctx, c, id) })
 		e.copies.forget(id)
 	}
 	return out, err
@@ -101,6 +104,9 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 		return nil, nil, nil, &engineError{text: "container " + id + " is being removed", kind: errdefs.ErrNotFound}
 	}
 	out := observed(&in)
+	if err := e.observePreStart(ctx, c, out); err != nil {
+		return nil, nil, nil, err
+	}
 	if out.Health == task.Unhealthy && e.copies.get(id).blockedLastCheck(in.State.Health.Log) {
 		out.Health = task.Starting // The container's health is unknown until the next health check.
 	}
@@ -194,10 +200,14 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if err == nil && startsLater(a.Task) {
 		err = preflight(ctx, c, id, a.Revision.Spec.TaskTemplate.ContainerSpec.Mounts)
 	}
+	if err == nil {
+		err = e.createPreStart(ctx, c, s, a, cc, id)
+	}
 	if err != nil {
 		// Remove the container here, because the caller gets only an error and never learns the container's ID.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
+		_ = e.removePreStart(ctx, c, id)
 		_ = c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true})
 		return "", "", err
 	}
@@ -304,6 +314,9 @@ func (e *Executor) Start(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+	if err := e.startNextHook(ctx, id); err != nil {
+		return err
+	}
 	err = e.do(ctx, func(c *client.Client) error {
 		return c.ContainerStart(ctx, id, container.StartOptions{})
 	})
@@ -321,6 +334,9 @@ func (e *Executor) Start(ctx context.Context, id string) error {
 func (e *Executor) Stop(ctx context.Context, id string) error {
 	defer e.copies.interrupt(id)()
 	return e.do(ctx, func(c *client.Client) error {
+		if err := e.stopPreStart(ctx, c, id); err != nil {
+			return err
+		}
 		return c.ContainerStop(ctx, id, container.StopOptions{})
 	})
 }
@@ -331,6 +347,9 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 	return e.do(ctx, func(c *client.Client) error {
 		in, err := c.ContainerInspect(ctx, id)
 		if err != nil {
+			return err
+		}
+		if err := e.removePreStart(ctx, c, id); err != nil {
 			return err
 		}
 		if err := c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true}); err != nil {

@@ -98,6 +98,7 @@ type Executor struct {
 	received  *received
 	debug     debugSessions
 	copies    copyLocks
+	preStarts preStarts
 	// failures records the images that could not be pulled.
 	failures *failures
 	disk     *diskUsage

@@ -24,7 +24,7 @@ func (m mounting) Pull(ctx context.Context, a *api.Assignment, note func(string)
 	return m.engine.pullMounted(ctx, a)
 }
 
-// pullMounted pulls the images that a task mounts and that the engine does not have. It never replaces an
+// pullMounted pulls the images of a task's mounts and hooks that the engine does not have. It never replaces an
 // existing image, because a user may have built that image locally while a registry has a different image
 // with the same name.
 func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
@@ -32,7 +32,7 @@ func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
 	if cs == nil {
 		return nil
 	}
-	for _, ref := range api.MountedImages(cs) {
+	for _, ref := range api.ExtraImages(&a.Revision.Spec) {
 		if api.ImageHost(ref) == "" {
 			continue // The image cannot come from a registry, so let the engine report any problem.
 		}

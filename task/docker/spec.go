@@ -152,6 +152,10 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 	if err != nil {
 		return nil, refuse("%v", err)
 	}
+	if err := setSecretVariables(c.config, spec.TaskTemplate.ContainerSpec.Env, s, a); err != nil {
+		return nil, err
+	}
+	markPreStart(labels, settings.PreStart)
 	privileges(c.host, settings)
 	limitSwap(&c.host.Resources, settings)
 	options := map[string]map[string]string{}

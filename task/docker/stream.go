@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -70,7 +71,7 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 			case events.ActionDestroy:
 				e.signals.forget(m.Actor.ID)
 			}
-			if id := m.Actor.Attributes[labelTaskID]; id != "" {
+			if id := cmp.Or(m.Actor.Attributes[labelTaskID], hookOwner(m.Actor.Attributes)); id != "" {
 				hint(id)
 			}
 		case err, ok := <-errs:

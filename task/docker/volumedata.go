@@ -119,7 +119,10 @@ func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.V
 			return nil, translateError(err)
 		}
 		writes := !in.State.Paused && slices.ContainsFunc(in.Mounts, func(m container.MountPoint) bool { return m.Name == name && m.RW })
-		users = append(users, task.VolumeUser{ID: s.ID, Name: strings.TrimPrefix(in.Name, "/"), TaskID: s.Labels[labelTaskID], PID: in.State.Pid, Writes: writes})
+		taskID := cmp.Or(s.Labels[labelTaskID], hookOwner(s.Labels))
+		users = append(users, task.VolumeUser{
+			ID: s.ID, Name: strings.TrimPrefix(in.Name, "/"), TaskID: taskID, PID: in.State.Pid, Writes: writes,
+		})
 	}
 	return users, nil
 }

@@ -93,6 +93,9 @@ services:
         protocol: udp
         mode: host
         host_ip: 127.0.0.1
+    post_start: [{command: x, environment: [A=b], privileged: true, user: x, working_dir: /x}]
+    pre_start: [{command: x, environment: [A=b], privileged: true, user: x, working_dir: /x, entrypoint: x, image: hook, per_replica: true}]
+    pre_stop: [{command: x, environment: [A=b], privileged: true, user: x, working_dir: /x}]
     privileged: true
     read_only: true
     runtime: runsc

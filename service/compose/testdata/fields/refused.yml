@@ -38,9 +38,7 @@ services:
     ports:
       - target: 80
         host_ip: 127.0.0.1
-    post_start: [{command: x}]
-    pre_start: [{command: x}]
-    pre_stop: [{command: x}]
+    pre_start: [{command: x, hostname: x}]
     provider: {type: x}
     runtime: runsc
     storage_opt: {size: 1G}
