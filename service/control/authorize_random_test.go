@@ -100,6 +100,7 @@ func (r *requests) prepare() {
 	r.push()
 	r.admin, r.caller = r.WithToken(api.TokenRequest{Role: access.Admin}), r.LimitedTo("shop").Caller()
 	r.Policy("shop", api.PolicySpec{Stacks: []string{"shop"}, Require: []api.Requirement{{Expr: `not (image endsWith "forbidden")`}}})
+	r.createForeignSecret()
 	r.CreateNetwork(controltest.Overlay("public", func(n *network.CreateRequest) { n.Attachable = true }))
 	controltest.MustCreate(r.T, r.admin, controltest.Spec("shop_agent", controltest.InStack("shop", api.PrivilegedLabel, "true"), controltest.Image("acme/agent")))
 	controltest.MustCreate(r.T, r.admin, controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("acme/web")))
@@ -255,6 +256,7 @@ func (r *requests) vary(s *swarm.ServiceSpec) {
 		}
 	}
 	box := s.TaskTemplate.ContainerSpec
+	r.varyLifecycle(s)
 	for range 1 + r.rand.IntN(2) {
 		switch r.rand.IntN(14) {
 		case 0:
@@ -306,6 +308,9 @@ func (r *requests) beyond() (why string) {
 // beyondIn is like beyond, for one service. It checks the service's revision, because tasks run the revision.
 func beyondIn(v *store.View, s *api.Service) string {
 	rev, _ := v.Revisions.Get(s.Revision)
+	if why := beyondInLifecycle(&rev.Spec); why != "" {
+		return why
+	}
 	if !isTheirs(rev) {
 		return ""
 	}

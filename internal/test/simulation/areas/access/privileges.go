@@ -24,7 +24,7 @@ type feature struct {
 func featureNames() []string {
 	return []string{
 		"bind", "capability", "privileged", "secret",
-		"config", "network", "volume", "volume-options", "host", "device", "pid", "runtime", "syslog",
+		"config", "network", "volume", "volume-options", "host", "device", "pid", "runtime", "syslog", "hook",
 	}
 }
 
@@ -45,6 +45,7 @@ func featureOf(r *play.Run, step story.Args) (feature, bool) {
 		"host":           {"host-network", "network", "host"},
 		"device":         {"device", "label", "shoal.devices=/dev/null"},
 		"pid":            {"privileged", "label", "shoal.host-namespaces=pid"},
+		"hook":           {"privileged", "label", `shoal.post-start=[{"command":["echo"],"privileged":true}]`},
 		"runtime":        {"runtime:runsc", "label", "shoal.runtime=runsc"},
 		"syslog":         {"log-driver:syslog", "log-opt", "syslog-address=unix://" + dir + "/log.sock"},
 	}[step.Get("with")]
@@ -127,6 +128,7 @@ func privilegesOf(v *store.View, spec *swarm.ServiceSpec) (privileges []string) 
 		use("network", name)
 	}
 	add(spec.Labels["shoal.privileged"] == "true" || spec.Labels["shoal.host-namespaces"] != "", "privileged")
+	add(strings.Contains(spec.Labels["shoal.post-start"], `"privileged":true`), "privileged")
 	add(spec.Labels["shoal.devices"] != "", "device")
 	add(spec.Labels["shoal.runtime"] != "", "runtime:"+spec.Labels["shoal.runtime"])
 	add(task.LogDriver != nil && strings.HasPrefix(task.LogDriver.Options["syslog-address"], "unix:"), "log-driver:syslog")

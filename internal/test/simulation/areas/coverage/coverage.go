@@ -35,7 +35,11 @@ type action struct {
 func New() play.Area {
 	a := &area{}
 	var actions []play.Action
-	for _, one := range slices.Concat(monitoringActions(), taskActions(), imageActions(), objectActions(), ruleActions(), settingActions(), scenarios()) {
+	all := slices.Concat(
+		monitoringActions(), taskActions(), imageActions(), objectActions(), ruleActions(), settingActions(), scenarios(),
+		lifecycleActions(),
+	)
+	for _, one := range all {
 		actions = append(actions, a.bind(one))
 	}
 	return play.Area{Name: "coverage", Actions: actions, Watch: watch}
