@@ -98,6 +98,9 @@ func SlotOf(t *api.Task) string {
 func HasSpec(c engine.Container, spec *swarm.ServiceSpec) bool {
 	wanted := spec.TaskTemplate.ContainerSpec
 	lacks := func(variable string) bool {
+		if listed, _ := api.FindSecretVariables(wanted, []string{variable}); len(listed) > 0 {
+			return slices.Contains(c.Env, variable) // The node must have replaced the reference.
+		}
 		return !strings.Contains(variable, "{{") && !slices.Contains(c.Env, variable)
 	}
 	name, _, _ := strings.Cut(wanted.Image, "@")
