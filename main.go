@@ -39,6 +39,7 @@ func main() {
 		Router:      daemon.ServeRouter,
 		Sockets:     daemon.HoldSockets,
 		Watchdog:    daemon.WatchLeases,
+		Upgrade:     daemon.InstallUpgrade,
 		FetchCommit: daemon.FetchCommit,
 		EnterCommit: daemon.EnterCommit,
 		Examine:     daemon.Examine,

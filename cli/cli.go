@@ -36,6 +36,8 @@ type App struct {
 	Sockets func(ctx context.Context, dir string) error
 	// Watchdog stops exclusive tasks whose lease has expired. It runs until no leases are left.
 	Watchdog func(dir string) error
+	// Upgrade installs the release that a daemon has prepared in its data directory.
+	Upgrade func(ctx context.Context, dataDir string) error
 	// FetchCommit fetches a commit from a git repository. EnterCommit confines the process to the files of a
 	// commit, and returns the API address to use from inside that sandbox.
 	FetchCommit func(ctx context.Context, f api.GitFetch) (api.GitCommit, error)

@@ -26,13 +26,15 @@ type DaemonConfig struct {
 	// AddressCommand is a program to run when this node takes over one of the swarm's floating IPs. It may be empty.
 	AddressCommand string
 	DataPlane      string // auto, nft or proxy
+	Maintenance    string // what the managers may do to this host: all, upgrade, reboot or none
 	LogLevel       string
 	Build          build.Info
 }
 
 var (
-	dataPlanes = []string{"auto", "nft", "proxy"}
-	logLevels  = []string{"debug", "info", "warn", "error"}
+	dataPlanes       = []string{"auto", "nft", "proxy"}
+	maintenanceModes = []string{"all", "upgrade", "reboot", "none"}
+	logLevels        = []string{"debug", "info", "warn", "error"}
 )
 
 func (s *invocation) daemonCommand() command.Spec {
@@ -49,6 +51,8 @@ func (s *invocation) daemonCommand() command.Spec {
 			WithDefault(`"unix:///var/run/docker.sock"`),
 		flags.Var("data-plane", "", "string", `Data plane that forwards traffic for published ports ("auto", "nft", "proxy") (env SHOAL_DATA_PLANE)`, flags.OneOf(dataPlanes)).
 			WithDefault(`"auto"`),
+		flags.Var("maintenance", "", "string", `What the managers may do to this host ("all", "upgrade", "reboot", "none") `+
+			"(env SHOAL_MAINTENANCE)", flags.OneOf(maintenanceModes)).WithDefault(`"all"`),
 		flags.Var("log-level", "", "string", `Logging level ("debug", "info", "warn", "error") (env SHOAL_LOG_LEVEL)`, flags.OneOf(logLevels)).WithDefault(`"info"`),
 	}
 	return command.Spec{
@@ -105,6 +109,11 @@ func daemonConfig(f flags.Set) (DaemonConfig, error) {
 	}
 	if _, err := flags.OneOf(dataPlanes)(c.DataPlane); err != nil {
 		return c, fmt.Errorf("SHOAL_DATA_PLANE %q: %w", c.DataPlane, err)
+	}
+	mode := value("maintenance", "SHOAL_MAINTENANCE", "all")
+	var err error
+	if c.Maintenance, err = flags.OneOf(maintenanceModes)(mode); err != nil {
+		return c, fmt.Errorf("SHOAL_MAINTENANCE %q: %w", mode, err)
 	}
 	if _, err := flags.OneOf(logLevels)(c.LogLevel); err != nil {
 		return c, fmt.Errorf("SHOAL_LOG_LEVEL %q: %w", c.LogLevel, err)

@@ -51,6 +51,15 @@ func (s *invocation) systemCommands() []command.Spec {
 			return s.app.Sockets(ctx, in.Args[0])
 		},
 	}, {
+		Name: "install-upgrade", Hidden: true,
+		Args: "DIR", Usage: "Install the upgrade that the daemon whose data directory is DIR has prepared", Arity: command.One,
+		Flags: flags.Set{}, Run: func(ctx context.Context, _ *command.CLI, in command.Input) error {
+			if s.app.Upgrade == nil {
+				return errors.New("this build of shoal cannot install an upgrade")
+			}
+			return s.app.Upgrade(ctx, in.Args[0])
+		},
+	}, {
 		Name: "watchdog", Hidden: true,
 		Args: "DIR", Usage: "Stop exclusive tasks when their lease in DIR expires, even while the daemon is not running", Arity: command.One,
 		Flags: flags.Set{}, Run: func(_ context.Context, _ *command.CLI, in command.Input) error {

@@ -97,6 +97,7 @@ renew)
 		exit 0
 	fi
 	systemctl daemon-reload
+	[ -z "${SHOAL_NO_RESTART:-}" ] || exit 0 # "shoal swarm upgrade" has already started the new daemon
 	if systemctl is-enabled --quiet shoal.service || systemctl is-active --quiet shoal.service; then
 		systemctl restart shoal.service
 	else

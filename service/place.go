@@ -160,12 +160,16 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	if pl.err != nil {
 		return s, pl.err
 	}
+	heldOn := pl.term.leases.view.Cluster().HeldOn(t.Task)
 	switch {
 	case t.Home != "":
 		s.nodeID = t.Home
 		s.generic, err = pl.pass.PlaceOn(t.Task)
 	case pin.wait || len(pin.volumes) > 0:
 		s.nodeID, s.generic, err = pl.placeWithData(t, pin)
+	case heldOn != "":
+		s.nodeID = heldOn
+		s.generic, err = pl.placeHeld(t, heldOn)
 	default:
 		s.nodeID, s.generic, err = pl.pass.Place(t.Task)
 	}

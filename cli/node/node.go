@@ -13,6 +13,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cli/maintenance"
 	"shoal/cli/service"
 	"shoal/cli/spec"
 	"shoal/cluster/api"
@@ -52,6 +53,7 @@ func Commands() []command.Spec {
 			Name: "ls", Aliases: []string{"list"}, Usage: "List nodes in the swarm", Flags: list, Arity: command.None, Run: command.Connected(runList),
 			Examples: listExamples,
 		},
+		maintenance.RebootCommand(),
 		{
 			Name:     "promote",
 			Args:     "NODE [NODE...]",

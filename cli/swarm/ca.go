@@ -40,6 +40,8 @@ func caFlags() flags.Set {
 
 func updateFlags() flags.Set {
 	return append(slices.Concat(oidcFlags(), addressFlags(), logDriverFlags(), logLimitFlags(), wireGuardFlags()),
+		flags.Text("maintenance-window", "", `When nodes that have /run/reboot-required reboot unattended, `+
+			`such as "Sat,Sun 02:00-05:00 Europe/Berlin"; "" for never`),
 		flags.Text("acme-email", "", "Contact email address for the certificate authority (CA) that issues certificates for automatic HTTPS"),
 		flags.Var("acme-root", "", "pem-file", "Path to the root certificate that verifies the server of a private ACME "+
 			"certificate authority (CA)", command.ReadPEM),
@@ -109,6 +111,9 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 		}
 	}
 	setLogLimits(in.Set, &cluster.Spec)
+	if in.Changed("maintenance-window") {
+		setLabel(&cluster.Spec, api.MaintenanceWindowLabel, in.Text("maintenance-window"))
+	}
 	if err := setIssuers(in.Set, &cluster.Spec); err != nil {
 		return err
 	}

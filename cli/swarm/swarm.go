@@ -16,6 +16,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cli/maintenance"
 	"shoal/cluster/api"
 )
 
@@ -39,6 +40,8 @@ func Commands() []command.Spec {
 			Examples: leaveExamples,
 		},
 		reconnectCommand(),
+		maintenance.StatusCommand(),
+		maintenance.UpgradeCommand(),
 		{
 			Name: "update", Usage: "Update the swarm", Flags: updateFlags(), Arity: command.None, Flagged: true, Run: command.Connected(runUpdate),
 			Examples: updateExamples,

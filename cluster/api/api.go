@@ -121,6 +121,8 @@ type Cluster struct {
 	ExtraTokens []JoinToken `json:",omitempty"`
 	// BackupAt is the time of the last cluster backup that a client verified as complete.
 	BackupAt time.Time `json:",omitzero"`
+	// Maintenance is the latest upgrade or reboot of nodes.
+	Maintenance *Maintenance `json:",omitempty"`
 	// Since is the object version of the last change that a user made to the cluster object, if the managers
 	// have changed the object internally after that. Otherwise Since is 0. An update that is based on any
 	// version between Since and the current version is accepted, because the update cannot overwrite a user's
@@ -249,6 +251,9 @@ type Node struct {
 	WireGuardSince time.Time `json:",omitzero"`
 	// Conflicts is set if the node has reported an IP address or a key that another node was already using.
 	Conflicts Conflicts `json:",omitzero"`
+	// Rebooting is set while a maintenance run has paused or drained the node. The node is expected back, so it keeps
+	// its volumes and volume replicas.
+	Rebooting bool `json:",omitempty"`
 	// Outages records the node's recent network outages, and whether the node is flapping.
 	Outages Outages `json:",omitzero"`
 	// Machine identifies the host that most recently had a session with this node's identity. Nodes that run

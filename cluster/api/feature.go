@@ -38,6 +38,7 @@ func Features() []Feature {
 		FeatureSecretVariables,
 		FeatureLifecycleHooks,
 		FeatureDownAfter,
+		FeatureMaintenance,
 		FeatureDefaultLogDriver,
 		FeatureLogStore,
 		FeatureValueSyntax,

@@ -170,6 +170,32 @@ func (c *Client) NodeLogs(ctx context.Context, id string, body io.Reader) (*http
 	return Open(ctx, c, endpoint.NodeLogs, id, endpoint.None{}, body)
 }
 
+// Maintenance returns the progress of the latest upgrade or reboot, and the maintenance window.
+func (c *Client) Maintenance(ctx context.Context) (api.MaintenanceStatus, error) {
+	return Call(ctx, c, endpoint.Maintenance, "", endpoint.None{}, endpoint.None{})
+}
+
+// CancelMaintenance stops the running upgrade or reboot, or dismisses its failure.
+func (c *Client) CancelMaintenance(ctx context.Context) error {
+	_, err := Call(ctx, c, endpoint.CancelMaintenance, "", endpoint.None{}, endpoint.None{})
+	return err
+}
+
+// RebootNodes starts to reboot nodes, one at a time.
+func (c *Client) RebootNodes(ctx context.Context, request api.RebootRequest) (api.MaintenancePlan, error) {
+	return Call(ctx, c, endpoint.RebootNodes, "", endpoint.None{}, request)
+}
+
+// StageUpgrade sends an archive or a package of shoal to nodes, which check it and keep it for an upgrade.
+func (c *Client) StageUpgrade(ctx context.Context, params endpoint.StageParams, body io.Reader) (endpoint.None, error) {
+	return decode[endpoint.None](Open(ctx, c, endpoint.StageUpgrade, "", params, body))
+}
+
+// UpgradeNodes starts to install a staged release of shoal on all nodes.
+func (c *Client) UpgradeNodes(ctx context.Context, request api.UpgradeRequest) (api.MaintenancePlan, error) {
+	return Call(ctx, c, endpoint.UpgradeNodes, "", endpoint.None{}, request)
+}
+
 // Metrics returns the metrics of this node in the Prometheus text format.
 func (c *Client) Metrics(ctx context.Context) (*http.Response, error) {
 	return Open(ctx, c, endpoint.Metrics, "", endpoint.None{}, nil)

@@ -19,6 +19,7 @@ type Config struct {
 	// AddressCommand is an optional program to run when this node takes over a floating IP.
 	AddressCommand string
 	DataPlane      string     // auto, nft or proxy
+	Maintenance    string     // what the managers may do to this host: all, upgrade, reboot or none
 	LogLevel       string     // debug, info, warn or error
 	Build          build.Info // returned by GET /version
 }

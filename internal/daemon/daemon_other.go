@@ -50,3 +50,8 @@ func FetchCommit(context.Context, api.GitFetch) (api.GitCommit, error) {
 
 // EnterCommit returns an error, because deploying a git commit requires Linux.
 func EnterCommit(string) (string, error) { return "", errors.New("this command runs on Linux only") }
+
+// InstallUpgrade returns an error, because a node requires Linux.
+func InstallUpgrade(context.Context, string) error {
+	return errors.New("this command runs on Linux only")
+}

@@ -31,6 +31,7 @@ import (
 	"shoal/service/git"
 	"shoal/service/gitapi"
 	"shoal/service/imagecopies"
+	"shoal/service/maintenance"
 	"shoal/service/policy/facts"
 	"shoal/service/routeapi"
 	"shoal/service/volumes"
@@ -151,6 +152,7 @@ func (m *manager) newControl(members control.Members, registries control.ImageFa
 		PortProber:    m.nodes,
 		Volumes:       m.nodes,
 		Builders:      m.nodes,
+		Hosts:         m.nodes,
 		Members:       members,
 		Autoscaling:   m.scaler.Autoscaling,
 		Certificates:  m.parts.Certificates,
@@ -248,6 +250,9 @@ func (m *manager) clusterOnDisk() (*api.Cluster, error) {
 // afterRecovery changes the state after a restore or a forced new cluster, before the leader acts on it.
 func afterRecovery(ctx context.Context, state *store.Store) error {
 	if err := volumes.AfterRecovery(ctx, state, time.Now()); err != nil {
+		return err
+	}
+	if err := maintenance.AfterRecovery(ctx, state, time.Now()); err != nil {
 		return err
 	}
 	return service.AfterRecovery(ctx, state)

@@ -177,6 +177,8 @@ func (a *assembly) addRemote() {
 		Paths:        a.local.underlay.Status,
 		Probe:        newLinkProbe(a.cfg, a.log),
 		Images:       a.fetcher,
+		Host:         a.platform.NewHost(a.cfg),
+		Store:        a.peers.store,
 		Log:          a.log,
 	}
 	a.source = newImageSource(a.engine, a.cfg.DataDir, a.peers, a.log)

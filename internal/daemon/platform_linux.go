@@ -25,6 +25,7 @@ import (
 	"shoal/network/plugin"
 	"shoal/task/docker"
 	"shoal/task/lease"
+	"shoal/task/remote"
 )
 
 // Platform is what a daemon needs from its host, apart from Docker Engine and its data directory. Run uses the
@@ -53,6 +54,8 @@ type Platform struct {
 	NewRouter   func(router.Config) ReverseProxy
 	NewLeases   func(dir string) Leases
 	RunSelf     SelfRunner
+	// NewHost returns the component that upgrades the daemon and reboots the host.
+	NewHost func(Config) remote.Host
 
 	// Features, if it is not nil, replaces the features that the daemon reports, to imitate an older release.
 	Features []api.Feature
@@ -121,6 +124,7 @@ func hostPlatform(log *zap.Logger) Platform {
 			return lease.Host{Dir: dir, Command: []string{os.Args[0], "system", "watchdog"}}
 		},
 		RunSelf: runSelf,
+		NewHost: newHostAgent,
 	}
 }
 

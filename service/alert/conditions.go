@@ -37,6 +37,7 @@ const (
 	kindBackup      = "backup"
 	kindCopy        = "copy"
 	kindFailover    = "failover"
+	kindMaintenance = "maintenance"
 )
 
 const (
@@ -98,6 +99,11 @@ func conditions(f facts) (all []condition) {
 	}
 	for n := range f.view.Nodes.All() {
 		all = append(all, f.nodeConditions(n)...)
+	}
+	if c := f.view.Cluster(); c != nil && c.Maintenance.NeedsAttention() {
+		kind := string(c.Maintenance.Kind)
+		failure := alert(kindMaintenance, kind, "the "+kind+" of nodes has failed", c.Maintenance.Message, "swarm maintenance")
+		all = append(all, condition{Alert: failure})
 	}
 	for _, c := range f.certificates {
 		// A new leader does not know of a certificate problem until it has tried a renewal itself. The alert

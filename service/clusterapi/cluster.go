@@ -113,6 +113,9 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 		if err := checkDownAfter(&tx.View, &cl.Spec, &spec); err != nil {
 			return err
 		}
+		if err := checkMaintenanceWindow(c, &tx.View, &cl.Spec, &spec); err != nil {
+			return err
+		}
 		if err := checkLogDriver(&tx.View, cl.Spec.TaskDefaults.LogDriver, spec.TaskDefaults.LogDriver); err != nil {
 			return err
 		}

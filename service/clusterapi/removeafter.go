@@ -41,6 +41,9 @@ func WhyKept(v *store.View, n *api.Node) string {
 	if n.Spec.Role == swarm.NodeRoleManager || n.Role == swarm.NodeRoleManager {
 		return "the node is a manager"
 	}
+	if n.Rebooting {
+		return "the node is being rebooted"
+	}
 	for u := range v.Volumes.All() {
 		if u.Home == n.ID {
 			return "the node is the home node (primary) of volume " + u.Name

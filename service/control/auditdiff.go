@@ -42,7 +42,7 @@ var shownLabels = sync.OnceValue(func() []string {
 })
 
 // shownClusterLabels lists the cluster labels whose values are safe to show in the audit log.
-var shownClusterLabels = []string{allowPrivileged, TraefikLabels, api.VolumeHomesLabel}
+var shownClusterLabels = []string{allowPrivileged, TraefikLabels, api.VolumeHomesLabel, api.MaintenanceWindowLabel}
 
 func serviceFacts(s *swarm.ServiceSpec) []fact {
 	image := ""

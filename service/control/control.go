@@ -69,6 +69,7 @@ type Config struct {
 	Disks   DiskReader  // if nil, no disk usage is available
 	Paths   PathReader  // if nil, no WireGuard paths are available
 	Links   LinkProber  // if nil, new floating IPs are not probed for conflicts
+	Hosts   Hosts       // needed only for upgrades and reboots
 	Members Members     // if nil, the state of the managers is unknown
 	// Autoscaling returns the autoscaler's view of a service; see service.Autoscaler. It is nil if there is
 	// no autoscaler.
@@ -111,6 +112,7 @@ type core struct {
 	Disks   DiskReader
 	Paths   PathReader
 	Links   LinkProber
+	Hosts   Hosts
 	Members Members
 	Scaling func(serviceID string) (api.Autoscaling, bool)
 	Log     *zap.Logger
@@ -160,7 +162,7 @@ func New(c Config) *Control {
 			c.Volumes,
 			noVolumeNodes{},
 		), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
-		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber,
+		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts,
 	}}
 }
 

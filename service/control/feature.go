@@ -83,6 +83,11 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 		if !slices.Contains(features, api.FeatureDefaultLogDriver) && c.Spec.TaskDefaults.LogDriver != nil {
 			return errdefs.ErrFailedPrecondition.WithMessage("the swarm has the setting --log-driver, which " + remedy)
 		}
+		usesMaintenance := c.Maintenance.IsRunning() || c.Spec.Labels[api.MaintenanceWindowLabel] != ""
+		if usesMaintenance && !slices.Contains(features, api.FeatureMaintenance) {
+			return errdefs.ErrFailedPrecondition.WithMessage(
+				"the swarm has a maintenance window, or an upgrade or reboot in progress, which " + remedy)
+		}
 		if !slices.Contains(features, api.FeatureRoutedAddresses) && slices.ContainsFunc(c.FloatingAddresses(), api.FloatingAddress.NeedsRoutedAddresses) {
 			return errdefs.ErrFailedPrecondition.WithMessage("the swarm has a floating IP that is a single address or has site=any, a feature which " + remedy)
 		}

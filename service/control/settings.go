@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/audit"
 	"shoal/cluster/lib/parse"
 	"shoal/cluster/store"
+	"shoal/service/cron"
 )
 
 // These cluster labels store cluster settings.
@@ -47,7 +48,7 @@ func ClusterSettingLabels() []string {
 		api.AddressesLabel,
 		api.VolumeHomesLabel,
 	}
-	return slices.Concat(general, audit.Labels(), api.LogLimitLabels(), []string{api.DownAfterLabel})
+	return slices.Concat(general, audit.Labels(), api.LogLimitLabels(), []string{api.DownAfterLabel, api.MaintenanceWindowLabel})
 }
 
 // ValidateClusterLabels rejects unknown settings of the cluster.
@@ -95,6 +96,11 @@ func ValidateClusterLabels(labels map[string]string) error {
 	}
 	if _, err := api.ParseDownAfter(labels[api.DownAfterLabel]); err != nil {
 		return Invalid("label %s (--node-down-after): %v", api.DownAfterLabel, err)
+	}
+	if v := labels[api.MaintenanceWindowLabel]; v != "" {
+		if _, err := cron.ParseWindow(v); err != nil {
+			return Invalid("label %s=%s (--maintenance-window): %v", api.MaintenanceWindowLabel, v, err)
+		}
 	}
 	if _, err := api.ParseFloatingAddresses(labels[api.AddressesLabel]); err != nil {
 		return Invalid("label %s (--address): %v", api.AddressesLabel, err)

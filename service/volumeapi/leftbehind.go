@@ -113,3 +113,14 @@ func leftByMove(v *store.View, g volumes.Group, node string) (out []string) {
 	}
 	return out
 }
+
+// LocalData names the data that the task in a slot writes on its node, apart from volumes with a home node.
+func LocalData(v *store.View, s *api.Service, slot int) []string {
+	data := hostData(v, s)
+	for _, m := range api.VolumeMounts(s.ID, &s.Spec, slot) {
+		if _, stored := v.Volumes.One(store.ByName, m.Name); !stored && !m.ReadOnly && m.RunsOnHomeNode() {
+			data = append(data, "volume "+m.Name)
+		}
+	}
+	return data
+}

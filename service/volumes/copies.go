@@ -79,7 +79,7 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 		mayReturn := func() bool {
 			return !p.node(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)
 		}
-		if len(keep) < want && suitable(p.node(id)) && (!down || mayReturn()) {
+		if len(keep) < want && (p.isRebooting(id) || suitable(p.node(id)) && (!down || mayReturn())) {
 			keep = append(keep, id)
 		}
 	}

@@ -21,6 +21,9 @@ func (p *planner) failOver(g Group) bool {
 	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp {
 		return false
 	}
+	if p.isRebooting(home) {
+		return false
+	}
 	if p.stayingTask(g) != nil {
 		return false
 	}

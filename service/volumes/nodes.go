@@ -51,6 +51,12 @@ func (s *Survey) downSince(id string) (since time.Time, ok bool) {
 	return n.DownSince, n.Status.State == swarm.NodeStateDown
 }
 
+// isRebooting reports whether a node is drained or down only for a planned reboot.
+func (s *Survey) isRebooting(id string) bool {
+	n := s.node(id)
+	return n != nil && n.Rebooting
+}
+
 // suitable returns a function that reports whether the services of a group may run on a node, ignoring the
 // node's free resources.
 func (s *Survey) suitable(g Group) func(*api.Node) bool {

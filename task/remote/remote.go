@@ -56,6 +56,9 @@ type Node struct {
 	Volumes    Volumes
 	Builder    Builder
 	Images     ImageCopier
+	Host       Host
+	// Store is this manager's copy of the cluster state. It is nil on a worker.
+	Store *store.Store
 	// StoredLogs answers a query of the node's log store.
 	StoredLogs func(context.Context, api.LogQuery, io.Writer) error
 	// Canary counts the HTTP requests that this node has routed to a canary.
@@ -89,6 +92,7 @@ func (n *Node) Methods() map[string]session.Method {
 		fileSystemCall.Handle(n.fileSystem),
 		contextCall.Handle(n.contextUse),
 		pathsCall.Handle(n.paths),
+		hostCall.Handle(n.host),
 		addressesCall.Handle(n.takenAddresses),
 		imageInventoryCall.Handle(n.imageInventory),
 		imageCopyCall.Handle(n.copyImage),
@@ -97,7 +101,7 @@ func (n *Node) Methods() map[string]session.Method {
 
 // StreamMethods returns the node's remote methods that take an input stream.
 func (n *Node) StreamMethods() map[string]session.StreamMethod {
-	return session.ByName(execCall.Handle(n.exec), buildCall.Handle(n.build), toolCall.Handle(n.tool))
+	return session.ByName(execCall.Handle(n.exec), buildCall.Handle(n.build), toolCall.Handle(n.tool), stageCall.Handle(n.stage))
 }
 
 type logsArgs struct {

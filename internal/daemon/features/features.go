@@ -21,6 +21,7 @@ import (
 	"shoal/service/gitapi"
 	"shoal/service/hookapi"
 	"shoal/service/imagecopies"
+	"shoal/service/maintenance"
 	"shoal/service/networkapi"
 	"shoal/service/policy/facts"
 	"shoal/service/releaseapi"
@@ -73,6 +74,7 @@ func All(p Parts) feature.List {
 		gitapi.Feature(p.Git),
 		hookapi.Feature(newRegistries),
 		alert.Feature(p.Disks),
+		maintenance.Feature(),
 	}
 }
 

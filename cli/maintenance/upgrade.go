@@ -1,0 +1,130 @@
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/release"
+)
+
+// nodesPerUpload keeps the URL of an upload short.
+const nodesPerUpload = 100
+
+// UpgradeCommand returns "shoal swarm upgrade".
+func UpgradeCommand() command.Spec {
+	return command.Spec{
+		Name: "upgrade", Args: "FILE|URL", Usage: "Upgrade shoal on all nodes, one after the other",
+		Arity: command.One, Run: runUpgrade,
+		Flags: append(runFlags(),
+			flags.Bool("allow-downgrade", "", "Also install the release on nodes that run a newer version"),
+			flags.Text("key", "", "File with the publisher's public key, to verify the signature (env SHOAL_RELEASE_KEY)"),
+			flags.Int("parallelism", "Number of workers to upgrade at the same time (default a tenth of the workers)"),
+		),
+		Examples: []command.Example{
+			{Purpose: "Upgrade to the release in a directory", Command: "shoal swarm upgrade ./dist"},
+			{Purpose: "Download a release and verify it", Command: "shoal swarm upgrade --key shoal.pub https://example.com/shoal"},
+			{Purpose: "Leave out a node that is down", Command: "shoal swarm upgrade --skip node3 ./dist"},
+		},
+	}
+}
+
+func runUpgrade(ctx context.Context, cli *command.CLI, in command.Input) error {
+	source, err := openRelease(ctx, cli, in)
+	if err != nil {
+		return err
+	}
+	request := api.UpgradeRequest{
+		MaintenanceOptions: dryRunOptions(in),
+		Version:            source.Version,
+		DataFormat:         source.DataFormat,
+		Checksums:          map[string]string{},
+		Parallelism:        int(flags.Get[int64](in.Set, "parallelism")),
+		AllowDowngrade:     in.Bool("allow-downgrade"),
+	}
+	for _, file := range source.Files {
+		request.Checksums[file.Name] = file.SHA256
+	}
+	plan, err := cli.Cluster().UpgradeNodes(ctx, request)
+	if err != nil {
+		return explainOldManagers(err)
+	}
+	if yes, err := approve(cli, in, "Upgrade to "+source.Version, plan); !yes {
+		return err
+	}
+	if err := sendFiles(ctx, cli, source, plan); err != nil {
+		return err
+	}
+	request.DryRun = false
+	if plan, err = cli.Cluster().UpgradeNodes(ctx, request); err != nil {
+		return err
+	}
+	return afterStart(ctx, cli, in, plan)
+}
+
+func openRelease(ctx context.Context, cli *command.CLI, in command.Input) (*release.Release, error) {
+	location, keyFile := in.Args[0], os.Getenv("SHOAL_RELEASE_KEY")
+	if in.Changed("key") {
+		keyFile = in.Text("key")
+	} else if keyFile == "" {
+		if strings.HasPrefix(strings.ToLower(location), "http://") {
+			return nil, errors.New("a release from an http:// URL can be changed on its way: verify it with --key, or use https://")
+		}
+		command.PrintWarning(cli.Err, "Warning: without --key, only the release's checksums are verified, not its signature")
+		return release.Open(ctx, location, nil)
+	}
+	key, err := release.ReadPublicKey(keyFile)
+	if err != nil {
+		return nil, err
+	}
+	return release.Open(ctx, location, key)
+}
+
+// sendFiles verifies all files that the nodes need, and then sends them.
+func sendFiles(ctx context.Context, cli *command.CLI, source *release.Release, plan api.MaintenancePlan) error {
+	receivers := map[string][]string{} // node IDs, by file name
+	for _, n := range plan.Nodes {
+		if !n.Staged {
+			receivers[n.File] = append(receivers[n.File], n.NodeID)
+		}
+	}
+	files := slices.DeleteFunc(slices.Clone(source.Files), func(f release.File) bool { return receivers[f.Name] == nil })
+	dir, err := os.MkdirTemp("", "shoal-upgrade-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	for _, file := range files {
+		if _, err := source.Fetch(ctx, file, dir); err != nil {
+			return err
+		}
+	}
+	for _, file := range files {
+		fmt.Fprintf(cli.Out, "Sending %s to the nodes\n", file.Name)
+		for nodes := range slices.Chunk(receivers[file.Name], nodesPerUpload) {
+			params := endpoint.StageParams{Version: source.Version, SHA256: file.SHA256, Nodes: nodes}
+			if err := upload(ctx, cli, filepath.Join(dir, file.Name), params); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func upload(ctx context.Context, cli *command.CLI, path string, params endpoint.StageParams) error {
+	content, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	_, err = cli.Cluster().StageUpgrade(ctx, params, content)
+	return err
+}

@@ -1,0 +1,25 @@
+package daemon
+
+import (
+	"context"
+
+	"shoal/internal/membership"
+	hostagent "shoal/task/host"
+	"shoal/task/remote"
+)
+
+// newHostAgent returns the component that upgrades this daemon and reboots the real host.
+func newHostAgent(cfg Config) remote.Host {
+	return hostagent.NewAgent(hostagent.Config{
+		DataDir:    cfg.DataDir,
+		Socket:     cfg.Socket,
+		Version:    cfg.Build.Version,
+		Allowed:    cfg.Maintenance,
+		DataFormat: membership.StoredFormat,
+	})
+}
+
+// InstallUpgrade runs the helper process that replaces the daemon with the given data directory.
+func InstallUpgrade(ctx context.Context, dataDir string) error {
+	return hostagent.Install(ctx, dataDir, membership.StoredFormat)
+}

@@ -1,0 +1,81 @@
+package host
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	daemonUnit    = "shoal.service"
+	installerUnit = "shoal-upgrade.service"
+	// maxOutput limits how much of a program's output an error quotes.
+	maxOutput = 400
+)
+
+// runner runs a program and returns its output. Tests replace it.
+type runner func(ctx context.Context, program string, args ...string) (string, error)
+
+func runProgram(ctx context.Context, program string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
+	// The packages' scripts read SHOAL_NO_RESTART. The daemon's own environment is not meant for these programs.
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "SHOAL_NO_RESTART=1"}
+	cmd.WaitDelay = time.Second
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		text := strings.Join(strings.Fields(stderr.String()), " ")
+		err = fmt.Errorf("%s %s: %w: %.*s", program, args[0], err, maxOutput, text)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+func (run runner) systemctl(ctx context.Context, args ...string) error {
+	_, err := run(ctx, "systemctl", args...)
+	return err
+}
+
+func (run runner) property(ctx context.Context, unit, name string) (string, error) {
+	return run(ctx, "systemctl", "show", "--value", "--property", name, unit)
+}
+
+var errNoUnit = errors.New("its daemon does not run as the systemd unit " + daemonUnit)
+
+// checkUnit returns errNoUnit unless this process is the host's daemon. A daemon that was started by hand or in a
+// container would not come back after a restart, and the host may not be its own.
+func checkUnit(ctx context.Context, run runner) error {
+	if _, err := os.Stat("/run/systemd/system"); err != nil || os.Getppid() != 1 {
+		return errNoUnit
+	}
+	pid, err := run.property(ctx, daemonUnit, "MainPID")
+	if err == nil && pid != strconv.Itoa(os.Getpid()) {
+		return errNoUnit
+	}
+	return err
+}
+
+// bootID identifies the current boot. It includes the start time of process 1, because a system container reboots
+// without its kernel.
+func bootID() (string, error) {
+	kernel, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return "", err
+	}
+	stat, err := os.ReadFile("/proc/1/stat")
+	if err != nil {
+		return "", err
+	}
+	const startTime = 19 // counted from the field after the program's name; see proc_pid_stat(5)
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
+	if len(fields) <= startTime {
+		return "", fmt.Errorf("/proc/1/stat has no start time: %q", stat)
+	}
+	return fmt.Sprintf("%s/%s", bytes.TrimSpace(kernel), fields[startTime]), nil
+}
