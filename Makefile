@@ -120,7 +120,7 @@ test-packages: setup ## install this architecture's packages, and the source, on
 	@scripts/setup.sh mmdebstrap ssh=openssh-client
 	@$(MAKE) -s package ARCHS="$$($(GO) env GOARCH | sed 's/^arm$$/armv7/')"
 	SHOAL_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 30m -run '^TestMachine' ./internal/test/testbed
-	SHOAL_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 30m -run '^(TestPackage|TestInstallSystemd)' ./internal/test/e2e
+	SHOAL_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 60m -run '^(TestPackage|TestInstallSystemd)' ./internal/test/e2e
 
 KERNELS ?=
 

@@ -26,7 +26,7 @@ func UpgradeCommand() command.Spec {
 		Arity: command.One, Run: runUpgrade,
 		Flags: append(runFlags(),
 			flags.Bool("allow-downgrade", "", "Also install the release on nodes that run a newer version"),
-			flags.Text("key", "", "File with the publisher's public key, to verify the signature (env SHOAL_RELEASE_KEY)"),
+			flags.Text("key", "", "Public key (PEM file) that must have signed the release"),
 			flags.Int("parallelism", "Number of workers to upgrade at the same time (default a tenth of the workers)"),
 		),
 		Examples: []command.Example{
@@ -71,17 +71,15 @@ func runUpgrade(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func openRelease(ctx context.Context, cli *command.CLI, in command.Input) (*release.Release, error) {
-	location, keyFile := in.Args[0], os.Getenv("SHOAL_RELEASE_KEY")
-	if in.Changed("key") {
-		keyFile = in.Text("key")
-	} else if keyFile == "" {
+	location := in.Args[0]
+	if !in.Changed("key") {
 		if strings.HasPrefix(strings.ToLower(location), "http://") {
 			return nil, errors.New("a release from an http:// URL can be changed on its way: verify it with --key, or use https://")
 		}
 		command.PrintWarning(cli.Err, "Warning: without --key, only the release's checksums are verified, not its signature")
 		return release.Open(ctx, location, nil)
 	}
-	key, err := release.ReadPublicKey(keyFile)
+	key, err := release.ReadPublicKey(in.Text("key"))
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	}
 	setLogLimits(in.Set, &cluster.Spec)
 	if in.Changed("maintenance-window") {
-		setLabel(&cluster.Spec, api.MaintenanceWindowLabel, in.Text("maintenance-window"))
+		setLabel(&cluster.Spec, "shoal.maintenance-window", in.Text("maintenance-window"))
 	}
 	if err := setIssuers(in.Set, &cluster.Spec); err != nil {
 		return err

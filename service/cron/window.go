@@ -53,7 +53,7 @@ func (w Window) OpenSince(now time.Time) (opened time.Time, isOpen bool) {
 	after := opened
 	if isWholeDay := w.opens.hour == w.closes.hour && w.opens.minute == w.closes.minute; !isWholeDay {
 		// If daylight saving time skips both times, the window closes at the moment at which it opens.
-		after = opened.Add(-time.Second)
+		after = opened.Add(-time.Minute)
 	}
 	return opened, now.Before(w.closes.Next(after))
 }

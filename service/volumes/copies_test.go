@@ -95,6 +95,18 @@ func TestFailover(t *testing.T) {
 			w.runs("db", "n2")
 			w.copied("data", "n3")
 		},
+		"not during a planned reboot, which also keeps the volume replica": func(w *world) {
+			w.withCopy(nil)
+			w.editNode("n2", func(n *api.Node) { n.Rebooting, n.Spec.Availability = true, "drain" })
+			time.Sleep(time.Hour)
+			w.copied("data", "n2")
+			w.editNode("n2", func(n *api.Node) { n.Rebooting, n.Spec.Availability = false, "active" })
+			w.editNode("n1", func(n *api.Node) { n.Rebooting = true })
+			w.lose("n1")
+			w.never("db")
+			w.editNode("n1", func(n *api.Node) { n.Rebooting = false })
+			w.runs("db", "n2")
+		},
 		"not while the host answers": func(w *world) {
 			w.withCopy(nil)
 			w.lose("n1")

@@ -16,6 +16,8 @@ import (
 // Hooks are the functions by which checkers follow a run. Append to the lists before the first host is added.
 // A hook runs on the goroutine that caused the event.
 type Hooks struct {
+	// Restart is called when the leader has asked a host to upgrade or to reboot.
+	Restart []func(*Host, api.MaintenanceKind)
 	// Engine hooks get the events of all engines. They must not wait.
 	Engine []func(*Host, engine.Event)
 	// Change hooks get each changed object on each manager, also when a manager reads its log again. They run

@@ -30,7 +30,8 @@ type Host struct {
 	DataDir string
 	Socket  string // the daemon's API socket
 	// Mesh is what the daemon has set up in the kernel and in the reverse proxy.
-	Mesh *Mesh
+	Mesh   *Mesh
+	System System
 
 	world      *World
 	dir        string

@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/internal/daemon"
 	"shoal/network/netkit"
+	"shoal/task/remote"
 )
 
 // platform returns the simulated host as this daemon sees it.
@@ -35,6 +36,7 @@ func (p *process) platform() daemon.Platform {
 		NewRouter:    p.newRouter,
 		NewLeases:    p.newLeases,
 		RunSelf:      p.runSelf,
+		NewHost:      func(daemon.Config) remote.Host { return hostAgent{process: p, boot: fmt.Sprint(booted.UnixNano())} },
 		Observer:     p,
 	}
 	if features := h.features.Load(); features != nil {

@@ -72,7 +72,7 @@ func New() play.Area {
 	return play.Area{
 		Name: "nodes",
 		Actions: slices.Concat(a.joinActions(), a.roleActions(), a.removalActions(), a.cloneActions(), a.lockActions(),
-			a.recoveryActions(), a.restoreActions(), a.upgradeActions(), a.settingsActions()),
+			a.recoveryActions(), a.restoreActions(), a.upgradeActions(), a.maintenanceActions(), a.settingsActions()),
 		Begin:   a.begin,
 		Watch:   a.watch,
 		Started: a.started,
@@ -84,6 +84,7 @@ func New() play.Area {
 func (a *area) watch(r *play.Run) {
 	r.Hooks.Change = append(r.Hooks.Change, a.noteUnlockKey)
 	r.Hooks.Commit = append(r.Hooks.Commit, a.watchRestore(r), a.watchAssignments(r), a.noteRotation)
+	r.Hooks.Restart = append(r.Hooks.Restart, a.restartHost(r))
 	a.watchStops(r)
 }
 

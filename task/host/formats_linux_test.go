@@ -1,0 +1,12 @@
+package host
+
+import (
+	"testing"
+
+	"shoal/internal/test/golden"
+)
+
+func TestFormats(t *testing.T) {
+	dir := workDirOf("data")
+	golden.Check(t, map[string]any{"job": new(job), "files": []string{dir.job(), dir.confirmed(), dir.staged(), dir.packed()}})
+}
