@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -59,6 +60,30 @@ func (e Evacuation) place(t *api.Task) error {
 		_, _, err = e.nodes.Pass(q).Place(t)
 	}
 	return err
+}
+
+// HeldOn returns the ID of the node that a task must return to because of a reboot, or "" if the task may run anywhere.
+// A reboot that ends early still holds the tasks that were waiting, as long as their node is available.
+func HeldOn(v *store.View, t *api.Task) string {
+	cluster := v.Cluster()
+	if cluster == nil || cluster.Maintenance == nil {
+		return ""
+	}
+	run := cluster.Maintenance
+	if !run.IsRunning() && (t.CreatedAt.IsZero() || t.CreatedAt.After(run.EndedAt)) {
+		return ""
+	}
+	for _, step := range run.Steps {
+		if !slices.Contains(step.Held, api.ServiceSlot{ServiceID: t.ServiceID, Slot: t.Slot}) {
+			continue
+		}
+		n, ok := v.Nodes.Get(step.NodeID)
+		isAvailable := ok && n.Status.State != swarm.NodeStateDown && n.Spec.Availability == swarm.NodeAvailabilityActive
+		if step.IsActive() || isAvailable {
+			return step.NodeID
+		}
+	}
+	return ""
 }
 
 // placeHeld places a task on the rebooting node that has its data; see api.MaintenanceStep.Held.

@@ -160,7 +160,7 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	if pl.err != nil {
 		return s, pl.err
 	}
-	heldOn := pl.term.leases.view.Cluster().HeldOn(t.Task)
+	heldOn := HeldOn(pl.term.leases.view, t.Task)
 	switch {
 	case t.Home != "":
 		s.nodeID = t.Home

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -118,19 +117,6 @@ func (m *Maintenance) IsRunning() bool { return m != nil && m.State == Maintenan
 // NeedsAttention reports whether there is a failed run that no user has dismissed.
 func (m *Maintenance) NeedsAttention() bool {
 	return m != nil && m.State == MaintenanceFailed && !m.Canceled
-}
-
-// HeldOn returns the ID of the rebooting node that a task must wait for, or "" if it may run anywhere.
-func (c *Cluster) HeldOn(t *Task) string {
-	if c == nil || !c.Maintenance.IsRunning() {
-		return ""
-	}
-	for _, step := range c.Maintenance.Steps {
-		if slices.Contains(step.Held, ServiceSlot{ServiceID: t.ServiceID, Slot: t.Slot}) {
-			return step.NodeID
-		}
-	}
-	return ""
 }
 
 // MaintenanceStatus is the progress of the latest run, and the maintenance window.

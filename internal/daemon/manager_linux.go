@@ -252,8 +252,8 @@ func afterRecovery(ctx context.Context, state *store.Store) error {
 	if err := volumes.AfterRecovery(ctx, state, time.Now()); err != nil {
 		return err
 	}
-	if err := maintenance.AfterRecovery(ctx, state, time.Now()); err != nil {
+	if err := service.AfterRecovery(ctx, state); err != nil {
 		return err
 	}
-	return service.AfterRecovery(ctx, state)
+	return maintenance.AfterRecovery(ctx, state, time.Now())
 }

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/service"
 	"shoal/service/control/controltest"
 )
 
@@ -165,11 +166,31 @@ func TestRebootWaitsForJobs(t *testing.T) {
 	w.until("run completed")
 }
 
+func withBindMount(s *swarm.ServiceSpec) {
+	s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/files", Target: "/data"}}
+}
+
+func TestCanceledDrainReturnsTasksToTheirData(t *testing.T) {
+	w := newWorld(t, 1, 1)
+	w.runTask("files", "n2", withBindMount)
+	w.reboot("n2")
+	w.until("n2 draining")
+	w.must(cancel(t.Context(), w.Control, ""))
+	w.until("run canceled")
+	waiting, later := w.task("files"), api.Clone(w.task("files"))
+	later.CreatedAt = w.now.Add(time.Second)
+	if first, second := service.HeldOn(w.View(), waiting), service.HeldOn(w.View(), later); first != "node2" || second != "" {
+		t.Errorf("the waiting task is held on %q, and a later task on %q", first, second)
+	}
+	w.editNode("n2", down)
+	if held := service.HeldOn(w.View(), waiting); held != "" {
+		t.Errorf("the task waits for %s, which is lost", held)
+	}
+}
+
 func TestInterruptedServicesMustRecover(t *testing.T) {
 	w := newWorld(t, 1, 2)
-	w.runTask("files", "n2", func(s *swarm.ServiceSpec) {
-		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/files", Target: "/data"}}
-	})
+	w.runTask("files", "n2", withBindMount)
 	w.runTask("pinned", "n2", func(s *swarm.ServiceSpec) {
 		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==n2"}}
 	})
@@ -178,7 +199,7 @@ func TestInterruptedServicesMustRecover(t *testing.T) {
 		t.Errorf("the interruptions are %+v", got)
 	}
 	w.until("has not stopped yet")
-	if held := w.View().Cluster().HeldOn(w.task("files")); held != "node2" {
+	if held := service.HeldOn(w.View(), w.task("files")); held != "node2" {
 		t.Errorf("the task with data is held on %q", held)
 	}
 	for _, id := range []string{"files", "pinned"} {

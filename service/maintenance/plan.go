@@ -138,7 +138,7 @@ func (p *planner) advance(step *api.MaintenanceStep) {
 	case step.Phase == api.StepDraining:
 		p.awaitDrain(step, n)
 	case step.Phase == api.StepRebooting:
-		p.awaitReturn(step, n, p.hosts[n.ID].Boot != step.Boot, "the host has not shut down yet")
+		p.awaitReturn(step, n, p.hosts[n.ID].Boot != step.Boot, cmp.Or(p.restartRisk(n), "the host has not shut down yet"))
 	case step.Phase == api.StepInstalling:
 		p.awaitReturn(step, n, p.hosts[n.ID].Installed, "the installation has not finished")
 	case step.Phase == api.StepRecovering:
@@ -243,5 +243,9 @@ func (p *planner) endStep(step *api.MaintenanceStep, phase api.StepPhase, messag
 	p.reactivate(step)
 	p.enter(step, phase)
 	step.Message = message
-	*step = summaryOf(*step)
+	summary := summaryOf(*step)
+	if phase != api.StepDone {
+		summary.Held = step.Held // The orchestrator has yet to place the tasks that wait for the node.
+	}
+	*step = summary
 }
