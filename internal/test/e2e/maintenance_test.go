@@ -254,6 +254,7 @@ func (f fleet) testReboot(t *testing.T) {
 	for _, name := range []string{"db", "files", "single"} {
 		testbed.Must(t, f.shoal("service update --constraint-rm node.hostname==h2 "+name))
 	}
+	f.nodes[1].sh(t, "echo rows >/var/lib/docker/volumes/data/_data/table") // An empty volume does not tie a task to its node.
 	before := strings.Fields(f.each(t, bootIDs))
 
 	// Clients use the one node that stays up.
