@@ -34,6 +34,16 @@ func (c *cluster) listNodes(ctx context.Context) ([]swarm.Node, error) {
 	return client.GetDocker[[]swarm.Node](ctx, c.manager, "/nodes")
 }
 
+// checkNoMaintenance returns an error if the cluster is restarting nodes itself. Together with an upgrade over SSH,
+// that could stop two managers at once.
+func (c *cluster) checkNoMaintenance(ctx context.Context) error {
+	// A manager of 0.3.0 answers with an error. It has no such runs.
+	if status, err := c.manager.Maintenance(ctx); err == nil && status.Run.IsRunning() {
+		return errors.New(`the cluster is upgrading or rebooting nodes: wait with "shoal swarm maintenance --wait"`)
+	}
+	return nil
+}
+
 // findCluster chooses the cluster: that of a manager among the hosts, or else the one that other commands would use.
 // Only if there is neither, the first host creates one.
 func (o *operation) findCluster(ctx context.Context) error {

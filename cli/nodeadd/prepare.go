@@ -26,6 +26,9 @@ func (o *operation) prepare(ctx context.Context) error {
 			problems = append(problems, h.wrap(errors.New(problem)))
 		}
 	}
+	if o.cluster.manager != nil && len(withAction(o.hosts, upgrade)) > 0 {
+		problems = append(problems, o.cluster.checkNoMaintenance(ctx))
+	}
 	_, err := eachHost(o.newHosts(), maxParallel, o.checkAddresses)
 	if err := errors.Join(append(problems, err)...); err != nil {
 		return err

@@ -1,0 +1,34 @@
+package nodeadd
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+)
+
+func TestCheckNoMaintenance(t *testing.T) {
+	check := func(handler http.HandlerFunc) error {
+		server := httptest.NewServer(handler)
+		defer server.Close()
+		c := cluster{manager: client.New(server.URL, server.Client().Transport)}
+		return c.checkNoMaintenance(t.Context())
+	}
+	answer := func(run *api.Maintenance) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(api.MaintenanceStatus{Run: run})
+		}
+	}
+	if err := check(http.NotFound); err != nil {
+		t.Errorf("an old manager: %v", err)
+	}
+	if err := check(answer(nil)); err != nil {
+		t.Errorf("no run: %v", err)
+	}
+	if check(answer(&api.Maintenance{State: api.MaintenanceRunning})) == nil {
+		t.Error("a run was ignored")
+	}
+}
