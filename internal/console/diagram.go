@@ -151,10 +151,10 @@ func addressBox(a address, s serviceRow, routes []api.HTTPRoute) diagramBox {
 }
 
 func volumeBox(v api.VolumeStatus) diagramBox {
-	box := diagramBox{
-		Name: v.Name, Detail: abbreviate(v.State+" · "+cmp.Or(v.Node, "each node"), maxBoxText), Icon: "volumes", Color: api.Healthy,
+	return diagramBox{
+		Name: v.Name, Detail: abbreviate(v.State+" · "+cmp.Or(v.Node, "each node"), maxBoxText), Icon: "volumes",
+		Color:       health.OfVolume(v, time.Now()),
 		Link:        "volumes/" + url.PathEscape(v.Name),
 		Description: "Volume " + v.Name + " of " + strings.Join(v.Services, ", ") + ": " + v.State,
 	}
-	return box
 }

@@ -29,7 +29,7 @@ func (s *console) functions() template.FuncMap {
 		"plural":      plural,
 		"seen":        s.mark.seen,
 		"short":       short,
-		"digests":     shortDigests,
+		"briefChange": briefChange,
 		"tabs":        tabs,
 		"when":        when,
 	}

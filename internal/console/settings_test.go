@@ -57,3 +57,9 @@ func TestRejectedSettingsChangeNothing(t *testing.T) {
 		t.Errorf("a viewer gets buttons, or the console has sent %v", f.writes)
 	}
 }
+
+func TestRemovingTheLastDomain(t *testing.T) {
+	f := newShopFixture(t)
+	f.web.Spec.Labels["shoal.http"], f.web.Spec.Labels["shoal.http.tls"] = "a.example.com", "off"
+	f.open("do/set-domains", hiddenFields(f.open(settingsPath, "")), "update --label-rm shoal.http --label-rm shoal.http.tls shop_web")
+}

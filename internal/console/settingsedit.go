@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -65,12 +66,16 @@ func editAutoscaling(form url.Values, spec *swarm.ServiceSpec) ([]string, error)
 	return editLabels(form, spec, api.AutoscaleLabel, api.AutoscaleCPULabel, api.AutoscaleMemoryLabel, api.AutoscaleConnectionsLabel), nil
 }
 
-// editDomains keeps the other settings of the route, so that removing and adding a domain cannot remove its authentication.
+// editDomains removes all settings of the route together with its last domain, because the managers refuse them
+// without a domain. The plan lists each of them.
 func editDomains(form url.Values, spec *swarm.ServiceSpec) ([]string, error) {
-	if strings.TrimSpace(form.Get(api.HTTPLabel)) == "" {
-		form = nil // The port is removed together with the domains.
+	if strings.TrimSpace(form.Get(api.HTTPLabel)) != "" || spec.Labels[api.HTTPLabel] == "" {
+		return editLabels(form, spec, api.HTTPLabel, api.HTTPLabel+".port"), nil
 	}
-	return editLabels(form, spec, api.HTTPLabel, api.HTTPLabel+".port"), nil
+	labels := slices.DeleteFunc(slices.Sorted(maps.Keys(spec.Labels)), func(name string) bool {
+		return !strings.HasPrefix(name+".", api.HTTPLabel+".")
+	})
+	return editLabels(nil, spec, labels...), nil
 }
 
 // resourceField is a limit or a reservation in the settings form. Name is also the name of its flag.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -96,6 +97,8 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 	}
 	plan := p.result
 	plan.release = target.To.Number
+	// The networks only serve to describe the changes, so a role that cannot list them can still roll back.
+	p.networks, _ = p.docker.NetworkList(ctx, network.ListOptions{})
 
 	var checks []serviceCheck
 	for _, name := range slices.Sorted(maps.Keys(p.had)) {
@@ -194,7 +197,7 @@ func (p *planner) planReleasedServices(released []api.RollbackService) (checks [
 		check := serviceCheck{request: api.PreviewRequest{ID: had.ID, Spec: service.Spec}}
 		if exists {
 			c := &p.result.Changes[len(p.result.Changes)-1]
-			if c.compare(had.Spec, service.Spec, p.updates[name], p.networks) {
+			if c.compare(had.Spec, p.withNetworkIDs(service.Spec), p.updates[name], p.networks) {
 				check.movesFrom = &had.Spec.Mode
 			}
 			if c.Action == Unchanged {
@@ -206,6 +209,17 @@ func (p *planner) planReleasedServices(released []api.RollbackService) (checks [
 		checks = append(checks, check)
 	}
 	return checks, nil
+}
+
+// withNetworkIDs returns a released spec, which has the names of its networks, with their IDs, as a running service has them.
+func (p *planner) withNetworkIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
+	for i, attachment := range spec.TaskTemplate.Networks {
+		if n, ok := p.findNetwork(attachment.Target); ok {
+			spec.TaskTemplate.Networks[i].Target = n.ID
+		}
+	}
+	return spec
 }
 
 // restoreService asks the cluster to restore a service to its state in the release that the stack is being

@@ -53,6 +53,9 @@ func TestConsoleGit(t *testing.T) {
 
 	v.click("#actions form[action='do/rollback-stack'] button")
 	v.sees("Roll back shop to release 1?", "/moved", "The next commit will overwrite this change")
+	if plan := v.text(); strings.Contains(plan, "networks.") {
+		t.Errorf("the plan lists a network that does not change:\n%s", plan)
+	}
 	v.usable("the plan of a rollback")
 	v.click("#confirm button")
 	v.sees("rollback to 1", "finished")
