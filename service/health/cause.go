@@ -3,6 +3,8 @@ package health
 import (
 	"fmt"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 )
 
@@ -19,8 +21,6 @@ func Cause(t Task) string {
 		return "A published port is already in use"
 	case involves(api.ReasonVolumeMissing):
 		return "The data of a volume is missing"
-	case involves(api.ReasonStartFailed):
-		return "The container cannot start"
 	case t.Reason.Volume:
 		return "A volume is not available"
 	case involves(api.ReasonNoSuitableNode):
@@ -29,6 +29,8 @@ func Cause(t Task) string {
 		return "The previous task may still be running"
 	case t.DownNode != "", involves(api.ReasonStaysOnNode):
 		return "The task's node is down"
+	case involves(api.ReasonStartFailed), t.Status.State == swarm.TaskStateRejected:
+		return "The container cannot start"
 	case t.Unhealthy:
 		return "The health check fails"
 	// Higher codes mean a signal, which shoal may have sent for another reason, such as a failed health check.

@@ -114,6 +114,7 @@ func (v *viewer) sees(words ...string) {
 // usable checks the accessibility of the current page in both the light and the dark color scheme.
 func (v *viewer) usable(page string) {
 	v.t.Helper()
+	v.click("body") // This waits until the page and its styles have loaded.
 	for _, dark := range []bool{false, true} {
 		look := chromium.Desktop
 		look.Dark = dark
