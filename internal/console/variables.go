@@ -21,8 +21,8 @@ var (
 
 // looksLikeCredential reports whether pages mask a variable's value. In doubt, the value is masked.
 func looksLikeCredential(name, value string) bool {
-	isPath := strings.HasSuffix(name, "_FILE")
-	return value != "" && !isPath && (credentialName.MatchString(name) || credentialValue.MatchString(value))
+	isReference := strings.HasSuffix(name, "_FILE") || strings.HasPrefix(value, "secret://") && !strings.Contains(value, " ")
+	return value != "" && !isReference && (credentialName.MatchString(name) || credentialValue.MatchString(value))
 }
 
 // maskVariable masks the value of NAME=VALUE if it looks like a credential.
