@@ -1,0 +1,78 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"shoal/cluster/api"
+)
+
+// OfVolume returns the condition of a volume, including its replicas and backups.
+func OfVolume(s api.VolumeStatus, now time.Time) api.Condition {
+	overdue := slices.ContainsFunc(s.AllBackups(), func(b api.BackupStatus) bool { return b.Overdue(now) })
+	busy := s.Operation != nil || s.State == string(api.VolumeLocating) || s.State == string(api.VolumeRemoving)
+	switch {
+	case !VolumeAvailable(s):
+		return api.Failing
+	case busy && s.Problem == "":
+		return api.Updating
+	case overdue || len(VolumeProblems(s)) > 0 || s.Node != "" && UsableCopies(s) < s.WantedCopies:
+		return api.Warned
+	}
+	return api.Healthy
+}
+
+// VolumeAvailable reports whether tasks can use the data on a volume's home node.
+func VolumeAvailable(s api.VolumeStatus) bool {
+	return s.State != "down" && s.State != api.VolumeStateMissing && s.State != api.VolumeStateConflict
+}
+
+// UsableCopies counts the complete volume replicas and the volume itself, as far as they are available.
+func UsableCopies(s api.VolumeStatus) (n int) {
+	if s.State != "down" && s.State != api.VolumeStateMissing {
+		n++
+	}
+	for _, c := range s.Copies {
+		if !c.At.IsZero() && !c.Down {
+			n++
+		}
+	}
+	return n
+}
+
+// VolumeProblems returns what is wrong with a volume, its replicas and its backups.
+func VolumeProblems(s api.VolumeStatus) (out []string) {
+	if s.Problem != "" {
+		out = append(out, s.Problem)
+	}
+	for _, c := range s.Copies {
+		if c.Problem != "" {
+			out = append(out, "the last replication to "+c.Node+" failed: "+c.Problem)
+		}
+		if c.Warning != "" {
+			out = append(out, "the volume replica on "+c.Node+" is not complete: "+c.Warning)
+		}
+	}
+	for _, b := range s.AllBackups() {
+		switch {
+		case b.Problem == "" && b.Warning != "":
+			out = append(out, "the last backup to "+b.Target+" had a warning: "+b.Warning)
+		case b.Problem == "":
+		case len(s.Backups) > 1:
+			out = append(out, "the last backup to "+b.Target+" failed: "+b.Problem)
+		default:
+			out = append(out, "the last backup failed: "+b.Problem)
+		}
+	}
+	return slices.Concat(out, PruneProblems(s), s.Warnings)
+}
+
+// PruneProblems returns, for each backup target whose old backups are not being removed, the reason and the remedy.
+func PruneProblems(s api.VolumeStatus) (out []string) {
+	for _, b := range s.BackupsInUse(time.Now()) {
+		if why, remedy := s.NotPruned(b); why != "" {
+			out = append(out, "old backups are not removed from "+b.Target+": "+why+"; "+remedy)
+		}
+	}
+	return out
+}
