@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
+	"shoal/service/health"
 )
 
 func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -38,7 +39,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	for _, s := range all {
-		for _, problem := range problems(s) {
+		for _, problem := range health.VolumeProblems(s) {
 			command.PrintWarning(cli.Err, s.Name+": "+problem)
 		}
 	}
@@ -64,7 +65,7 @@ func table(all []api.VolumeStatus) format.Table {
 	for _, s := range all {
 		raw := format.Raw{
 			"SizeBytes": nil, "BackupAt": nil,
-			"Copies": format.If(s.Node != "", usableCopies(s)), "WantedCopies": format.If(s.Node != "", s.WantedCopies),
+			"Copies": format.If(s.Node != "", health.UsableCopies(s)), "WantedCopies": format.If(s.Node != "", s.WantedCopies),
 		}
 		row := format.Row{
 			"Name":     s.Name,
@@ -100,60 +101,11 @@ func copies(s api.VolumeStatus) string {
 			complete = append(complete, c.Node+" "+ago(c.At))
 		}
 	}
-	text := fmt.Sprintf("%d/%d", usableCopies(s), s.WantedCopies)
+	text := fmt.Sprintf("%d/%d", health.UsableCopies(s), s.WantedCopies)
 	if len(complete) > 0 {
 		text += " (" + strings.Join(complete, ", ") + ")"
 	}
 	return text
-}
-
-// usableCopies counts the complete volume replicas and the volume itself, as far as they are available.
-func usableCopies(s api.VolumeStatus) (n int) {
-	if s.State != "down" && s.State != api.VolumeStateMissing {
-		n++
-	}
-	for _, c := range s.Copies {
-		if !c.At.IsZero() && !c.Down {
-			n++
-		}
-	}
-	return n
-}
-
-func problems(s api.VolumeStatus) (out []string) {
-	if s.Problem != "" {
-		out = append(out, s.Problem)
-	}
-	for _, c := range s.Copies {
-		if c.Problem != "" {
-			out = append(out, "the last replication to "+c.Node+" failed: "+c.Problem)
-		}
-		if c.Warning != "" {
-			out = append(out, "the volume replica on "+c.Node+" is not complete: "+c.Warning)
-		}
-	}
-	for _, b := range s.AllBackups() {
-		switch {
-		case b.Problem == "" && b.Warning != "":
-			out = append(out, "the last backup to "+b.Target+" had a warning: "+b.Warning)
-		case b.Problem == "":
-		case len(s.Backups) > 1:
-			out = append(out, "the last backup to "+b.Target+" failed: "+b.Problem)
-		default:
-			out = append(out, "the last backup failed: "+b.Problem)
-		}
-	}
-	return slices.Concat(out, pruneProblems(s), s.Warnings)
-}
-
-// pruneProblems returns, for each backup target whose old backups are not being removed, the reason and the remedy.
-func pruneProblems(s api.VolumeStatus) (out []string) {
-	for _, b := range s.BackupsInUse(time.Now()) {
-		if why, remedy := s.NotPruned(b); why != "" {
-			out = append(out, "old backups are not removed from "+b.Target+": "+why+"; "+remedy)
-		}
-	}
-	return out
 }
 
 // backupAge formats the age of the latest backup. A zero time means that all backups were removed.
@@ -225,7 +177,7 @@ func page(s api.VolumeStatus) *format.Page {
 	for _, f := range s.Former {
 		line("Not in use", fmt.Sprintf("volume %s on %s, since %s", f.Volume, f.Node, f.Until.UTC().Format(time.DateTime+" MST")))
 	}
-	for _, problem := range problems(s) {
+	for _, problem := range health.VolumeProblems(s) {
 		line("Problem", problem)
 	}
 	if len(s.Labels) > 0 {

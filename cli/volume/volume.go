@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
+	"shoal/service/health"
 )
 
 // Commands returns the subcommands of "shoal volume".
@@ -174,7 +175,7 @@ func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		// This command does not confirm the removal of old backups, which needs --confirm-prune. Only print
 		// why old backups are not being removed.
-		for _, problem := range pruneProblems(before) {
+		for _, problem := range health.PruneProblems(before) {
 			command.PrintWarning(cli.Err, name+": "+problem)
 		}
 		return nil

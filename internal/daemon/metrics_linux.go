@@ -18,6 +18,7 @@ import (
 	"shoal/internal/metrics"
 	"shoal/lb/router"
 	"shoal/service/serviceapi"
+	"shoal/service/volumeapi"
 	"shoal/task/docker"
 )
 
@@ -150,7 +151,7 @@ func routesOf(stats []router.RouteStats, names map[string]string) (out []metrics
 // summary returns the cluster-wide counts of sessions, nodes and tasks, which only the leader knows.
 func (m *manager) summary() *metrics.Cluster {
 	v := m.store.View()
-	c := &metrics.Cluster{Sessions: len(m.sessions.Connected()), Nodes: map[string]int{}}
+	c := &metrics.Cluster{Sessions: len(m.sessions.Connected()), Nodes: map[string]int{}, Volumes: volumeapi.In(v)}
 	for n := range v.Nodes.All() {
 		c.Nodes[string(n.Status.State)]++
 	}

@@ -187,6 +187,9 @@ func (s sink) cluster(c *Cluster) {
 	for state, n := range c.Nodes {
 		s.gauge("shoal_nodes", "Nodes of the cluster by state.", float64(n), "state", state)
 	}
+	for _, v := range c.Volumes {
+		s.volume(v)
+	}
 	for _, v := range c.Services {
 		s.gauge("shoal_service_tasks_desired", "Number of tasks of a service that should be running.", float64(v.Desired), "service", v.Name)
 		s.gauge("shoal_service_tasks_running", "Number of tasks of a service that should be running and are running.", float64(v.Running), "service", v.Name)

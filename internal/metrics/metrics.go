@@ -75,6 +75,7 @@ type Cluster struct {
 	Sessions int
 	Nodes    map[string]int // the number of nodes in each state
 	Services []Service
+	Volumes  []api.VolumeStatus
 }
 
 // Service is a service with the number of its tasks.
