@@ -11,6 +11,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
+	"shoal/cluster/client"
 	"shoal/cluster/lib/bounded"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/secret"
@@ -22,7 +23,7 @@ func Commands() []command.Spec {
 	add := flags.Set{
 		flags.Text("name", "", "Name of the receiver (default: the receiver's type)"),
 		flags.Text("title", "", `Name of this cluster in alert messages (default "shoal")`),
-		flags.Text("secret-file", "", `File with the token, the password, or the key that signs a webhook; "-" for stdin`),
+		secretFlag(),
 		flags.List("to", "", "Email address, or ID of the Matrix room"),
 		flags.Text("from", "", "Email address of the sender (default: the user name in the URL)"),
 		flags.Span("every", "Interval between heartbeat pings (default 1m)"),
@@ -44,6 +45,16 @@ func Commands() []command.Spec {
 			Name: "test", Args: "[RECEIVER...]", Usage: "Send a test message to the given alert receivers, or to all receivers",
 			Arity: command.AnyNumber, Run: runTest,
 			Examples: testExamples,
+		},
+		{
+			Name: "rotate", Args: "RECEIVER [URL]", Usage: "Replace the URL or the secret of an alert receiver",
+			Flags: flags.Set{secretFlag()}, Arity: command.Arity{Min: 1, Max: 2}, Run: runRotate,
+			Examples: rotateExamples,
+		},
+		{
+			Name: "alerts", Usage: "List the firing and the past alerts",
+			Flags: flags.Set{flags.Text("format", "", format.Usage), command.NoTruncFlag()}, Arity: command.None, Run: runAlerts,
+			Examples: alertsExamples,
 		},
 		{
 			Name:     "rm",
@@ -71,18 +82,9 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 	case r.Every == 0:
 		return errors.New(`--every 0: must be an interval such as 1m; to stop the heartbeat, remove the receiver with "shoal notify rm"`)
 	}
-	if path := in.Text("secret-file"); in.Changed("secret-file") {
-		text, err := cli.ReadUpTo(path, bounded.MaxFile)
-		if err == nil {
-			text, err = userfile.Text(path, text)
-		}
-		if err != nil {
-			return fmt.Errorf("--secret-file: %w", err)
-		}
-		r.Secret = secret.New(strings.TrimRight(string(text), "\r\n"))
-		if r.Secret.IsZero() {
-			return fmt.Errorf("--secret-file %s is empty", path)
-		}
+	var err error
+	if r.Secret, err = readSecret(cli, in); err != nil {
+		return err
 	}
 	added, err := cli.Cluster().AddAlertReceiver(ctx, r)
 	if err != nil {
@@ -90,6 +92,73 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	fmt.Fprintln(cli.Out, added.Name)
 	return nil
+}
+
+func secretFlag() *flags.Flag {
+	return flags.Text("secret-file", "", `File with the token, the password, or the key that signs a webhook; "-" for stdin`)
+}
+
+// readSecret returns the content of --secret-file, or the zero value without that flag.
+func readSecret(cli *command.CLI, in command.Input) (secret.Value, error) {
+	if !in.Changed("secret-file") {
+		return secret.Value{}, nil
+	}
+	path := in.Text("secret-file")
+	text, err := cli.ReadUpTo(path, bounded.MaxFile)
+	if err == nil {
+		text, err = userfile.Text(path, text)
+	}
+	if err != nil {
+		return secret.Value{}, fmt.Errorf("--secret-file: %w", err)
+	}
+	value := secret.New(strings.TrimRight(string(text), "\r\n"))
+	if value.IsZero() {
+		return value, fmt.Errorf("--secret-file %s is empty", path)
+	}
+	return value, nil
+}
+
+func runRotate(ctx context.Context, cli *command.CLI, in command.Input) error {
+	value, err := readSecret(cli, in)
+	if err != nil {
+		return err
+	}
+	r := api.ReceiverRotation{Secret: value}
+	if len(in.Args) > 1 {
+		r.URL = secret.New(strings.TrimSpace(in.Args[1]))
+	}
+	return cli.Each(in.Args[:1], func(name string) error {
+		return client.ExplainUnknownEndpoint(cli.Cluster().RotateAlertReceiver(ctx, name, r))
+	})
+}
+
+func runAlerts(ctx context.Context, cli *command.CLI, in command.Input) error {
+	all, err := cli.Cluster().Alerts(ctx)
+	if err != nil {
+		return client.ExplainUnknownEndpoint(err)
+	}
+	t := format.Table{
+		Headers: map[string]string{
+			"State": "STATE", "Kind": "KIND", "Name": "NAME", "Since": "SINCE", "Until": "RESOLVED",
+			"Summary": "SUMMARY", "Reason": "REASON",
+		},
+		Default: "{{.State}}\t{{.Kind}}\t{{.Name}}\t{{.Since}}\t{{.Until}}\t{{.Reason}}",
+		Wrapped: "Reason",
+	}
+	add := func(state string, a api.Alert, until time.Time) {
+		t.Rows = append(t.Rows, format.Row{
+			"State": state, "Kind": a.Kind, "Name": a.Name, "Since": format.Ago(a.Since), "Until": format.Ago(until),
+			"Summary": a.Summary, "Reason": a.Reason,
+			"Raw": format.Raw{"StartedAt": format.Timestamp(a.Since), "ResolvedAt": format.Timestamp(until)},
+		})
+	}
+	for _, a := range all.Firing {
+		add("firing", a, time.Time{})
+	}
+	for _, r := range all.Past {
+		add("resolved", r.Alert, r.Until)
+	}
+	return cli.PrintTable(t, in.Text("format"))
 }
 
 func runList(ctx context.Context, cli *command.CLI, in command.Input) error {

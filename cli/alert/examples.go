@@ -15,6 +15,12 @@ var (
 	testExamples = []command.Example{
 		{Purpose: "Send a test message to every receiver", Command: "shoal notify test"},
 	}
+	rotateExamples = []command.Example{
+		{Purpose: "Replace the URL of a receiver", Command: "shoal notify rotate ntfy https://ntfy.sh/TOPIC"},
+	}
+	alertsExamples = []command.Example{
+		{Purpose: "List the firing and the past alerts", Command: "shoal notify alerts"},
+	}
 	removeExamples = []command.Example{
 		{Purpose: "Stop sending alerts to a receiver", Command: "shoal notify rm slack"},
 	}

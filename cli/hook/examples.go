@@ -11,6 +11,9 @@ var (
 	listExamples = []command.Example{
 		{Purpose: "List the webhooks with their complete URLs", Command: "shoal hook ls --no-trunc"},
 	}
+	rotateExamples = []command.Example{
+		{Purpose: "Replace a secret that has leaked", Command: "shoal hook rotate web"},
+	}
 	removeExamples = []command.Example{
 		{Purpose: "Remove a webhook", Command: "shoal hook rm web"},
 	}

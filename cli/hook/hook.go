@@ -9,6 +9,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
+	"shoal/cluster/client"
 	"shoal/cluster/lib/format"
 )
 
@@ -29,6 +30,11 @@ func Commands() []command.Spec {
 		},
 		{Name: "ls", Aliases: []string{"list"}, Usage: "List webhooks", Flags: list, Arity: command.None, Run: runList, Examples: listExamples},
 		{
+			Name: "rotate", Args: "HOOK", Usage: "Replace the secret of a webhook, and keep its URL",
+			Flags: flags.Set{flags.Text("format", "", format.Usage)}, Arity: command.One, Run: runRotate,
+			Examples: rotateExamples,
+		},
+		{
 			Name: "rm", Aliases: []string{"remove"}, Args: "HOOK [HOOK...]", Usage: "Remove one or more webhooks", Arity: command.AtLeastOne, Run: runRemove,
 			Examples: removeExamples,
 		},
@@ -41,6 +47,18 @@ func runCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	return showSecret(cli, in, h)
+}
+
+func runRotate(ctx context.Context, cli *command.CLI, in command.Input) error {
+	h, err := cli.Cluster().RotateWebhook(ctx, in.Args[0])
+	if err != nil {
+		return client.ExplainUnknownEndpoint(err)
+	}
+	return showSecret(cli, in, h)
+}
+
+func showSecret(cli *command.CLI, in command.Input, h api.HookSummary) error {
 	if in.Changed("format") {
 		t := table(cli, h)
 		t.Headers["Secret"], t.Rows[0]["Secret"] = "SECRET", h.Secret

@@ -16,6 +16,8 @@ type Receiver struct {
 	ReceiverSpec
 	// Open lists the unresolved alerts that have been reported to this alert receiver.
 	Open []Alert `json:",omitempty"`
+	// History holds the last alerts that were reported to this alert receiver, oldest first.
+	History []AlertRecord `json:",omitempty"`
 	// Queue holds the messages that the receiver has not accepted yet, oldest first. QueuedAt is when the
 	// last message was queued. A heartbeat receiver has no queue, and its QueuedAt is written before each
 	// ping to prove that the cluster has a quorum.
@@ -125,4 +127,26 @@ type AlertMessage struct {
 	// Done lists the email recipients that have received this message or were rejected permanently, while the
 	// message is still queued for other recipients.
 	Done []string `json:",omitempty"`
+}
+
+// AlertRecord is an alert in the history. Until is zero while the alert is firing.
+type AlertRecord struct {
+	Alert
+	Until time.Time `json:",omitzero"`
+}
+
+// AlertList has the current and the past alerts of a cluster.
+type AlertList struct {
+	// Firing has the current problems. Since is zero for a problem that has not been reported to a receiver.
+	Firing []Alert `json:",omitempty"`
+	// Past has the resolved alerts, newest first.
+	Past []AlertRecord `json:",omitempty"`
+	// Recorded is true if the cluster keeps a history of alerts, which requires an alert receiver.
+	Recorded bool `json:",omitempty"`
+}
+
+// ReceiverRotation replaces the credentials of an alert receiver. An empty field keeps its value.
+type ReceiverRotation struct {
+	URL    secret.Value `json:",omitzero"`
+	Secret secret.Value `json:",omitzero"`
 }

@@ -51,7 +51,7 @@ type HookSummary struct {
 	HookSpec
 	// Host is the domain at which all nodes accept webhook calls. It is "" if only the API accepts them.
 	Host     string    `json:",omitempty"`
-	Secret   string    `json:",omitempty"` // Secret is returned only when the webhook is created.
+	Secret   string    `json:",omitempty"` // Secret is returned only when the webhook is created or rotated.
 	CalledAt time.Time `json:",omitzero"`
 	Problem  string    `json:",omitempty"`
 	// Creator is the user whose permissions the webhook uses, such as "token ci".

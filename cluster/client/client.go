@@ -70,6 +70,15 @@ func IsUnknownEndpoint(err error) bool {
 	return ok && e.Status == http.StatusNotFound && e.Message == "page not found"
 }
 
+// ExplainUnknownEndpoint replaces the error for an endpoint that an older manager does not have with an error that
+// says what to do. It returns other errors unchanged.
+func ExplainUnknownEndpoint(err error) error {
+	if IsUnknownEndpoint(err) {
+		return errors.New("a manager runs an older version of shoal, which does not support this: upgrade the managers first")
+	}
+	return err
+}
+
 // Call sends a request to an endpoint and decodes the response. ref is the value of the variable in the path, if there
 // is one. The methods of Client are more convenient, unless the endpoint is chosen at run time.
 func Call[Params, Request, Response any](

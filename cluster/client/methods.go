@@ -231,6 +231,11 @@ func (c *Client) Diagnose(ctx context.Context) ([]endpoint.Finding, error) {
 	return Call(ctx, c, endpoint.Diagnose, "", endpoint.None{}, endpoint.None{})
 }
 
+// Alerts lists the firing and the past alerts.
+func (c *Client) Alerts(ctx context.Context) (api.AlertList, error) {
+	return Call(ctx, c, endpoint.Alerts, "", endpoint.None{}, endpoint.None{})
+}
+
 // AlertReceivers lists the receivers of alerts.
 func (c *Client) AlertReceivers(ctx context.Context) ([]api.ReceiverSummary, error) {
 	return Call(ctx, c, endpoint.AlertReceivers, "", endpoint.None{}, endpoint.None{})
@@ -244,6 +249,12 @@ func (c *Client) AddAlertReceiver(ctx context.Context, request api.ReceiverReque
 // TestAlertReceiver sends a test message to a receiver of alerts.
 func (c *Client) TestAlertReceiver(ctx context.Context, name string) error {
 	_, err := Call(ctx, c, endpoint.TestAlertReceiver, name, endpoint.None{}, endpoint.None{})
+	return err
+}
+
+// RotateAlertReceiver replaces the URL or the secret of a receiver of alerts, if it then accepts a test message.
+func (c *Client) RotateAlertReceiver(ctx context.Context, name string, request api.ReceiverRotation) error {
+	_, err := Call(ctx, c, endpoint.RotateAlertReceiver, name, endpoint.None{}, request)
 	return err
 }
 
@@ -641,6 +652,11 @@ func (c *Client) Webhooks(ctx context.Context) ([]api.HookSummary, error) {
 // CreateWebhook creates a webhook that updates a service or a stack, and returns its secret.
 func (c *Client) CreateWebhook(ctx context.Context, request api.HookSpec) (api.HookSummary, error) {
 	return Call(ctx, c, endpoint.CreateWebhook, "", endpoint.None{}, request)
+}
+
+// RotateWebhook replaces the secret of a webhook, which then has the rights of the caller.
+func (c *Client) RotateWebhook(ctx context.Context, name string) (api.HookSummary, error) {
+	return Call(ctx, c, endpoint.RotateWebhook, name, endpoint.None{}, endpoint.None{})
 }
 
 // RemoveWebhook removes a webhook.

@@ -67,6 +67,14 @@ var (
 		Rights:  MayAll(access.Read, access.Nodes),
 		RunsOn:  AnyNode,
 	})
+	Alerts = declare[None, None, api.AlertList](Spec{
+		Name:    "Alerts",
+		Summary: "lists the firing and the past alerts",
+		Method:  http.MethodGet,
+		Path:    "/shoal/alerts",
+		Rights:  MayAll(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
 	AlertReceivers = declare[None, None, []api.ReceiverSummary](Spec{
 		Name:    "AlertReceivers",
 		Summary: "lists the receivers of alerts",
@@ -88,6 +96,14 @@ var (
 		Summary: "sends a test message to a receiver of alerts",
 		Method:  http.MethodPost,
 		Path:    "/shoal/receivers/{name}/test",
+		Rights:  Rights{Rule: Admin},
+		RunsOn:  Leader,
+	})
+	RotateAlertReceiver = declare[None, api.ReceiverRotation, None](Spec{
+		Name:    "RotateAlertReceiver",
+		Summary: "replaces the URL or the secret of a receiver of alerts, if it then accepts a test message",
+		Method:  http.MethodPost,
+		Path:    "/shoal/receivers/{name}/rotate",
 		Rights:  Rights{Rule: Admin},
 		RunsOn:  Leader,
 	})

@@ -25,6 +25,14 @@ var (
 		Rights:  May(access.Update, access.Services),
 		RunsOn:  Leader,
 	})
+	RotateWebhook = declare[None, None, api.HookSummary](Spec{
+		Name:    "RotateWebhook",
+		Summary: "replaces the secret of a webhook, which then has the rights of the caller",
+		Method:  http.MethodPost,
+		Path:    "/shoal/hooks/{name}/rotate",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
 	RemoveWebhook = declare[None, None, None](Spec{
 		Name:    "RemoveWebhook",
 		Summary: "removes a webhook",

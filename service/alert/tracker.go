@@ -93,10 +93,12 @@ func (t *tracker) queueChanges(r *api.Receiver, now time.Time, id string) *api.R
 	if len(firing)+len(resolved) == 0 {
 		return nil
 	}
+	history := recorded(r.History, firing, resolved, now.UTC())
 	m := api.AlertMessage{ID: id, At: now.UTC()}
 	m.Firing, m.MoreFiring = listed(firing)
 	m.Resolved, m.MoreResolved = listed(resolved)
 	next := api.Clone(r)
+	next.History = history
 	next.Open, next.QueuedAt, next.Queue = open, m.At, append(slices.Clone(r.Queue), m)
 	if len(next.Queue) > maxQueue { // Drop the second message, because the first message may be in the process of being sent.
 		next.Queue[2].Lost += 1 + next.Queue[1].Lost

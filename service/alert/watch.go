@@ -9,6 +9,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
 )
@@ -31,9 +32,16 @@ type Watcher struct {
 	Send func(context.Context, api.ReceiverSpec, api.AlertMessage) error
 }
 
+// destination identifies a delivery goroutine. New credentials get a new goroutine, which does not wait for the
+// backoff that the old credentials have caused.
+type destination struct {
+	receiverID  string
+	url, secret secret.Value
+}
+
 // Run detects problems and delivers alerts until ctx is canceled. Only the leader may call it.
 func (w Watcher) Run(ctx context.Context) error {
-	var workers reconcile.Workers[string] // the delivery goroutines by receiver ID; the key "" is the goroutine that runs watch
+	var workers reconcile.Workers[destination] // the delivery goroutines; the zero key is the goroutine that runs watch
 	defer workers.Wait()
 	feed := w.Control.Watch(api.KindReceiver)
 	defer feed.Close()
@@ -44,19 +52,20 @@ func (w Watcher) Run(ctx context.Context) error {
 		case <-feed.Ready():
 		}
 		v, _, _ := feed.TakeView()
-		wanted := map[string]func(context.Context){}
+		wanted := map[destination]func(context.Context){}
 		for r := range v.Receivers.All() {
+			to := destination{r.ID, r.URL, r.Secret}
 			if r.Type == api.ReceiverHeartbeat {
-				wanted[r.ID] = func(ctx context.Context) { w.heartbeat(ctx, r) }
+				wanted[to] = func(ctx context.Context) { w.heartbeat(ctx, r) }
 				continue
 			}
-			wanted[""] = w.watch
-			wanted[r.ID] = func(ctx context.Context) { w.deliver(ctx, r.ID) }
+			wanted[destination{}] = w.watch
+			wanted[to] = func(ctx context.Context) { w.deliver(ctx, r.ID) }
 		}
-		for id, run := range wanted {
-			workers.Start(ctx, id, run)
+		workers.Retain(func(to destination) bool { return wanted[to] != nil })
+		for to, run := range wanted {
+			workers.Start(ctx, to, run)
 		}
-		workers.Retain(func(id string) bool { return wanted[id] != nil })
 	}
 }
 

@@ -195,6 +195,12 @@ var kindRules = byType(
 		owner:   func(_ *store.View, r *api.Receiver) subject { return subject{access.Cluster, "receiver " + r.Name, ""} },
 		visible: hidden[*api.Receiver],
 		logAs:   func(r *api.Receiver) (name, stack string) { return r.Name, "" },
+		changes: func(_ *store.View, a, b *api.Receiver) []string {
+			if a.ID == b.ID && (a.URL != b.URL || a.Secret != b.Secret) {
+				return []string{"credentials"}
+			}
+			return nil
+		},
 	}),
 	rulesFor(rules[*api.StackPreview]{
 		owner: func(_ *store.View, p *api.StackPreview) subject {
@@ -225,6 +231,9 @@ var kindRules = byType(
 		visible: toReaders[*api.Hook],
 		logAs:   func(h *api.Hook) (name, stack string) { return h.Name, h.Stack },
 		changes: func(_ *store.View, a, b *api.Hook) []string {
+			if a.ID == b.ID && a.Secret != b.Secret {
+				return []string{"secret"}
+			}
 			return plainChanges(a.HookSpec, b.HookSpec, "Name")
 		},
 		endsWithPreview: true,

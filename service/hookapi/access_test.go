@@ -174,3 +174,22 @@ func TestLogins(t *testing.T) {
 		w.ends("old", api.HookFailed, "has no role")
 	})
 }
+
+func TestRotateGivesTheCallersRights(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		before, err := hookapi.Create(t.Context(), w.Control, api.HookSpec{Stack: "shop"})
+		w.must(err)
+		w.setRole("shop", "read")
+		ci := w.WithToken(api.TokenRequest{Role: "ci"})
+		if got, err := hookapi.Rotate(t.Context(), ci, "shop"); !errdefs.IsPermissionDenied(err) || got.Secret != "" {
+			t.Fatalf("a reader got %+v, %v", got, err)
+		}
+		w.setRole("shop", "*")
+		after, err := hookapi.Rotate(t.Context(), ci.Refreshed(), "shop")
+		w.must(err)
+		stored, _ := w.View().Hooks.Get(before.ID)
+		if after.Secret == before.Secret || stored.Secret.Reveal() != after.Secret || stored.Requester.Name != ci.Caller().Name {
+			t.Errorf("%+v was rotated to %+v", before, after)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package hookapi
 import (
 	"context"
 
+	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/feature"
@@ -20,6 +21,7 @@ func Feature(newRegistries func() serviceapi.Registries) feature.Feature {
 		Endpoints: []feature.Handler{
 			feature.Show(endpoint.Webhooks, List),
 			feature.Submit(endpoint.CreateWebhook, Create),
+			feature.Handle(endpoint.RotateWebhook, handleRotate),
 			feature.Act(endpoint.RemoveWebhook, Remove),
 			feature.Handle(endpoint.RecordWebhookCall, handleRecordCall),
 		},
@@ -33,4 +35,8 @@ func handleRecordCall(ctx context.Context, c *control.Control, in feature.Input[
 		return CallForPush(ctx, c, in.Ref)
 	}
 	return Call(ctx, c, in.Ref)
+}
+
+func handleRotate(ctx context.Context, c *control.Control, in feature.Path) (api.HookSummary, error) {
+	return Rotate(ctx, c, in.Ref)
 }

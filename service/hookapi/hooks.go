@@ -52,6 +52,34 @@ func Create(ctx context.Context, c *control.Control, spec api.HookSpec) (api.Hoo
 	return made, err
 }
 
+// Rotate replaces the secret of a webhook and keeps its URL. The caller becomes the webhook's creator, because the
+// new secret would otherwise give the caller the rights of another user.
+func Rotate(ctx context.Context, c *control.Control, name string) (api.HookSummary, error) {
+	if err := c.MayOutliveLogin("rotate a webhook", `Rotate it as a person, or with a token from "shoal token create"`); err != nil {
+		return api.HookSummary{}, err
+	}
+	var next *api.Hook
+	err := c.Update(ctx, func(tx *store.Tx) error {
+		h, ok := c.Sees(&tx.View).Hooks.One(store.ByName, name)
+		if !ok {
+			return control.NotFound(api.KindHook, name)
+		}
+		if err := c.May(access.Update, access.Services, h.Service, h.Stack); err != nil {
+			return err
+		}
+		next = api.Clone(h)
+		next.Secret = secret.New(newSecret())
+		next.Requester = c.Requester()
+		return tx.Put(next)
+	})
+	if err != nil {
+		return api.HookSummary{}, err
+	}
+	rotated := summary(c, next)
+	rotated.Secret = next.Secret.Reveal()
+	return rotated, nil
+}
+
 // newSecret generates a webhook secret in the Standard Webhooks format, which GitLab requires. The secret
 // contains no characters that have a special meaning in a URL.
 func newSecret() string {

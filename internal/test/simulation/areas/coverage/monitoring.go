@@ -111,6 +111,10 @@ func tryAlerts(t *trial, step story.Args) {
 	t.run("notify test NAME")
 	t.expect(len(t.receiver.Received(t.name)) >= 2, "the receiver %s has not got its two test messages", t.name)
 	t.expectListed("notify ls --quiet", true)
+	t.run("notify rotate NAME " + t.receiver.URL(t.name))
+	t.expect(len(t.receiver.Received(t.name)) >= 3, "the receiver %s was rotated without a test message", t.name)
+	alerts := call(t, func(ctx context.Context, c *client.Client) (api.AlertList, error) { return c.Alerts(ctx) })
+	t.expect(alerts.Recorded, "alerts are not recorded, although %s receives them", t.name)
 	if !step.Bool("crash") {
 		return
 	}

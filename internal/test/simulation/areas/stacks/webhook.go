@@ -58,6 +58,9 @@ func (a *area) webhookOf(r *play.Run, args story.Args) (webhook, bool) {
 		flag = "--service"
 	}
 	outcome := r.Shoal("hook", "create", flag, name, "--format", "{{.Secret}}")
+	if outcome.OK() { // All calls of the webhook then show that a rotated secret works.
+		outcome = r.Shoal("hook", "rotate", "--format", "{{.Secret}}", name)
+	}
 	created, ok := r.State().Hooks.One(store.ByName, name)
 	if !outcome.OK() || !ok {
 		return hook, false
