@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/go-units"
 	"golang.org/x/term"
 
@@ -18,6 +17,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/secret"
+	"shoal/service/manage"
 )
 
 // Commands returns the subcommands of "shoal registry".
@@ -73,16 +73,8 @@ func runLogin(ctx context.Context, cli *command.CLI, api command.API, in command
 	name := named(in)
 	login := endpoint.RegistryLogin{Host: name, Username: user, Password: secret.New(password)}
 	if !in.Bool("no-check") {
-		address := name
-		if hostOf(name) == hubName {
-			address = dockerHub
-		}
-		answer, err := api.RegistryLogin(ctx, registry.AuthConfig{Username: user, Password: password, ServerAddress: address})
-		if err != nil {
-			return fmt.Errorf("the credentials were not stored because they could not be verified (use --no-check to skip verification): %w", err)
-		}
-		if answer.IdentityToken != "" {
-			login.Password, login.IdentityToken = secret.Value{}, secret.New(answer.IdentityToken)
+		if login, err = manage.VerifyLogin(ctx, api, login); err != nil {
+			return err
 		}
 	}
 	if err := cli.Cluster().SetRegistry(ctx, login); err != nil {

@@ -155,7 +155,7 @@ func page(s api.VolumeStatus) *format.Page {
 	line("Services", cmp.Or(strings.Join(s.Services, ", "), "none"))
 	line("Data", s.Notice)
 	if s.CopyEvery > 0 {
-		line("Copies", copies(s)+", every "+span(s.CopyEvery))
+		line("Copies", copies(s)+", every "+format.Interval(s.CopyEvery))
 	}
 	for _, b := range s.AllBackups() {
 		line("Backup", backupAge(b.At)+"; "+schedule(&b))
@@ -191,23 +191,9 @@ func schedule(b *api.BackupStatus) string {
 	if b.Every == 0 {
 		return "to " + b.Target + ", without a schedule"
 	}
-	text := "every " + span(b.Every) + " to " + b.Target
+	text := "every " + format.Interval(b.Every) + " to " + b.Target
 	if b.Keep > 0 {
 		return fmt.Sprintf("%s, which keeps the last %d", text, b.Keep)
 	}
 	return text + ", which keeps all backups: use --keep to limit their number"
-}
-
-// span formats a duration in the syntax that flags accept, such as 7d.
-func span(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d%day == 0:
-		return fmt.Sprintf("%dd", d/day)
-	case d%time.Hour == 0:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	case d%time.Minute == 0:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	}
-	return d.String()
 }

@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
+	"shoal/service/health"
 	"shoal/task/volume/backup"
 )
 
@@ -140,7 +141,7 @@ func (p *progress) showTargets(s *api.VolumeStatus) {
 			}
 		}
 	}
-	for _, problem := range pruneProblems(*s) {
+	for _, problem := range health.PruneProblems(*s) {
 		p.cli.Warnf("%s.", problem)
 	}
 }

@@ -22,5 +22,16 @@ func (s *console) areas() []area {
 		s.stackArea(),
 
 		{actions: nodeActions()},
+		{actions: secretActions()},
+		{actions: tokenActions()},
+		{actions: joinActions()},
+		{actions: rebalanceActions()},
+		accessRuleArea(),
+		s.networkArea(),
+		volumeArea(),
+		registryArea(),
+		webhookArea(),
+		alertArea(),
+		s.paletteArea(),
 	}
 }

@@ -23,6 +23,7 @@ type confirmation struct {
 	Effects  []string        // Effects lists what will change.
 	Changes  []deploy.Change // Changes is the plan of a change to services.
 	Warnings []string
+	Inputs   []input
 	// Fields is the form that the page submits. A plan can add fields, such as the version that it is based on.
 	Fields url.Values
 	// Unchanged is true if the action would change nothing. The page then has no button.

@@ -270,7 +270,7 @@ func TestActionsAreCommands(t *testing.T) {
 func TestRights(t *testing.T) {
 	c := &cluster{rights: api.Rights{Who: "token ci", Allowed: []string{"read service"}}, overview: api.Overview{Services: []api.ServiceOverview{{ID: "s1", Name: "web", Mode: "replicated"}}}}
 	s := start(t, c)
-	if _, text := get(t, s, "services/web"); strings.Contains(text, "<button") || !strings.Contains(text, "token ci") {
+	if _, text := get(t, s, "services/web"); strings.Contains(text[strings.Index(text, "<main"):], "<button") || !strings.Contains(text, "token ci") {
 		t.Errorf("somebody who may only read gets buttons, or does not see who they are:\n%s", text)
 	}
 	c.rights.All = true

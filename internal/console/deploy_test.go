@@ -189,7 +189,7 @@ func TestDeployNeedsRights(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, Prefix+"deploy", nil)
 	w := httptest.NewRecorder()
 	b.console.ServeHTTP(w, r)
-	if page := w.Body.String(); strings.Contains(page, "<button") || !strings.Contains(page, "does not allow you to deploy") || strings.Contains(page, `href="deploy"`) {
+	if page := w.Body.String(); strings.Contains(page[strings.Index(page, "<main"):], "<button") || !strings.Contains(page, "does not allow you to deploy") || strings.Contains(page, `href="deploy"`) {
 		t.Errorf("%s", page)
 	}
 	if w := b.send(map[string]string{"text": "services: {web: {imagx: x}}"}, nil, ""); w.Code != http.StatusForbidden || strings.Contains(w.Body.String(), "imagx") {

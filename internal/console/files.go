@@ -51,8 +51,10 @@ type secretsAndConfigsPage struct {
 // fileListing is either the list of secrets or the list of configs.
 type fileListing struct {
 	excerpt[file]
-	To    string // To is the path prefix of the items' detail pages. It is empty if the items have no detail pages.
-	Users bool   // Users is true if the user has permission to read services.
+	To     string // To is the path prefix of the items' detail pages. It is empty if the items have no detail pages.
+	Users  bool   // Users is true if the user has permission to read services.
+	Kind   string // Kind is "secret" or "config".
+	Rights rights
 }
 
 // Finder returns the form that searches both secrets and configs.
@@ -100,7 +102,7 @@ func files(v *visit) (any, error) {
 			}
 			return strings.Join(text, " ")
 		})
-		*kind.into = &fileListing{found, kind.to, rights.May("read service")}
+		*kind.into = &fileListing{found, kind.to, rights.May("read service"), kind.name, rights}
 	}
 	return page, nil
 }

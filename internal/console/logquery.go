@@ -16,6 +16,7 @@ import (
 // logQuery describes which logs and which lines the user wants to see. It is parsed from the page's URL.
 type logQuery struct {
 	Stack, Service, Task string // These fields narrow down which logs are shown. If all are empty, all logs are shown.
+	Removed              string // Removed is a name that only the log stores may know. It overrides the fields above.
 	Requests             bool   // Requests selects the service's HTTP access log instead of the output of its tasks.
 	Text                 string
 	Pattern              bool // Pattern is true if Text is a regular expression.
@@ -35,6 +36,14 @@ func parseLogQuery(form url.Values) (q logQuery, err error) {
 	q = logQuery{
 		Stack: form.Get("stack"), Service: form.Get("service"), Task: form.Get("task"), Requests: form.Get("what") == "requests",
 		Text: form.Get("q"), Pattern: form.Has("pattern"), Level: form.Get("level"), Stream: form.Get("stream"), Last: form.Get("last"),
+	}
+	q.Removed = strings.TrimSpace(form.Get("removed"))
+	if before := form.Get("before"); before != "" { // The link to older lines replaces the end of the time range.
+		at, err := parseFormTime(before)
+		if err != nil {
+			return q, errdefs.ErrInvalidArgument.WithMessage("Invalid date or time: " + before)
+		}
+		q.Until = at.Add(-time.Nanosecond)
 	}
 	if q.Text != "" {
 		pattern := q.Text
@@ -62,7 +71,7 @@ func parseLogQuery(form url.Values) (q logQuery, err error) {
 	}
 	for name, into := range map[string]*time.Time{"from": &q.From, "until": &q.Until} {
 		value := form.Get(name)
-		if value == "" {
+		if value == "" || !into.IsZero() {
 			continue
 		}
 		if *into, err = parseFormTime(value); err != nil {
@@ -95,7 +104,7 @@ func (q logQuery) Field(at time.Time) string {
 }
 
 // Live reports whether future log lines can match the query, which is the case if the query has no end time.
-func (q logQuery) Live() bool { return q.Until.IsZero() }
+func (q logQuery) Live() bool { return q.Until.IsZero() && q.Removed == "" }
 
 // Filtered reports whether the query filters log lines by text, level or stream.
 func (q logQuery) Filtered() bool { return q.search != nil || q.least > debugLevel || q.Stream != "" }

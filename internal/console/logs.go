@@ -37,6 +37,7 @@ type logPage struct {
 	Lines    []logLine
 	Invalid  bool // Invalid is true if the search query could not be parsed.
 	Notes    []string
+	Older    string // Older is the URL of the page with the preceding lines, if there are any.
 	// Searched is how many log lines were read for each service. 0 means that all lines in the time range were read.
 	Searched int
 	Asked    time.Time // Asked is the time of the query. Live updates add the lines written after this time.
@@ -52,12 +53,14 @@ func logs(v *visit) (any, error) {
 	names := v.taskNames(all)
 	if p.Task != "" {
 		t, _, err := v.conn.TaskInspectWithRaw(v.Context(), p.Task)
-		if err != nil {
+		switch of := names.services[t.ServiceID]; {
+		case errdefs.IsNotFound(err) || err == nil && of == "":
+			p.Removed, p.Task = p.Task, "" // Stored lines link to their task, even after it was removed.
+		case err != nil:
 			return nil, err
-		}
-		if of := names.services[t.ServiceID]; p.Service == "" || p.Service == of {
+		case p.Service == "" || p.Service == of:
 			p.Task, p.Name, p.Service = t.ID, names.name(t), of
-		} else {
+		default:
 			p.Task = "" // The user has selected a different service since selecting the task.
 		}
 	}
@@ -77,6 +80,18 @@ func logs(v *visit) (any, error) {
 	}
 	if p.Service != "" {
 		p.Tasks = slots(p.Service, tasks, names.nodes)
+	}
+	if p.searchesStore() {
+		err := p.readStored(v)
+		if err != nil {
+			p.Notes = append(p.Notes, "The search in the stored logs failed: "+plain(err))
+		} else if sources.note != "" && p.Live() {
+			p.Notes = append(p.Notes, fmt.Sprintf("All logs were searched, but new lines are added for at most %d tasks.", maxLogStreams))
+		}
+		// After a failure, the logs of existing services can still be read, for example under an older leader.
+		if err == nil || p.Removed != "" {
+			return p, nil
+		}
 	}
 	if sources.note != "" {
 		p.Notes = append(p.Notes, sources.note)
@@ -111,6 +126,8 @@ func (p *logPage) choices(all []api.ServiceOverview) {
 // Command returns the CLI command that shows the same log, or "" if there is no such command.
 func (p *logPage) Command() string {
 	switch {
+	case p.searchesStore():
+		return p.storedCommand()
 	case p.Service == "":
 		return ""
 	case p.Requests:

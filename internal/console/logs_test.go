@@ -39,7 +39,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		out = f.Overview
 	case path == "/tasks":
 		out = []swarm.Task{}
-	case strings.HasSuffix(path, "/logs"):
+	case strings.HasSuffix(path, "/logs") && path != "/shoal/logs": // TestStoredLogs has a cluster with log stores.
 		id := strings.Split(path, "/")[2]
 		w.Header().Set("Content-Type", "application/vnd.docker.multiplexed-stream")
 		to := stdcopy.NewStdWriter(w, stdcopy.Stdout)

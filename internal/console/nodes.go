@@ -22,7 +22,8 @@ import (
 // member is a node prepared for display on the console's pages.
 type member struct {
 	swarm.Node
-	Name string
+	Name         string
+	ShoalVersion string // ShoalVersion is empty if the leader does not report it.
 	// Ref identifies the node in links. It is the node's name if the name is unique and safe to use, and
 	// otherwise the node's ID.
 	Ref string
@@ -45,6 +46,7 @@ type fleet struct {
 	Lost     int // Lost is the number of unreachable managers.
 	MayFail  int // MayFail is how many more managers can fail before the cluster loses quorum.
 	Figures  bool
+	Versions []string // Versions lists the different versions of shoal on the nodes.
 }
 
 func nodes(v *visit) (any, error) {
@@ -59,6 +61,9 @@ func nodes(v *visit) (any, error) {
 	f := fleet{Figures: rights.May("read service"), Worst: api.Healthy}
 	for i := range all {
 		n := &all[i]
+		if n.ShoalVersion != "" && !slices.Contains(f.Versions, n.ShoalVersion) {
+			f.Versions = append(f.Versions, n.ShoalVersion)
+		}
 		if n.ManagerStatus != nil {
 			f.Managers++
 			if n.ManagerStatus.Reachability == swarm.ReachabilityUnreachable {
@@ -72,7 +77,8 @@ func nodes(v *visit) (any, error) {
 	}
 	f.MayFail = max(0, (f.Managers-1)/2-f.Lost)
 	f.excerpt = search(v, all, func(n member) string {
-		return strings.Join(append(n.Labels, n.Name, n.ID, n.State, string(n.Spec.Role), n.Status.Addr, n.Description.Engine.EngineVersion), " ")
+		words := []string{n.Name, n.ID, n.State, string(n.Spec.Role), n.Status.Addr, n.Description.Engine.EngineVersion, n.ShoalVersion}
+		return strings.Join(append(words, n.Labels...), " ")
 	})
 	if f.Figures {
 		brief, done := v.withShortTimeout()
@@ -101,17 +107,18 @@ func (n *member) setTasks(count int) {
 
 // members returns all nodes, sorted so that nodes with problems come first.
 func (v *visit) members() ([]member, error) {
-	list, err := v.conn.NodeList(v.Context(), swarm.NodeListOptions{})
+	list, err := v.cluster.NodesWithReasons(v.Context(), filters.NewArgs())
 	if err != nil {
 		return nil, err
 	}
 	names := map[string]int{}
 	for _, n := range list {
-		names[nodeName(n)]++
+		names[nodeName(n.Node)]++
 	}
 	out := make([]member, 0, len(list))
 	for _, n := range list {
-		m := newMember(n)
+		m := newMember(n.Node)
+		m.ShoalVersion = n.ShoalVersion
 		if names[m.Name] > 1 || !plainWord.MatchString(m.Name) || strings.Contains(m.Name, "/") {
 			m.Ref = n.ID
 		}
@@ -168,6 +175,7 @@ type nodeDetailPage struct {
 	More    int           // More is the number of tasks that are not listed.
 	Left    []health.Left // Left lists the tasks that have not yet moved off a drained node.
 	Disk    *api.NodeDisk
+	Volumes []volumeRow
 	Local   bool // Local is true if this node is the one that serves the page. Only that node can run the "shoal doctor" checks.
 	Awaited bool // Awaited is true while the results of the "shoal doctor" checks are not yet available.
 	Checked []doctor.Finding
@@ -202,6 +210,8 @@ func node(v *visit) (any, error) {
 		if err := m.tasks(v, brief.load(m.ID)); err != nil {
 			return nil, err
 		}
+		// The page is useful without the volumes.
+		m.Volumes, _ = v.volumeRows(func(s api.VolumeStatus) bool { return s.NodeID == n.ID })
 		m.Disk = brief.disk(n.ID)
 	}
 	// Users who are restricted to specific stacks may neither run node diagnostics nor read the audit log, so
@@ -345,32 +355,4 @@ func (m *nodeDetailPage) examine(v *visit) {
 		}
 		m.Checked = append(m.Checked, f)
 	}
-}
-
-// joinCommandsPage is the data for the page that explains how to add a node to the cluster.
-type joinCommandsPage struct {
-	Worker, Manager string // Worker and Manager are the join commands. They are empty if the user lacks permission to see them.
-}
-
-func join(v *visit) (any, error) {
-	var i joinCommandsPage
-	rights, err := v.rights()
-	if err != nil || !rights.May("update swarm") {
-		return i, err
-	}
-	cluster, err := v.conn.SwarmInspect(v.Context())
-	if err != nil {
-		return nil, err
-	}
-	all, err := v.conn.NodeList(v.Context(), swarm.NodeListOptions{Filters: filters.NewArgs(filters.Arg("role", "manager"))})
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range all {
-		if m := n.ManagerStatus; m != nil && m.Leader && cluster.JoinTokens.Worker != "" {
-			i.Worker = fmt.Sprintf("shoal swarm join --token %s %s", cluster.JoinTokens.Worker, m.Addr)
-			i.Manager = fmt.Sprintf("shoal swarm join --token %s %s", cluster.JoinTokens.Manager, m.Addr)
-		}
-	}
-	return i, nil
 }

@@ -23,6 +23,7 @@ type details struct {
 	Tasks     []slot
 	More      int // More is the number of tasks that are not listed.
 	Output    *lastOutput
+	Storage   serviceStorage
 	Plots     []plot
 	Ranges    []plotRange
 	Runs      []api.RunSummary // Runs lists the runs of a scheduled job, newest first.
@@ -49,6 +50,7 @@ func service(v *visit) (any, error) {
 	if d.Service, _, err = v.conn.ServiceInspectWithRaw(v.Context(), v.name(), swarm.ServiceInspectOptions{}); err != nil {
 		return nil, err
 	}
+	d.Storage = v.storageOf(d.Service)
 	if d.Explained, err = v.cluster.Explain(v.Context(), d.ID, endpoint.ExplainParams{}); err != nil {
 		return nil, err
 	}
