@@ -28,6 +28,7 @@ func (s *console) areas() []area {
 		{actions: rebalanceActions()},
 		accessRuleArea(),
 		s.networkArea(),
+		maintenanceArea(),
 		volumeArea(),
 		registryArea(),
 		webhookArea(),

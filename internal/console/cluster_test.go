@@ -69,6 +69,7 @@ func sample(rights string) *fakeAPI {
 		"services": `[` + service("1", "web", "") + `,` + service("2", "db", "web:5432") + `]`,
 		"tasks": `[{"ID":"t1","ServiceID":"1","NodeID":"n1","Slot":1,"DesiredState":"running","Status":{"State":"running"}},
 			{"ID":"t2","ServiceID":"1","NodeID":"","Slot":1,"DesiredState":"running","Status":{"State":"pending","Err":` + h + `}}]`,
+		"shoal/maintenance":   `{}`,
 		"shoal/usage":         `{"Nodes":[{"ID":"n1","Name":"h1","Usage":{"Memory":900,"MemorySize":1000,"CPUs":2,"Disk":1,"DiskSize":4}}],"Tasks":[{"ID":"t1","Node":"n1","Usage":{"Memory":1}}]}`,
 		"shoal/disk":          `{"Nodes":[{"ID":"n1","Disk":{"Images":{"Size":1000}}}]}`,
 		"info":                `{"Swarm":{"NodeID":"n1"}}`,

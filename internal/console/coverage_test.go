@@ -22,6 +22,7 @@ var notInConsole = map[string][]string{
 	},
 	"it reads or writes files, keys or ports on the user's machine": {
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
+		"StageUpgrade", "UpgradeNodes",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {
 		"RestoreBackup", "Reconnect", "MoveToWireGuard", "SetDefaultIPv6", "DisableIPv6",

@@ -46,7 +46,8 @@ type fleet struct {
 	Lost     int // Lost is the number of unreachable managers.
 	MayFail  int // MayFail is how many more managers can fail before the cluster loses quorum.
 	Figures  bool
-	Versions []string // Versions lists the different versions of shoal on the nodes.
+	Run      *api.Maintenance // Run is the upgrade or reboot that is in progress or has failed.
+	Versions []string         // Versions lists the different versions of shoal on the nodes.
 }
 
 func nodes(v *visit) (any, error) {
@@ -58,7 +59,7 @@ func nodes(v *visit) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := fleet{Figures: rights.May("read service"), Worst: api.Healthy}
+	f := fleet{Figures: rights.May("read service"), Worst: api.Healthy, Run: v.currentMaintenance()}
 	for i := range all {
 		n := &all[i]
 		if n.ShoalVersion != "" && !slices.Contains(f.Versions, n.ShoalVersion) {

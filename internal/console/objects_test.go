@@ -47,6 +47,8 @@ func newCannedAPI() *cannedAPI {
 			"Status": {"Paths": [{"To": "192.0.2.1", "Kind": "direct", "RTT": 12500000}]}}]}`,
 		"/nodes": `[{"ID": "n1", "ShoalVersion": "0.3.0", "ManagerStatus": {"Leader": true}},
 			{"ID": "n2", "ShoalVersion": "MARKUP"}]`,
+		"/shoal/maintenance": `{"Run": {"Kind": "upgrade", "Version": "0.5.0", "State": "running",
+			"Steps": [{"Phase": "done"}, {"Phase": "installing", "Message": "MARKUP"}]}}`,
 		"/secrets": `[{"ID": "k", "Spec": {"Name": "MARKUP"}}]`,
 		"/services": `[{"Spec": {"Name": "db", "Labels": {"com.docker.stack.namespace": "shop"},
 			"TaskTemplate": {"ContainerSpec": {"Secrets": [{"SecretName": "key"}]}}}}]`,
@@ -111,7 +113,8 @@ func TestObjectPages(t *testing.T) {
 		"files":             {"do/rotate-secret", "do/create-secret"},
 		"access":            {"do/rotate-token", "do/create-token"},
 		"access/policies":   {"do/remove-policy"},
-		"nodes":             {"shoal 0.3.0", "different versions"},
+		"nodes":             {"shoal 0.3.0", "different versions", "upgrade to 0.5.0"},
+		"maintenance":       {"1 of 2 nodes", "installing", "do/cancel-maintenance"},
 		"paths?wait":        {"h2 → ", "12.5 ms"},
 	} {
 		cluster := newCannedAPI()
@@ -181,11 +184,14 @@ func TestObjectActions(t *testing.T) {
 		"remove-network":      {"", "DELETE /shoal/networks/x"},
 		"prune-networks":      {"", "/networks/prune"},
 		"rotate-network-keys": {"", "POST ", "rotate"},
+		"reboot":              {"node=h2", `/reboot {"Nodes":["h2"]}`},
+		"cancel-maintenance":  {"", "/maintenance/cancel"},
+		"dismiss-maintenance": {"", "/maintenance/cancel"},
 		"verify-audit":        {"", "/audit/check"},
 	}
 	all := volumeActions()
 	for _, more := range []map[string]action{
-		secretActions(), tokenActions(), joinActions(), rebalanceActions(), networkActions(),
+		secretActions(), tokenActions(), joinActions(), rebalanceActions(), networkActions(), maintenanceArea().actions,
 		registryArea().actions, webhookArea().actions, alertArea().actions, accessRuleArea().actions,
 	} {
 		maps.Copy(all, more)
@@ -232,6 +238,13 @@ func TestNothingChangesYet(t *testing.T) {
 			t.Errorf("%s has sent %s", path, cluster.requests)
 		}
 	}
+}
+
+func TestRebootShowsItsPlan(t *testing.T) {
+	cluster := newCannedAPI()
+	cluster.answers["/shoal/maintenance/reboot"] = `{"Nodes": [{"Interruptions": [{"Service": "db"}]}]}`
+	requireTexts(t, "the page", cluster.show(t, "do/reboot?node=h1"), "Service db is unavailable")
+	requireTexts(t, "the request", cluster.requests, `"DryRun":true`)
 }
 
 func TestPalette(t *testing.T) {
