@@ -73,6 +73,7 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 		"login/dockerfiles.go: os.ReadFile":          "Docker's own configuration",
 		"login/login.go: os.ReadFile":                "files that shoal wrote",
 		"swarm/backupseal.go: os.Open":               "streamed",
+		"maintenance/upgrade.go: os.Open":            "streamed",
 		"swarmimport/journal.go: os.ReadFile":        "a file that shoal wrote",
 		"swarmimport/secrets.go: os.ReadFile":        "secrets that Docker has mounted",
 		"stack/build.go: os.Open":                    "read through io.LimitReader",

@@ -2,7 +2,11 @@ package daemon
 
 import (
 	"context"
+	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/client"
 	"shoal/internal/membership"
 	hostagent "shoal/task/host"
 	"shoal/task/remote"
@@ -21,5 +25,13 @@ func newHostAgent(cfg Config) remote.Host {
 
 // InstallUpgrade runs the helper process that replaces the daemon with the given data directory.
 func InstallUpgrade(ctx context.Context, dataDir string) error {
-	return hostagent.Install(ctx, dataDir, membership.StoredFormat)
+	return hostagent.Install(ctx, dataDir, membership.StoredFormat, awaitsUnlockKey)
+}
+
+// awaitsUnlockKey reports whether the daemon on a socket is a locked manager.
+func awaitsUnlockKey(ctx context.Context, socket string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	info, err := client.GetDocker[struct{ Swarm swarm.Info }](ctx, client.NewUnix(socket), "/info")
+	return err == nil && info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked
 }

@@ -8,9 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
-	"shoal/cluster/client"
 	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/release"
@@ -36,7 +33,10 @@ type installer struct {
 
 // Install carries out the upgrade that a daemon has prepared in its data directory, and records the result there. If it
 // is interrupted, it can run again.
-func Install(ctx context.Context, dataDir string, dataFormat func(dataDir string) (int, error)) error {
+func Install(
+	ctx context.Context, dataDir string,
+	dataFormat func(dataDir string) (int, error), isLocked func(ctx context.Context, socket string) bool,
+) error {
 	dir := workDirOf(dataDir)
 	j, err := load[job](dir.job())
 	if err != nil {
@@ -45,25 +45,17 @@ func Install(ctx context.Context, dataDir string, dataFormat func(dataDir string
 	if j.RunID == "" {
 		return fmt.Errorf("%s has no upgrade to install", dataDir)
 	}
-	daemon := client.NewUnix(j.Socket)
 	i := &installer{
 		job:        j,
 		dir:        dir,
 		run:        runProgram,
 		dataFormat: func() (int, error) { return dataFormat(dataDir) },
-		isLocked:   func(ctx context.Context) bool { return isLocked(ctx, daemon) },
+		isLocked:   func(ctx context.Context) bool { return isLocked(ctx, j.Socket) },
 	}
 	if err := i.finish(ctx); err != nil {
 		return err
 	}
 	return i.run.removeInstaller(ctx, j.Binary)
-}
-
-func isLocked(ctx context.Context, daemon *client.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, trialTime)
-	defer cancel()
-	info, err := client.GetDocker[struct{ Swarm swarm.Info }](ctx, daemon, "/info")
-	return err == nil && info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked
 }
 
 func (i *installer) finish(ctx context.Context) error {
