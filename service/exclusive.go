@@ -105,7 +105,7 @@ func (p *planner) keepsLease(t *task) bool {
 // takesOver reports whether the replacement task of an exclusive service, which runs at most one task at a
 // time, is ready and only waits for the old task to stop.
 func (p *planner) takesOver(next *task) bool {
-	return p.exclusive && next.Status.State == swarm.TaskStateReady
+	return p.exclusive && next.Status.State == swarm.TaskStateReady && !next.HasUnpreparedSidecar()
 }
 
 // exclusivePrefix is the prefix of the messages about leases in a task's status.

@@ -13,6 +13,10 @@ import (
 // Explain reports for every node whether it could run one more task of a revision in the given slot. It
 // builds the scheduler's state from the store each time, because it is rarely called.
 func Explain(v *store.View, r *api.Revision, slot int) ([]scheduler.NodeFit, error) {
+	if s, _ := v.Services.Get(r.ServiceID); v.OwnerOf(s) != nil { // One more task of a sidecar means one more of its group.
+		main, _ := v.Revisions.Get(v.MainOf(s).Revision)
+		r = cmp.Or(main, r)
+	}
 	q, err := request(v, r)
 	if err != nil {
 		return nil, err

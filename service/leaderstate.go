@@ -111,6 +111,8 @@ func (t *leaderState) applyChanges(v *store.View, dirty []store.Dirty) {
 			t.applyTask(v, d)
 		case api.KindService:
 			t.applyService(v, d.ID)
+			old, _ := d.Old.(*api.Service)
+			t.markGroup(v, old)
 		case api.KindContainerAttachment:
 			t.applyAttachment(v, d.ID)
 		case api.KindVolume:
@@ -240,7 +242,7 @@ func (t *leaderState) runningSince(v *store.View, id string) time.Time {
 }
 
 func wantedAndRuns(t *api.Task) bool {
-	return scheduler.Wanted(t) && t.Status.State == swarm.TaskStateRunning
+	return scheduler.Wanted(t) && t.Status.State == swarm.TaskStateRunning && !t.WaitsForSidecar()
 }
 
 func (t *leaderState) forget(taskID string) {
@@ -261,6 +263,7 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 	t.assignAttachments(ctx, v)
 	t.wakeWaiting(now)
 	t.followRemoved(v)
+	t.markGroups(v)
 	t.renewals.prune(v)
 	t.future.prune(now)
 	ids := slices.Sorted(maps.Keys(t.dirty))
@@ -345,9 +348,10 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 		overbooked: t.nodes.Overbooked,
 		leaseEnd:   func(task *api.Task) time.Time { return t.renewals.end(v, task) },
 		namesakes:  t.namesakes(v, s),
+		group:      t.groupOf(v, s, now),
 		recovered:  t.recovered,
 	}
-	if s != nil && (len(s.Homes) > 0 || v.Volumes.Len() > 0) {
+	if s != nil && (len(s.Homes) > 0 || v.Volumes.Len() > 0 || in.group != nil) {
 		in.pins = func(spec *swarm.ServiceSpec, slot int) pin { return pinOf(v, s, spec, slot) }
 	}
 	for r := range v.Revisions.By(store.ByService, id) {

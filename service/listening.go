@@ -115,7 +115,7 @@ func (p *planner) mustListen(revision string) []uint16 {
 		if was, ok := p.revisions[p.service.PreviousRevision]; ok {
 			before = &was.Spec
 		}
-		for _, port := range api.ClientPorts(&r.Spec) {
+		for _, port := range api.ClientPorts(p.portsSpec(r)) {
 			if slices.ContainsFunc(api.FormerPorts(port, &r.Spec, before), func(former uint16) bool { return slices.Contains(p.listened, former) }) {
 				ports = append(ports, port)
 			}

@@ -43,9 +43,18 @@ func networksOf(v *store.View, spec *swarm.ServiceSpec) ([]wantedNetwork, error)
 	return out, nil
 }
 
-// request returns the scheduling requirements of a revision's tasks. It ignores errors about their networks,
-// which are reported when IP addresses are allocated.
+// request returns the scheduling requirements of a revision's tasks, including those of their sidecars.
 func request(v *store.View, r *api.Revision) (scheduler.Request, error) {
+	q, err := ownRequest(v, r)
+	if s, ok := v.Services.Get(r.ServiceID); ok && err == nil && r.OneOff == "" && !isSidecar(&r.Spec) {
+		addSidecars(v, s, &q, sidecarRevision)
+	}
+	return q, err
+}
+
+// ownRequest returns the scheduling requirements of a revision's tasks. It ignores errors about their networks,
+// which are reported when IP addresses are allocated.
+func ownRequest(v *store.View, r *api.Revision) (scheduler.Request, error) {
 	q, err := scheduler.NewRequest(r)
 	if err != nil {
 		return q, err

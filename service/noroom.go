@@ -73,7 +73,8 @@ func (p *planner) oldTaskBlocksUpdate(old *task) bool {
 // inPlaceOf reports whether a new task is being prepared on the node of an old task, and the node has no room
 // to run both.
 func (p *planner) inPlaceOf(t, old *task) bool {
-	if t.NodeID == "" || t.NodeID != old.NodeID || t.DesiredState != swarm.TaskStateReady || p.overbooked == nil {
+	if t.NodeID == "" || t.NodeID != old.NodeID || t.DesiredState != swarm.TaskStateReady || p.overbooked == nil ||
+		t.Sidecar != nil {
 		return false
 	}
 	return p.overbooked(t.ID, p.request(t.Revision).MaxPerNode)
@@ -121,7 +122,7 @@ func (in *inPlace) add(old *task) {
 // node, the old tasks fill the nodes and distort the scheduler's choice. A stop-first update therefore moves
 // a slot to another node only if that spreads the service better.
 func (pl *placer) placeInstead(p *planner, t *task, pin pin, chosen string) (spot placement, ok bool) {
-	if t.OneOff != nil || t.Iteration != nil || !p.updating() || pin.wait {
+	if t.OneOff != nil || t.Iteration != nil || p.sidecar() || isSidecar(&p.revision(t).Spec) || !p.updating() || pin.wait {
 		return spot, false
 	}
 	startFirst := p.config().Order == swarm.UpdateOrderStartFirst

@@ -123,7 +123,7 @@ func (p *planner) handOverVolumes() {
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
 			prepared := t.DesiredState == swarm.TaskStateReady && t.Status.State == swarm.TaskStateReady
-			if !prepared || p.waitsToRestart(t) || p.heldByVolumes(t) {
+			if !prepared || t.HasUnpreparedSidecar() || p.waitsToRestart(t) || p.heldByVolumes(t) {
 				continue
 			}
 			old, _ := p.otherWriter(s, t)

@@ -81,7 +81,7 @@ func (s *settledSlots) add(tasks []*api.Task, target string, sign int) {
 // slots), or all slots if a decision depends on the other slots too.
 func (t *leaderState) plan(v *store.View, id string, now time.Time) *planner {
 	in := t.input(v, id, now)
-	if slots := t.slots[id]; slots.suffices(in) {
+	if slots := t.slots[id]; in.group == nil && slots.suffices(in) {
 		slots.openNext(v.Tasks.Get) // Other slots may have been updated since the last plan, so more slots may be due.
 		in.tasks, in.settled = slots.all(), &slots.settled
 		if p := plan(in); !p.needsAll {
@@ -162,7 +162,7 @@ func keyOf(t *api.Task) slotKey {
 	if t.OneOff != nil {
 		return oneOffSlot
 	}
-	return slotKey{t.Slot, t.Home}
+	return slotKey{number: t.Slot, home: t.Home}
 }
 
 // openSlots returns the state to keep after a plan, or nil if the next plan needs all slots. before is the
@@ -171,6 +171,9 @@ func (p *planner) openSlots(before *openSlots) *openSlots {
 	// All slots are needed for modes other than replicated, while the service is stopping or starting, and in
 	// the plan that follows a change of the service.
 	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive || p.held() {
+		return nil
+	}
+	if p.group != nil { // The slots of a group also depend on the tasks of other services.
 		return nil
 	}
 	o := before

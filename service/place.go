@@ -21,6 +21,10 @@ import (
 func (t *leaderState) allocate(v *store.View, p *planner, failed error) error {
 	passes := map[string]*placer{}
 	t.stopPlanned(p)
+	if p.awaitsSidecars() {
+		return failed
+	}
+	unplaced := t.reserveForSidecars(v, p)
 	for _, s := range p.slots {
 		if p.awaitsConfirmation(s) {
 			continue
@@ -35,11 +39,11 @@ func (t *leaderState) allocate(v *store.View, p *planner, failed error) error {
 				passes[task.Revision] = pl
 			}
 			if err := pl.place(p, task); err != nil {
-				failed = errors.Join(failed, err)
+				unplaced = errors.Join(unplaced, err)
 			}
 		}
 	}
-	return failed
+	return errors.Join(failed, unplaced)
 }
 
 // stopPlanned tells the scheduler which tasks a plan stops, so that they no longer block other tasks of the
@@ -133,7 +137,7 @@ func (pl *placer) place(p *planner, t *task) error {
 	pin := p.pin(t)
 	spot, err := pl.find(p, t, pin)
 	if err != nil {
-		if t.Status.Err != err.Error() && !errors.Is(err, errVolumeWait) {
+		if t.Status.Err != err.Error() && !errors.Is(err, errVolumeWait) && !errors.Is(err, errGroupWait) {
 			status := swarm.TaskStatus{Timestamp: p.now, State: swarm.TaskStatePending, Message: "pending task scheduling", Err: err.Error()}
 			t.edit().SetStatus(status, cmp.Or(api.ErrorReason(err), &api.Reason{Code: api.ReasonUnschedulable}))
 		}
@@ -146,14 +150,16 @@ func (pl *placer) place(p *planner, t *task) error {
 		n.ClearError()
 	}
 	pl.claim(t, pin)
+	t.reserve(spot.forSidecars)
 	return nil
 }
 
 // placement holds what the scheduler assigns to a task: a node, IP addresses and generic resources.
 type placement struct {
-	nodeID   string
-	networks []api.Attachment
-	generic  []swarm.GenericResource
+	nodeID      string
+	networks    []api.Attachment
+	generic     []swarm.GenericResource
+	forSidecars api.Reservation
 }
 
 func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
@@ -161,7 +167,9 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 		return s, pl.err
 	}
 	heldOn := HeldOn(pl.term.leases.view, t.Task)
-	switch {
+	switch withSidecars := p.nodeOfSidecars(t); {
+	case isSidecar(&p.revision(t).Spec):
+		s.nodeID, err = pl.placeSidecar(p, t, pin)
 	case t.Home != "":
 		s.nodeID = t.Home
 		s.generic, err = pl.pass.PlaceOn(t.Task)
@@ -170,6 +178,9 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	case heldOn != "":
 		s.nodeID = heldOn
 		s.generic, err = pl.placeHeld(t, heldOn)
+	case pl.keepsSidecars(withSidecars):
+		s.nodeID = withSidecars
+		s.generic, err = pl.placeOn(t, withSidecars)
 	default:
 		s.nodeID, s.generic, err = pl.pass.Place(t.Task)
 	}
@@ -179,6 +190,12 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	}
 	if instead, ok := pl.placeInstead(p, t, pin, chosen); ok {
 		s, err = instead, nil
+	}
+	s.forSidecars = pl.pass.Request().ForSidecars
+	if err != nil {
+		if before, ok := pl.placeWithPreviousSidecars(p, t, pin); ok {
+			s, err = before, nil
+		}
 	}
 	if err != nil {
 		return s, err

@@ -43,6 +43,7 @@ type input struct {
 	// leaseEnd returns when the lease of an exclusive task expires unless it is renewed.
 	leaseEnd  func(*api.Task) time.Time
 	namesakes []namesake
+	group     *group // nil if the service is in no group of sidecars
 	// recovered is when this manager replaced the former managers in a disaster recovery. It is zero if there
 	// was no recovery.
 	recovered time.Time
@@ -83,14 +84,16 @@ type planner struct {
 
 // slotKey identifies a slot by its number or, in a global service, by its node.
 type slotKey struct {
-	number int
-	home   string
+	number  int
+	home    string
+	ownerID string // the ID of slot.owner
 }
 
 // slot is one replica position in a service, with all its current and past tasks.
 type slot struct {
 	slotKey
 	tasks []*task
+	owner *api.Task // in the plan of a sidecar, the task that the slot's tasks run beside
 }
 
 // task wraps a task together with the changes that the plan makes to it.
@@ -102,6 +105,9 @@ type task struct {
 	rests    bool      // the task exited recently, and its replacement is waiting for the restart delay
 	// homes are the volumes whose home node becomes this task's node.
 	homes []*api.Volume
+	slot  *slot
+	// sidecarFailure says why a required sidecar of the task is not going to become ready.
+	sidecarFailure string
 }
 
 // edit returns a writable copy of the task. The object in the store is never modified.
@@ -112,9 +118,13 @@ func (t *task) edit() *api.Task {
 	return t.Task
 }
 
-func (t *task) wanted() bool  { return !t.gone && !t.outgoing && scheduler.Wanted(t.Task) }
-func (t *task) over() bool    { return api.Terminal(t.Status.State) }
-func (t *task) running() bool { return t.Status.State == swarm.TaskStateRunning }
+func (t *task) wanted() bool { return !t.gone && !t.outgoing && scheduler.Wanted(t.Task) }
+func (t *task) over() bool   { return api.Terminal(t.Status.State) }
+
+// running reports whether the task is running, and its sidecars are ready.
+func (t *task) running() bool {
+	return t.Status.State == swarm.TaskStateRunning && !t.WaitsForSidecar()
+}
 
 // serves reports whether the task is running and healthy, so that clients would notice if it were stopped now.
 func (t *task) serves() bool {
@@ -126,10 +136,11 @@ func (t *task) serves() bool {
 func plan(in *input) *planner {
 	p := &planner{input: in, bySlot: map[slotKey]*slot{}, requests: map[string]*scheduler.Request{}, expected: map[string][]uint16{}}
 	p.oneOffs = &slot{slotKey: oneOffSlot}
+	p.openSidecarSlots()
 	for _, t := range in.tasks {
 		s := p.oneOffs
 		if t.OneOff == nil {
-			s = p.slot(keyOf(t))
+			s = p.slotFor(t)
 		}
 		s.add(&task{Task: t, before: t})
 	}
@@ -148,6 +159,23 @@ func plan(in *input) *planner {
 	if p.service.Settings().Stopped || api.Replicas(p.service.Spec.Mode) == 0 {
 		p.rememberPorts()
 	}
+	p.observeSidecars()
+	if p.awaitsSidecars() {
+		p.replanAt(p.group.incompleteUntil)
+	}
+	if p.sidecar() {
+		p.planSidecar()
+	} else {
+		p.planSlots()
+	}
+	p.handOverVolumes()
+	p.promote()
+	p.cleanUp()
+	return p
+}
+
+// planSlots decides which tasks a service that is no sidecar should have.
+func (p *planner) planSlots() {
 	p.adoptSchedule()
 	p.resume()
 	p.adopt()
@@ -169,10 +197,6 @@ func plan(in *input) *planner {
 		p.update()
 		p.restart()
 	}
-	p.handOverVolumes()
-	p.promote()
-	p.cleanUp()
-	return p
 }
 
 // cleanUp finishes a plan. It handles orphaned and one-off tasks, and deletes tasks and revisions that are no
@@ -198,7 +222,10 @@ func (p *planner) slot(k slotKey) *slot {
 	return s
 }
 
-func (s *slot) add(t *task) { s.tasks = append(s.tasks, t) }
+func (s *slot) add(t *task) {
+	t.slot = s
+	s.tasks = append(s.tasks, t)
+}
 
 // wanted returns the tasks of a slot that should run. This is normally one task, and two while a start-first
 // update replaces one with the other. Outgoing tasks are not included.
@@ -256,6 +283,8 @@ func (p *planner) createAs(id string, s *slot, revision string) *task {
 		Status:       swarm.TaskStatus{Timestamp: p.now, State: swarm.TaskStatePending, Message: "pending task scheduling"},
 	}}
 	s.add(t)
+	p.attach(t, s.owner)
+	p.observeSidecarsOf(t)
 	return t
 }
 

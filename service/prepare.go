@@ -21,7 +21,7 @@ func (p *planner) worthKeeping(old *task) bool {
 	switch {
 	case old.running():
 		return true
-	case p.rollingBack() || p.unschedulable(old):
+	case p.rollingBack() || p.unschedulable(old) && old.Sidecar == nil:
 		return false
 	case old.over():
 		return policyOf(p.revision(old)).restarts(old, p.stable(old))
@@ -51,7 +51,7 @@ func (p *planner) stopsFirst(current, old *task) bool {
 // prepared reports whether a task's container has been created and could start as soon as the slot's old task
 // has exited.
 func (p *planner) prepared(t *task) bool {
-	if t.over() || api.Before(t.Status.State, swarm.TaskStateReady) || p.nodeLost(t) {
+	if t.over() || api.Before(t.Status.State, swarm.TaskStateReady) || p.nodeLost(t) || t.HasUnpreparedSidecar() {
 		return false
 	}
 	if n := p.node(t.NodeID); n == nil || n.NoEngine {

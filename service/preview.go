@@ -33,6 +33,7 @@ func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 	out, homes := make([]api.Preview, len(changes)), map[string]string{}
 	for i, c := range changes {
 		switch {
+		case c.Next != nil && isSidecar(&c.Next.Spec):
 		case c.Next != nil:
 			out[i] = preview(v, s, c, homes)
 		case c.Old != nil:
@@ -41,6 +42,7 @@ func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 			}
 		}
 	}
+	previewSidecars(v, s, changes, out)
 	return out
 }
 

@@ -192,6 +192,10 @@ func (u stackUses) room(v *store.View, s *api.Service) (most int, why string) {
 		return 0, ""
 	}
 	each, own := quota.Of(1, s.Spec.TaskTemplate.Resources), quotaUse(v, s)
+	for _, sidecar := range v.AllSidecarsOf(s) {
+		each = quota.Sum(each, quota.Of(1, sidecar.Spec.TaskTemplate.Resources))
+		own = quota.Sum(own, quotaUse(v, sidecar))
+	}
 	most, why = quota.Room(q, each, quota.Without(u.of(v, q.Stack), own))
 	if shared, previews := sharedQuota(v, q.Stack); shared != nil {
 		if n, limit := quota.Room(shared, each, quota.Without(u.of(v, previews...), own)); limit != "" && (why == "" || n < most) {

@@ -52,7 +52,7 @@ func Balance(v *store.View, services []*api.Service) (moves []Move) {
 // Movable reports whether tasks of a service may be moved to other nodes now. The service must be replicated
 // and must have no other change in progress.
 func Movable(s *api.Service) bool {
-	if api.Global(s.Spec.Mode) || api.Job(modeOf(s)) || s.Settings().Stopped {
+	if api.Global(s.Spec.Mode) || api.Job(modeOf(s)) || s.Settings().Stopped || isSidecar(&s.Spec) {
 		return false
 	}
 	st := s.UpdateStatus

@@ -26,7 +26,9 @@ func (p *planner) evict() {
 			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
 		}
 		for _, t := range s.wanted() {
-			if t.NodeID == "" || t.over() || p.mayStay(t) || p.returns(t) || p.staysOnDownNode(t) {
+			// A task that has exited for good still moves if it has sidecars, because they run only on its node.
+			finished := t.over() && t.Group == nil
+			if t.NodeID == "" || finished || p.mayStay(t) || p.returns(t) || p.staysOnDownNode(t) {
 				continue
 			}
 			if p.node(t.NodeID) == nil {
@@ -86,6 +88,8 @@ func (p *planner) replaceOutgoing(s *slot) {
 		case next.running() || p.takesOver(next):
 			last.stopOutgoing()
 			return
+		case p.movesOnlyForSidecar(last):
+			// The task keeps running for as long as the new group does not.
 		case !p.replacementFailed(next, last), p.updateDecides(s, next):
 		default:
 			last.stopOutgoing()
@@ -107,6 +111,9 @@ const maxReplacementFailures = 3
 // replacementFailed reports whether a replacement task is not going to run, because it is unschedulable, has
 // failed permanently, or has failed too often.
 func (p *planner) replacementFailed(next, last *task) bool {
+	if next.sidecarFailure != "" {
+		return true
+	}
 	if next.over() {
 		return !policyOf(p.revision(next)).restarts(next, p.stable(next))
 	}
@@ -142,7 +149,8 @@ func (p *planner) unschedulable(t *task) bool {
 
 func (p *planner) mayStay(t *task) bool {
 	n := p.node(t.NodeID)
-	return n != nil && n.Status.State != swarm.NodeStateDown && scheduler.Eligible(n, p.request(t.Revision)) && p.withData(t)
+	return n != nil && n.Status.State != swarm.NodeStateDown && scheduler.Eligible(n, p.request(t.Revision)) && p.withData(t) &&
+		!p.displaced(t)
 }
 
 // request returns the scheduling requirements of a revision, parsed once for all its tasks. Parse errors are
@@ -221,7 +229,7 @@ func (p *planner) promote() {
 				p.showBackoff(t)
 				continue
 			}
-			if p.waitsForLease(t) {
+			if p.waitsForLease(t) || !s.ownerMayRun() {
 				continue
 			}
 			p.showWriter(s, t)
@@ -350,6 +358,9 @@ func (p *planner) deleteOldest(past []*task, keep int) {
 
 // closedSlot reports whether a slot contains only old tasks because the service was scaled down.
 func (p *planner) closedSlot(s *slot) bool {
+	if p.sidecar() && p.ownerHasSlot(s) {
+		return false
+	}
 	return p.service != nil && p.service.Spec.Mode.Replicated != nil && !p.service.Settings().Stopped &&
 		!slices.ContainsFunc(s.tasks, func(t *task) bool { return t.wanted() || t.outgoing })
 }

@@ -162,7 +162,7 @@ func (p *planner) restart() {
 // update, a timeout would not help, because the replacement task would find no node either.
 func (p *planner) startTimedOut(t *task) bool {
 	switch {
-	case t.StartBy == nil || t.running():
+	case t.StartBy == nil || t.Status.State == swarm.TaskStateRunning:
 		return false
 	case t.NodeID == "" && (!p.updating() || p.starting()):
 		return false

@@ -67,7 +67,7 @@ func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 		nth     int // this is the nth running task of the service on its node
 	}
 	slices.SortFunc(filled, func(a, b *slot) int { return cmp.Compare(a.number, b.number) })
-	if p.hasSlotVolumes() {
+	if hasSlotVolumes(p.service) || p.group != nil && p.group.slotVolumes {
 		return filled[len(filled)-n:]
 	}
 	perNode := map[string]int{}

@@ -18,7 +18,7 @@ import (
 // or the location of its volumes.
 func (p *planner) staysOnDownNode(t *task) bool {
 	n := p.node(t.NodeID)
-	return p.nodeLost(t) && api.StaysOnDownNode(t.Task, p.service, p.revisions[t.Revision], n) &&
+	return p.nodeLost(t) && api.StaysOnDownNode(t.Task, p.mainService(), p.revisions[t.Revision], n) &&
 		scheduler.Eligible(n, p.request(t.Revision)) && p.withData(t)
 }
 
@@ -34,7 +34,7 @@ func (p *planner) cancelReplacements(s *slot) {
 		return
 	}
 	for _, t := range s.wanted() {
-		if !t.running() {
+		if !t.running() && !p.staysOnDownNode(t) {
 			t.stop()
 		}
 	}

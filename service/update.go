@@ -36,6 +36,9 @@ func (p *planner) config() swarm.UpdateConfig {
 	}
 	c.FailureAction = cmp.Or(c.FailureAction, swarm.UpdateFailureActionPause)
 	c.Order = cmp.Or(c.Order, swarm.UpdateOrderStopFirst)
+	if p.group != nil && p.group.stopsFirst {
+		c.Order = swarm.UpdateOrderStopFirst
+	}
 	// An update of an exclusive service stops all old tasks first. This also applies to the update that
 	// removes the exclusive label, because all new tasks wait for the task that holds the lease.
 	if p.exclusive {
@@ -172,7 +175,7 @@ func (p *planner) failed(s *slot) bool {
 	if t == nil || t.before != nil && t.CreatedAt.Before(*p.service.UpdateStatus.StartedAt) {
 		return false
 	}
-	return !t.Passed && (t.Attempts > 0 || t.over() && p.crashed(t) || t.lacksPort())
+	return !t.Passed && (t.Attempts > 0 || t.over() && p.crashed(t) || t.lacksPort() || t.sidecarFailure != "")
 }
 
 func (p *planner) crashed(t *task) bool { return !p.completedAsExpected(t) && !p.passed(t) }
@@ -252,7 +255,7 @@ const oldTaskKept = "; the old task was not stopped"
 // still running after the failure.
 func (p *planner) fail(action string, culprit *task, keptOld bool) {
 	why := api.Reason{Code: api.ReasonTaskFailed, Task: culprit.ID, OldTaskKept: keptOld}
-	p.applyFailureAction(action, why, cmp.Or(routeRefusal(culprit), failureText(culprit)))
+	p.applyFailureAction(action, why, cmp.Or(culprit.sidecarFailure, routeRefusal(culprit), failureText(culprit)))
 }
 
 // applyFailureAction pauses or rolls back the update. text says what is wrong with the task that why names.
@@ -308,7 +311,7 @@ func (p *planner) pause(state swarm.UpdateState, message string, why api.Reason)
 func (p *planner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 	var outdated []*slot
 	for _, s := range filled {
-		if current, _ := s.split(p.service.Revision); current == nil {
+		if current, _ := s.split(p.service.Revision); current == nil && !p.replacedWithOwner(s) {
 			outdated = append(outdated, s)
 		}
 	}

@@ -32,10 +32,21 @@ type pin struct {
 	hold, prepare bool
 	// oneWriter has the names of the volumes that only one task may write at a time; see onewriter.go.
 	oneWriter []string
+	// ofSidecars is the number of volumes at the end of the list that only sidecars mount.
+	ofSidecars int
 }
 
-// pinOf returns the constraints that the volumes of a service revision put on the tasks in a slot.
-func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
+// pinOf returns the constraints that the volumes of a service revision and of its sidecars put on the tasks in a slot.
+func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) pin {
+	p := ownPin(v, s, spec, slot)
+	if !isSidecar(spec) {
+		p.addSidecarVolumes(v, s, slot)
+	}
+	return p
+}
+
+// ownPin returns the constraints that the volumes of a service revision put on the tasks in a slot.
+func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
 	if s == nil || len(s.Homes) == 0 && v.Volumes.Len() == 0 {
 		return p
 	}
@@ -126,7 +137,7 @@ func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 
 // taskVolumes returns the information about a task's volumes that the task's node needs.
 func (p pin) taskVolumes() (out []api.TaskVolume) {
-	for _, vol := range p.volumes {
+	for _, vol := range p.volumes[:len(p.volumes)-p.ofSidecars] {
 		settings := vol.Settings()
 		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created, MayShrink: settings.MayShrink}
 		t.Valued = settings.Copies > 1 || vol.Backup != nil
@@ -199,9 +210,9 @@ func (p *planner) volumeRepaired(t *task) bool {
 }
 
 // hasSlotVolumes reports whether each slot of the service has its own volume with a home node.
-func (p *planner) hasSlotVolumes() bool {
-	return len(p.service.Homes) > 0 && slices.ContainsFunc(api.VolumeMounts(p.serviceID, &p.service.Spec, 1), func(m api.VolumeMount) bool {
-		return m.PerSlot && slices.Contains(p.service.Homes, m.Source)
+func hasSlotVolumes(s *api.Service) bool {
+	return len(s.Homes) > 0 && slices.ContainsFunc(api.VolumeMounts(s.ID, &s.Spec, 1), func(m api.VolumeMount) bool {
+		return m.PerSlot && slices.Contains(s.Homes, m.Source)
 	})
 }
 
@@ -274,6 +285,7 @@ func (t *leaderState) applyVolume(v *store.View, d store.Dirty) {
 // service's volumes. The function returns "" if the node would accept the task.
 func RefusalAt(v *store.View, s *api.Service) func(nodeID string) string {
 	nodes := nodesOf(v)
+	s = v.MainOf(s) // A sidecar moves with its whole group.
 	r, _ := v.Revisions.Get(s.Revision)
 	q, err := request(v, cmp.Or(r, &api.Revision{ServiceID: s.ID, Spec: s.Spec}))
 	return func(nodeID string) string {

@@ -48,6 +48,9 @@ func (l *loop) begin(e *entry, do action, now time.Time) {
 	if st := l.situation(e).begun(do, now); st.status != nil {
 		l.become(e, *st.status)
 	}
+	if do == start {
+		e.group = groupEntry{}
+	}
 	ctx, cancel := context.WithCancel(l.ctx)
 	e.busy, e.queued, e.cancel = do, nothing, cancel
 	l.workQueues[do].free--
@@ -131,7 +134,7 @@ const (
 
 // waitForBacklog gives a task time to accept the connections that were just made to it.
 func waitForBacklog(ctx context.Context, a *api.Assignment, c *Container) {
-	if a == nil || len(a.Task.Networks) == 0 {
+	if a == nil || len(a.Task.Networks) == 0 && !a.Task.Shares().Network {
 		return
 	}
 	notify.Sleep(ctx, minStopDelay)

@@ -55,6 +55,8 @@ type entry struct {
 	hooks      hookState
 	unassigned *api.Assignment // the last assignment of a task that has none any more, for its pre_stop hooks
 
+	group groupEntry
+
 	busy   action
 	cancel context.CancelFunc // cancels the action in progress (busy)
 	again  bool               // the container may have changed during the action in progress
@@ -82,6 +84,7 @@ type loop struct {
 	waits        map[*entry]time.Time // when to reconcile tasks that wait for a point in time
 	blocked      map[*entry]struct{}  // tasks that wait for another task to stop writing to their volume
 	offlineSince time.Time            // when this node lost its connection to the managers; zero while it is connected
+	sidecars     []*entry             // the tasks that run beside another task
 	workQueues   map[action]*workQueue
 	actions      sync.WaitGroup
 
@@ -192,6 +195,7 @@ func (l *loop) restore(r *record) {
 		}
 		l.statusStore.recordReported(id, e.status)
 	}
+	l.findSidecars()
 }
 
 // applyDesiredState applies a new desired state received from the managers.
@@ -249,6 +253,7 @@ func (l *loop) applyDesiredState(s *api.NodeState) {
 		l.networks.due, changed = true, true
 	}
 	l.statusStore.setState(s, changed)
+	l.findSidecars()
 }
 
 // shouldReportStatus reports whether a task's local status has new information compared with the status that the managers
@@ -290,6 +295,7 @@ func (l *loop) reconcile() {
 	now := time.Now()
 	maps.Copy(l.dirty, l.blocked) // recheck tasks that wait for a volume, because any change may have unblocked them
 	clear(l.blocked)
+	l.markSidecarsDirty()
 	es := make([]*entry, 0, len(l.dirty))
 	for e := range l.dirty {
 		es = append(es, e)
@@ -323,7 +329,7 @@ func bySlot(a, b *entry) int {
 func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 	l.followLease(e)
 	if e.busy != nothing {
-		if interrupts(e.desired(), e.busy) {
+		if interrupts(e.desired(), e.busy) || l.hookOutlivesOwner(e) {
 			e.cancel()
 		}
 		return
@@ -334,6 +340,7 @@ func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 		e.seen = true // the task has no container, or the container list would have included it
 	}
 	if e.seen {
+		l.followOwner(e)
 		do = l.decide(e, now)
 	}
 	if e.mustReportAgain && e.seen && l.up && l.listed {
@@ -344,9 +351,11 @@ func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 		e.queued = nothing
 	case do == forget:
 		l.forget(e)
-	case do != inspect && !l.confirmed && !e.restartsInPlace(do):
+	case do != inspect && !l.confirmed && !e.restartsInPlace(do) && !e.stopsForOwner(do):
 		// Until the managers have sent a state, only containers that were already running are restarted. No
 		// other action begins, because the state on disk may be long out of date.
+		e.queued = nothing
+	case l.waitsForGroup(e, do, now):
 		e.queued = nothing
 	case do == start && l.waitsForWriter(e):
 		e.queued = nothing
@@ -375,6 +384,9 @@ func (l *loop) decide(e *entry, now time.Time) action {
 
 func (l *loop) become(e *entry, st status) {
 	e.status = st
+	if st.State == swarm.TaskStateComplete && len(l.sidecars) > 0 {
+		l.waits[e] = time.Now() // Another round starts the sidecars that have waited for this task.
+	}
 	// Update the task's lease before reporting its status, because the managers give the lease of an exited
 	// task to another task.
 	l.followLease(e)
@@ -445,6 +457,7 @@ func (l *loop) situation(e *entry) situation {
 			s.policy = r.Spec.TaskTemplate.RestartPolicy
 		}
 	}
+	s.lostOwner = e.group.lostOwner
 	s.exclusive = exclusive(e.assignment)
 	if s.exclusive && l.cfg.Leases != nil {
 		s.lease = l.cfg.Leases.State(e.id)

@@ -82,6 +82,7 @@ type situation struct {
 	first             bool       // the container exited before this node was told to stop it
 	exclusive         bool       // the task may run only while it has a lease
 	lease             lease.State
+	lostOwner         bool // the container whose namespaces the task shares has exited, or is about to be stopped
 
 	hooks        hookState
 	postStartDue bool // the post_start hooks have yet to run
@@ -125,6 +126,9 @@ func next(s situation, now time.Time) step {
 			return s.observe(now) // report the real result, because whether the job task completed decides whether it runs again
 		}
 		return s.become(swarm.TaskStateShutdown, "shutdown", s.hooks.preStopError, now)
+	}
+	if s.lostOwner {
+		return s.withoutOwner(now)
 	}
 	if st, ok := s.withoutLease(now); ok {
 		return st

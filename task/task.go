@@ -102,7 +102,9 @@ type Container struct {
 	Error string
 	// HealthOutput is the last output of a failing health check, in one line.
 	HealthOutput string
-	FinishedAt   time.Time
+	// HasHealthCheck is true if Health comes from a health check, and not from probes of the ports.
+	HasHealthCheck bool
+	FinishedAt     time.Time
 	// Ports are the host ports that are published directly for this container.
 	Ports []swarm.PortConfig
 	// Exposed is the single TCP port that the image exposes. It is set only if the service has HTTP routes or

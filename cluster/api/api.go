@@ -475,6 +475,9 @@ type Task struct {
 	// OneOff is set if this is a one-off task, which runs a single command in addition to the service's
 	// regular tasks.
 	OneOff *OneOff `json:",omitempty"`
+	// Sidecar is set if the task runs beside a task of another service. Group is set if the task's service has sidecars.
+	Sidecar *SidecarTask `json:",omitempty"`
+	Group   *TaskGroup   `json:",omitempty"`
 }
 
 // Kind implements Object.

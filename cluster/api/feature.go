@@ -33,6 +33,7 @@ func Features() []Feature {
 		FeatureAlerts, FeatureJoinTokens, FeatureStacks, FeatureBuilds, FeatureMetered, FeatureUnderlay, FeatureDataSafety,
 		FeatureRoutedAddresses,
 		FeatureNamespaces,
+		FeatureSidecars,
 		FeatureProjectFiles,
 		FeatureProjects,
 		FeatureSecretVariables,
@@ -57,6 +58,9 @@ func UnknownLabel(labels map[string]string, features []Feature) *Setting {
 		}
 	}
 	if l := unknownHookLabel(labels); l != nil && !slices.Contains(features, FeatureLifecycleHooks) {
+		return l
+	}
+	if l := unknownSidecarLabel(labels, features); l != nil {
 		return l
 	}
 	if l := unknownNamespaceLabel(labels); l != nil && !slices.Contains(features, FeatureNamespaces) {

@@ -205,6 +205,36 @@ var KnownSettings = []Setting{
 		Needs: func(s *Settings) (Privilege, bool) { return Privilege{Name: PrivilegeAll}, len(s.HostNamespaces) > 0 },
 	},
 	{
+		Label: SidecarOfLabel, Value: "the name of a service in the same stack",
+		Meaning: "makes this service a sidecar: one of its tasks runs beside each task of the named service, its owner",
+		read:    readSidecarOf,
+		Tasks:   Replaced, Log: LogValue, Older: olderWithoutSidecars,
+	},
+	{
+		Label: SidecarSharesLabel, Value: "a list of network, pid and ipc, such as network,pid",
+		Meaning: "the containers of a sidecar join these namespaces of their owner's containers",
+		read:    readShares,
+		Tasks:   Replaced, Log: LogValue, Older: olderWithoutSidecars,
+	},
+	{
+		Label: SidecarAfterLabel, Value: "a list of services, such as vpn:healthy,proxy",
+		Meaning: "the tasks of a sidecar start after these members of its group run or are healthy, and stop before them",
+		read:    readStartAfter,
+		Log:     LogValue, Older: olderWithoutSidecars,
+	},
+	{
+		Label: SidecarsLabel, Value: "a list of services, such as proxy,logs",
+		Meaning: "a new service waits up to 10s for these sidecars to be created, so that its first nodes suit the whole group",
+		read:    readSidecars,
+		Log:     LogValue, Older: olderWithoutSidecars,
+	},
+	{
+		Label: IPCLabel, Value: "shareable",
+		Meaning: "sidecars may join the IPC namespace of the service's containers",
+		read:    readIPC,
+		Tasks:   Replaced, Log: LogValue, Older: olderWithoutSidecars,
+	},
+	{
 		Label: NetworkModeLabel, Value: "none",
 		Meaning: "containers have no network except their loopback interface; the service cannot have networks, published ports or routes",
 		read:    readNetworkMode,

@@ -38,6 +38,11 @@ type Settings struct {
 	HostNamespaces []string `json:",omitempty"`
 	// NoNetwork is true if containers have only a loopback interface.
 	NoNetwork bool `json:",omitempty"`
+	// SidecarOf is the name of the service's owner, and Shares are the owner's namespaces that containers join.
+	SidecarOf string           `json:",omitempty"`
+	Shares    SharedNamespaces `json:",omitzero"`
+	// ShareableIPC is true if sidecars may join the IPC namespace of the containers.
+	ShareableIPC bool `json:",omitempty"`
 	// ProjectFiles is the value of ProjectFilesLabel; see ProjectMounts.
 	ProjectFiles string `json:",omitempty"`
 	// Runtime is the name under which Docker Engine knows the OCI runtime for the containers. It is empty for

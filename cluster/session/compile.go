@@ -77,6 +77,9 @@ func hosts(t *api.Task, v *store.View) (out []string) {
 
 // serves reports whether a task may get new connections.
 func serves(t *api.Task) bool {
+	if t.Group != nil && t.Group.NoTraffic {
+		return false
+	}
 	return t.Status.State == swarm.TaskStateRunning && !t.Unhealthy &&
 		t.DesiredState == swarm.TaskStateRunning && len(t.Networks) > 0 && t.OneOff == nil
 }
@@ -148,7 +151,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 		return nil
 	}
 	t = withoutLastLines(t.ForNode())
-	a := &api.Assignment{Task: t, Revision: rev, Draining: now.draining(t), Stay: v.Stays(t)}
+	a := &api.Assignment{Task: t, Revision: rev, Draining: now.draining(t) || now.drainsWithOwner(v, t), Stay: v.Stays(t)}
 	c := rev.Spec.TaskTemplate.ContainerSpec
 	svc, ok := v.Services.Get(t.ServiceID)
 	if ok {

@@ -133,7 +133,8 @@ func (s *Server) releaseDrained(v *store.View) {
 	s.tables = next
 	for _, id := range released {
 		if t, ok := v.Tasks.Get(id); ok && s.sessions[t.NodeID] != nil {
-			s.sessions[t.NodeID].wake(ownChange{tasks: map[string]bool{id: true}})
+			// The sidecars of the task may have been draining with it.
+			s.sessions[t.NodeID].wake(ownChange{all: t.Group != nil, tasks: map[string]bool{id: true}})
 		}
 	}
 }

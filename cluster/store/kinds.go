@@ -20,6 +20,7 @@ var kinds = []Kind{
 		Index[*api.Service]{Name: ByHost, Keys: hostPorts},
 		oneKey(ByStack, func(s *api.Service) string { return s.Spec.Labels[api.StackLabel] }),
 		Index[*api.Service]{Name: ByVolume, Keys: volumeNames},
+		oneKey(ByOwner, func(s *api.Service) string { return s.Spec.Labels[api.SidecarOfLabel] }),
 		oneKey(ByCanary, func(s *api.Service) string { return s.Spec.Labels[api.CanaryOfLabel] }),
 	),
 	newKind(api.KindRevision, func(v *View) *Table[*api.Revision] { return &v.Revisions },

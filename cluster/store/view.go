@@ -201,7 +201,7 @@ func (v *View) Stays(t *api.Task) bool {
 	s, _ := v.Services.Get(t.ServiceID)
 	r, _ := v.Revisions.Get(t.Revision)
 	n, _ := v.Nodes.Get(t.NodeID)
-	return api.Stays(t, s, r, n)
+	return api.Stays(t, v.MainOf(s), r, n)
 }
 
 // StaysOnDownNode reports whether a task was running when its node went down, and is waiting for the node to
@@ -214,5 +214,5 @@ func (v *View) StaysOnDownNode(t *api.Task) bool {
 	}
 	s, _ := v.Services.Get(t.ServiceID)
 	r, _ := v.Revisions.Get(t.Revision)
-	return api.StaysOnDownNode(t, s, r, n)
+	return api.StaysOnDownNode(t, v.MainOf(s), r, n)
 }

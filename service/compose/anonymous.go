@@ -46,21 +46,21 @@ func (c converter) shareVolumes(out *Stack) error {
 	if err != nil {
 		return nil // Stack reports the cycle.
 	}
-	lends := map[string]bool{}
-	for _, s := range c.model.Services {
-		for _, entry := range s.VolumesFrom {
-			name, _ := volumesFrom(entry)
-			lends[name] = true
-		}
-	}
+	lenders := c.lenders(order)
 	byKey, shared := map[string]*swarm.ServiceSpec{}, 0
 	for _, s := range order {
 		box := s.Spec.TaskTemplate.ContainerSpec
 		byKey[s.Key] = &s.Spec
+		lendsOutside, lends := lenders[s.Key]
 		for i := range box.Mounts {
 			switch m := &box.Mounts[i]; {
 			case m.Type != mount.TypeVolume || m.Source != "":
-			case lends[s.Key]:
+			case c.semantics != ComposeSemantics:
+				if lends { // In a stack, an anonymous volume does not keep its task on a node.
+					nameVolume(m, &s.Spec, everySlot)
+					m.VolumeOptions.Labels[api.HomeLabel] = "false"
+				}
+			case lendsOutside:
 				nameVolume(m, &s.Spec, "1") // Docker Compose shares the volumes of the first container.
 			case !api.Job(s.Spec.Mode):
 				nameVolume(m, &s.Spec, everySlot)
@@ -77,7 +77,9 @@ func (c converter) shareVolumes(out *Stack) error {
 			}
 		}
 	}
-	assignHomes(out)
+	if c.semantics == ComposeSemantics {
+		assignHomes(out)
+	}
 	return nil
 }
 

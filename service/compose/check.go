@@ -235,7 +235,7 @@ func (c *checker) entry(s *source, key, value *yaml.Node, path, pattern string) 
 		c.findings = append(c.findings, finding{pos: pos, path: p, support: Refused, note: unknown + c.suggest(q)})
 		return false
 	case field.Support != Honored:
-		if !hasNoEffect(value) {
+		if !hasNoEffect(value) && !c.makesSidecar(q, follow(value).Value) {
 			c.findings = append(c.findings, finding{pos: pos, path: p, support: field.Support, note: field.Note})
 		}
 		return false

@@ -81,6 +81,8 @@ type Input struct {
 
 // Project is the result of reading, checking and merging Compose files.
 type Project struct {
+	// mains maps the key of each sidecar to the main service of its group. Stack sets it.
+	mains     map[string]string
 	semantics Semantics
 	selection Selection
 	lookedUp  int // the number of bytes that references in env files have expanded to

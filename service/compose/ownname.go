@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"shoal/cluster/api"
 )
 
 // resolveOwnNames makes the names of a service resolve to the task itself, if the service uses them.
@@ -16,7 +18,7 @@ import (
 // The host name of a container resolves to its own address, but there is only one, and replicas must not share it.
 // So any other name in the health check resolves to the loopback address.
 func resolveOwnNames(key string, s *types.ServiceConfig) {
-	if s.NetworkMode == "host" || s.NetworkMode == "none" {
+	if s.NetworkMode == "host" || s.NetworkMode == "none" || api.SharesOf(s.Deploy.Labels).Network {
 		return
 	}
 	names := []string{key}

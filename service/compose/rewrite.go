@@ -78,7 +78,6 @@ func (r *rewriter) rewriteService(key string, s types.ServiceConfig) types.Servi
 	r.rewriteLimits(path, &s)
 	r.rewritePlatform(path, &s)
 	r.rewriteTmpfs(path, &s)
-	r.orderVolumesFrom(path, &s)
 	if s.Entrypoint != nil && len(s.Entrypoint) == 0 {
 		// A service spec omits an empty list. Docker Engine reads one empty word as "no entrypoint", too.
 		s.Entrypoint = types.ShellCommand{""}
@@ -110,11 +109,11 @@ func cloneMap[M ~map[K]V, K comparable, V any](m M) M {
 	return out
 }
 
-// finish completes the converted services. Under SwarmSemantics, it only adds warnings.
+// finish completes the converted services. Under SwarmSemantics, it only adds warnings and applies volumes_from.
 func (c converter) finish(out *Stack, written *types.Project) error {
 	if c.semantics != ComposeSemantics {
 		c.warnContainerRoutes()
-		return nil
+		return c.shareVolumes(out)
 	}
 	var wrong []error
 	for i := range out.Services {
@@ -133,5 +132,6 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 		wrong = append(wrong, c.takeProjectMounts(&s.Spec), c.checkWriters(s, written.Services[s.Key]))
 		s.setUpdateDefaults(hasFixedAddress(written.Services[s.Key]) || c.mayKeepDataInFiles(s.Spec))
 	}
+	c.stopGroupsFirst(out)
 	return errors.Join(wrong...)
 }

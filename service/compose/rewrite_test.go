@@ -225,7 +225,7 @@ volumes: {seeded: }
 	if len(names) != 4 || slices.ContainsFunc(volumes("db", 1), func(v api.VolumeMount) bool { return !names[v.Name] }) {
 		t.Errorf("each path and slot needs its own volume of the stack, with a home node: %v", names)
 	}
-	if got := volumes("reader", 2); len(got) != 1 || got[0].Name != volumes("store", 1)[0].Name || !got[0].ReadOnly {
+	if got := volumes("reader", 2); len(got) != 1 || got[0].Name != volumes("store", 2)[0].Name || !got[0].ReadOnly {
 		t.Errorf("volumes_from: %+v", got)
 	}
 	wantEqual(t, "volumes_from orders the start", c.service("reader").After, []Dependency{{Key: "store", Condition: Started}})
@@ -271,10 +271,10 @@ secrets: {unused: {file: missing.txt}}
 // TestComposeRefusals checks that values which would make a service misbehave are refused with their field.
 func TestComposeRefusals(t *testing.T) {
 	for fields, field := range map[string]string{
-		"network_mode: 'service:db'":              "network_mode",
+		"network_mode: 'service:no'":              "network_mode",
 		"network_mode: 'container:vpn'":           "network_mode",
 		"network_mode: host, networks: [default]": "network_mode",
-		"pid: 'service:db'":                       "pid",
+		"pid: 'service:no'":                       "pid",
 		"links: ['db:web']":                       "links",
 		"volumes: ['${UNSET}:/media']":            "volumes[0]",
 		"links: [missing]":                        "links",
@@ -295,7 +295,7 @@ func TestComposeRefusals(t *testing.T) {
 // TestSwarmNamesUp checks that docker stack deploy's semantics point to "shoal up" for what only it honors.
 func TestSwarmNamesUp(t *testing.T) {
 	for _, fields := range []string{
-		"network_mode: none", "container_name: one", "links: ['db:database']", `restart: "no"`, "shm_size: 1g", "volumes_from: [db]",
+		"network_mode: none", "container_name: one", "links: ['db:database']", `restart: "no"`, "shm_size: 1g",
 		"security_opt: [no-new-privileges]", "labels: [traefik.enable=true]", "labels: [shoal.http=a.test]",
 		"depends_on: {db: {condition: service_completed_successfully}}",
 	} {

@@ -24,9 +24,9 @@ func (r *rewriter) rewriteNamespaces(path string, s *types.ServiceConfig) {
 		case n.value == "host":
 			shared = append(shared, n.namespace)
 		case n.value == "" || n.value == "private" || n.value == "shareable":
-		case strings.HasPrefix(n.value, "service:") || strings.HasPrefix(n.value, "container:"):
-			r.refuse(path+"."+n.field, "%s is not supported: the tasks of two services cannot share a namespace; "+
-				"run both programs in one container", n.value)
+		case strings.HasPrefix(n.value, servicePrefix) && slices.Contains(namespaceFields[:], n.field):
+		case strings.HasPrefix(n.value, servicePrefix) || strings.HasPrefix(n.value, "container:"):
+			r.refuse(path+"."+n.field, "%s is not supported: use service:NAME in network_mode, pid or ipc", n.value)
 		default:
 			r.warn(path+"."+n.field, "%q is ignored: only host is supported", n.value)
 		}

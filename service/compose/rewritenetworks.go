@@ -45,12 +45,11 @@ func (r *rewriter) rewriteNetworkMode(path string, s *types.ServiceConfig) {
 	}
 	networks := networksOf(*s)
 	switch {
-	case mode == "":
+	case mode == "" || strings.HasPrefix(mode, servicePrefix):
 	case mode == "none":
 		s.Deploy.Labels[api.NetworkModeLabel] = "none"
-	case strings.HasPrefix(mode, "service:") || strings.HasPrefix(mode, "container:"):
-		r.refuse(path+".network_mode", "%s is not supported: the tasks of two services cannot share a network namespace; "+
-			"connect to the other service by its name, or run both programs in one container", mode)
+	case strings.HasPrefix(mode, "container:"):
+		r.refuse(path+".network_mode", "%s is not supported: use service:NAME with a service of this project", mode)
 	case mode == "bridge" || mode == "default":
 		r.out.Networks[bridgeNetwork] = types.NetworkConfig{}
 		networks = map[string]*types.ServiceNetworkConfig{bridgeNetwork: nil}

@@ -159,9 +159,14 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	c := converter{p, name}
 	out := &Stack{Name: name, Semantics: p.semantics, Inactive: c.inactiveBuilds()}
 	written := p.model
+	grouped, mains, err := c.formGroups()
+	if err != nil {
+		return nil, err
+	}
+	p.model, p.mains = grouped, mains
+	defer func() { p.model = written }()
 	rewritten, notRewritten := c.rewrite()
 	p.model = rewritten
-	defer func() { p.model = written }()
 	var badPaths error
 	p.paths, badPaths = c.projectPaths()
 	wrong := []error{notRewritten, badPaths}
@@ -302,6 +307,9 @@ func (c converter) networkName(key string) string {
 
 // networksOf returns the networks of a service, keyed by their names in the Compose file.
 func networksOf(s types.ServiceConfig) map[string]*types.ServiceNetworkConfig {
+	if len(s.Networks) == 0 && api.SharesOf(copied(s.Deploy).Labels).Network {
+		return nil
+	}
 	if len(s.Networks) == 0 {
 		return map[string]*types.ServiceNetworkConfig{"default": nil}
 	}

@@ -201,7 +201,7 @@ var Fields = []Field{
 	{"services.*.hostname", Honored, ""},
 	{"services.*.image", Honored, ""},
 	{"services.*.init", Honored, ""},
-	{"services.*.ipc", Warned, "not available for services"},
+	{"services.*.ipc", Warned, "only service:NAME is honored, which makes the service a sidecar"},
 	{"services.*.isolation", Honored, ""},
 	{"services.*.label_file", Honored, ""},
 	{"services.*.labels", Honored, "labels of the containers; set labels of the service in deploy.labels"},
@@ -215,7 +215,8 @@ var Fields = []Field{
 	{"services.*.mem_swappiness", Refused, "not available for services"},
 	{"services.*.memswap_limit", Refused, "not available for services"},
 	{"services.*.models", Refused, "running AI models is not supported"},
-	{"services.*.network_mode", Warned, "the service is attached to its networks, also with none and service:NAME; " +
+	{"services.*.network_mode", Warned, "only service:NAME is honored, which makes the service a sidecar; " +
+		"otherwise the service is attached to its networks, also with none; " +
 		"for host networking, use an external network with the name host"},
 	{"services.*.networks", Honored, ""},
 	{"services.*.networks.*.aliases", Honored, ""},
@@ -232,7 +233,7 @@ var Fields = []Field{
 	{"services.*.networks.*.use_service_name_alias", Honored, ""},
 	{"services.*.oom_kill_disable", Refused, "not available for services"},
 	{"services.*.oom_score_adj", Honored, ""},
-	{"services.*.pid", Warned, "not available for services"},
+	{"services.*.pid", Warned, "only service:NAME is honored, which makes the service a sidecar"},
 	{"services.*.pids_limit", Honored, "same as deploy.resources.limits.pids"},
 	{"services.*.platform", Warned, "tasks are scheduled on nodes that match the platforms of the image; " +
 		"to choose a platform, use a constraint on node.platform.arch"},
@@ -319,7 +320,8 @@ var Fields = []Field{
 	{"services.*.volumes[].volume.labels", Honored, ""},
 	{"services.*.volumes[].volume.nocopy", Honored, ""},
 	{"services.*.volumes[].volume.subpath", Honored, ""},
-	{"services.*.volumes_from", Refused, "declare a named volume, and mount it in both services"},
+	{"services.*.volumes_from", Honored, "makes the service a sidecar that mounts the volumes of the other service; " +
+		"jobs and container: are refused"},
 	{"services.*.working_dir", Honored, ""},
 
 	{"networks", Honored, ""},

@@ -42,18 +42,20 @@ var composeFields = []Field{
 	{"services.*.environment", Honored, "NAME= is empty; NAME alone takes its value from the environment or from .env"},
 	{"services.*.expose", Honored, "services on the same network reach each other on every port"},
 	{"services.*.gpus[].device_ids", Warned, gpuIDsNote},
-	{"services.*.ipc", Honored, "host is converted to the label shoal.host-namespaces, if the swarm allows it; service: and container: are refused"},
+	{"services.*.ipc", Honored, "host is converted to the label shoal.host-namespaces, if the swarm allows it; " +
+		"service: makes a sidecar; container: is refused"},
 	{"services.*.labels", Honored, "Traefik labels create routes, unless the project runs Traefik itself; shoal's settings apply to the service"},
 	{"services.*.links", Honored, "the service starts after the linked service; an alias resolves for all services on their common networks"},
 	{"services.*.mem_swappiness", Honored, "converted to the label shoal.memory-swappiness"},
 	{"services.*.memswap_limit", Honored, "converted to the label shoal.memory-swap"},
 	{"services.*.network_mode", Honored, "none, host, or the name of a network; services with bridge share an overlay network of their own; " +
-		"service: and container: are refused"},
+		"service: makes a sidecar; container: is refused"},
 	{"services.*.networks.*.ipv4_address", Warned, "the cluster assigns the IP addresses of tasks; connect to the service by its name"},
 	{"services.*.networks.*.ipv6_address", Warned, "the cluster assigns the IP addresses of tasks; connect to the service by its name"},
 	{"services.*.networks.*.mac_address", Warned, "MAC addresses are assigned by the cluster"},
 	{"services.*.oom_kill_disable", Warned, "the kernel kills a task that exceeds its memory limit"},
-	{"services.*.pid", Honored, "host is converted to the label shoal.host-namespaces, if the swarm allows it; service: and container: are refused"},
+	{"services.*.pid", Honored, "host is converted to the label shoal.host-namespaces, if the swarm allows it; " +
+		"service: makes a sidecar; container: is refused"},
 	{"services.*.platform", Honored, "converted to a constraint on node.platform.arch; 32-bit and other platforms cause a warning"},
 	{"services.*.ports[].app_protocol", Honored, "only describes the port"},
 	{"services.*.ports[].name", Honored, "only describes the port"},
@@ -69,7 +71,8 @@ var composeFields = []Field{
 	{"services.*.uts", Honored, "host is converted to the label shoal.host-namespaces, if the swarm allows it"},
 	{"services.*.volumes[].bind.create_host_path", Honored, "the node creates a missing directory, except for sockets, /etc/localtime, " +
 		"and paths in /dev, /proc and /sys"},
-	{"services.*.volumes_from", Honored, "the volumes and bind mounts that the Compose file gives the other service; container: is refused"},
+	{"services.*.volumes_from", Honored, "the volumes and bind mounts that the Compose file gives the other service; " +
+		"makes a sidecar unless one of the two is a job; container: is refused"},
 	{"networks.*.driver", Honored, "overlay (the default); bridge is converted to overlay"},
 	{"networks.*.enable_ipv4", Honored, "false is refused"},
 }

@@ -174,6 +174,11 @@ func (c *Control) authorizeTaskPrivileges(v *store.View, old, s *api.Service) er
 // requiredPrivileges returns the privileges that a service's tasks need for access beyond their containers and their
 // stack, regardless of which label or field requests them.
 func (c *Control) requiredPrivileges(v *store.View, s *api.Service) []api.Privilege {
+	return slices.Concat(c.ownPrivileges(v, s), c.groupPrivileges(v, s))
+}
+
+// ownPrivileges returns the privileges that a service needs for its own spec.
+func (c *Control) ownPrivileges(v *store.View, s *api.Service) []api.Privilege {
 	spec := service.WithCronjobCapabilities(s.Spec)
 	if c.rights == nil {
 		return api.PrivilegesOf(&spec) // No object is foreign to a caller without limits.

@@ -67,7 +67,7 @@ func TestNoWayAround(t *testing.T) {
 	}
 	// A step that always fails tests nothing.
 	for _, step := range []string{
-		"create", "update", "rollback", "restart", "deploy", "preview", "stack rollback", "--git", "webhook", "canary promoted", "image followed",
+		"attach", "create", "update", "rollback", "restart", "deploy", "preview", "stack rollback", "--git", "webhook", "canary promoted", "image followed",
 		"administrator: deploy", "administrator: rollback", "administrator: stack rollback", "commit of " + ourRepo, "commit of " + theirRepo,
 	} {
 		if succeeded[step] == 0 {
@@ -154,7 +154,7 @@ func (r *requests) step() {
 	byName := func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
 	s := pick(r, slices.SortedFunc(r.View().Services.All(), byName)...) // never empty, because no step removes blog_web
 	if r.rand.IntN(5) < 3 {
-		pick(r, r.create, r.create, r.change, r.change, r.change, r.rollBack, r.rollBack, r.remove, r.setPrivileged, r.scale, r.endCanary, r.endCanary)(s)
+		pick(r, r.attach, r.create, r.create, r.change, r.change, r.change, r.rollBack, r.rollBack, r.remove, r.setPrivileged, r.scale, r.endCanary, r.endCanary)(s)
 		return
 	}
 	pick(r, r.deployTheirs, r.deployTheirs, r.deployOurs, r.deployOurs, r.buildOntoTag, r.beginPreview, r.rollBackStack, r.rollBackStack,
@@ -172,6 +172,14 @@ func (r *requests) create(*api.Service) {
 	r.vary(&next)
 	_, err := serviceapi.Create(r.T.Context(), r.shop(), next, "")
 	r.note("create", describeSpec(&next), err)
+}
+
+// attach creates a sidecar of any service.
+func (r *requests) attach(owner *api.Service) {
+	labels := controltest.InStack("shop", api.SidecarOfLabel, owner.Spec.Name, api.SidecarSharesLabel, pick(r, "network", "pid"))
+	next := controltest.Spec(pick(r, "shop_side", "shop_car"), labels, controltest.Image(theirs+":v1"))
+	_, err := serviceapi.Create(r.T.Context(), r.shop(), next, "")
+	r.note("attach", describeSpec(&next), err)
 }
 
 func (r *requests) change(s *api.Service) {
@@ -313,6 +321,11 @@ func beyondIn(v *store.View, s *api.Service) string {
 	}
 	if !isTheirs(rev) {
 		return ""
+	}
+	for owner := v.OwnerOf(s); owner != nil; owner = v.OwnerOf(owner) {
+		if len(api.PrivilegesOf(&owner.Spec)) > 0 || !v.Stack(owner.Spec.Labels[api.StackLabel]).Matches("shop") {
+			return "is in the namespaces of " + owner.Spec.Name
+		}
 	}
 	box := rev.Spec.TaskTemplate.ContainerSpec
 	was, _ := api.ReadSettings(rev.Spec.Labels)

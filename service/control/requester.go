@@ -154,8 +154,11 @@ func (c *Control) AsRequester(s *api.Service) (*Control, error) {
 }
 
 // MayRollBack returns an error if a service must not be rolled back automatically, because the HTTP routes of
-// its previous spec now belong to someone else.
+// its previous spec now belong to someone else, or because it may not rejoin its previous group of sidecars.
 func (c *Control) MayRollBack(v *store.View, s *api.Service) error {
+	if err := c.mayRejoinGroup(v, s); err != nil {
+		return err
+	}
 	if s.PreviousRequester == nil || s.PreviousRequester.Scope == nil {
 		return nil
 	}

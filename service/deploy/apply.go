@@ -95,6 +95,7 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 			return err
 		}
 	}
+	services = withoutGroupWaits(d.stack.Name, services)
 	w := &waiter{applier: a, pending: waitForCommands(services), ended: ended, announced: map[Waiting]bool{}}
 	w.postponed, w.migrations = postponed, migrations(services)
 	defer w.warnNotRemoved()
@@ -250,6 +251,9 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 		return err
 	}
 	planned := autoscale.Keep(u.op.had.Spec, &now.Spec, time.Now()) // Scaling by the autoscaler does not make a plan outdated.
+	if planned.Labels[api.SidecarOfLabel] != "" {
+		planned.Mode = now.Spec.Mode // A sidecar is scaled with its owner.
+	}
 	if u.IfIndex != nil && len(compose.Differences(planned, now.Spec)) > 0 {
 		return errors.New("the service was changed after the plan was made; run \"shoal stack plan\" again")
 	}

@@ -15,6 +15,7 @@ import (
 // order returns the stack's services in the order in which to deploy them. A service that releases a
 // published port or resources comes before the services that need that port or those resources.
 func (p *planner) order() ([]compose.Service, error) {
+	p.orderSidecars()
 	p.orderCanaries()
 	p.passPorts()
 	p.orderCommands()

@@ -142,6 +142,7 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.describeGroups()
 	p.describeLeftovers()
 	if checks, err = p.postponeRemovals(ctx, append(checks, changed...)); err != nil {
 		return nil, err

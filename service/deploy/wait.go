@@ -66,6 +66,7 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.look(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
+		w.failSidecars()
 		if err := w.removePostponed(ctx); err != nil {
 			return err
 		}

@@ -212,6 +212,11 @@ func group[K comparable](o Observation, key func(swarm.Task) (K, bool)) map[K]*a
 		if !ok || o.Down[t.NodeID] || o.stays(*t) || order[t.Status.State] == 0 {
 			continue
 		}
+		waits := t.Status.State == swarm.TaskStateRunning && o.Task(*t).Reason.Code == api.ReasonWaitsForGroup
+		if waits && o.Update().InProgress() {
+			t = new(*t)
+			t.Status.State = swarm.TaskStateStarting // The update waits for the task's sidecars, and may still fail.
+		}
 		if groups[k] == nil {
 			groups[k] = &attempts{}
 		}

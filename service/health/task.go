@@ -53,7 +53,7 @@ func ListedTask(t swarm.Task, reason *api.Reason) Task {
 func OfTask(t Task) Verdict {
 	s := t.Status
 	switch {
-	case t.Reason.Code == api.ReasonStaysOnNode:
+	case t.Reason.Code == api.ReasonStaysOnNode, t.Reason.Code == api.ReasonWaitsForGroup:
 		return Verdict{api.Waiting, s.Err}
 	case s.State == swarm.TaskStateRunning:
 		return ofRunning(t)
@@ -99,9 +99,11 @@ func (t Task) LacksNode() bool {
 	return t.Wanted && t.Status.State == swarm.TaskStatePending && t.Reason.Involves(api.ReasonNoSuitableNode)
 }
 
-// Serves reports whether a task is running. A task that is only kept assigned to a node that is down does not count.
+// Serves reports whether a task is running. A task that is only kept assigned to a node that is down does not count,
+// and neither does a task that waits for a sidecar.
 func (t Task) Serves() bool {
-	return t.Status.State == swarm.TaskStateRunning && t.Reason.Code != api.ReasonStaysOnNode
+	return t.Status.State == swarm.TaskStateRunning && t.Reason.Code != api.ReasonStaysOnNode &&
+		t.Reason.Code != api.ReasonWaitsForGroup
 }
 
 const (

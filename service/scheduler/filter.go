@@ -52,7 +52,7 @@ func (q *Request) filters() (all []filter, own int) {
 	add(q.NanoCPUs > 0, cpus(q.NanoCPUs))
 	add(len(q.Generic) > 0, genericAmounts(q.Generic))
 	add(len(q.HostPorts) > 0, freePorts(q.HostPorts))
-	return all, own
+	return append(all, q.sidecars...), own
 }
 
 // refused holds the nodes that one filter rejected.

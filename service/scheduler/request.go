@@ -37,6 +37,9 @@ type Request struct {
 	// Leaving holds, per node ID, the number of the service's wanted tasks that are about to be replaced.
 	// They are ignored when tasks are spread, but count for everything else.
 	Leaving map[string]int
+	// ForSidecars is the part of NanoCPUs and Memory that AddSidecar has added, and sidecars are the filters it has added.
+	ForSidecars api.Reservation
+	sidecars    []filter
 }
 
 // share returns how many of the service's tasks a node has, excluding tasks that are about to be replaced.

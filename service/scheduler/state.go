@@ -156,7 +156,7 @@ func (s *State) SetTask(t *api.Task, r *api.Revision) (freed bool) {
 		uses.serviceID = "" // A one-off task is not a replica, so it does not count toward the service's tasks on the node.
 	}
 	if r != nil {
-		uses.cpus, uses.memory = reserved(r)
+		uses.cpus, uses.memory = reservedBy(t, r)
 		uses.ports = hostPorts(r)
 	}
 	l := load{node: n, need: s.share(uses), wanted: wanted}

@@ -77,6 +77,7 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 		DesiredState: desiredState(t),
 	}
 	out.GenericResources = t.Generic
+	out.Status.Err = cmp.Or(sidecarWait(t), out.Status.Err)
 	if v.StaysOnDownNode(t) {
 		out.Status.Err = api.StayingError
 	}
@@ -109,6 +110,9 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 // dockerTaskWithReason converts a task to Docker's API type, and adds the reason for the task's status.
 func dockerTaskWithReason(v *store.View, t *api.Task) api.TaskWithReason {
 	out := api.TaskWithReason{Task: dockerTask(v, t), Reason: t.Reason.WithoutLastLines()}
+	if sidecarWait(t) != "" {
+		out.Reason = &api.Reason{Code: api.ReasonWaitsForGroup}
+	}
 	if v.StaysOnDownNode(t) {
 		out.Reason = &api.Reason{Code: api.ReasonStaysOnNode}
 	}

@@ -107,6 +107,7 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []st
 	}
 	notes = slices.Concat(
 		notes,
+		groupNotes(v, s),
 		misplacedSettings(s),
 		scrapeProblems(v, s),
 		preferProblems(v, s),
@@ -178,6 +179,7 @@ func taskReason(v *store.View, t *api.Task) api.TaskReason {
 	if r.Why == "" {
 		r.Why = t.Status.Message
 	}
+	r.Why = cmp.Or(sidecarWait(t), r.Why)
 	if v.StaysOnDownNode(t) {
 		r.Why = stayReason(v, t)
 	}

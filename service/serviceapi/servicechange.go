@@ -140,6 +140,9 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	}
 	s.Spec = specs.Copy(w.spec)
 	ch.answers.admitted.Pin(&s.Spec)
+	if err := joinGroup(c, tx, s, old, ch); err != nil {
+		return outcome{}, err
+	}
 	if err := resolve(c, tx, s, old, ch); err != nil {
 		return outcome{}, err
 	}
@@ -154,7 +157,16 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 		made.unasked = ch.answers.unasked(newIngress(s, old))
 	}
 	made.open = !ch.answers.complete || len(made.unasked) > 0
-	return made, tx.Put(s)
+	if err := tx.Put(s); err != nil {
+		return made, err
+	}
+	if err := updateGroup(tx, s); err != nil {
+		return outcome{}, err
+	}
+	if err := c.CheckSidecarAuthors(v, old, s); err != nil {
+		return outcome{}, err
+	}
+	return made, nil
 }
 
 // checkPreconditions returns an error if the stored service does not match what the client expects, for example if the name

@@ -100,6 +100,8 @@ func taskHealth(v *store.View, t *api.Task) health.Task {
 	switch {
 	case v.StaysOnDownNode(t):
 		h.Status.Err, h.Reason = stayReason(v, t), api.Reason{Code: api.ReasonStaysOnNode}
+	case sidecarWait(t) != "":
+		h.Status.Err, h.Reason = sidecarWait(t), api.Reason{Code: api.ReasonWaitsForGroup}
 	case api.Terminal(t.Status.State):
 		h.Status.Err = taskReason(v, t).Why
 	}

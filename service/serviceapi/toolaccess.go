@@ -1,6 +1,7 @@
 package serviceapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -19,7 +20,12 @@ import (
 // the host network is the node's, so the caller could reach every program of the node.
 func PortForwardCheck(c *control.Control, target Target, t *api.Task) control.AccessCheck {
 	isHost := func(n *api.Network) bool { return n.Spec.Name == network.NetworkHost }
-	r, isKnown := c.View().Revisions.Get(t.Revision)
+	v := c.View()
+	for t.Shares().Network { // A sidecar is on the networks of its owner.
+		owner, _ := v.Tasks.Get(t.Sidecar.Owner)
+		t = cmp.Or(owner, &api.Task{})
+	}
+	r, isKnown := v.Revisions.Get(t.Revision)
 	isIsolated := isKnown && !slices.ContainsFunc(api.PredefinedOf(&r.Spec.TaskTemplate), isHost)
 	return func(now *control.Control) error {
 		p := api.Privilege{Name: api.PrivilegeHostNetwork}

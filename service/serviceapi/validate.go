@@ -42,6 +42,7 @@ func validateSpec(s *swarm.ServiceSpec) error {
 		validateName, validateAutoscale, validateSettings, routeapi.Validate, validateMode, validateExclusive, validateBefore, validateFollow, validateSize,
 		func(s *swarm.ServiceSpec) error { return validateTask(&s.TaskTemplate) },
 		validateHostname,
+		validateSidecar,
 		func(s *swarm.ServiceSpec) error { return validateUpdate("update", s.UpdateConfig) },
 		func(s *swarm.ServiceSpec) error { return validateUpdate("rollback", s.RollbackConfig) },
 		func(s *swarm.ServiceSpec) error { return validateEndpoint(s.EndpointSpec) },

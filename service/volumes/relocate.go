@@ -111,7 +111,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		case t.NodeID == "" && t.OneOff != nil: // a one-off task replaces no other task, and may be waiting for this move
 		case t.NodeID == "" && t.Status.Err != "" && !refused:
 			// The task is waiting for another volume, which cannot move until this volume has moved.
-		case t.Status.State == ready:
+		case t.Status.State == ready && !t.HasUnpreparedSidecar():
 			replaced[k] = true
 		default:
 			waiting = name + " is not ready on " + p.NodeName(op.To) + " yet"

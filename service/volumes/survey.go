@@ -75,6 +75,7 @@ func NewSurvey(v *store.View) *Survey {
 	for _, name := range slices.Sorted(maps.Keys(s.byName)) {
 		s.Volumes = append(s.Volumes, s.byName[name])
 	}
+	s.linkSidecars(users)
 	s.findPartners()
 	return s
 }

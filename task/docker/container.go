@@ -389,6 +389,7 @@ func observed(in *container.InspectResponse) *task.Container {
 		c.FinishedAt = at
 	}
 	if st.Health != nil {
+		c.HasHealthCheck = health(st.Health.Status) != task.NoHealth
 		c.Health, c.HealthOutput = health(st.Health.Status), lastHealthOutput(st.Health.Log)
 		if c.Health == task.Unhealthy && lastCheckFrozen(st.Health.Log) {
 			c.Health = task.Starting // the container's health is unknown until the next health check

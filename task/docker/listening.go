@@ -150,6 +150,7 @@ func (p *probes) listeningOf(in *container.InspectResponse, started time.Time) *
 		return nil
 	}
 	ports, hosts := labelledPorts(in.Config, labelReadyPorts), addresses(in)
+	hosts = append(hosts, strings.Fields(in.Config.Labels[labelOwnerAddresses])...)
 	if len(hosts) == 0 || len(ports) == 0 {
 		return nil // The container uses the network of the host or of another container, or it exposes no port.
 	}

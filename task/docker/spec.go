@@ -180,6 +180,9 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 	if len(c.networks) > 0 {
 		c.host.NetworkMode = container.NetworkMode(c.networks[0].name)
 	}
+	if err := c.joinOwner(s, a, settings); err != nil {
+		return nil, err
+	}
 	if err := c.setNamespaces(settings); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"shoal/internal/test/simulation/areas/faults"
 	"shoal/internal/test/simulation/areas/nodes"
 	"shoal/internal/test/simulation/areas/services"
+	"shoal/internal/test/simulation/areas/sidecars"
 	"shoal/internal/test/simulation/areas/stacks"
 	"shoal/internal/test/simulation/areas/volumes"
 	"shoal/internal/test/simulation/play"
@@ -16,5 +17,8 @@ import (
 // All returns the areas for one story. They repair the cluster in this order, so hosts come before their tasks. The
 // area crashes is first, because the checks of other areas change the end state that it compares.
 func All() []play.Area {
-	return []play.Area{crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(), coverage.New()}
+	return []play.Area{
+		crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(),
+		sidecars.New(), coverage.New(),
+	}
 }

@@ -18,6 +18,8 @@ import (
 
 // instance is a container. The engine's lock guards it.
 type instance struct {
+	networkPID int // see Container.NetworkPID
+
 	id, name string
 	imageID  string
 	config   *container.Config

@@ -58,6 +58,8 @@ type Container struct {
 	Mounts   []Mount
 	IPs      []netip.Addr // IPs is empty unless the container runs.
 	PID      int          // PID is 0 unless the container runs.
+	// NetworkPID is the process of another container whose network namespace the running container has joined, or 0.
+	NetworkPID int
 
 	Created time.Time
 	Started time.Time // Started is zero if the container has never run.
@@ -97,6 +99,7 @@ func (c *instance) snapshot() Container {
 	}
 	if p := c.process; p != nil {
 		s.PID = p.pid
+		s.NetworkPID = c.networkPID
 		s.Running = true
 		s.Paused = p.paused
 		s.Serving = p.serving()

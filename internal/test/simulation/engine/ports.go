@@ -90,7 +90,7 @@ func (e *Engine) Dial(_ context.Context, network, address string) (net.Conn, err
 	if !ok {
 		return nil, failed(syscall.EHOSTUNREACH)
 	}
-	if !c.Serving || c.App.Port != target.Port() {
+	if !e.listensIn(c, target.Port()) {
 		return nil, failed(syscall.ECONNREFUSED)
 	}
 	client, server := net.Pipe()

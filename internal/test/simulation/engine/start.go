@@ -51,6 +51,9 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 
 // prepare sets up the networks, the mounts and the process of a container.
 func (e *Engine) prepare(c *instance) (*process, error) {
+	if err := e.joinNamespaces(c); err != nil {
+		return nil, err
+	}
 	if err := e.joinNetworks(c); err != nil {
 		return nil, err
 	}

@@ -154,6 +154,12 @@ services:
     image: registry:1
     credential_spec: {registry: spec}
     deploy: {mode: global}
+  lender:
+    image: x
+    volumes: [/logs]
+  shipper:
+    image: x
+    volumes_from: [lender]
   optional:
     image: optional:1
     profiles: [sometimes]

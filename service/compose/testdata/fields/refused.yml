@@ -50,7 +50,6 @@ services:
         source: data
         target: /data
         image: {subpath: x}
-    volumes_from: [other]
 networks:
   back:
     enable_ipv4: true

@@ -163,7 +163,7 @@ func checkBackends(state *store.View, s *api.Service, backends []netip.Addr, run
 		}
 		// A task of an earlier revision may have no address on the ingress network.
 		mustBeListed := isOwn && t.Revision == s.Revision && c.Serving && c.App.Kind != engine.Crash && len(t.MissingPorts()) == 0
-		if mustBeListed && !isListed && !mayLeaveOut && t.Status.State == swarm.TaskStateRunning && isWanted(t) {
+		if mustBeListed && !t.WaitsForSidecar() && !isListed && !mayLeaveOut && t.Status.State == swarm.TaskStateRunning && isWanted(t) {
 			return fmt.Errorf("does not lead to %s", c.Name)
 		}
 	}

@@ -21,10 +21,16 @@ import (
 // maxReplacementFailures is how often the replacement of a task that must leave its node may fail before the task is stopped anyway.
 const maxReplacementFailures = 3
 
+// sidecarFailsWithin is the shortest time in which a sidecar of a replacement can fail that often.
+const sidecarFailsWithin = 3 * time.Second
+
 // checkStop checks that a container may get its stop signal. An engine that shuts down signals all containers without shoal.
 func (a *area) checkStop(r *play.Run, t *task, c engine.Container) {
 	if !c.Serving || c.Health == container.Unhealthy || t.RunsOnce() || !t.wasRunning || t.host.EngineIsDown() {
 		return
+	}
+	if t.Sidecar != nil {
+		return // A sidecar also stops with its owner. The area "sidecars" checks that.
 	}
 	r.Reach("checked: a serving task was stopped")
 	if !t.stopAllowed && !a.mayStop(r, t) {
@@ -41,6 +47,8 @@ func (a *area) mayStop(r *play.Run, t *task) bool {
 	case !exists || s.Settings().Stopped || play.IsJob(s) || !isMember || n.HasLeft():
 		return true
 	case stopWasDeclared(r, t) || a.scaledDown(s, t) || a.volumeNeedsStop(t) || leaseMayHaveEnded(r, t):
+		return true
+	case t.WaitsForSidecar() || a.movesForSidecar(s, t):
 		return true
 	case len(t.MissingPorts()) > 0: // It listens, but not on the port that its clients use.
 		return true
@@ -89,6 +97,21 @@ func (a *area) volumeNeedsStop(t *task) bool {
 	})
 }
 
+// movesForSidecar reports whether the volume of a sidecar needs the stop of its owner's task: because the volume moves, or
+// because it has one writer and the next group is prepared.
+func (a *area) movesForSidecar(s *api.Service, t *task) bool {
+	prepared := func(next *task) bool { return isWanted(next.Task) && next.host != nil }
+	for _, sidecar := range a.state.SidecarsOf(s) {
+		for o := range a.state.Tasks.By(store.ByService, sidecar.ID) {
+			hasVolume := len(o.Volumes) > 0 && o.NodeID == t.NodeID
+			if hasVolume && (a.volumeNeedsStop(&task{Task: o}) || slices.ContainsFunc(a.others(t), prepared)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // leaseMayHaveEnded reports whether a fault can have kept the node of an exclusive task from renewing the lease.
 func leaseMayHaveEnded(r *play.Run, t *task) bool {
 	return api.Exclusive(t.spec) && disturbedSince(r, ago(2*api.LeaseTermsOf(t.spec).Free))
@@ -135,7 +158,8 @@ func (a *area) failureIsTolerated(s *api.Service, next, old *task) bool {
 // cannotRun reports whether no node accepts a task, or its attempts keep failing.
 func cannotRun(t *task) bool {
 	unschedulable := t.NodeID == "" && t.Status.Err != "" && t.StatusReason().Code != api.ReasonBackoff
-	return unschedulable || t.Failures >= maxReplacementFailures || api.Terminal(t.Status.State) && limitsRestarts(t.spec)
+	return unschedulable || t.WaitsForSidecar() && time.Since(t.CreatedAt) > sidecarFailsWithin ||
+		t.Failures >= maxReplacementFailures || api.Terminal(t.Status.State) && limitsRestarts(t.spec)
 }
 
 // updateConfig returns the settings of the update or rollback that a service is in.

@@ -34,6 +34,9 @@ func (a *area) settled(r *play.Run) error {
 	defer a.mu.Unlock()
 	a.update(r)
 	for s := range a.state.Services.All() {
+		if a.state.GroupOf(s) != nil || s.Spec.Labels[api.SidecarOfLabel] != "" {
+			continue // The area "sidecars" decides whether a group has converged.
+		}
 		if err := a.serviceSettled(s, running); err != nil {
 			problems = append(problems, fmt.Errorf("service %s: %w", s.Spec.Name, err))
 		}

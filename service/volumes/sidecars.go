@@ -1,0 +1,36 @@
+package volumes
+
+import (
+	"cmp"
+
+	"shoal/cluster/api"
+)
+
+// linkSidecars makes the volumes of a main service's task and of its sidecars move together, as if one task mounted them
+// all. The tasks run on one node, so none of these volumes could move alone.
+func (s *Survey) linkSidecars(users []*api.Service) {
+	type replica struct {
+		mainID string
+		slot   int
+	}
+	firsts := map[replica]*Use{}
+	for _, svc := range users {
+		members := s.view.GroupOf(svc)
+		if members == nil {
+			continue
+		}
+		s.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, _ bool) {
+			key := replica{members[0].ID, cmp.Or(t, &api.Task{Slot: 1}).Slot}
+			for _, m := range mounts {
+				u := s.byName[m.Name]
+				if u == nil || u.State == api.VolumeShared {
+					continue
+				}
+				firsts[key] = cmp.Or(firsts[key], u)
+				if first := firsts[key]; first != u {
+					first.with, u.with = appendNew(first.with, u), appendNew(u.with, first)
+				}
+			}
+		})
+	}
+}
