@@ -99,7 +99,7 @@ func AttemptsExhausted(r *api.Revision, t *api.Task) bool { return policyOf(r).e
 // from the last update of task t.
 func (p policy) recent(t *api.Task) []time.Time {
 	begin := t.UpdatedAt.Add(-p.window)
-	return slices.DeleteFunc(slices.Clone(t.Restarts), func(at time.Time) bool { return !at.After(begin) })
+	return slices.DeleteFunc(slices.Clone(t.RestartTimes()), func(at time.Time) bool { return !at.After(begin) })
 }
 
 // wait returns the backoff before a replacement task starts, given the number of consecutive failures. The
@@ -198,7 +198,7 @@ func (p *planner) replace(s *slot, t *task) (replaced bool) {
 	n := p.create(s, t.Revision)
 	n.Passed, n.RestartCount = p.passed(t), t.RestartCount+1
 	if policy.window > 0 {
-		n.Restarts = append(policy.recent(t.Task), p.now)
+		n.Restarts = new(append(policy.recent(t.Task), p.now))
 	}
 	if !stable {
 		n.Attempts = t.Attempts + 1

@@ -449,7 +449,7 @@ func (l *loop) situation(e *entry) situation {
 	if e.assignment != nil {
 		s.job = e.assignment.Task.RunsOnce()
 		s.first = e.container != nil && e.container.FinishedAt.Before(e.stopAt)
-		s.attempts, s.restarts = int(e.assignment.Task.Attempts), e.assignment.Task.Restarts
+		s.attempts, s.restarts = int(e.assignment.Task.Attempts), e.assignment.Task.RestartTimes()
 		if e.assignment.Draining {
 			s.hold = e.drainDeadline
 		}

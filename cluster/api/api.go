@@ -431,8 +431,8 @@ type Task struct {
 	// determines the restart backoff.
 	Attempts, Failures int32
 	// Restarts are the times when the slot was restarted, within the restart policy's
-	// window.
-	Restarts []time.Time `json:",omitempty"`
+	// window. Few tasks have any, and the pointer keeps the others small; see RestartTimes.
+	Restarts *[]time.Time `json:",omitempty"`
 	// RestartCount is how often the slot was restarted since the last update because its task exited on its
 	// own or did not start in time.
 	RestartCount uint64 `json:",omitempty"`
@@ -478,6 +478,14 @@ type Task struct {
 	// Sidecar is set if the task runs beside a task of another service. Group is set if the task's service has sidecars.
 	Sidecar *SidecarTask `json:",omitempty"`
 	Group   *TaskGroup   `json:",omitempty"`
+}
+
+// RestartTimes returns the times in Restarts, or nil.
+func (t *Task) RestartTimes() []time.Time {
+	if t.Restarts == nil {
+		return nil
+	}
+	return *t.Restarts
 }
 
 // Kind implements Object.

@@ -74,7 +74,7 @@ func TestExplain(t *testing.T) {
 	}))
 	limited := api.Clone(over) // This task ran long enough to reset the failure count.
 	limited.ID, limited.ServiceID, limited.Revision, limited.Attempts = "t4", often.ID, often.Revision, 0
-	limited.Status.Timestamp, limited.Restarts = time.Now(), []time.Time{time.Now().Add(-time.Minute)}
+	limited.Status.Timestamp, limited.Restarts = time.Now(), &[]time.Time{time.Now().Add(-time.Minute)}
 	w.Put(limited)
 	if e, err := serviceapi.Explain(w.Control, "often"); err != nil || len(e.Tasks) != 1 || e.Tasks[0].Why != "it broke; not tried again: restarts are limited to 1 within 1h0m0s" {
 		t.Errorf("used up within the window: %+v, %v", e, err)
