@@ -33,6 +33,7 @@ var connectingFiles = map[string]string{
 	"cli/swarmimport/stages.go":         clientOnly,
 	"cli/ui/ui.go":                      clientOnly,
 	"cluster/acme/authority.go":         adminAddress,
+	"cluster/acme/dns01/query.go":       "it sends only DNS messages, and skips name servers with loopback or link-local addresses",
 	"cluster/client/client.go":          clusterAddress,
 	"cluster/client/roundtrip.go":       clusterAddress,
 	"service/deploy/deploy.go":          clusterAddress,
@@ -96,7 +97,7 @@ var opensConnection = regexp.MustCompile(strings.Join([]string{
 	`(new\(|var \w+ )(http\.Client|http\.Transport)\b`,
 	`\bhttp\.(DefaultClient|DefaultTransport|Get\(|Head\(|Post\(|PostForm\()`,
 	`\b(net|tls|ssh|smtp|websocket|grpc)\.Dial`,
-	`\.Dial\([\w.()]+, "(tcp|udp)"`, // This matches the calls of a hostnet.Network.
+	`\.Dial\([\w.()]+, ("tcp"|"udp"|client\.Net)`, // This matches the calls of a hostnet.Network.
 	`\bremote\.(DefaultTransport|NewPuller\(|NewPusher\(|Get\(|Head\(|Image\(|Index\(|List\()`,
 	`\.(ImagePull|ImageBuild|DistributionInspect)\(`,
 }, "|"))

@@ -45,6 +45,7 @@ func (s *invocation) commands() *cli.Command {
 			s.commandGroup("secret", "Manage Swarm secrets", file.SecretCommands()),
 			s.commandGroup("config", "Manage Swarm configs", file.ConfigCommands()),
 			s.commandGroup("http", "Show the routes of the built-in reverse proxy", network.HTTPCommands()),
+			s.commandGroup("dns-provider", "Manage DNS challenges for wildcards and private hosts", network.DNSProviderCommands()),
 			s.commandGroup("registry", "Manage cluster-wide registry credentials", registry.Commands()),
 			s.commandGroup("policy", "Manage policies that restrict which images and services may run", access.PolicyCommands()),
 			s.newCommand("shoal", service.ExplainCommand()),

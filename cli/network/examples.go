@@ -10,6 +10,23 @@ var (
 	routeCAExamples = []command.Example{
 		{Purpose: "Save the root certificate for curl or a browser", Command: "shoal http ca > shoal-ca.pem"},
 	}
+	dnsProviderSetExamples = []command.Example{
+		{
+			Purpose: "Send updates to your own DNS server",
+			Command: "shoal dns-provider set --server ns1.example.com --secret-file acme.key example.com rfc2136",
+		},
+		{
+			Purpose: "Call a script for the API of your DNS host",
+			Command: "shoal dns-provider set --command /usr/local/bin/update-dns --secret-file dns.env example.com exec",
+		},
+		{Purpose: "Share one certificate between previews", Command: "shoal dns-provider set --wildcard shop.example.com delegation"},
+	}
+	dnsProviderListExamples = []command.Example{
+		{Purpose: "List the domains that use DNS challenges", Command: "shoal dns-provider ls"},
+	}
+	dnsProviderRemoveExamples = []command.Example{
+		{Purpose: "Return to validation through ports 80 and 443", Command: "shoal dns-provider rm example.com"},
+	}
 	connectExamples = []command.Example{
 		{Purpose: "Connect a standalone container to an attachable network", Command: "shoal network connect backend toolbox"},
 	}

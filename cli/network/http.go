@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -67,11 +68,14 @@ func routeTable(found []api.HTTPRoute) format.Table {
 				firstExpiry = c.Until
 			}
 			text := c.Source + " until " + c.Until.Format("2006-01-02")
+			if c.Wildcard != "" && c.Source == "authority" {
+				text += " (" + c.Wildcard + ")"
+			}
 			if len(r.Certificates) > 1 {
 				text = c.Host + ": " + text
 			}
 			certificates = append(certificates, text)
-			if c.Problem != "" {
+			if c.Problem != "" && (c.DNS == "" || !slices.Contains(problems, c.Problem)) { // Hosts may share a wildcard.
 				problems = append(problems, c.Problem)
 			}
 		}

@@ -53,7 +53,7 @@ func (m *Manager) Certificate(ctx context.Context, name, protocol string) (Answe
 		}
 		return p.answer(againSoon), nil // cache briefly, because a route for the name may have just been added
 	}
-	c, err := m.choose(name)
+	c, err := m.choose(m.wanted(), name)
 	if c != nil {
 		return c.answer(min(againLater, c.leaf().NotAfter.Sub(m.now()))), nil
 	}
@@ -67,19 +67,14 @@ func (m *Manager) Certificate(ctx context.Context, name, protocol string) (Answe
 	return p.answer(againLater), nil
 }
 
-// find returns the certificate settings of the route that matches a name, and whether the match is exact
-// rather than by wildcard.
-func (m *Manager) find(name string) (w Wanted, exact bool) {
-	wanted := m.wanted()
-	if w, exact = wanted[name]; exact {
-		return w, true
-	}
-	if _, domain, ok := strings.Cut(name, "."); ok {
-		if w, ok = wanted["*."+domain]; ok {
-			return w, false
+// routeName returns the wanted name that matches a host: the host itself, its wildcard, or anyName.
+func routeName(wanted map[string]Wanted, host string) string {
+	for _, name := range []string{host, wildcardAbove(host)} {
+		if _, ok := wanted[name]; ok {
+			return name
 		}
 	}
-	return wanted[anyName], false
+	return anyName
 }
 
 // routed reports whether any route matches a host name.
@@ -94,21 +89,20 @@ func (m *Manager) routed(name string) bool {
 
 // choose returns the certificate that a route is configured to use, or nil if a certificate from the
 // cluster's local CA must be used. A non-nil error explains why the configured certificate is not available.
-func (m *Manager) choose(name string) (*pair, error) {
-	w, exact := m.find(name)
+func (m *Manager) choose(wanted map[string]Wanted, host string) (*pair, error) {
+	name := routeName(wanted, host)
+	w := wanted[name]
 	if w.Secret != "" {
-		return m.secret(w.Secret, name)
+		return m.secret(w.Secret, host)
 	}
 	settings := m.cfg.Settings()
-	if w.Internal || !exact || uncertifiable(name, settings.private()) != "" {
-		// Use the local CA. If no route has exactly this host name, a client may have made the name up, so no
-		// ACME certificate is used for it.
+	if !settings.issues(name, w) {
 		return nil, nil
 	}
-	if p := m.public(settings, name); p != nil {
+	if p := m.issuedFor(settings, name); p != nil {
 		return p, nil
 	}
-	return nil, m.pending(name)
+	return nil, m.pending(m.orderedName(settings, wanted, name))
 }
 
 func (m *Manager) secret(secret, name string) (*pair, error) {

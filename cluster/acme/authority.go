@@ -73,9 +73,8 @@ func (s Settings) key() string {
 // does not report when to retry.
 type authority struct {
 	Settings
+	validation
 	storage    certmagic.Storage
-	challenges *challenges
-	challenge  string            // the only challenge type to try, because each failure counts toward the CA's rate limits
 	replaces   *x509.Certificate // certificate that the order renews, which exempts the order from some rate limits; may be nil
 	retryAfter time.Duration
 	limited    bool // the CA's last response was "429 Too Many Requests"
@@ -112,7 +111,7 @@ func (a *authority) client() (client *acme.Client, done func()) {
 func (a *authority) issue(ctx context.Context, csr *x509.CertificateRequest) ([]byte, error) {
 	plain, done := a.client()
 	defer done()
-	client := &acmez.Client{Client: plain, ChallengeSolvers: map[string]acmez.Solver{a.challenge: a.challenges}}
+	client := &acmez.Client{Client: plain, ChallengeSolvers: map[string]acmez.Solver{a.challenge: a.solver}}
 	account, err := a.account(ctx, plain)
 	if err != nil {
 		return nil, err

@@ -13,6 +13,8 @@ import (
 	"github.com/caddyserver/certmagic"
 	"go.uber.org/zap"
 
+	"shoal/cluster/acme/dns01"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 )
 
@@ -38,6 +40,7 @@ type Config struct {
 	Wanted   func() map[string]Wanted
 	Changed  <-chan struct{}
 	Settings func() Settings
+	DNS      *dns01.Client
 	Log      *zap.Logger
 }
 
@@ -50,10 +53,12 @@ type Manager struct {
 	storage    *storage
 	challenges *challenges
 
+	saving sync.Mutex // keeps an older record from overwriting a newer one
+
 	mu       sync.Mutex
 	settings Settings
-	record   record // order attempts made with the current settings
-	ordering string // the name whose certificate order is in progress
+	record   record          // order attempts made with the current settings
+	ordering map[string]bool // the names whose certificate orders are in progress
 	// ordered caches the certificates that ACME CAs have issued, keyed by CA and domain name. The method
 	// named "public" fills this cache.
 	ordered                map[string]*pair
@@ -68,6 +73,7 @@ func New(c Config) *Manager {
 		cfg: c, now: time.Now, pauses: retryPauses, general: generalPauses,
 		storage:    &storage{store: c.Store, locks: map[string]chan struct{}{}},
 		challenges: newChallenges(),
+		ordering:   map[string]bool{},
 		ordered:    map[string]*pair{}, suggestions: map[string]suggestion{}, local: map[string]*pair{},
 	}
 }
@@ -75,7 +81,7 @@ func New(c Config) *Manager {
 // sweepEvery is how often Run looks for expired certificates.
 const sweepEvery = 24 * time.Hour
 
-// Run orders and renews certificates, one at a time, until ctx is canceled. Only the leader may call it.
+// Run orders and renews certificates until ctx is canceled. Only the leader may call it.
 func (m *Manager) Run(ctx context.Context) error {
 	m.begin(m.cfg.Settings())
 	cache := certmagic.NewCache(certmagic.CacheOptions{
@@ -83,6 +89,9 @@ func (m *Manager) Run(ctx context.Context) error {
 		Logger:           zap.NewNop(),
 	})
 	defer cache.Stop()
+	workers := &dnsWorkers{running: map[string]*dnsWorker{}, finished: notify.NewChan()}
+	defer workers.stop()
+	m.removeLeftovers(ctx, workers)
 	var swept time.Time
 	for ctx.Err() == nil {
 		if m.now().Sub(swept) >= sweepEvery {
@@ -92,21 +101,29 @@ func (m *Manager) Run(ctx context.Context) error {
 			}
 		}
 		if settings := m.cfg.Settings(); settings != m.settings {
+			workers.stop()
 			m.begin(settings)
 		}
-		do, wait := next(m.due(), m.now())
+		workers.forgetFinished()
+		plans := m.due()
+		workers.cancelObsolete(plans)
+		do, wait := next(slices.DeleteFunc(plans, workers.blocks), m.now())
 		switch {
 		case do == nil:
 		case do.ask:
 			m.fetchRenewalInfo(ctx, do.name)
 			continue
+		case do.provider.Method != "":
+			workers.start(ctx, do.provider, do.name, func(order context.Context) { m.orderByDNS(order, ctx, cache, *do) })
+			continue
 		default:
-			m.order(ctx, cache, do.name)
+			m.order(ctx, cache, *do, m.overHTTP(do.failures))
 			continue
 		}
 		select {
 		case <-ctx.Done():
 		case <-m.cfg.Changed:
+		case <-workers.finished:
 		case <-time.After(min(wait, sweepEvery)):
 		}
 	}
@@ -128,11 +145,9 @@ func (m *Manager) begin(s Settings) {
 func (m *Manager) due() []plan {
 	settings, now := m.cfg.Settings(), m.now()
 	var out []plan
-	for name, w := range m.wanted() {
-		if w.Internal || w.Secret != "" || uncertifiable(name, settings.private()) != "" {
-			continue
-		}
-		p, ask := plan{name: name, order: now}, time.Time{}
+	for name, w := range m.orderable(settings) {
+		p := plan{name: name, order: now, request: w.Request, provider: providerFor(m.cfg.Store.View(), name)}
+		var ask time.Time
 		c := m.public(settings, name)
 		if c != nil {
 			s := m.suggested(name, c.leaf())
@@ -140,6 +155,7 @@ func (m *Manager) due() []plan {
 		}
 		a := m.attempts(name, c)
 		p.order, p.tried = later(p.order, a.next(w.Request, now)), a.Tried
+		p.failures = a.Failures
 		m.mu.Lock()
 		p.order = later(p.order, m.record.General.next("", now))
 		m.mu.Unlock()
@@ -162,6 +178,11 @@ func (m *Manager) attempts(name string, c *pair) attempts {
 	if c != nil && c.stored.After(a.Tried) {
 		return attempts{}
 	}
+	hasFailed := a.Failures > 0 || a.Problem != ""
+	if hasFailed && a.Provider != providerFor(m.cfg.Store.View(), name).version {
+		// The former DNS provider, or the lack of one, may have been the cause, so only the CA's own limit remains.
+		return attempts{Failures: a.Failures, Tried: a.Tried, Next: a.Allowed, Allowed: a.Allowed}
+	}
 	return a
 }
 
@@ -171,86 +192,6 @@ func (m *Manager) wanted() map[string]Wanted {
 		out[canonical(name)] = w
 	}
 	return out
-}
-
-// order obtains a certificate and records the result. The attempt is recorded as failed before it starts,
-// because the CA also counts attempts that are interrupted by a leader change.
-func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, name string) {
-	settings, current := m.settings, m.public(m.settings, name)
-	before := m.attempts(name, current)
-	before.Request = m.wanted()[name].Request
-	issuer := &authority{Settings: settings, storage: m.storage, challenges: m.challenges, challenge: challengeTypes[before.Failures%len(challengeTypes)]}
-	if current != nil && before.Failures == 0 { // retries do not name the old certificate, because the CA may not know it
-		issuer.replaces = current.leaf()
-	}
-	a, all := before, attempts{}
-	a.fail(m.now(), m.pauses, 0, before.Problem)
-	m.mu.Lock()
-	general := m.record.General
-	m.ordering, m.record.Names[name] = name, a
-	m.mu.Unlock()
-	err := m.saveRecord(ctx)
-	if err == nil {
-		err = settings.Validate()
-	}
-	if err == nil {
-		err = m.obtain(ctx, cache, issuer, name)
-	}
-
-	now := m.now()
-	switch {
-	case ctx.Err() != nil: // the next leader will retry the order
-		m.mu.Lock()
-		m.ordering = ""
-		m.mu.Unlock()
-		return
-	case err == nil:
-		a = attempts{Tried: now, Next: now.Add(successPause)}
-		m.cfg.Log.Info("obtained a certificate", zap.String("name", name), zap.String("authority", settings.directory()))
-	default:
-		a = before
-		problem := describe(err, name, settings)
-		if affectsAllNames(err, name) {
-			all = general
-			all.fail(now, m.general, 0, problem)
-			a.Tried, a.Allowed, a.Problem = now, now.Add(issuer.retryAfter), problem
-			a.Next = later(all.Next, a.Allowed)
-		} else {
-			a.fail(now, m.pauses, issuer.retryAfter, problem)
-		}
-		m.cfg.Log.Warn("cannot get a certificate; retrying", zap.String("name", name), zap.Time("next", a.Next), zap.String("problem", problem), zap.Error(err))
-	}
-	m.mu.Lock()
-	delete(m.ordered, settings.key()+"/"+name) // reload the certificate from storage on next use
-	m.ordering, m.record.Names[name], m.record.General = "", a, all
-	m.mu.Unlock()
-	if err := m.saveRecord(ctx); err != nil && ctx.Err() == nil {
-		m.cfg.Log.Warn("cannot record the attempt to get a certificate", zap.String("name", name), zap.Error(err))
-	}
-}
-
-// orderTimeout is the timeout for one certificate order. A CA normally needs only seconds.
-const orderTimeout = 5 * time.Minute
-
-// obtain orders a certificate with certmagic, which stores it.
-func (m *Manager) obtain(ctx context.Context, cache *certmagic.Cache, issuer *authority, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
-	defer cancel()
-	cfg := certmagic.New(cache, certmagic.Config{
-		Storage: m.storage, Issuers: []certmagic.Issuer{issuer}, Logger: zap.NewNop(),
-		// Disable certmagic's handling of ACME Renewal Information (ARI), because Manager.due applies the
-		// CA's suggested renewal times itself.
-		DisableStorageCheck: true, DisableARI: true,
-	})
-	if m.public(issuer.Settings, name) != nil {
-		return cfg.RenewCertAsync(ctx, name, true)
-	}
-	// Delete any leftovers from a leader that failed while storing a certificate. Certmagic would treat them
-	// as an existing certificate.
-	if err := m.storage.Delete(ctx, certmagic.StorageKeys.CertsSitePrefix(issuer.key(), name)); err != nil {
-		return err
-	}
-	return cfg.ObtainCertAsync(ctx, name)
 }
 
 // public returns the certificate that the ACME CA issued for a name, or nil. The certificate is cached in

@@ -28,19 +28,20 @@ func canonical(name string) string {
 // Public reports whether the certificate for a name comes from a public CA, which looks up the name in the
 // public DNS.
 func (s Settings) Public(name string) bool {
-	return !s.private() && uncertifiable(canonical(name), false) == ""
+	return !s.private() && !isWildcard(name) && uncertifiable(canonical(name), false) == ""
 }
 
-// uncertifiable returns the reason why an ACME CA cannot issue a certificate for a name with an HTTP or TLS
-// challenge, or "" if it can. A private CA, which the cluster's administrator trusts explicitly, can also
+// uncertifiable returns the reason why an ACME CA cannot issue a certificate for a host or
+// wildcard, or "" if it can. A private CA, which the cluster's administrator trusts explicitly, can also
 // issue certificates for reserved domains.
 func uncertifiable(name string, private bool) string {
+	name, wildcard := strings.CutPrefix(name, "*.")
 	_, notAddress := netip.ParseAddr(name)
 	switch {
 	case notAddress == nil:
 		return "the name is an IP address"
-	case strings.HasPrefix(name, "*."):
-		return "certificate authorities issue wildcard certificates only through DNS challenges: store a certificate of your own as a secret"
+	case wildcard && !strings.Contains(name, "."):
+		return "clients do not accept a wildcard for a whole top-level domain"
 	case !hostname(name):
 		return "the name is not a valid host name"
 	case strings.Contains(name, "_"):

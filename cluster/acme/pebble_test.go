@@ -51,6 +51,8 @@ type world struct {
 	overTLS   atomic.Int32 // The number of ACME challenges answered over TLS.
 	overPlain atomic.Int32 // The number of ACME challenges answered over HTTP.
 	brokenTLS atomic.Bool  // If set, the reverse proxy's TLS port has no certificate.
+	// lookUpTXT answers the TXT queries of the certificate authority. If it is nil, there are no such records.
+	lookUpTXT atomic.Pointer[func(name string) []dns.RR]
 }
 
 func newWorld(t *testing.T) *world {
@@ -176,6 +178,9 @@ func (w *world) startDNS() string {
 		if h := q.Question[0]; h.Qtype == dns.TypeA {
 			m.Answer = append(m.Answer, &dns.A{Hdr: dns.RR_Header{Name: h.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(127, 0, 0, 1)})
 		}
+		if lookUp := w.lookUpTXT.Load(); lookUp != nil && q.Question[0].Qtype == dns.TypeTXT {
+			m.Answer = (*lookUp)(q.Question[0].Name)
+		}
 		_ = rw.WriteMsg(m)
 	})}
 	go func() { _ = s.ActivateAndServe() }()
@@ -264,7 +269,7 @@ func (w *world) lead(wanted map[string]Wanted, change func(*Manager)) (*Manager,
 
 func (w *world) wait(what string, ok func() bool) {
 	w.t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			w.t.Fatalf("waited in vain for %s", what)
 		}

@@ -37,7 +37,7 @@ const (
 	rememberFor = 30 * 24 * time.Hour
 )
 
-// challengeTypes are the ACME challenge types. Each order uses one type, and retries alternate between them.
+// challengeTypes are the ACME challenge types that the reverse proxy answers.
 var challengeTypes = []string{acme.ChallengeTypeHTTP01, acme.ChallengeTypeTLSALPN01}
 
 func later(a, b time.Time) time.Time {
@@ -70,6 +70,10 @@ type plan struct {
 	// the field "ask" is true, to ask the CA whether to renew earlier.
 	at  time.Time
 	ask bool // the next action is to ask the CA whether to renew earlier
+
+	request  string // see Wanted.Request
+	failures int
+	provider provider
 }
 
 // next returns the certificate plan to run now, or how long to wait for one. The most recently tried name

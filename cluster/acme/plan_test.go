@@ -217,7 +217,8 @@ func TestNames(t *testing.T) {
 		"shoal.dev": {true, true}, "a.b.shoal.co.uk": {true, true}, "xn--bcher-kva.de": {true, true},
 		"web": {false, true}, "web.test": {false, true}, "web.internal": {false, true}, "nas.home.arpa": {false, true},
 		"printer.local": {false, true}, "www.example.com": {false, true}, "x.example": {false, true}, "x.lan": {false, true},
-		"localhost": {}, "a.localhost": {}, "10.0.0.1": {}, "8.8.8.8": {}, "2001:db8::1": {}, "*.shoal.dev": {},
+		"localhost": {}, "a.localhost": {}, "10.0.0.1": {}, "8.8.8.8": {}, "2001:db8::1": {}, "*.dev": {},
+		"*.shoal.dev": {true, true}, "*.shop.test": {false, true}, "*.*.shoal.dev": {}, "*.10.0.0.1": {},
 		"a_b.shoal.dev": {}, "": {}, "a..b": {}, "-a.de": {}, "bücher.de": {}, "a/../b.de": {},
 	} {
 		for i, private := range []bool{false, true} {

@@ -19,6 +19,12 @@ type attempts struct {
 	// Request is the value that the retry marker (Wanted.Request) had at the last certificate order. The
 	// marker changes whenever a user asks to retry a failed order.
 	Request string `json:",omitempty"`
+	// Provider is the version of the name's DNS provider at the last attempt, or "" if it had none.
+	Provider string `json:",omitempty"`
+	// Checks counts the attempts in a row that ended before an order, because the DNS was not ready.
+	Checks int `json:",omitempty"`
+	// Waiting says where the record of the order in progress has not propagated yet.
+	Waiting string `json:",omitempty"`
 }
 
 // record is the history of certificate orders at one CA. The cluster stores it so that a new leader continues
@@ -55,7 +61,8 @@ func (a *attempts) next(request string, now time.Time) time.Time {
 func (r *record) forget(wanted map[string]Wanted, now time.Time) {
 	for name, a := range r.Names {
 		_, ok := wanted[name]
-		if a.Failures == 0 && now.After(a.Next) || !ok && now.Sub(a.Tried) > rememberFor {
+		awaitsDNS := ok && a.Checks > 0
+		if a.Failures == 0 && now.After(a.Next) && !awaitsDNS || !ok && now.Sub(a.Tried) > rememberFor {
 			delete(r.Names, name)
 		}
 	}
@@ -93,7 +100,9 @@ func (m *Manager) readRecord(s Settings) record {
 
 // saveRecord stores the history of certificate orders.
 func (m *Manager) saveRecord(ctx context.Context) error {
-	wanted := m.wanted()
+	m.saving.Lock()
+	defer m.saving.Unlock()
+	wanted := m.orderable(m.settings)
 	m.mu.Lock()
 	m.record.forget(wanted, m.now())
 	data, err := json.Marshal(m.record)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/mholt/acmez/v3/acme"
+
+	"shoal/cluster/api"
 )
 
 // Source says who issued a certificate.
@@ -31,6 +33,9 @@ type Status struct {
 	// what to do. It is "" if there is no problem.
 	Problem string
 	Next    time.Time // time of the next certificate order; zero if none is planned
+	// Wildcard is the wildcard certificate that the name shares, or waits for. It is "" if the name has its own.
+	Wildcard string
+	DNS      api.DNSMethod // how DNS challenges are answered; "" if the name gets none
 }
 
 // Status returns the certificate status of every route's host name, sorted by name. Only the leader knows
@@ -41,9 +46,18 @@ func (m *Manager) Status() []Status {
 	for _, p := range m.due() {
 		orders[p.name] = p.order
 	}
-	for name, w := range m.wanted() {
-		s := Status{Name: name, Source: FromAuthority, Next: orders[name]}
-		c, err := m.choose(name)
+	wanted, settings := m.wanted(), m.cfg.Settings()
+	for name, w := range wanted {
+		s := Status{Name: name, Source: FromAuthority}
+		c, err := m.choose(wanted, name)
+		ordered := name
+		if settings.issues(name, w) {
+			ordered = m.orderedName(settings, wanted, name)
+			s.Next, s.DNS = orders[ordered], providerFor(m.cfg.Store.View(), ordered).Method
+			if c == nil && ordered != name || c != nil && !slices.Contains(c.leaf().DNSNames, name) {
+				s.Wildcard = wildcardAbove(name)
+			}
+		}
 		if w.Secret != "" {
 			s.Source = FromSecret
 		}
@@ -56,7 +70,7 @@ func (m *Manager) Status() []Status {
 			s.Since, s.Until = c.leaf().NotBefore, c.leaf().NotAfter
 		}
 		if err == nil && s.Source == FromAuthority {
-			err = m.failure(name, c)
+			err = m.failure(ordered, m.public(settings, ordered))
 		}
 		if err != nil {
 			s.Problem = err.Error()
@@ -69,6 +83,9 @@ func (m *Manager) Status() []Status {
 
 // pending returns an error that explains why a name has no certificate from the ACME CA yet.
 func (m *Manager) pending(name string) error {
+	if waiting := m.attempts(name, nil).Waiting; waiting != "" {
+		return errors.New("the certificate is being ordered: " + waiting)
+	}
 	if err := m.failure(name, nil); err != nil {
 		return err
 	}
@@ -81,7 +98,7 @@ func (m *Manager) failure(name string, c *pair) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if a.Problem == "" {
-		if m.record.General.Problem != "" && m.ordering != name {
+		if m.record.General.Problem != "" && !m.ordering[name] {
 			return errors.New(m.record.General.Problem)
 		}
 		return nil

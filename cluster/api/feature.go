@@ -40,6 +40,7 @@ func Features() []Feature {
 		FeatureLifecycleHooks,
 		FeatureDownAfter,
 		FeatureMaintenance,
+		FeatureDNSChallenges,
 		FeatureDefaultLogDriver,
 		FeatureLogStore,
 		FeatureValueSyntax,

@@ -165,4 +165,8 @@ type RouteCertificate struct {
 	Until  time.Time
 	// Problem explains why this is not the certificate that the route requests.
 	Problem string `json:",omitempty"`
+	// Wildcard is the name of the wildcard certificate that Host shares with other hosts, such as *.example.com.
+	Wildcard string `json:",omitempty"`
+	// DNS is set if the certificate is ordered with a DNS challenge.
+	DNS DNSMethod `json:",omitempty"`
 }

@@ -160,6 +160,23 @@ func (c *Client) FloatingIPs(ctx context.Context) ([]api.AddressStatus, error) {
 	return Call(ctx, c, endpoint.FloatingIPs, "", endpoint.None{}, endpoint.None{})
 }
 
+// DNSProviders lists the DNS providers for certificates, without their credentials.
+func (c *Client) DNSProviders(ctx context.Context) ([]api.DNSProvider, error) {
+	return Call(ctx, c, endpoint.DNSProviders, "", endpoint.None{}, endpoint.None{})
+}
+
+// SetDNSProvider adds or replaces the DNS provider of a domain, if it accepts a test record.
+func (c *Client) SetDNSProvider(ctx context.Context, request api.DNSProviderRequest) error {
+	_, err := Call(ctx, c, endpoint.SetDNSProvider, "", endpoint.None{}, request)
+	return err
+}
+
+// RemoveDNSProvider removes the DNS provider of a domain, and its credentials.
+func (c *Client) RemoveDNSProvider(ctx context.Context, name string) error {
+	_, err := Call(ctx, c, endpoint.RemoveDNSProvider, name, endpoint.None{}, endpoint.None{})
+	return err
+}
+
 // Logs streams the logs of stacks, services and tasks, merged by time, as one JSON object per line.
 func (c *Client) Logs(ctx context.Context, params endpoint.LogsParams) (*http.Response, error) {
 	return Open(ctx, c, endpoint.Logs, "", params, nil)

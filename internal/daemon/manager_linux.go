@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster"
 	"shoal/cluster/acme"
+	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/lib/notify"
@@ -93,7 +94,7 @@ func newManager(
 	members := &membership.Managers{Self: id.NodeID, Store: p.store, Raft: p.node.Raft, Hosts: p.hosts, Known: p.managers}
 	registries := facts.New()
 	m.nodes = &remote.Nodes{Sessions: m.sessions, Store: p.store, Log: log, Manifests: registries}
-	m.parts = m.newFeatureParts(id.NodeID, log)
+	m.parts = m.newFeatureParts(id.NodeID, platform, log)
 	m.control = m.newControl(members, registries, repositories{platform.RunSelf}, log)
 	m.Manager = membership.NewManager(membership.ManagerConfig{
 		Managers:      members,
@@ -114,7 +115,7 @@ func newManager(
 // newFeatureParts constructs the manager components that feature modules use, such as the volume controller
 // and the certificate manager. They must be constructed before the object that implements the cluster API
 // (Control), because that object uses some of them.
-func (m *manager) newFeatureParts(nodeID string, log *zap.Logger) features.Parts {
+func (m *manager) newFeatureParts(nodeID string, platform Platform, log *zap.Logger) features.Parts {
 	domains := routeapi.NewHosts(m.store)
 	return features.Parts{
 		NodeID:      nodeID,
@@ -126,6 +127,7 @@ func (m *manager) newFeatureParts(nodeID string, log *zap.Logger) features.Parts
 			Wanted:   domains.Wanted,
 			Changed:  domains.Changed,
 			Settings: domains.Settings,
+			DNS:      &dns01.Client{Network: platform.Network, Nodes: m.nodes, Log: log.Named("certificates")},
 			Log:      log.Named("certificates"),
 		}),
 		AuditKeeper: audit.NewCompactor(m.store, log),

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster"
+	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/ca"
@@ -181,6 +182,7 @@ func (a *assembly) addRemote() {
 		Store:        a.peers.store,
 		Log:          a.log,
 	}
+	a.remote.DNSChallenges = &dns01.Responder{Network: a.platform.Network}
 	a.source = newImageSource(a.engine, a.cfg.DataDir, a.peers, a.log)
 }
 

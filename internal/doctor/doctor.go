@@ -122,6 +122,7 @@ func Diagnose(f Facts) []Finding {
 		out.receivers(m.Receivers)
 		out.jobLeftovers(m.JobLeftovers)
 		out.failingRoutes(m.FailingRoutes)
+		out.dnsChallenges(m.DNSChallenges)
 	}
 	return out
 }

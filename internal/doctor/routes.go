@@ -1,6 +1,10 @@
 package doctor
 
-import "fmt"
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
 
 // FailingRoute is a service whose routes do not serve.
 type FailingRoute struct {
@@ -18,5 +22,16 @@ func (f *findings) failingRoutes(all []FailingRoute) {
 			return
 		}
 		f.fail(CheckRoutes, "service "+r.Service, r.Why, fmt.Sprintf(`see "shoal service explain %[1]s" and "shoal service logs %[1]s"`, r.Service))
+	}
+}
+
+func (f *findings) dnsChallenges(problems map[string]string) {
+	const todo = `see "shoal http ls" and "shoal dns-provider ls"; the order is retried automatically`
+	for i, name := range slices.Sorted(maps.Keys(problems)) {
+		if i == maxFailingRoutes {
+			f.warn(CheckRoutes, fmt.Sprintf("%d more", len(problems)-i), "these certificates also wait for DNS records", todo)
+			return
+		}
+		f.warn(CheckRoutes, "certificate "+name, problems[name], todo)
 	}
 }

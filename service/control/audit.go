@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"shoal/cluster/acme"
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/store"
@@ -171,6 +172,12 @@ func gitStackChanges(_ *store.View, a, b *api.GitStack) []string {
 func (d description) file(v *store.View, was, is api.Object) (description, bool) {
 	old, _ := was.(*api.File)
 	now, _ := is.(*api.File)
+	if now != nil {
+		if provider, ok := acme.ProviderIn(v, now); ok {
+			d.Changes = plainChanges(api.DNSProvider{}, provider, "Domain", "Timeout", "Delay")
+			return d, true
+		}
+	}
 	switch {
 	case now == nil:
 		return d, !old.Retired

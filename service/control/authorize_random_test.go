@@ -69,6 +69,7 @@ func TestNoWayAround(t *testing.T) {
 	for _, step := range []string{
 		"attach", "create", "update", "rollback", "restart", "deploy", "preview", "stack rollback", "--git", "webhook", "canary promoted", "image followed",
 		"administrator: deploy", "administrator: rollback", "administrator: stack rollback", "commit of " + ourRepo, "commit of " + theirRepo,
+		"route",
 	} {
 		if succeeded[step] == 0 {
 			t.Errorf("%q has never succeeded", step)
@@ -105,6 +106,7 @@ func (r *requests) prepare() {
 	controltest.MustCreate(r.T, r.admin, controltest.Spec("shop_agent", controltest.InStack("shop", api.PrivilegedLabel, "true"), controltest.Image("acme/agent")))
 	controltest.MustCreate(r.T, r.admin, controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("acme/web")))
 	controltest.MustCreate(r.T, r.admin, controltest.Spec("blog_web", controltest.InStack("blog"), controltest.Image("acme/blog")))
+	r.prepareDNS()
 }
 
 // lead runs the leader's components that act on behalf of callers, until stop is called.
@@ -158,7 +160,7 @@ func (r *requests) step() {
 		return
 	}
 	pick(r, r.deployTheirs, r.deployTheirs, r.deployOurs, r.deployOurs, r.buildOntoTag, r.beginPreview, r.rollBackStack, r.rollBackStack,
-		r.followRepository, r.push, r.callHook, r.wait)()
+		r.followRepository, r.push, r.callHook, r.useDNS, r.wait)()
 }
 
 func (r *requests) theirImage() string {
@@ -310,7 +312,7 @@ func (r *requests) beyond() (why string) {
 			return s.Spec.Name + " " + why
 		}
 	}
-	return ""
+	return beyondDNS(v)
 }
 
 // beyondIn is like beyond, for one service. It checks the service's revision, because tasks run the revision.

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/acme"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 )
@@ -97,6 +98,9 @@ func LabelsKnownTo(v *store.View, features []api.Feature, remedy string) error {
 	}
 	if !slices.Contains(features, api.FeatureLogStore) && v.Cluster().LogLimits() != (api.LogLimits{}) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has the setting --logs-keep, --logs-size or --logs-disk, which " + remedy)
+	}
+	if !slices.Contains(features, api.FeatureDNSChallenges) && len(acme.Providers(v)) > 0 {
+		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has DNS providers, a feature which " + remedy)
 	}
 	if !slices.Contains(features, api.FeatureVolumes) && hasHomes(v) {
 		return errdefs.ErrFailedPrecondition.WithMessage("the swarm has volumes with a home node, a feature which " + remedy)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"shoal/cluster/acme"
+	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/service/policy/cosign"
 )
@@ -27,6 +28,7 @@ type DiskReader interface {
 // Certificates describes the certificates of the HTTP routes; see acme.Manager.
 type Certificates interface {
 	Status() []acme.Status
+	TestProvider(ctx context.Context, p dns01.Provider) error
 	Root(ctx context.Context) (string, error)
 }
 

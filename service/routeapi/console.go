@@ -79,5 +79,7 @@ func consoleRoute(c *control.Control, certs map[string]acme.Status) []api.HTTPRo
 }
 
 func certificateOf(host string, s acme.Status) api.RouteCertificate {
-	return api.RouteCertificate{Host: host, Source: string(s.Source), Until: s.Until, Problem: s.Problem}
+	return api.RouteCertificate{
+		Host: host, Source: string(s.Source), Until: s.Until, Problem: s.Problem, Wildcard: s.Wildcard, DNS: s.DNS,
+	}
 }

@@ -19,6 +19,9 @@ func Feature(domains *Hosts, certificates *acme.Manager) feature.Feature {
 		Endpoints: []feature.Handler{
 			feature.Show(endpoint.HTTPRoutes, HTTPRoutes),
 			feature.Handle(endpoint.HTTPRootCertificate, handleRoot),
+			feature.Show(endpoint.DNSProviders, DNSProviders),
+			feature.Set(endpoint.SetDNSProvider, SetDNSProvider),
+			feature.Act(endpoint.RemoveDNSProvider, RemoveDNSProvider),
 		},
 		NodeCalls: []feature.NodeCall{feature.Answer(CertificateCall, answer)},
 		Jobs: []feature.Job{

@@ -14,6 +14,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/acme"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
@@ -33,6 +34,8 @@ type Check struct {
 	hosts []string // The domains that need a certificate from a public CA.
 	image string
 	ports map[uint16]string // The target ports of the tasks, each with the label that sets it.
+	// challenges has the certificates that are ordered with DNS challenges, by domain.
+	challenges map[string]acme.DNSChallenge
 }
 
 // Check returns what must be verified for a service. old is the spec before the deployment, or nil for a new
@@ -47,6 +50,9 @@ func (r *Compiled) Check(s *api.Service, old *swarm.ServiceSpec) Check {
 	if box := s.Spec.TaskTemplate.ContainerSpec; box != nil {
 		check.image, _ = specs.CutRebuilt(box.Image)
 	}
+	if rerouted {
+		check.challenges = r.dnsChallenges(s)
+	}
 	authority := control.AcmeSettings(r.view)
 	for _, one := range r.all().routes[s.ID] {
 		if one.port != 0 {
@@ -56,7 +62,8 @@ func (r *Compiled) Check(s *api.Service, old *swarm.ServiceSpec) Check {
 			continue
 		}
 		for _, host := range one.Hosts() {
-			if authority.Public(host) {
+			// With a DNS challenge, the domain may be known only in a private network.
+			if _, byDNS := check.challenges[host]; authority.Public(host) && !byDNS {
 				check.hosts = append(check.hosts, host)
 			}
 		}
@@ -73,8 +80,9 @@ func sameImage(a, b *swarm.ServiceSpec) bool {
 
 // RunCheck queries the nodes and the DNS servers, and returns warnings for the user who deploys the service.
 func RunCheck(ctx context.Context, c *control.Control, v *store.View, check Check) []string {
+	out := check.delegationWarnings()
 	if len(check.hosts) == 0 && len(check.ports) == 0 {
-		return nil
+		return out
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
@@ -86,10 +94,9 @@ func RunCheck(ctx context.Context, c *control.Control, v *store.View, check Chec
 		}
 		close(images)
 	}()
-	var out []string
 	select {
 	case found := <-images:
-		out = unexposed(check, found)
+		out = append(out, unexposed(check, found)...)
 	case <-ctx.Done(): // A node did not respond in time.
 	}
 	cl := v.Cluster()

@@ -29,7 +29,9 @@ func Explain(c *control.Control, ref string) (api.Explanation, error) {
 	if err == nil {
 		e, err := explainService(c, v, s)
 		e.Autoscaling = explainAutoscaling(c, s)
-		e.Notes = slices.Concat(e.Notes, routeapi.Compile(c, v).Warnings(s), admission.Warnings(v, s.Problems), imagecopies.Notes(c, s))
+		routes := routeapi.Compile(c, v)
+		e.Notes = append(e.Notes, routes.ExplainCertificates(c, s)...)
+		e.Notes = slices.Concat(e.Notes, routes.Warnings(s), admission.Warnings(v, s.Problems), imagecopies.Notes(c, s))
 		return e, err
 	}
 	if !errdefs.IsNotFound(err) {

@@ -221,6 +221,7 @@ func deploymentNotes(ctx context.Context, c *control.Control, r dryRunResult) []
 			old = &made.old.Spec
 		}
 		check := routes.Check(s, old)
+		notes[i] = append(notes[i], check.CertificateNotes()...)
 		asked.Go(func() { notes[i] = append(notes[i], routeapi.RunCheck(ctx, c, r.before, check)...) })
 	}
 	asked.Wait()

@@ -41,6 +41,7 @@ func TestFormats(t *testing.T) {
 		"tool-call":         toolCall.Name,
 		"tool":              new(api.ToolRequest),
 		"tool-target":       new(api.ToolTarget),
+		"dns-call":          dnsChallengeCall.Name,
 		"disk-call":         diskCall.Name,
 		"disk":              new(api.NodeDisk),
 		"access":            new(api.AccessOptions),

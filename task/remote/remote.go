@@ -7,6 +7,7 @@
 //   - reading the resource usage of the node and its tasks
 //   - forwarding a port to a task, copying its files and running a debug container
 //   - running volume jobs and image builds
+//   - answering the DNS challenges of a certificate authority
 package remote
 
 import (
@@ -17,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
@@ -59,6 +61,8 @@ type Node struct {
 	Host       Host
 	// Store is this manager's copy of the cluster state. It is nil on a worker.
 	Store *store.Store
+	// DNSChallenges answers the DNS queries of a certificate authority.
+	DNSChallenges *dns01.Responder
 	// StoredLogs answers a query of the node's log store.
 	StoredLogs func(context.Context, api.LogQuery, io.Writer) error
 	// Canary counts the HTTP requests that this node has routed to a canary.
@@ -85,6 +89,7 @@ func (n *Node) Methods() map[string]session.Method {
 		canaryCall.Handle(n.canary),
 		routeTrafficCall.Handle(n.routeTraffic),
 		probePortsCall.Handle(n.probePorts),
+		dnsChallengeCall.Handle(n.serveDNSChallenge),
 		diskCall.Handle(n.disk),
 		historyCall.Handle(n.usageHistory),
 		volumesCall.Handle(n.volumes),

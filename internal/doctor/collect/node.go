@@ -29,6 +29,7 @@ import (
 	"shoal/service/clusterapi"
 	"shoal/service/control"
 	"shoal/service/health"
+	"shoal/service/routeapi"
 	"shoal/service/volumeapi"
 	"shoal/task"
 )
@@ -142,6 +143,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
 		f.FailingRoutes = failingRoutes(n.Store.View())
+		f.DNSChallenges = routeapi.DNSProblems(n.Store)
 		f.JobLeftovers = jobLeftovers(n.Store.View())
 		f.NetworkProblems = networkProblems(n.Store.View(), n.NodeID)
 		st := n.Cluster.Raft.Stats()

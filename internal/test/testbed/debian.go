@@ -37,7 +37,7 @@ type Debian struct{ dir string }
 // Fetch downloads all Debian packages that tests use, so that no test has to wait for a download.
 func Fetch(ctx context.Context) error {
 	// Download sequentially, because two processes cannot update apt's package lists at the same time.
-	all := []func(context.Context) (Debian, error){makeFirewalld, MakeClients, MakeDebian}
+	all := []func(context.Context) (Debian, error){MakeBIND, makeFirewalld, MakeClients, MakeDebian}
 	if !HasSSHD() {
 		all = slices.Insert(all, 0, MakeSSH) // Download the SSH server first, because the tests that need it run first.
 	}

@@ -27,6 +27,7 @@ func trespasses() map[string]trespass {
 		"audit":        {"read", "audit", "audit"},
 		"node":         {"update", "node", "node update --label-add MARK=1 h1"},
 		"swarm":        {"update", "swarm", "swarm update --acme-email MARK@example.com"},
+		"dns-provider": {"update", "token", "dns-provider set MARK.example.com delegation"},
 		"join-token":   {"update", "swarm", "swarm join-token worker"},
 		"quota":        {"update", "quota", "quota set --tasks 1 MARK"},
 		"policy":       {"update", "policy", "policy set --stack MARK --registry example.com MARK"},

@@ -23,6 +23,7 @@ func settingActions() []action {
 		{"try-cluster-settings", 2, drawClusterSettings, tryClusterSettings},
 		{"try-node-label", 1, drawNodeLabel, tryNodeLabel},
 		{"try-acme", 1, nil, tryACME},
+		{"try-dns-provider", 1, nil, tryDNSProvider},
 		{"try-oidc", 1, nil, tryOIDC},
 		{"try-floating-ip", 1, nil, tryFloatingIP},
 		{"try-reconnect", 1, nil, tryReconnect},
@@ -74,7 +75,7 @@ func tryNodeLabel(t *trial, step story.Args) {
 	t.expectText("the node", t.run("node inspect --pretty "+id), label+"="+value)
 }
 
-// tryACME chooses a certificate authority. No story has a public domain, so the cluster never asks it.
+// tryACME chooses a certificate authority. No story gets as far as an order for a public domain.
 func tryACME(t *trial, _ story.Args) {
 	root := filepath.Join(t.Dir(t.name), "root.pem")
 	certificate := t.run("swarm ca")
