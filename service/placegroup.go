@@ -86,6 +86,9 @@ func (pl *placer) placeWithPreviousSidecars(p *planner, t *task, pin pin) (spot 
 	if id := p.nodeOfSidecars(t); id != "" && nodes.RefusalAt(pass.Request(), id) == "" {
 		spot.nodeID = id
 	}
+	if id := HeldOn(v, t.Task); id != "" {
+		spot.nodeID = id
+	}
 	if spot.nodeID != "" {
 		spot.generic, err = pass.PlaceOn(&api.Task{Meta: t.Meta, Home: spot.nodeID})
 	} else {

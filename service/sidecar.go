@@ -72,7 +72,7 @@ func (p *planner) slotFor(t *api.Task) *slot {
 		case runsBeside(t, owner):
 			return s
 		case t.Sidecar == nil || t.Shares().Any():
-		case owner.NodeID == "" && !p.nodeLost(&task{Task: t}) && !t.MayResume():
+		case owner.NodeID == "" && p.mayAwaitOwner(t):
 			fallback = s // The owner's task is being restarted, probably on the same node.
 		}
 	}
@@ -80,6 +80,14 @@ func (p *planner) slotFor(t *api.Task) *slot {
 		return fallback
 	}
 	return p.slot(keyOf(t))
+}
+
+// mayAwaitOwner reports whether a sidecar's task may keep running while the task of its owner has no node. On a drained
+// node it may not, because the drain would never finish.
+func (p *planner) mayAwaitOwner(t *api.Task) bool {
+	n := p.node(t.NodeID)
+	isDrained := n != nil && n.Spec.Availability == swarm.NodeAvailabilityDrain
+	return !isDrained && !p.nodeLost(&task{Task: t}) && !t.MayResume()
 }
 
 // fromBeforeGroup reports whether a task has a revision without the present owner. An update replaces such a task.

@@ -133,21 +133,39 @@ type evacuation struct {
 	interruptions []api.Interruption
 }
 
+// localData names the data that a replica of a main service and its sidecars write on their node.
+func (f facts) localData(main *api.Service, slot int) []string {
+	data := volumeapi.LocalData(f.view, main, slot)
+	for _, sidecar := range f.view.AllSidecarsOf(main) {
+		data = append(data, volumeapi.LocalData(f.view, sidecar, slot)...)
+	}
+	slices.Sort(data)
+	return slices.Compact(data)
+}
+
+// evacuate moves or holds only the tasks of main services, because sidecars follow them.
 func (f facts) evacuate(predictor service.Evacuation, n *api.Node) (e evacuation) {
 	stopped, reasons := map[*api.Service]int{}, map[*api.Service]string{}
-	var candidates []*api.Task
+	var candidates, sidecars []*api.Task
 	for t := range f.view.Tasks.By(store.ByNode, n.ID) {
 		s, ok := f.view.Services.Get(t.ServiceID)
 		if !ok || t.RunsOnce() || !scheduler.Wanted(t) {
 			continue
 		}
-		if data := volumeapi.LocalData(f.view, s, t.Slot); len(data) > 0 && t.Home == "" {
-			e.held = append(e.held, api.ServiceSlot{ServiceID: s.ID, Slot: t.Slot})
-			if serves(t) {
-				stopped[s]++
-				reasons[s] = "its data is on this node: " + strings.Join(data, ", ")
-			}
-		} else if serves(t) {
+		main := f.view.MainOf(s)
+		slot, data := api.ServiceSlot{ServiceID: main.ID, Slot: t.Slot}, f.localData(main, t.Slot)
+		isHeld := len(data) > 0 && t.Home == ""
+		if isHeld && !slices.Contains(e.held, slot) {
+			e.held = append(e.held, slot)
+		}
+		switch {
+		case !serves(t):
+		case isHeld:
+			stopped[s]++
+			reasons[s] = "its data is on this node: " + strings.Join(data, ", ")
+		case main.ID != s.ID:
+			sidecars = append(sidecars, t)
+		default:
 			candidates = append(candidates, t)
 		}
 	}
@@ -159,6 +177,14 @@ func (f facts) evacuate(predictor service.Evacuation, n *api.Node) (e evacuation
 			reasons[s] = err.Error()
 		} else {
 			e.moving = append(e.moving, t)
+		}
+	}
+	for _, t := range sidecars {
+		s, _ := f.view.Services.Get(t.ServiceID)
+		main := f.view.MainOf(s)
+		if !slices.ContainsFunc(e.moving, func(o *api.Task) bool { return o.ServiceID == main.ID && o.Slot == t.Slot }) {
+			stopped[s]++
+			reasons[s] = "it is a sidecar of " + main.Spec.Name + ", which cannot move"
 		}
 	}
 	for s, count := range stopped {
