@@ -138,6 +138,10 @@ func planGitStack(v *visit, c *confirmation) error {
 	if current == nil {
 		return nil
 	}
+	if flags := droppedGitFlags(current.GitSpec, spec); len(flags) > 0 {
+		c.Warnings = append(c.Warnings, "The URL has changed, so these settings are removed: "+strings.Join(flags, ", ")+
+			". To keep them, deploy with the command line instead.")
+	}
 	lost := slices.DeleteFunc(slices.Concat(current.Env, current.Set), func(name string) bool {
 		return slices.ContainsFunc(spec.Env, func(variable string) bool { return variableName(variable) == name })
 	})
@@ -145,6 +149,24 @@ func planGitStack(v *visit, c *confirmation) error {
 		c.Warnings = append(c.Warnings, "These variables lose their values: "+strings.Join(lost, ", ")+".")
 	}
 	return nil
+}
+
+// droppedGitFlags returns the flags of the settings that the stack loses, and for which the form has no field.
+func droppedGitFlags(before, after api.GitSpec) (flags []string) {
+	for flag, dropped := range map[string]bool{
+		"--profile":           len(before.Profiles) > len(after.Profiles),
+		"--env-file":          len(before.EnvFiles) > len(after.EnvFiles),
+		"--age-secret":        before.AgeKeys != after.AgeKeys,
+		"--git-status-secret": before.StatusToken != after.StatusToken,
+		"--git-status-url":    before.StatusURL != after.StatusURL,
+		"--build":             before.Build != after.Build,
+	} {
+		if dropped {
+			flags = append(flags, flag)
+		}
+	}
+	slices.Sort(flags)
+	return flags
 }
 
 func deployFromGit(ctx context.Context, o *operation) error {
