@@ -63,3 +63,17 @@ func TestRemovingTheLastDomain(t *testing.T) {
 	f.web.Spec.Labels["shoal.http"], f.web.Spec.Labels["shoal.http.tls"] = "a.example.com", "off"
 	f.open("do/set-domains", hiddenFields(f.open(settingsPath, "")), "update --label-rm shoal.http --label-rm shoal.http.tls shop_web")
 }
+
+func TestSettingsMaskCredentialsInURLs(t *testing.T) {
+	for variable, want := range map[string]bool{
+		"DATABASE_URL=postgres://app:ab/cd@db/app": true,
+		"REPOSITORY=https://abcd@example.com/app":  true,
+		"CHAT_WEBHOOK=https://example.com/abcd":    true,
+		"AUTHORIZATION=Bearer abcd":                true,
+		"SITE=https://example.com:8443/app":        false,
+	} {
+		if got := variableFields([]string{variable})[0]; got.Masked != want {
+			t.Errorf("%s: got %+v", variable, got)
+		}
+	}
+}

@@ -15,8 +15,8 @@ import (
 const maskedValue = "••••••••"
 
 var (
-	credentialName  = regexp.MustCompile(`(?i)passw|passphrase|secret|token|credential|(key|pass|pwd|salt|auth|dsn)s?(_|$)`)
-	credentialValue = regexp.MustCompile(`(?i):[^\s/@]+@|PRIVATE KEY|(password|pwd|secret|token|key)=`)
+	credentialName  = regexp.MustCompile(`(?i)passw|passphrase|secret|token|credential|webhook|authorization|(key|pass|pwd|salt|auth|dsn)s?(_|$)`)
+	credentialValue = regexp.MustCompile(`(?i):[^\s/@]+@|://\S+@|PRIVATE KEY|(password|pwd|secret|token|key)=`)
 )
 
 // looksLikeCredential reports whether pages mask a variable's value. In doubt, the value is masked.
