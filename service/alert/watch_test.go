@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/acme"
+	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/service/control/controltest"
@@ -68,6 +69,8 @@ func (w *world) disks(context.Context) (out map[string]api.FileSystem) {
 	})
 	return out
 }
+
+func (w *world) TestProvider(context.Context, dns01.Provider) error { return nil }
 
 func (w *world) Status() (out []acme.Status) {
 	w.set(func() { out = w.certificates })
