@@ -1,6 +1,10 @@
 package console
 
-import "github.com/docker/docker/api/types/swarm"
+import (
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/service/manage"
+)
 
 // nodeActions returns the buttons of a node's page.
 func nodeActions() map[string]action {
@@ -11,6 +15,7 @@ func nodeActions() map[string]action {
 		"drain": {
 			needs: update, label: "Drain", command: "node update --availability drain {node}", run: drainNode, style: danger,
 			title: "Drain {node}?", ask: "The node's tasks move to other nodes, and it gets no new tasks until you activate it.",
+			plan: planDrain,
 		},
 		"worker": {
 			needs: update, label: "Demote to worker", command: "node demote {node}", run: setRole(swarm.NodeRoleWorker), style: danger,
@@ -23,4 +28,10 @@ func nodeActions() map[string]action {
 			title: "Remove {node} from the swarm?", ask: "Tasks assigned to this node move to other nodes.", next: "nodes",
 		},
 	}
+}
+
+// planDrain warns of the services that a drain would stop, or would separate from their data.
+func planDrain(v *visit, c *confirmation) error {
+	warn := func(text string) { c.Warnings = append(c.Warnings, text) }
+	return warnOfDrain(v.Context(), manage.Client{Docker: v.conn, Cluster: v.cluster, OnWarning: warn}, c.Fields.Get("node"))
 }

@@ -100,18 +100,25 @@ func removeService(ctx context.Context, o *operation) error {
 }
 
 func drainNode(ctx context.Context, o *operation) error {
-	node, _, err := o.CheckDrain(ctx, o.node())
+	if err := warnOfDrain(ctx, o.Client, o.node()); err != nil {
+		return err
+	}
+	return o.setAvailability(ctx, swarm.NodeAvailabilityDrain)
+}
+
+func warnOfDrain(ctx context.Context, c manage.Client, name string) error {
+	node, _, err := c.CheckDrain(ctx, name)
 	if err != nil {
 		return err
 	}
 	// Drain the node even if its volumes cannot be listed. The leader may run a release that cannot list
 	// volumes, or the user may not have permission to list them.
-	if volumes, err := o.VolumesOn(ctx, node.ID); err == nil {
+	if volumes, err := c.VolumesOn(ctx, node.ID); err == nil {
 		if pinned := manage.PinnedServices(node.Description.Hostname, volumes); pinned != "" {
-			o.print(pinned + manage.PinnedServicesWait)
+			c.OnWarning(pinned + manage.PinnedServicesWait)
 		}
 	}
-	return o.setAvailability(ctx, swarm.NodeAvailabilityDrain)
+	return nil
 }
 
 func activateNode(ctx context.Context, o *operation) error {
