@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
@@ -118,6 +120,17 @@ func (a *area) repair(r *play.Run) {
 	if args == nil {
 		return
 	}
+	// The last fault may have ended just now, so the managers may not accept commands yet.
+	world.Until(time.Minute, func() bool {
+		for _, h := range r.Hosts() {
+			node := h.Node()
+			isManager := node != nil && node.Role == swarm.NodeRoleManager && h.DaemonResponds()
+			if isManager && !h.Run(world.Command{Args: []string{"node", "ls"}, Quiet: true}).OK() {
+				return false
+			}
+		}
+		return r.Shoal("service", "ls").OK()
+	})
 	a.deploy(r, *args)
 	for _, name := range []string{logs, app, proxy, vpn} {
 		r.Shoal("service", "update", "--detach", name)
