@@ -58,6 +58,16 @@ func (p *planner) observeSidecarsOf(t *task) {
 	}
 }
 
+// servesWithoutSidecar reports whether a task gets traffic although one of its sidecars is not ready, as a database does
+// while its backup sidecar fails. Such a task cannot take over from another task, but clients would notice its stop.
+func (t *task) servesWithoutSidecar() bool {
+	runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
+	return runs && !t.Unhealthy && t.WaitsForSidecar() && !t.Group.NoTraffic
+}
+
+// inUse reports whether an update must treat an outdated task as running.
+func (t *task) inUse() bool { return t.running() || t.servesWithoutSidecar() }
+
 // joins reports whether a sidecar starts a task beside a new task of its owner. It does not if the update that was to
 // make it a sidecar has failed, or still waits for its pre-update command.
 func (g *group) joins(m member, owner *api.Task) bool {

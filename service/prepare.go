@@ -19,7 +19,7 @@ import (
 // for such a task, because that is the task that failed.
 func (p *planner) worthKeeping(old *task) bool {
 	switch {
-	case old.running():
+	case old.inUse():
 		return true
 	case p.rollingBack() || p.unschedulable(old) && old.Sidecar == nil:
 		return false
@@ -39,7 +39,7 @@ func (p *planner) takesPlace(current, old *task) bool {
 	case p.paused() && current.DesiredState == swarm.TaskStateReady:
 		return false // Do not stop the old task in this case. The cancelUnprepared method stops the new task instead.
 	}
-	return p.prepared(current) && (p.stopsFirst(current, old) || !old.running())
+	return p.prepared(current) && (p.stopsFirst(current, old) || !old.inUse())
 }
 
 // stopsFirst reports whether the old task must exit before the new task may start, either because of the

@@ -23,7 +23,8 @@ func (p *planner) evict() {
 	for _, s := range p.slots {
 		p.cancelReplacements(s)
 		for _, t := range s.wanted() {
-			t.outgoing = movable && (t.serves() && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
+			serves := t.serves() || t.servesWithoutSidecar()
+			t.outgoing = movable && (serves && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
 		}
 		for _, t := range s.wanted() {
 			// A task that has exited for good still moves if it has sidecars, because they run only on its node.

@@ -201,6 +201,41 @@ func TestGroupKeepsServing(t *testing.T) {
 	}
 }
 
+// TestOwnerServesWithoutSidecar checks that an owner that gets traffic while its sidecar is down is not stopped before its
+// replacement runs.
+func TestOwnerServesWithoutSidecar(t *testing.T) {
+	for name, replace := range map[string]func(*world){
+		"drain": func(w *world) {
+			w.setNode("n1", func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
+		},
+		"start-first": func(w *world) { w.change("v2", startsFirst("pause")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inGroup(t, func(w *world) {
+				w.create(1, "db")
+				w.putSidecar("backup", "pid", "backup", func(s *swarm.ServiceSpec) {
+					s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+				})
+				w.wait(time.Minute)
+				w.report(w.runningOf("backup").ID, swarm.TaskStateFailed, "task: non-zero exit (1)")
+				w.wait(time.Minute)
+				old := w.runningOf("web")
+				if !old.WaitsForSidecar() || old.Group.NoTraffic {
+					t.Fatalf("the owner should get traffic without its sidecar%s", w.dump())
+				}
+				replace(w)
+				for range 1200 {
+					w.wait(50 * time.Millisecond)
+					w.runningOf("web")
+				}
+				if w.runningOf("web").ID == old.ID {
+					t.Errorf("the owner was not replaced%s", w.dump())
+				}
+			})
+		})
+	}
+}
+
 func TestGroupReservationsAddUp(t *testing.T) {
 	inGroup(t, func(w *world) {
 		w.create(0, "vpn", reservingMiB(100))

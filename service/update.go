@@ -323,7 +323,7 @@ func (p *planner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 		_, old := s.split(p.service.Revision)
 		// A failed task is not restarted during a rollback, so replace it right away, regardless of the
 		// parallelism limit.
-		if i >= room && !(p.rollingBack() && !old.running()) {
+		if i >= room && !(p.rollingBack() && !old.inUse()) {
 			continue
 		}
 		if !p.worthKeeping(old) {
