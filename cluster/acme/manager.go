@@ -5,7 +5,6 @@ package acme
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -236,7 +235,10 @@ func (m *Manager) load(issuer, name string) *pair {
 
 // removeExpired removes the expired certificates that no route uses any more.
 func (m *Manager) removeExpired(ctx context.Context) error {
-	wanted := slices.Collect(maps.Keys(m.wanted()))
+	var wanted []string
+	for name := range m.wanted() {
+		wanted = append(wanted, certmagic.StorageKeys.Safe(name)) // The folder of a wildcard has no asterisk.
+	}
 	for _, site := range expiredCertificateFolders(m.cfg.Store.View(), wanted, m.now()) {
 		if err := m.storage.Delete(ctx, site); err != nil {
 			return err

@@ -36,6 +36,8 @@ type Status struct {
 	// Wildcard is the wildcard certificate that the name shares, or waits for. It is "" if the name has its own.
 	Wildcard string
 	DNS      api.DNSMethod // how DNS challenges are answered; "" if the name gets none
+	// NeedsSetup marks a wildcard for which DNS challenges were never set up. Its Problem is advice, not a failure.
+	NeedsSetup bool
 }
 
 // Status returns the certificate status of every route's host name, sorted by name. Only the leader knows
@@ -54,6 +56,7 @@ func (m *Manager) Status() []Status {
 		if settings.issues(name, w) {
 			ordered = m.orderedName(settings, wanted, name)
 			s.Next, s.DNS = orders[ordered], providerFor(m.cfg.Store.View(), ordered).Method
+			s.NeedsSetup = m.needsSetup(settings, name)
 			if c == nil && ordered != name || c != nil && !slices.Contains(c.leaf().DNSNames, name) {
 				s.Wildcard = wildcardAbove(name)
 			}

@@ -56,9 +56,21 @@ func DNSChallengeFor(v *store.View, s Settings, wanted map[string]Wanted, name s
 	if wildcard := sharedWildcard(v, s, wanted, name); wildcard != "" {
 		name = wildcard
 	}
-	_, issued := v.Secrets.One(store.ByName, Prefix+certmagic.StorageKeys.SiteCert(s.key(), name))
 	method := providerFor(v, name).Method
-	return DNSChallenge{Name: name, Method: method, Issued: issued}, method != ""
+	return DNSChallenge{Name: name, Method: method, Issued: wasIssued(v, s, name)}, method != ""
+}
+
+// wasIssued reports whether the cluster stores a certificate of the ACME CA for a name, even an expired one.
+func wasIssued(v *store.View, s Settings, name string) bool {
+	_, ok := v.Secrets.One(store.ByName, Prefix+certmagic.StorageKeys.SiteCert(s.key(), name))
+	return ok
+}
+
+// needsSetup reports whether a name is a wildcard that has no provider, and whose delegation has never worked. Its
+// users may be content with the cluster's own CA, which was the default for wildcards in release 0.3.0.
+func (m *Manager) needsSetup(s Settings, name string) bool {
+	v := m.cfg.Store.View()
+	return providerFor(v, name).version == defaultVersion && !wasIssued(v, s, name) && m.attempts(name, nil).Failures == 0
 }
 
 // orderedName returns the name whose orders a host depends on: its wildcard, or the host itself.

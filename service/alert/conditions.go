@@ -106,6 +106,9 @@ func conditions(f facts) (all []condition) {
 		all = append(all, condition{Alert: failure})
 	}
 	for _, c := range f.certificates {
+		if c.NeedsSetup {
+			continue
+		}
 		// A new leader does not know of a certificate problem until it has tried a renewal itself. The alert
 		// is therefore resolved only when the certificate is healthy.
 		inOrder := c.Source != acme.FromCluster && c.Until.Sub(f.now) > c.Until.Sub(c.Since)/3

@@ -248,6 +248,17 @@ func TestUnknownIsNotOver(t *testing.T) {
 	})
 }
 
+func TestWildcardWithoutSetup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		wildcard := acme.Status{Name: "*.example.com", Source: acme.FromCluster, Problem: "no NS record", NeedsSetup: true}
+		w.set(func() { w.certificates = []acme.Status{wildcard} })
+		w.expect(time.Hour)
+		wildcard.NeedsSetup = false
+		w.set(func() { w.certificates = []acme.Status{wildcard} })
+		w.expect(5*time.Minute, "+certificate *.example.com")
+	})
+}
+
 func TestVolumesAndJobs(t *testing.T) {
 	inWorld(t, func(w *world) {
 		v := &api.Volume{Meta: api.Meta{ID: "v"}, Name: "data", Home: "node1", Backup: &api.VolumeBackup{Plan: api.BackupPlan{Every: time.Hour}, At: time.Now()}}
