@@ -207,7 +207,7 @@ func TestLeaderWithoutClaim(t *testing.T) {
 		"clone of a known manager":     {listLeader, away.String()},
 		"saved former manager":         {func(s *situation) { s.managers.WithFormer([]string{id.NodeID}) }, ""},
 		"unknown manager, older state": {func(s *situation) { s.message.Index = 99 }, ""},
-		"leader of release 0.3.0":    {func(s *situation) { s.message.Index = 0 }, ""},
+		"leader of release 0.3.0":      {func(s *situation) { s.message.Index = 0 }, ""},
 		"node has a session":           {func(s *situation) { s.node.Online(true) }, ""},
 		"session has just ended": {func(s *situation) {
 			s.node.Online(true)
