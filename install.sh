@@ -194,10 +194,12 @@ read_release() {
 }
 
 check_data_format() {
-	[ -f /var/lib/shoal/node.json ] || return 0
-	stored=$(json_number Format /var/lib/shoal/node.json)
+	data_dir=$(sed -n 's/^[[:space:]]*SHOAL_DATA_DIR=//p' /etc/default/shoal 2>/dev/null | tail -n 1 | tr -d "\"'\r")
+	data_dir=${data_dir:-/var/lib/shoal}
+	[ -f "$data_dir/node.json" ] || return 0
+	stored=$(json_number Format "$data_dir/node.json")
 	[ "${stored:-1}" -le "$data_format" ] ||
-		fail "/var/lib/shoal has data format $stored, but shoal $version reads formats up to $data_format"
+		fail "$data_dir has data format $stored, but shoal $version reads formats up to $data_format"
 }
 
 # Versions before 0.4.0 print a commit, not a number, and are older than any release that this script installs.
