@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -25,7 +26,7 @@ func maintenanceArea() area {
 				needs: needsAdmin, label: "Stop the run", command: "swarm maintenance --cancel", run: cancelMaintenance, style: danger,
 				ask: "The nodes that are restarting finish. The remaining nodes stay as they are.",
 			},
-			"dismiss-maintenance": {needs: needsAdmin, label: "Dismiss", command: "swarm maintenance --cancel", run: cancelMaintenance},
+			"dismiss-maintenance": {needs: needsAdmin, label: "Dismiss", command: "swarm maintenance --cancel", run: dismissMaintenance},
 		}),
 	}
 }
@@ -97,4 +98,17 @@ func rebootNode(ctx context.Context, o *operation) error {
 
 func cancelMaintenance(ctx context.Context, o *operation) error {
 	return o.Cluster.CancelMaintenance(ctx)
+}
+
+// dismissMaintenance acknowledges a run that has failed. The same request cancels a running one, which a button on an
+// outdated page must not do.
+func dismissMaintenance(ctx context.Context, o *operation) error {
+	status, err := o.Cluster.Maintenance(ctx)
+	if err != nil {
+		return err
+	}
+	if status.Run != nil && status.Run.IsRunning() {
+		return errors.New("another upgrade or reboot has started: reload the page")
+	}
+	return cancelMaintenance(ctx, o)
 }

@@ -202,6 +202,9 @@ func TestObjectActions(t *testing.T) {
 		}
 		form, _ := url.ParseQuery("name=x&volume=data&confirmed=true&" + cases[name][0])
 		cluster := newCannedAPI()
+		if name == "dismiss-maintenance" {
+			cluster.answers["/shoal/maintenance"] = `{"Run": {"Kind": "upgrade", "State": "failed"}}`
+		}
 		if done := press(t, cluster, name, form); !done.OK {
 			t.Errorf("%s: %+v", name, done)
 		}
@@ -302,4 +305,20 @@ func TestSlowRequestsDoNotDelayPages(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+func TestDismissLeavesANewerRunAlone(t *testing.T) {
+	cluster := newCannedAPI()
+	if done := press(t, cluster, "dismiss-maintenance", url.Values{}); done.OK || strings.Contains(cluster.requests, "/cancel") {
+		t.Errorf("result %+v after the requests %s", done, cluster.requests)
+	}
+}
+
+func TestRestoreIntoANewVolumeNeverReplaces(t *testing.T) {
+	cluster := newCannedAPI()
+	form, _ := url.ParseQuery("volume=data&confirmed=true&backup=1-abc&replaces=data&to=data")
+	press(t, cluster, "restore-volume", form)
+	if !strings.Contains(cluster.requests, "/data/restore") || strings.Contains(cluster.requests, `"Force":true`) {
+		t.Errorf("requests: %s", cluster.requests)
+	}
 }

@@ -150,10 +150,10 @@ func undeleteVolume(ctx context.Context, o *operation) error {
 }
 
 // destinationVolume returns the volume that gets restored data. Its data may be replaced only if the confirmation
-// page has said so about this volume.
+// page has said so about this volume, and the user has not asked for a new volume instead.
 func (o *operation) destinationVolume() (name string, replace bool) {
 	name = cmp.Or(o.field("to"), o.field("volume"))
-	return name, name == o.field(replacesField)
+	return name, o.field("to") == "" && name == o.field(replacesField)
 }
 
 func moveVolume(ctx context.Context, o *operation) error {
