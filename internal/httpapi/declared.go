@@ -6,6 +6,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/routes"
 	"shoal/service/feature"
+	"shoal/service/maintenance"
 )
 
 // table returns the routes of all API endpoints that shoal handles. For shoal's own endpoints, the required
@@ -42,6 +43,7 @@ func (s *server) serverRoutes() routeTable {
 		bindRaw(endpoint.Exec.Spec, s.taskExec),
 		bindRaw(endpoint.RunCommand.Spec, s.runLike),
 		bindRaw(endpoint.Build.Spec, s.buildImage),
+		bindHandler(feature.Handler{Spec: endpoint.StageUpgrade.Spec, Serve: maintenance.HandleStage}),
 
 		bindTool(s, endpoint.PortForward.Spec, portForwardTool),
 		bindTool(s, endpoint.CopyFiles.Spec, copyTool),

@@ -21,7 +21,6 @@ func Feature() feature.Feature {
 			feature.Act(endpoint.CancelMaintenance, cancel),
 			feature.Submit(endpoint.RebootNodes, reboot),
 			feature.Submit(endpoint.UpgradeNodes, upgrade),
-			{Spec: endpoint.StageUpgrade.Spec, Serve: handleStage},
 		},
 		Jobs: []feature.Job{{Name: "maintenance", Run: lead}},
 	}

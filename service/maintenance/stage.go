@@ -24,7 +24,8 @@ const (
 	parallelTransfers = 4
 )
 
-func handleStage(r feature.Request) (any, error) {
+// HandleStage serves endpoint.StageUpgrade. The request is a stream, so the API server binds it itself.
+func HandleStage(r feature.Request) (any, error) {
 	in, err := feature.Decode[endpoint.StageParams, feature.None](r)
 	if err != nil {
 		return nil, err
