@@ -75,7 +75,7 @@ func TestBreakCommand(t *testing.T) {
 
 // TestListsHaveNoTrunc checks that the flag exists to which a fitted table refers.
 func TestListsHaveNoTrunc(t *testing.T) {
-	onlyWithFormat := []string{"doctor", "hook create"}
+	onlyWithFormat := []string{"doctor", "hook create", "hook rotate"}
 	eachSpec(t, func(path string, spec command.Spec) {
 		f := spec.Flags.Lookup("format")
 		if f != nil && f.Usage == format.Usage && spec.Flags.Lookup("no-trunc") == nil && !slices.Contains(onlyWithFormat, path) {
