@@ -105,7 +105,7 @@ func joinGroup(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change
 	}
 	sent, want := api.Replicas(s.Spec.Mode), service.GroupReplicas(main)
 	if uint64(sent) != want && ch.asksForReplicas(sent, old) {
-		return control.Invalid("replicas %d: service %s is a sidecar, and has the %d replicas of service %s: scale %[4]s instead",
+		return control.Invalid("replicas %d: service %s is a sidecar, and has the replica count (%d) of service %s: scale %[4]s instead",
 			sent, s.Spec.Name, want, main.Spec.Name)
 	}
 	s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &want}
