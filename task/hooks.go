@@ -120,7 +120,8 @@ func (s situation) awaitHooks(stage api.LifecycleStage, then step, now time.Time
 		now = s.status.Timestamp
 	}
 	st := s.become(swarm.TaskStateStarting, runningHooks+string(stage)+" hooks", "", now)
-	if st.status.Message == s.status.Message {
+	st.status.AwaitsHooks = true
+	if s.status.AwaitsHooks && st.status.Message == s.status.Message {
 		return then
 	}
 	return st

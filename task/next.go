@@ -52,6 +52,8 @@ type status struct {
 	Reason *api.Reason `json:",omitempty"`
 	// Unhealthy is set once the running container has been found unhealthy. The container must then be stopped.
 	Unhealthy bool `json:",omitempty"`
+	// AwaitsHooks is set while the message says which lifecycle hooks the task waits for.
+	AwaitsHooks bool `json:",omitempty"`
 	// Exposed is the single TCP port that the container's image exposes, or 0. It is copied from Container.Exposed.
 	Exposed uint16 `json:",omitempty"`
 	// Listening is the result of checking which of the task's ports accept connections. It is copied from
@@ -186,7 +188,7 @@ func (s situation) observe(now time.Time) step {
 			if state != swarm.TaskStateStarting {
 				return s.become(swarm.TaskStateStarting, "starting", c.PortError, now)
 			}
-			if strings.HasPrefix(s.status.Message, runningHooks) {
+			if s.status.AwaitsHooks {
 				return s.become(state, "starting", c.PortError, s.status.Timestamp)
 			}
 			return s.observePorts()
