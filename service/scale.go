@@ -75,7 +75,7 @@ func (p *planner) slotsToRemove(filled []*slot, n int) []*slot {
 	for _, s := range filled {
 		c := candidate{slot: s, staying: p.hasTaskOnDownNode(s)}
 		for _, t := range s.wanted() {
-			if t.running() && !c.running {
+			if t.inUse() && !c.running {
 				c.running = true
 				perNode[t.NodeID]++
 				c.nth = perNode[t.NodeID]

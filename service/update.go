@@ -334,7 +334,7 @@ func (p *planner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 }
 
 func serving(s *slot) int {
-	if slices.ContainsFunc(s.tasks, func(t *task) bool { return t.running() && (t.outgoing || t.wanted()) }) {
+	if slices.ContainsFunc(s.tasks, func(t *task) bool { return t.inUse() && (t.outgoing || t.wanted()) }) {
 		return 1
 	}
 	return 0
