@@ -37,8 +37,12 @@ func (c *cluster) listNodes(ctx context.Context) ([]swarm.Node, error) {
 // checkNoMaintenance returns an error if the cluster is restarting nodes itself. Together with an upgrade over SSH,
 // that could stop two managers at once.
 func (c *cluster) checkNoMaintenance(ctx context.Context) error {
-	// A manager of 0.3.0 answers with an error. It has no such runs.
-	if status, err := c.manager.Maintenance(ctx); err == nil && status.Run.IsRunning() {
+	status, err := c.manager.Maintenance(ctx)
+	switch {
+	case client.IsUnknownEndpoint(err): // A manager of 0.3.0 has no such runs.
+	case err != nil:
+		return fmt.Errorf("check for a running upgrade or reboot: %w", err)
+	case status.Run.IsRunning():
 		return errors.New(`the cluster is upgrading or rebooting nodes: wait with "shoal swarm maintenance --wait"`)
 	}
 	return nil

@@ -22,7 +22,17 @@ func TestCheckNoMaintenance(t *testing.T) {
 			_ = json.NewEncoder(w).Encode(api.MaintenanceStatus{Run: run})
 		}
 	}
-	if err := check(http.NotFound); err != nil {
+	failure := func(status int, message string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(status)
+			_ = json.NewEncoder(w).Encode(map[string]string{"message": message})
+		}
+	}
+	if check(failure(http.StatusServiceUnavailable, "no leader")) == nil {
+		t.Error("a failed request counted as no run")
+	}
+	if err := check(failure(http.StatusNotFound, "page not found")); err != nil {
 		t.Errorf("an old manager: %v", err)
 	}
 	if err := check(answer(nil)); err != nil {

@@ -67,7 +67,7 @@ func (o *operation) checkAddresses(h *host) error {
 	if o.advertiseAddr != "" && !isIPAddress(o.advertiseAddr) {
 		const script = `[ -e "/sys/class/net/$1/address" ] || { echo the interfaces are $(ls /sys/class/net) >&2; exit 1; }`
 		if _, err := h.shell.run(script, o.advertiseAddr); err != nil {
-			return fmt.Errorf("--advertise-addr %q is no interface of the host: %w", o.advertiseAddr, err)
+			return fmt.Errorf("--advertise-addr %q is not a network interface of the host: %w", o.advertiseAddr, err)
 		}
 	}
 	if o.cluster.manager == nil {

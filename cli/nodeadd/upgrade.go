@@ -26,6 +26,9 @@ func (o *operation) upgradeAll(ctx context.Context) error {
 			if err := o.cluster.read(ctx); err != nil {
 				return err
 			}
+			if err := o.cluster.checkNoMaintenance(ctx); err != nil {
+				return err
+			}
 			// A node that needs no upgrade may be the one at which an earlier run has stopped.
 			for _, h := range append(withAction(o.hosts, keep), upgraded...) {
 				if err := checkNode(o.cluster.nodes, h.nodeID); err != nil {

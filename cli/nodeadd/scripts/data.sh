@@ -1,5 +1,5 @@
 # Finds the daemon's data directory, for the script that follows.
-data=$(sed -n 's/^SHOAL_DATA_DIR=//p' /etc/default/shoal 2>/dev/null | tail -n 1 | tr -d "\"'")
+data=$(sed -n 's/^[[:space:]]*SHOAL_DATA_DIR=//p' /etc/default/shoal 2>/dev/null | tail -n 1 | tr -d "\"'\r")
 data=${data:-/var/lib/shoal}
 
 data_format() {

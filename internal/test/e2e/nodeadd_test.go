@@ -83,7 +83,7 @@ func TestPackageNodeAddRefusals(t *testing.T) {
 		refused(t, b.add(t, "--release "+foreign+hosts), "wrong architecture")
 		refused(t, b.add(t, "root@h1 root@h2:9"), "h2:9: no SSH connection", "Connection refused")
 		refused(t, b.add(t, "root@h1 root@"+h1.IP.String()), "the same machine as h1")
-		refused(t, b.add(t, "--advertise-addr eth7"+hosts), `"eth7" is no interface`, "eth0")
+		refused(t, b.add(t, "--advertise-addr eth7"+hosts), `"eth7" is not a network interface`, "eth0")
 
 		h2.sh(t, "mkdir /var/lib/shoal; mount -t tmpfs -o size=4m tmpfs /var/lib/shoal")
 		refused(t, b.add(t, hosts), "h2: not enough disk space: /var/lib/shoal has 4 MB free")
