@@ -128,13 +128,25 @@ func (t *Table) choose(now time.Time, p *peer) {
 	was := p.current
 	for _, w := range p.paths {
 		fresh := w.open == 0 && now.Sub(w.answered) < time.Second+4*w.rtt
-		if fresh && (!p.current.works(now) || w.better(now, p.current)) {
+		if fresh && (!p.current.works(now) || w.better(now, p.current) || t.followsPeer(now, w)) {
 			p.current = w
 		}
 	}
 	if p.current != was {
 		p.current.waiting, p.current.awaited = time.Time{}, time.Time{}
 	}
+}
+
+// followsPeer reports whether this node should switch to a direct path because the peer sends on it. If two nodes
+// use different paths, nothing comes back on either path, and both nodes keep checking. Only the node with the
+// higher address follows, or the two could swap their paths forever.
+func (t *Table) followsPeer(now time.Time, w *path) bool {
+	current := w.peer.current
+	if w.kind != api.PathDirect || current.kind != api.PathDirect || t.self.Addr().Less(w.peer.Addr) {
+		return false
+	}
+	isUsedByPeer := w.lastReceived.After(current.lastReceived) && now.Sub(w.lastReceived) < time.Second
+	return isUsedByPeer && !current.better(now, w)
 }
 
 // round sends a connectivity check on every path that could be better than the current path.

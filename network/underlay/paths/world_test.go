@@ -23,6 +23,8 @@ type world struct {
 	nodes  []*node
 	flying []flight
 	public byte // number of public IP addresses allocated so far
+
+	extraDelayV6 time.Duration // how much longer IPv6 packets take, one way
 }
 
 type flight struct {
@@ -90,6 +92,7 @@ type node struct {
 	private     Key
 	next        []Key // additional public keys that are announced to other nodes
 	local       netip.AddrPort
+	localV6     netip.AddrPort // a second, public address; only for nodes without a site
 	site        *site
 	relay       bool
 	metered     bool
@@ -152,15 +155,22 @@ func (w *world) addRelay() *node {
 func (w *world) configure(only ...*node) {
 	var peers []Peer
 	for _, n := range w.nodes {
-		peers = append(peers, Peer{Addr: n.addr, Keys: append([]Key{n.private.PublicKey()}, n.next...), Endpoints: []netip.AddrPort{n.local}, Relay: n.relay, Metered: n.metered})
+		peers = append(peers, Peer{Addr: n.addr, Keys: append([]Key{n.private.PublicKey()}, n.next...), Endpoints: n.addresses(), Relay: n.relay, Metered: n.metered})
 	}
 	if only == nil {
 		only = w.nodes
 	}
 	for _, n := range only {
 		n.Set(w.now, Config{Private: n.private, Addr: netip.PrefixFrom(n.addr, 17), Metered: n.metered, Peers: peers})
-		n.SetLocal(w.now, []netip.AddrPort{n.local})
+		n.SetLocal(w.now, n.addresses())
 	}
+}
+
+func (n *node) addresses() []netip.AddrPort {
+	if n.localV6.IsValid() {
+		return []netip.AddrPort{n.local, n.localV6}
+	}
+	return []netip.AddrPort{n.local}
 }
 
 func (n *node) Wake()                              { n.due = time.Time{} }
@@ -174,6 +184,8 @@ func (n *node) Send(packets [][]byte, to Endpoint) error {
 		switch i := slices.IndexFunc(w.nodes, func(o *node) bool { return o.addr == f.to.Addr() }); {
 		case i >= 0:
 			f.stream, f.from = w.nodes[i], netip.AddrPortFrom(n.addr, f.to.Port())
+		case f.to.Addr().Is6():
+			f.from, f.at = n.localV6, f.at.Add(w.extraDelayV6)
 		case f.to.Addr().IsPrivate():
 			f.site, f.at = n.site, w.now
 		case n.noUDP || n.mtu > 0 && len(p) > n.mtu || w.random.Float64() < w.loss:
@@ -192,7 +204,7 @@ func (w *world) land(f flight) {
 		if f.site == nil && n.site != nil && n.site.public == to.Addr() && f.from.Addr() != to.Addr() {
 			to, reached = n.site.in(w.now, f.from, to.Port())
 		}
-		if udp := reached && to == n.local && !n.noUDP && (n.mtu == 0 || len(f.data) <= n.mtu); !n.dead && (udp || f.stream == n) {
+		if udp := reached && slices.Contains(n.addresses(), to) && !n.noUDP && (n.mtu == 0 || len(f.data) <= n.mtu); !n.dead && (udp || f.stream == n) {
 			n.receive(f.data, f.from)
 		}
 	}
