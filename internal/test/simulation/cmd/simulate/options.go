@@ -122,7 +122,7 @@ func (o *options) defineFlags() *flag.FlagSet {
 	flags.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "Play this many stories at a time")
 	flags.DurationVar(&o.cpuLimit, "cpu-limit", runner.DefaultCPULimit, "Report a story that uses more CPU time as a hang")
 	if o.command != commandMutants {
-		flags.StringVar(&o.log, "log", "", "Add the daemons' logs of this `level` to the trace")
+		flags.StringVar(&o.log, "log", "", "Add the daemons' logs of this `level` to the trace (default info for new seeds)")
 		flags.StringVar(&o.mutant, "mutant", "", "Switch on the mutant with this `name`")
 	}
 	if o.command == commandCrashes {
@@ -161,6 +161,10 @@ func (o *options) setDefaults(given map[string]bool) {
 	}
 	if !given["shrink"] {
 		o.shrink = defaultShrink
+	}
+	// A rare failure may not happen again in a replay, so its first trace must have the logs.
+	if !given["log"] {
+		o.log = "info"
 	}
 	if o.seeds == 0 && o.duration == 0 {
 		o.seeds = defaultSeeds
