@@ -54,10 +54,15 @@ func (l *nodeLoop) changeRole(ctx context.Context, role swarm.NodeRole) error {
 // startIn restarts a stopped node in its new role.
 func (l *nodeLoop) startIn(old *Running, role swarm.NodeRole, adm *clusterapi.NodeCredentials, key []byte) error {
 	id := old.Parts().Record.Get()
-	id.Managers, id.Joining = adm.Managers, role == swarm.NodeRoleManager
+	isPromotion := role == swarm.NodeRoleManager
+	id.Managers = adm.Managers
+	// A manager that is demoted before it has received a raft log must keep Joining for as long as it has a
+	// manager's certificate. After a crash, its daemon would otherwise refuse to start without the log.
+	id.Joining = id.Joining || isPromotion
 	if err := id.save(l.dir); err != nil {
 		return err
 	}
+	id.Joining = isPromotion
 	bundle := ca.Bundle{CAPEM: adm.Roots, CertPEM: adm.Cert, KeyPEM: secret.NewBytes(key)}
 	plan, err := l.replaceCredentials(id, bundle, adm.Lock)
 	if err != nil {
