@@ -44,6 +44,9 @@ type Table struct {
 	// a call, it may hold the state that was read from the kernel.
 	live *observed
 	sock *sockets
+	// verifiedAt is the nftables generation in which Verify last found the table correct. It is nil after each
+	// change of the desired ruleset.
+	verifiedAt *uint32
 
 	postponed postponements
 }
@@ -62,7 +65,7 @@ func (t *Table) Set(want *Ruleset) error {
 	if t.live != nil {
 		t.recallElements()
 	}
-	t.want = want
+	t.want, t.verifiedAt = want, nil
 	return t.converge()
 }
 
@@ -75,7 +78,7 @@ func (t *Table) Patch(p Patch) error {
 		return fmt.Errorf("patch nftables table %s: no ruleset has been set yet", t.name)
 	}
 	defer t.forgetElements()
-	t.want.Again = p.Again
+	t.want.Again, t.verifiedAt = p.Again, nil
 	c := &change{elems: map[string]*elementChange{}}
 	whole := t.live == nil // whether the whole ruleset must be read or written, not only the change
 	for _, ch := range p.Chains {
@@ -121,11 +124,18 @@ func (t *Table) Patch(p Patch) error {
 }
 
 // Verify reads the nftables table back and repairs it if another program has changed it. It reports whether a
-// repair was needed.
+// repair was needed. It reads nothing if no program has written to nftables since the table was last found correct.
 func (t *Table) Verify() (repaired bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.want == nil {
+		return false, nil
+	}
+	now, err := t.generation()
+	if err != nil {
+		return false, err
+	}
+	if t.verifiedAt != nil && *t.verifiedAt == now {
 		return false, nil
 	}
 	defer t.forgetElements()
@@ -133,8 +143,12 @@ func (t *Table) Verify() (repaired bool, err error) {
 	if t.postponed.shouldPostpone(err) {
 		return false, nil
 	}
-	if err != nil || c.empty() {
+	if err != nil {
 		return false, err
+	}
+	if c.empty() {
+		t.verifiedAt = &now
+		return false, nil
 	}
 	return true, t.converge()
 }

@@ -29,23 +29,31 @@ func (p *postponements) shouldPostpone(err error) bool {
 	return *p <= maxPostponements
 }
 
+// generation returns the current generation ID of the nftables ruleset.
+func (t *Table) generation() (uint32, error) {
+	if err := t.open(); err != nil {
+		return 0, err
+	}
+	id, err := generation(t.sock.raw)
+	if err != nil {
+		t.close()
+	}
+	return id, err
+}
+
 // read loads the nftables table from the kernel into t.live, which is nil if the table does not exist. The
 // separate dumps are consistent only if nothing changed in between, and the nftables library does not report
 // interrupted dumps. Comparing the ruleset's generation ID before and after detects both problems.
 func (t *Table) read() error {
 	t.live = nil
-	if err := t.open(); err != nil {
-		return err
-	}
-	before, err := generation(t.sock.raw)
+	before, err := t.generation()
 	if err != nil {
 		return err
 	}
 	for range dumpAttempts {
 		got, err := t.observe()
-		after, genErr := generation(t.sock.raw)
+		after, genErr := t.generation()
 		if genErr != nil {
-			t.close()
 			return genErr
 		}
 		if before == after {
