@@ -50,23 +50,53 @@ func insideRules() []string {
 // rewrite the rules between the listing and the change.
 const openTries = 3
 
+// forwardNeeds says which traffic the host's iptables rules must accept, besides that of local containers over IPv4.
+type forwardNeeds struct {
+	tunnel, secondTunnel, encrypted, ipv6 bool
+}
+
+// forwardCheck records the last successful call of openForward.
+type forwardCheck struct {
+	needs      forwardNeeds
+	generation uint32 // the nftables generation before the call
+}
+
+// keepForwardOpen calls openForward, unless neither the needs nor the host's rules have changed since the last call.
+// Running iptables is the largest part of a periodic check. Legacy iptables has no generation ID, so it is always run.
+func (o *Overlay) keepForwardOpen(ctx context.Context, needs forwardNeeds) error {
+	generation, err := netkit.Generation()
+	check := forwardCheck{needs, generation}
+	canTellChanges := err == nil && !usesLegacyIptables()
+	if canTellChanges && o.forwardChecked != nil && *o.forwardChecked == check {
+		return nil
+	}
+	o.forwardChecked = nil
+	if err := openForward(ctx, needs); err != nil {
+		return err
+	}
+	if canTellChanges {
+		o.forwardChecked = &check
+	}
+	return nil
+}
+
 // openForward allows the traffic of shoal's interfaces in the iptables FORWARD chain, and DNS queries in the
 // INPUT chain. It runs the iptables command, as the engine does, so that both use the same backend, legacy or
 // nftables.
-func openForward(ctx context.Context, t Tunnel, encrypted, ipv6 bool) error {
+func openForward(ctx context.Context, needs forwardNeeds) error {
 	open := []string{containerIfaces}
-	if len(t.Peers) > 0 {
+	if needs.tunnel {
 		open = append(open, netkit.Tunnel)
 	}
-	if t.Second.IsValid() {
+	if needs.secondTunnel {
 		open = append(open, netkit.SecondTunnel)
 	}
 	var open6, input6 []string
-	if encrypted {
+	if needs.encrypted {
 		open = append(open, netkit.EncryptedTunnel)
 		input6 = insideRules()
 	}
-	if ipv6 {
+	if needs.ipv6 {
 		open6, input6 = open, append(input6, dnsInputRules(netkit.IPv6)...)
 	}
 	// Update both iptables and ip6tables, even if one of them fails.

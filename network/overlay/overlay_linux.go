@@ -40,6 +40,8 @@ type Overlay struct {
 	done     bool     // the kernel matches want
 	named    []string // the bridge names from the engine's last successful listing
 	verified bool     // the last comparison of the nftables tables with the kernel had no error
+	// forwardChecked is nil if the iptables rules must be listed again.
+	forwardChecked *forwardCheck
 	// underlayRules is nil until OpenUnderlay is called.
 	underlayRules []string
 	reached       struct { // time and duration of the last check of the tunnels and all routes
@@ -212,7 +214,13 @@ func (o *Overlay) converge(ctx context.Context, routes bool) (err error) {
 		// Continue after an error, because containers need outbound access even if encryption or all tunnels fail.
 		err = o.setTunnelsAndRoutes()
 	}
-	if err := errors.Join(err, err6, openForward(ctx, o.want.Tunnel, o.want.encrypts(), ipv6), o.keepUnderlayRules(ctx, true), o.setZone(ctx, zoned)); err != nil {
+	needs := forwardNeeds{
+		tunnel:       len(o.want.Tunnel.Peers) > 0,
+		secondTunnel: o.want.Tunnel.Second.IsValid(),
+		encrypted:    o.want.encrypts(),
+		ipv6:         ipv6,
+	}
+	if err := errors.Join(err, err6, o.keepForwardOpen(ctx, needs), o.keepUnderlayRules(ctx, true), o.setZone(ctx, zoned)); err != nil {
 		return err
 	}
 	o.done = true
@@ -319,7 +327,7 @@ func (o *Overlay) reconcile(ctx context.Context, routes bool) {
 func (o *Overlay) Clear(ctx context.Context) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.want, o.done = nil, false
+	o.want, o.done, o.forwardChecked = nil, false, nil
 	// Try every cleanup step, even if some fail.
 	err := errors.Join(o.setPlainTunnel(State{}, netkit.Tunnel), o.setPlainTunnel(State{}, netkit.SecondTunnel))
 	bridges, errBridges := o.bridges(ctx)
