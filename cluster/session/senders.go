@@ -132,8 +132,9 @@ func (s *Server) heartbeatStep() time.Duration {
 	return timing{period: s.heartbeat()}.interval()
 }
 
-// leaderBeat is the leader's heartbeat. It is encoded in advance because it is the most frequent message.
-var leaderBeat = message{encoded: [][]byte{encode(leaderFrame{Beat: true})}}
+// leaderBeat is the leader's heartbeat. It is encoded in advance because it is the most frequent message. Calling
+// encode here would delay the start of every shoal command.
+var leaderBeat = message{encoded: [][]byte{[]byte(`{"Beat":true}` + "\n")}}
 
 // heartbeat sends a heartbeat to the node. If there are pending non-urgent changes, they are sent instead.
 // Even an idle session must advance through the journal, or it would keep all rounds after its position in

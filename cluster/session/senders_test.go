@@ -104,3 +104,9 @@ func TestStateCountsAsHeartbeat(t *testing.T) {
 		}
 	})
 }
+
+func TestLeaderBeatIsAnEncodedFrame(t *testing.T) {
+	if got, want := string(leaderBeat.encoded[0]), string(encode(leaderFrame{Beat: true})); got != want {
+		t.Errorf("leaderBeat is %q, want %q", got, want)
+	}
+}
