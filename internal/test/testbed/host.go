@@ -146,9 +146,9 @@ func (h *Host) Command(ctx context.Context, argv ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, h.find(argv[0]), argv[1:]...)
 	cmd.Args[0] = argv[0]
 	cmd.Env = append(h.environment(), "PATH="+h.path())
-	// The shoal daemon keeps its normal garbage collection settings, because tests measure its memory use.
-	if h.bed.lateGC && !isShoal(argv) {
-		cmd.Env = append(cmd.Env, lateGC)
+	// shoal runs as it does for users. Its commands have a faster start of their own, which GOGC would turn off.
+	if h.bed.savesCPU && !isShoalProgram(argv) {
+		cmd.Env = append(cmd.Env, cpuSavingSettings...)
 	}
 	if h.bed.reexec != nil && isEngine(argv) {
 		cmd.Env = append(cmd.Env, "LD_AUDIT="+reexecLibrary)

@@ -1,13 +1,8 @@
 package testbed
 
-import (
-	"path/filepath"
-	"strings"
-)
-
 // IsShoal reports whether argv belongs to the daemon or to one of its helper processes.
 func IsShoal(argv []string) bool {
-	return len(argv) > 1 && strings.HasPrefix(filepath.Base(argv[0]), "shoal") && (argv[1] == "daemon" || argv[1] == "system")
+	return len(argv) > 1 && isShoalProgram(argv) && (argv[1] == "daemon" || argv[1] == "system")
 }
 
 // PIDs returns the PIDs of the host's processes whose arguments match the predicate, without the processes in

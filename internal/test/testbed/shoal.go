@@ -22,8 +22,12 @@ const (
 	commandTime = 5 * time.Minute
 )
 
+func isShoalProgram(argv []string) bool {
+	return len(argv) > 0 && strings.HasPrefix(filepath.Base(argv[0]), "shoal")
+}
+
 func isShoal(argv []string) bool {
-	return len(argv) > 1 && strings.HasPrefix(filepath.Base(argv[0]), "shoal") && argv[1] == "daemon"
+	return len(argv) > 1 && isShoalProgram(argv) && argv[1] == "daemon"
 }
 
 // IsRouter reports whether argv belongs to shoal's built-in reverse proxy. It is meant as a predicate for CPUTime.

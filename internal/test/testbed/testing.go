@@ -109,7 +109,7 @@ func Start(t testing.TB, n int, opts ...Option) *Bed {
 	// so this call keeps the directories until no container can write to them any more.
 	t.TempDir()
 	t.Cleanup(func() { bed.finish(t) })
-	bed.lateGC, bed.bare = true, o.bare
+	bed.savesCPU, bed.bare = true, o.bare
 	if o.shoal { // tests without shoal use the unmodified engine
 		if bed.reexec, err = ownReexec(); err != nil {
 			log.Warn("engines start themselves for each container, which takes long", zap.Error(err))
@@ -263,8 +263,21 @@ func Eventually(t testing.TB, within time.Duration, cond func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), within)
 	defer cancel()
-	if err := poll(ctx, eventually, cond); err != nil {
+	if err := poll(ctx, eventually, sparing(cond)); err != nil {
 		t.Fatalf("not within %s: %v", within, err)
+	}
+}
+
+// sparing returns a condition that pauses after each failure for twice as long as the failed call took, and for
+// a second at most. A condition that starts a process would otherwise use a third of a processor.
+func sparing(cond func() error) func() error {
+	return func() error {
+		called := time.Now()
+		err := cond()
+		if err != nil {
+			time.Sleep(min(2*time.Since(called), time.Second))
+		}
+		return err
 	}
 }
 
