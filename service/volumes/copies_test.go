@@ -36,6 +36,17 @@ func TestCopies(t *testing.T) {
 				w.t.Fatalf("the copy is %s old", age)
 			}
 		},
+		"a failed move has updated the replica": func(w *world) {
+			w.withCopy(nil, "shoal.copies.every=1h")
+			time.Sleep(10 * time.Minute)
+			w.locked(func() { w.nodes["n2"].broken = true })
+			began := time.Now()
+			w.must(w.move("data", "n2"))
+			w.ends("data", true, "cannot run on n2")
+			if at := w.volume("data").Copies[0].At; at.Before(began.Add(-time.Minute)) {
+				w.t.Fatalf("the replica is recorded as of %s, but the move updated it at %s", at, began)
+			}
+		},
 		"a transfer fails": func(w *world) {
 			w.withCopy(nil)
 			w.failJobs(api.JobSend, false)

@@ -84,6 +84,10 @@ func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 	next.Sent += r.Sent
 	for _, u := range g {
 		u.Edit().Operation, u.Bytes = next, r.Bytes[u.Name]
+		if w.job.Guarded {
+			// If the move fails and the home node is lost, a failover must know that this replica is the newest.
+			u.editCopy(op.To).At = r.at.UTC().Add(-r.Age)
+		}
 	}
 	return true
 }
