@@ -69,6 +69,10 @@ func (a *area) homeDestroyed(r *play.Run, h *world.Host, volume, how string, rec
 	defer a.mu.Unlock()
 	l := a.ledger(volume)
 	l.damage.at = time.Now()
+	// The ledger learns of another host when a task starts there, but the data can arrive earlier: with a moved disk.
+	if l.stored != nil && r.HostOfNode(l.stored.Home) == h && len(records) > 0 && slices.Equal(records, l.current) {
+		l.host = h
+	}
 	if h != l.host || l.stored == nil {
 		a.forgive(records)
 		return
