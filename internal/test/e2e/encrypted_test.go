@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/vishvananda/netlink"
 
 	"shoal/internal/test/testbed"
 	"shoal/network/netkit/nettest"
@@ -56,22 +58,8 @@ func TestEncryptedNetwork(t *testing.T) {
 		wires = append(wires, listenOn(t, h))
 	}
 	closed, open := spotsOf(t, bed, "web"), spotsOf(t, bed, "plain")
-	for _, from := range closed {
-		for _, to := range closed {
-			testbed.Eventually(t, patience, func() error {
-				_, err := inside(from.host, from.id, "get", "http://"+to.addrs["closed"]+"/confidential")
-				return err
-			})
-		}
-	}
-	for _, from := range open {
-		for _, to := range open {
-			testbed.Eventually(t, patience, func() error {
-				_, err := inside(from.host, from.id, "get", "http://"+to.addrs["open"]+"/readable")
-				return err
-			})
-		}
-	}
+	reachEachOther(t, closed, "closed", "/confidential")
+	reachEachOther(t, open, "open", "/readable")
 
 	contains(t, testbed.Must(t, h1.Shoal("doctor", "--all")), "UDP 4789 and UDP 4790 both ways", "this node's key", "the last WireGuard handshake was")
 
@@ -82,12 +70,12 @@ func TestEncryptedNetwork(t *testing.T) {
 			if err := p.host.KillShoal(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			ask.more(t, 5)
+			ask.more(t, 15)
 			if err := p.host.StartShoal(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		ask.more(t, 5)
+		ask.more(t, 15)
 		ask.unharmed(t)
 	})
 	t.Run("what encrypts is killed", func(t *testing.T) {
@@ -119,7 +107,7 @@ func TestEncryptedNetwork(t *testing.T) {
 			}
 			return nil
 		})
-		ask.more(t, 5)
+		ask.more(t, 15)
 		ask.unharmed(t)
 	})
 	t.Run("a node has IPv6 alone", func(t *testing.T) { joinWithIPv6Alone(t, bed) })
@@ -176,7 +164,14 @@ func listenOn(t *testing.T, h *testbed.Host) (c *nettest.Capture) {
 // host's encrypted tunnel, which changes with the key.
 func keyOf(t *testing.T, h *testbed.Host) string {
 	t.Helper()
-	return testbed.Must(t, h.Run(t.Context(), "/bin/sh", "-c", "ip -d link show dev shoal0e | grep -o 'local [^ ]*'"))
+	var link netlink.Link
+	if err := h.OnNetwork(func() (err error) {
+		link, err = netlink.LinkByName("shoal0e")
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return link.(*netlink.Vxlan).SrcAddr.String()
 }
 
 // asking represents a task that repeatedly sends requests to another task.
@@ -189,17 +184,21 @@ type asking struct {
 	failed []error
 }
 
-// askPause is the pause between two requests of a task. Each request starts a process in the container, so
-// without a pause the requests would keep a processor busy. The pause is far shorter than a request's timeout.
-const askPause = 300 * time.Millisecond
+const (
+	// askPause is the pause between two requests of a task.
+	askPause = 100 * time.Millisecond
+	// askTimeout is the timeout of each of these requests.
+	askTimeout = 3 * time.Second
+)
 
 func keepAsking(t *testing.T, from, to spot) *asking {
+	client := &http.Client{Transport: &http.Transport{DialContext: from.dialer(t), DisableKeepAlives: true}, Timeout: askTimeout}
 	ctx, stop := context.WithCancel(t.Context())
 	a := &asking{stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
 		for ctx.Err() == nil {
-			_, err := inside(from.host, from.id, "get", "http://"+to.addrs["closed"]+"/confidential")
+			err := fetch(client, "http://"+to.addrs["closed"]+"/confidential")
 			a.mu.Lock()
 			if a.asked++; err != nil {
 				a.failed = append(a.failed, err)

@@ -56,8 +56,9 @@ func startFloating(t *testing.T, bed *testbed.Bed) *floating {
 
 func (f *floating) watch(ctx context.Context) {
 	for ctx.Err() == nil {
-		for _, one := range f.bed.Hosts() {
-			for _, other := range f.bed.Hosts() {
+		holders := slices.DeleteFunc(slices.Clone(f.bed.Hosts()), func(h *testbed.Host) bool { return !f.on(h) })
+		for _, one := range holders {
+			for _, other := range holders {
 				// Check the first host a second time, because the floating IP may have moved between the two checks.
 				if one != other && f.counts(one, other) && f.on(one) && f.on(other) && f.on(one) && f.counts(one, other) {
 					f.t.Errorf("%s: %s and %s have the address at the same time", time.Now().Format("15:04:05.000"), one.Name, other.Name)

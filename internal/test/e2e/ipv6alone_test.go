@@ -8,7 +8,6 @@ import (
 
 	"shoal/internal/doctor"
 	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
 )
 
 func dropIPv4(t *testing.T, h *testbed.Host) {
@@ -36,25 +35,7 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 		t.Helper()
 		for service, way := range map[string][2]string{"web": {"closed", "/confidential"}, "plain": {"open", "/readable"}} {
 			testbed.Eventually(t, patience, running(t, h3, service, 3))
-			spots := spotsOf(t, bed, service)
-			var questions []webapp.Question
-			for _, to := range spots {
-				questions = append(questions, webapp.Question{"get", "http://" + to.addrs[way[0]] + way[1]})
-			}
-			testbed.Eventually(t, patience, func() error {
-				replies, err := talkFromAll(t, spots, questions...)
-				if err != nil {
-					return err
-				}
-				for i, from := range spots {
-					for j, r := range replies[i] {
-						if r.Error != "" {
-							return fmt.Errorf("%v from %s: %s", questions[j], from.host.Name, r.Error)
-						}
-					}
-				}
-				return nil
-			})
+			reachEachOther(t, spotsOf(t, bed, service), way[0], way[1])
 		}
 		for _, h := range bed.Hosts() {
 			testbed.Eventually(t, patience, well(h))

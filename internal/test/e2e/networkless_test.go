@@ -65,7 +65,7 @@ func TestWithoutNetAdmin(t *testing.T) {
 	})
 
 	// No request may fail during an update, even if the request passes through two nodes.
-	l := startLoad(t, bed.Client(), url(h2, "8080"))
+	l := startLoadEvery(t, bed.Client(), url(h2, "8080"), longLoadInterval)
 	testbed.Eventually(t, patience, l.steady)
 	update(t, h1, "--image", testbed.WebV2, "web")
 	l.unharmed(t)

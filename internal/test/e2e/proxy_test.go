@@ -53,7 +53,7 @@ func TestUserspacePlane(t *testing.T) {
 	t.Run("nothing is lost while tasks are replaced", func(t *testing.T) {
 		var all []*load
 		for _, h := range bed.Hosts() {
-			all = append(all, startLoad(t, bed.Client(), url(h, "8080")))
+			all = append(all, startLoadEvery(t, bed.Client(), url(h, "8080"), longLoadInterval))
 		}
 		long := startStreams(t, bed.Client(), 2, url(h1, "8080"), url(h2, "8080"))
 		update(t, h1, "--update-monitor", "300ms", "--replicas-max-per-node", "2", "--update-order", "start-first", "--env-add", "VERSION=next", "web")

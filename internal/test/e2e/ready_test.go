@@ -37,7 +37,7 @@ func TestReady(t *testing.T) {
 		// No request may fail during an update, although each new task takes
 		// seconds to serve.
 		update(t, h, "--update-monitor", "300ms", "slow")
-		l := startLoad(t, outside, url(h, "8080"))
+		l := startLoadEvery(t, outside, url(h, "8080"), longLoadInterval)
 		testbed.Eventually(t, patience, l.steady)
 		update(t, h, "--image", testbed.WebV2, "--update-monitor", "20s", "-d", "slow")
 		testbed.Eventually(t, patience, l.met("v2"))
@@ -50,7 +50,7 @@ func TestReady(t *testing.T) {
 		create(t, h, "--name", "late", "--replicas", "2", "--publish", "8082:80", "--env", "START_DELAY=7s", "--env", "STOP_DELAY=200ms",
 			"--update-monitor", "300ms", testbed.WebV1)
 		testbed.Eventually(t, patience, func() error { _, err := answers(outside, url(h, "8082"), 2); return err })
-		l := startLoad(t, outside, url(h, "8082"))
+		l := startLoadEvery(t, outside, url(h, "8082"), longLoadInterval)
 		testbed.Eventually(t, patience, l.steady)
 		update(t, h, "--image", testbed.WebV2, "late")
 		l.unharmed(t)

@@ -44,10 +44,11 @@ func TestMoveToWireGuard(t *testing.T) {
 		}
 	}
 	stillOpen()
-	load, between := startLoad(t, bed.Client(), url(h1, "8080")), keepAsking(t, spots[0], spots[1])
+	load := startLoadEvery(t, bed.Client(), url(h1, "8080"), longLoadInterval)
+	between := keepAsking(t, spots[0], spots[1])
 	between.more(t, 1)
 	contains(t, testbed.Must(t, h1.Shoal("swarm", "update", "--wireguard")), "h2 has moved", "h3 has moved", "connected by WireGuard")
-	between.more(t, 5)
+	between.more(t, 15)
 	between.unharmed(t)
 	load.unharmed(t)
 	stillOpen()

@@ -21,7 +21,7 @@ func zones(t *testing.T, bed *testbed.Bed) {
 	create(t, h1, append([]string{
 		"--name", "near", "--mode", "global", "--publish", "8087:80", "--label", "shoal.prefer=node.labels.zone",
 		"--label", "shoal.http=near.test", "--label", "shoal.http.tls=off", "--env", "VERSION={{.Node.Hostname}}",
-	}, append(healthy, testbed.WebV1)...)...)
+	}, append(checkedAtStart, testbed.WebV1)...)...)
 	plain := &http.Client{Transport: &http.Transport{DialContext: bed.Client().Dial, DisableKeepAlives: true}, Timeout: patience}
 	// reaches waits until requests through a node are answered by the tasks on exactly the given nodes.
 	reaches := func(by *testbed.Host, want ...string) {
@@ -47,11 +47,12 @@ func zones(t *testing.T, bed *testbed.Bed) {
 	}
 	reaches(h1, h1.Name)
 	reaches(h2, h2.Name, h3.Name)
-	steady := startLoad(t, bed.Client(), url(h1, "8087"))
+	steady := startLoadEvery(t, bed.Client(), url(h1, "8087"), longLoadInterval)
 	testbed.Must(t, h1.Shoal("node", "update", "--availability", "drain", h1.Name))
 	reaches(h1, h2.Name, h3.Name)
 	testbed.Must(t, h1.Shoal("node", "update", "--availability", "active", h1.Name))
 	reaches(h1, h1.Name)
+	testbed.Eventually(t, patience, steady.steady)
 	steady.unharmed(t)
 	testbed.Must(t, h1.Shoal("service", "rm", "near"))
 }
