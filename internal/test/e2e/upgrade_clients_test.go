@@ -35,45 +35,46 @@ secrets:
   password: {file: password}
 `
 
-// useClient runs everyday commands with a shoal client against a manager of another version. It creates
-// objects with the given name and removes them again. TestVolumeUpgrade covers the volume commands.
-func useClient(t *testing.T, binary string, h *testbed.Host, name string) {
-	if binary == h.ShoalBinary() {
-		t.Fatalf("%s runs the client's version", h.Name)
-	}
+// useStacks runs everyday commands for stacks and services with a shoal client against a manager of another version.
+// It creates objects with the given name and removes them again. TestVolumeUpgrade covers the volume commands.
+func useStacks(t *testing.T, binary string, h *testbed.Host, name string) {
 	shoal := func(args ...string) string {
 		t.Helper()
 		return runClient(t, binary, h, args...)
 	}
-	files := stack{dir: t.TempDir()}
-	file := func(name, content string) string {
-		files.write(t, name, content)
-		return filepath.Join(files.dir, name)
-	}
-	contains(t, shoal("node", "ls"), h.Name, "Leader")
-	contains(t, shoal("node", "inspect", "--pretty", h.Name), h.Name, "Ready")
-
-	createWithClient(t, binary, h, name+"-alone")
 	web := deployWithClient(t, binary, h, name, 1)
 	contains(t, shoal("exec", web, "sh", "-c", "echo $SETTING $(cat /run/secrets/password)"), "three sesame")
 	contains(t, shoal("service", "logs", web), "listening on")
 	contains(t, shoal("service", "ps", web), web+".1", "Running")
 	contains(t, shoal("service", "ls", "--filter", "name="+web), web, "1/1")
 	contains(t, shoal("network", "ls"), name+"_default")
-	contains(t, shoal("df"), h.Name)
 
 	token := strings.TrimSpace(shoal("token", "create", "--role", "view", "--stack", name, name))
 	if got := strings.TrimSpace(shoal("--token", token, "service", "ls", "--format", "{{.Name}}")); got != web {
 		t.Errorf("the token sees the services %q, want %s", got, web)
 	}
 	shoal("token", "rm", name)
+	contains(t, shoal("audit", "--tail", "all"), web)
+	removeWithClient(t, binary, h, name)
+}
+
+// useCluster is like useStacks, for the commands that need no stack.
+func useCluster(t *testing.T, binary string, h *testbed.Host, name string) {
+	shoal := func(args ...string) string {
+		t.Helper()
+		return runClient(t, binary, h, args...)
+	}
+	contains(t, shoal("node", "ls"), h.Name, "Leader")
+	contains(t, shoal("node", "inspect", "--pretty", h.Name), h.Name, "Ready")
+	createWithClient(t, binary, h, name+"-alone")
+	contains(t, shoal("df"), h.Name)
 	shoal("notify", "add", "--no-test", "--name", name, "webhook", "http://127.0.0.1:9/")
 	contains(t, shoal("notify", "ls"), name, "webhook")
 	shoal("notify", "rm", name)
-	saved := shoal("backup", "save", "--passphrase-file", file("passphrase", datadir.Passphrase), filepath.Join(files.dir, "cluster.backup"))
-	contains(t, saved, "4 nodes")
-	contains(t, shoal("audit", "--tail", "all"), web)
-	removeWithClient(t, binary, h, name)
+	files := stack{dir: t.TempDir()}
+	files.write(t, "passphrase", datadir.Passphrase)
+	passphrase, backup := filepath.Join(files.dir, "passphrase"), filepath.Join(files.dir, "cluster.backup")
+	contains(t, shoal("backup", "save", "--passphrase-file", passphrase, backup), "4 nodes")
 }
 
 // deployWithClient plans, deploys, updates and rolls back a stack, and updates its service. It returns the name of
@@ -85,6 +86,10 @@ func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string,
 	}
 	files := stack{dir: t.TempDir()}
 	path, web := filepath.Join(files.dir, "stack.yml"), name+"_web"
+	hasSetting := func(value string) {
+		t.Helper()
+		contains(t, fmt.Sprint(service(t, h, web).Spec.TaskTemplate.ContainerSpec.Env), "SETTING="+value)
+	}
 	files.write(t, "password", "sesame")
 	for _, setting := range []string{"one", "two"} {
 		files.write(t, "stack.yml", fmt.Sprintf(clientStack, setting, replicas))
@@ -93,9 +98,9 @@ func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string,
 		shoal("stack", "deploy", "--resolve-image", "never", "-c", path, name)
 	}
 	contains(t, shoal("stack", "ls"), name)
-	contains(t, shoal("service", "inspect", web), "SETTING=two")
+	hasSetting("two")
 	contains(t, shoal("stack", "rollback", name), "Release 3 of stack "+name+": succeeded")
-	contains(t, shoal("service", "inspect", web), "SETTING=one")
+	hasSetting("one")
 	contains(t, shoal("stack", "history", name), "rollback to 1")
 	shoal("service", "update", "--no-resolve-image", "--env-add", "SETTING=three", web)
 	contains(t, shoal("service", "inspect", web), "SETTING=three")
@@ -120,12 +125,18 @@ func removeWithClient(t *testing.T, binary string, h *testbed.Host, name string)
 
 // useAllClients runs the client of each release against the leader, and against a follower of the other release,
 // which forwards the requests. The client that differs from the leader runs all everyday commands there. The other
-// three combinations only work with stacks and services, and start fewer containers. All four run concurrently.
+// three combinations only work with stacks and services, and start fewer containers. All run concurrently.
 func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 	same, other := leader.ShoalBinary(), follower.ShoalBinary()
+	if same == other {
+		t.Fatalf("%s and %s run the same version", leader.Name, follower.Name)
+	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		t.Run("other client at the leader", func(t *testing.T) { useClient(t, other, leader, name+"-all") })
+		t.Run("other client at the leader with stacks", func(t *testing.T) { useStacks(t, other, leader, name+"-all") })
+	})
+	running.Go(func() {
+		t.Run("other client at the leader with the cluster", func(t *testing.T) { useCluster(t, other, leader, name+"-all") })
 	})
 	for i, c := range []struct {
 		title, binary string

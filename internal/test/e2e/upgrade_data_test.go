@@ -17,12 +17,17 @@ import (
 func TestUpgradeFromStoredData(t *testing.T) {
 	t.Parallel()
 	root := checkout(t)
+	bed := testbed.Start(t, 2)
+	h, worker, client := bed.Host(0), bed.Host(1), bed.Client()
+	isUsed := false
 	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard"} {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
+		passed := t.Run(release, func(t *testing.T) {
+			if isUsed {
+				testbed.Must(t, worker.Shoal("swarm", "leave"))
+				testbed.Must(t, h.Shoal("swarm", "leave", "--force"))
+			}
+			isUsed = true
 			recording := filepath.Join(root, "internal/membership/testdata/releases", release)
-			bed := testbed.Start(t, 2)
-			h, client := bed.Host(0), bed.Client()
 			works := func() {
 				t.Helper()
 				recordedServiceRuns(t, h, client)
@@ -32,6 +37,7 @@ func TestUpgradeFromStoredData(t *testing.T) {
 			}
 
 			do(t, h.StopShoal)
+			run(t, h.DataDir(), "find", ".", "-mindepth", "1", "-delete")
 			if err := datadir.Unpack(filepath.Join(recording, "data.tar.gz"), h.DataDir()); err != nil {
 				t.Fatal(err)
 			}
@@ -49,11 +55,14 @@ func TestUpgradeFromStoredData(t *testing.T) {
 			works()
 
 			// A node of the current version joins with the CA and the join token that the earlier release stored.
-			join(t, h, bed.Host(1), "worker")
+			join(t, h, worker, "worker")
 			if release == "51ccca4" {
 				getsIPv6(t, bed.Hosts(), client)
 			}
 		})
+		if !passed {
+			return // The next release would find the hosts in an unknown state.
+		}
 	}
 }
 
@@ -101,7 +110,7 @@ func getsIPv6(t *testing.T, hosts []*testbed.Host, client *testbed.Host) {
 	h := hosts[0]
 	testbed.Must(t, h.Shoal("network", "update", "--ipv6", "ingress"))
 	create(t, h, "--name", "beside", "--mode", "global", "--publish", "8081:80", testbed.WebV1)
-	load := startLoad(t, client, url(h, "8081"))
+	load := startLoadEvery(t, client, url(h, "8081"), longLoadInterval)
 	update(t, h, "--force", "web")
 	for _, h := range hosts {
 		testbed.Eventually(t, patience, func() error {
@@ -112,5 +121,6 @@ func getsIPv6(t *testing.T, hosts []*testbed.Host, client *testbed.Host) {
 			return err
 		})
 	}
+	testbed.Eventually(t, patience, load.steady)
 	load.unharmed(t)
 }

@@ -33,13 +33,7 @@ func TestUpgrade(t *testing.T) {
 	u := &upgrade{hosts: bed.Hosts(), managers: managers, web: everywhere(t, bed.Hosts(), "web")}
 	var pages []string
 	for _, h := range bed.Hosts() {
-		// The first of these errors is logged while managers restart. The last release logs the second error
-		// when it transfers its leadership.
-		expected := []string{`ERROR\tcluster\.(port\.)?raft\t`, `cannot save changes to .*(not the leader|leadership)`, writtenByNewer}
-		if h == worker { // a worker of the last release logs this error if it first reaches a lagging manager after joining
-			expected = append(expected, `this node was removed from the swarm`)
-		}
-		quiet(t, h, expected...)
+		quietAcrossVersions(t, h, h == worker)
 		pages = append(pages, url(h, "8080"))
 	}
 	served(t, bed.Client(), byIPv6(url(worker, "8080")), 4)
@@ -98,9 +92,33 @@ func TestUpgrade(t *testing.T) {
 	u.to(t, now, old, worker)
 
 	u.request(t, bed.Client()) // Without URLs, this only stops and checks the earlier requests.
-	t.Run("older worker joins", func(t *testing.T) { u.olderWorkerJoins(t, before, worker) })
+	u.sameOnDisk(t)            // stops the daemons
+}
+
+// TestUpgradeToWireGuard upgrades the manager of a cluster of the last release, but not its worker. The worker joins
+// again, and the cluster moves to a WireGuard network. The move mostly waits, so it is not a part of TestUpgrade,
+// which runs alone.
+func TestUpgradeToWireGuard(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 1, testbed.WithBinary(buildReleased(t)))
+	manager, worker := bed.Host(0), bed.Host(1)
+	quietAcrossVersions(t, manager, false)
+	quietAcrossVersions(t, worker, true)
+	u := &upgrade{hosts: bed.Hosts(), managers: []*testbed.Host{manager}}
+	u.restart(t, testbed.Binary(t), manager)
+	t.Run("older worker joins", func(t *testing.T) { u.olderWorkerJoins(t, worker) })
 	t.Run("moves to WireGuard", func(t *testing.T) { u.movesToWireGuard(t, bed.Client(), worker) })
-	u.sameOnDisk(t) // stops the daemons
+}
+
+// quietAcrossVersions is like quiet, but expects the errors that a node logs while the cluster is upgraded.
+func quietAcrossVersions(t *testing.T, h *testbed.Host, isWorker bool) {
+	// The first of these errors is logged while managers restart. The last release logs the second error
+	// when it transfers its leadership.
+	expected := []string{`ERROR\tcluster\.(port\.)?raft\t`, `cannot save changes to .*(not the leader|leadership)`, writtenByNewer}
+	if isWorker { // a worker of the last release logs this error if it first reaches a lagging manager after joining
+		expected = append(expected, `this node was removed from the swarm`)
+	}
+	quiet(t, h, expected...)
 }
 
 // acceptsLabels checks an upgraded cluster: labels may have days, and labels that meant nothing to release 0.2.0
@@ -120,9 +138,8 @@ func acceptsLabels(t *testing.T, m *testbed.Host) {
 }
 
 // olderWorkerJoins joins a worker that runs the last release, using an additional join token with a TTL and a label.
-func (u *upgrade) olderWorkerJoins(t *testing.T, before string, h *testbed.Host) {
+func (u *upgrade) olderWorkerJoins(t *testing.T, h *testbed.Host) {
 	m := u.managers[0]
-	u.restart(t, before, h)
 	testbed.Must(t, h.Shoal("swarm", "leave"))
 	testbed.Must(t, m.Shoal("node", "rm", "--force", h.Name))
 	token := strings.TrimSpace(testbed.Must(t, m.Shoal("swarm", "join-token", "-q", "worker", "--ttl", "1h", "--label", "pool=spot")))
@@ -139,7 +156,7 @@ func (u *upgrade) movesToWireGuard(t *testing.T, client, older *testbed.Host) {
 	m := u.managers[0]
 	create(t, m, "--name", "far", "--constraint", "node.hostname=="+older.Name, "--publish", "8081:80", testbed.WebV1)
 	served(t, client, url(m, "8081"), 1)
-	far, load := mustLive(t, older, "far"), startLoad(t, client, url(m, "8081"))
+	far, load := mustLive(t, older, "far"), startLoadEvery(t, client, url(m, "8081"), longLoadInterval)
 	contains(t, testbed.Must(t, m.Shoal("swarm", "update", "--wireguard")), older.Name+" has moved", "connected by WireGuard")
 	u.ready(t)
 	u.restart(t, m.ShoalBinary(), older)
@@ -202,10 +219,18 @@ func (u *upgrade) works(t *testing.T, changed ...*testbed.Host) {
 	if u.steps > 1 {
 		testbed.Must(t, asked.Shoal("service", "rm", fmt.Sprintf("s%d", u.steps-1)))
 	}
-	testbed.Must(t, asked.Shoal("service", "scale", fmt.Sprintf("scaled=%d", 1+u.steps%2)))
+	// The service alternates between one and two replicas. Updating it while it has one replica saves a container.
+	replicas := 1 + u.steps%2
+	scale := func() { testbed.Must(t, asked.Shoal("service", "scale", fmt.Sprintf("scaled=%d", replicas))) }
+	if replicas == 1 {
+		scale()
+	}
 	update(t, asked, "--secret-add", name, "scaled")
+	if replicas == 2 {
+		scale()
+	}
 	testbed.Eventually(t, patience, running(t, asked, name, len(changed)))
-	u.haveSecret(t, asked, name, secret, "scaled", 1+u.steps%2)
+	u.haveSecret(t, asked, name, secret, "scaled", replicas)
 	u.haveSecret(t, asked, name, secret, name, len(changed))
 	u.untouched(t)
 	t.Logf("step %d, %s: new tasks run on %s", u.steps, time.Since(begin).Round(time.Millisecond), names(changed...))
