@@ -106,14 +106,14 @@ func (b *netBed) moved(t *testing.T) {
 func (b *netBed) ingress(t *testing.T) {
 	refused(t, b.h.RunInput(t.Context(), strings.NewReader("y\n"), b.h.ShoalBinary(), "network", "rm", "ingress"), "ingress network cannot be removed because service")
 	update(t, b.h, "--publish-rm", "80", "--publish-rm", "80/udp", "-d", "web")
-	update(t, b.h, "--publish-rm", "80", "--publish-rm", "80/udp", "-d", "both")
+	testbed.Must(t, b.h.Shoal("service", "rm", "both"))
 	testbed.Eventually(t, patience, func() error {
 		return b.h.RunInput(t.Context(), strings.NewReader("y\n"), b.h.ShoalBinary(), "network", "rm", "ingress").Err()
 	})
 	refused(t, b.h.Shoal("service", "create", "-d", "--name", "early", "--publish", "8383:80", testbed.WebV1), "no ingress network is present")
 	testbed.Must(t, b.h.Shoal("network", "create", "-d", "overlay", "--ingress", "--subnet", "10.99.0.0/24",
 		"--opt", "com.docker.network.driver.mtu=1300", "entry"))
-	create(t, b.h, "--name", "late", "--mode", "global", "--publish", "8383:80", testbed.WebV1)
+	create(t, b.h, "--name", "late", "--mode", "global", "--constraint", firstTwoHosts, "--publish", "8383:80", testbed.WebV1)
 	for _, p := range b.find(t, "late") {
 		if !strings.HasPrefix(p.addrs["entry"], "10.99.0.") {
 			t.Errorf("late on %s: %v", p.host.Name, p.addrs)
@@ -126,7 +126,7 @@ func (b *netBed) ingress(t *testing.T) {
 	client := b.bed.Client()
 	for _, h := range b.bed.Hosts() {
 		testbed.Eventually(t, patience, func() error {
-			got, err := answers(client, url(h, "8383"), 3)
+			got, err := answers(client, url(h, "8383"), 2)
 			for _, a := range got {
 				if a.ClientIP() != client.IP.String() {
 					t.Errorf("by %s: a task saw %s", h.Name, a.ClientIP())

@@ -1,15 +1,12 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/docker/docker/api/types/network"
 
 	"shoal/internal/test/testbed"
 	"shoal/internal/test/testbed/webapp"
@@ -35,7 +32,9 @@ func TestNetworksGrow(t *testing.T) {
 	networks := []string{"front", "inner", "closed"}
 	create(t, h1, "--detach", "--name", "web", "--replicas", "3", "--publish", "8080:80",
 		"--network", "front", "--network", "inner", "--network", "closed", testbed.WebV1)
-	create(t, h1, "--detach", "--name", "db", "--replicas", "6", "--network", "other", testbed.WebV1)
+	// The engine of h3 restarts later, and would stop the tasks of this service for nothing.
+	create(t, h1, "--detach", "--name", "db", "--replicas", "6", "--network", "other",
+		"--constraint", firstTwoHosts, testbed.WebV1)
 	testbed.Eventually(t, patience, running(t, h1, "web", 3))
 	testbed.Eventually(t, patience, running(t, h1, "db", 6))
 	early := b.find(t, "web")
@@ -143,9 +142,11 @@ func TestNetworksGrow(t *testing.T) {
 		}
 		defer l.Close()
 		for _, p := range slices.Concat(web, b.spots["db"]) {
-			if r := p.must(t, webapp.Question{"dial", bed.Client().IP.String() + ":7002"})[0]; r.Error != "" {
-				t.Fatalf("%v on %s: %s", p.addrs, p.host.Name, r.Error)
+			out, err := p.dialer(t)(t.Context(), "tcp4", bed.Client().IP.String()+":7002")
+			if err != nil {
+				t.Fatalf("%v on %s: %v", p.addrs, p.host.Name, err)
 			}
+			defer out.Close()
 			c, err := l.Accept()
 			if err != nil {
 				t.Fatal(err)
@@ -189,8 +190,8 @@ func TestNetworksGrow(t *testing.T) {
 		}
 		testbed.Eventually(t, patience, func() error {
 			for i := range guests {
-				if got := h3.EngineDocker("inspect", "-f", "{{.State.Running}}", fmt.Sprint("guest", i)); strings.TrimSpace(got.Stdout) != "true" {
-					return fmt.Errorf("guest%d: running %s %w", i, got.Stdout, got.Err())
+				if state := inspect(t, h3, fmt.Sprint("guest", i)).State; !state.Running {
+					return fmt.Errorf("guest%d is %s", i, state.Status)
 				}
 			}
 			// The engine's restart has stopped the tasks on its node, but the managers learn that a moment later.
@@ -220,12 +221,7 @@ func TestNetworksGrow(t *testing.T) {
 // subnetsOf returns a network's subnets, and checks their size and gateway.
 func subnetsOf(t *testing.T, h *testbed.Host, name string) (all []string) {
 	t.Helper()
-	var configs []network.IPAMConfig
-	out := testbed.Must(t, h.Docker("network", "inspect", name, "--format", "{{json .IPAM.Config}}"))
-	if err := json.Unmarshal([]byte(out), &configs); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range configs {
+	for _, c := range inspectClusterNetwork(t, h, name).IPAM.Config {
 		p := netip.MustParsePrefix(c.Subnet)
 		if p.Addr().Is6() {
 			continue // the IPv6 subnet is derived from the IPv4 subnet

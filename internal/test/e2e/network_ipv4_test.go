@@ -10,16 +10,11 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// TestIPv6OnlyWhereItWorks checks that a network has IPv6 only if the network or the cluster requests it,
+// ipv6OnlyWhereItWorks checks that a network has IPv6 only if the network or the cluster requests it,
 // that IPv6 clients reach a server that listens only on IPv4, and that IPv6 can be removed from a network
 // while its services are running.
-func TestIPv6OnlyWhereItWorks(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
+func ipv6OnlyWhereItWorks(t *testing.T, bed *testbed.Bed) {
 	m, client := bed.Host(0), bed.Client()
-	for _, h := range bed.Hosts() {
-		quiet(t, h)
-	}
 	testbed.Must(t, m.Shoal("network", "create", "-d", "overlay", "four"))
 	testbed.Must(t, m.Shoal("swarm", "update", "--default-ipv6"))
 	testbed.Must(t, m.Shoal("network", "create", "-d", "overlay", "--attachable", "six"))
@@ -44,7 +39,7 @@ func TestIPv6OnlyWhereItWorks(t *testing.T) {
 		}
 	}
 
-	load := startLoad(t, client, url(m, "8080"))
+	load := startLoadEvery(t, client, url(m, "8080"), longLoadInterval)
 	testbed.Must(t, m.Shoal("network", "update", "--ipv6=false", "six"))
 	hasAAAA("web.six", false)
 	subnets := testbed.Must(t, m.Shoal("network", "inspect", "--format", "{{range .IPAM.Config}}{{.Subnet}}{{end}}", "four", "six"))

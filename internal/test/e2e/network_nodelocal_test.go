@@ -10,12 +10,21 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// TestNodeLocalNetworks checks that tasks on a macvlan network get IP addresses in the hosts' own subnet,
-// where other machines reach them directly, and that these tasks can still publish ports. It also checks that
-// tasks on a network with the bridge driver reach each other on the same node.
-func TestNodeLocalNetworks(t *testing.T) {
+// TestNetworkKinds tests networks with the engine's own drivers, and networks with and without IPv6, on two nodes.
+func TestNetworkKinds(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
+	for _, h := range bed.Hosts() {
+		quiet(t, h)
+	}
+	t.Run("node-local", func(t *testing.T) { nodeLocalNetworks(t, bed) })
+	t.Run("IPv6 only where it works", func(t *testing.T) { ipv6OnlyWhereItWorks(t, bed) })
+}
+
+// nodeLocalNetworks checks that tasks on a macvlan network get IP addresses in the hosts' own subnet,
+// where other machines reach them directly, and that these tasks can still publish ports. It also checks that
+// tasks on a network with the bridge driver reach each other on the same node.
+func nodeLocalNetworks(t *testing.T, bed *testbed.Bed) {
 	m, w := bed.Host(0), bed.Host(1)
 	docker := func(h *testbed.Host, args ...string) string {
 		t.Helper()
@@ -33,8 +42,7 @@ func TestNodeLocalNetworks(t *testing.T) {
 	}
 	testbed.Eventually(t, patience, running(t, m, "cam", 2))
 	for _, p := range spotsOf(t, bed, "cam") {
-		addr := docker(p.host, "inspect", "-f", `{{(index .NetworkSettings.Networks "lan").IPAddress}}`, p.id)
-		addr = strings.TrimSpace(addr)
+		addr := inspect(t, p.host, p.id).NetworkSettings.Networks["lan"].IPAddress
 		// Another machine must reach the task directly.
 		testbed.Eventually(t, patience, func() error {
 			a, err := bed.Client().Get("http://" + addr + "/")

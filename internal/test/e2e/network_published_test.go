@@ -26,13 +26,14 @@ const (
 // tasks must answer and must see the client's IP address. For a port in host mode, only the task on the
 // addressed node must answer.
 func (b *netBed) published(t *testing.T) {
-	for _, target := range b.bed.Hosts() {
+	for i, target := range b.bed.Hosts() {
 		for _, port := range []string{"8080", "8181", "9090"} {
 			client := b.bed.Client()
 			v4, v6 := target.IP.String(), "["+target.IPv6().String()+"]"
 			b.fromHost(t, client, v4, port, target, client.IP.String())
 			b.fromHost(t, client, v6, port, target, client.IPv6().String())
-			for _, h := range b.bed.Hosts() {
+			next := b.bed.Host((i + 1) % len(b.bed.Hosts()))
+			for _, h := range []*testbed.Host{target, next} {
 				b.fromHost(t, h, v4, port, target, h.IP.String())
 				if h == target {
 					b.fromHost(t, h, "127.0.0.1", port, target, h.IP.String())
@@ -42,18 +43,18 @@ func (b *netBed) published(t *testing.T) {
 			}
 		}
 	}
-	for _, service := range []string{"web", "db", "both"} {
-		for _, p := range b.spots[service] {
-			b.fromTask(t, p)
-		}
+	// Each kind of task sends from another node. TestNodes in network/netkit/meshtest tries all pairs of nodes.
+	for i, service := range []string{"web", "db", "both"} {
+		b.fromTask(t, b.spots[service][i])
 	}
 }
 
 // besideBridge tests published ports of tasks that are also on their engine's
 // default bridge.
 func (b *netBed) besideBridge(t *testing.T) {
-	create(t, b.h, "-d", "--name", "bridged", "--mode", "global", "--network", "bridge", "--network", "back", "--publish", "8097:80", "--publish", "8097:80/udp", testbed.WebV1)
-	testbed.Eventually(t, patience, running(t, b.h, "bridged", 3))
+	create(t, b.h, "-d", "--name", "bridged", "--mode", "global", "--constraint", firstTwoHosts,
+		"--network", "bridge", "--network", "back", "--publish", "8097:80", "--publish", "8097:80/udp", testbed.WebV1)
+	testbed.Eventually(t, patience, running(t, b.h, "bridged", 2))
 	b.spots["bridged"] = b.find(t, "bridged")
 	client := b.bed.Client()
 	for _, target := range b.bed.Hosts() {
@@ -85,10 +86,8 @@ func (b *netBed) chosen(t *testing.T) {
 			return nil
 		}
 		testbed.Eventually(t, patience, answers)
-		if p.host != b.bed.Host(2) { // The manager and one of the two workers restart.
-			restart(t, p.host)
-			testbed.Eventually(t, patience, answers)
-		}
+		restart(t, p.host)
+		testbed.Eventually(t, patience, answers)
 		testbed.Eventually(t, patience, func() error { // retry, because the killed daemon may have been the manager
 			ps := b.h.Shoal("service", "ps", "--format", "{{.Ports}}", "--filter", "id="+task.ID, "inner")
 			if want := fmt.Sprintf("*:%d->80/tcp", ports[0].PublishedPort); strings.TrimSpace(ps.Stdout) != want {

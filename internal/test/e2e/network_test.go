@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
@@ -17,8 +18,7 @@ import (
 	"shoal/internal/test/testbed/webapp"
 )
 
-// netBed is a cluster of three nodes. Every node runs a task of each of these
-// services:
+// netBed is a cluster of three nodes with these global services. The third node runs no tasks of the last two:
 //
 //	web    on front, publishes 8080 through the mesh
 //	db     on back, without a virtual address
@@ -30,6 +30,9 @@ type netBed struct {
 	h     *testbed.Host
 	spots map[string][]spot // tasks by service, sorted by host
 }
+
+// firstTwoHosts is a placement constraint for services that need only a local and a remote task.
+const firstTwoHosts = "node.hostname!=h3"
 
 // spot is a container, with its host and its address on each network.
 type spot struct {
@@ -55,14 +58,14 @@ func TestNetworks(t *testing.T) {
 		"web":   {"--network", "name=front,alias=www", "--publish", "8080:80", "--publish", "8080:80/udp"},
 		"db":    {"--network", "back", "--endpoint-mode", "dnsrr"},
 		"both":  {"--network", "front", "--network", "back", "--publish", "8181:80", "--publish", "8181:80/udp", "--publish", "mode=host,target=80,published=9090", "--publish", "mode=host,target=80,published=9090,protocol=udp"},
-		"inner": {"--network", "open", "--publish", "mode=host,target=80"},
-		"shut":  {"--network", "shut"},
+		"inner": {"--network", "open", "--publish", "mode=host,target=80", "--constraint", firstTwoHosts},
+		"shut":  {"--network", "shut", "--constraint", firstTwoHosts},
 	}
 	for name, args := range services {
 		create(t, b.h, append(append([]string{"-d", "--name", name, "--mode", "global"}, args...), testbed.WebV1)...)
 	}
-	for name := range services {
-		testbed.Eventually(t, patience, running(t, b.h, name, 3))
+	for name, n := range map[string]int{"web": 3, "db": 3, "both": 3, "inner": 2, "shut": 2} {
+		testbed.Eventually(t, patience, running(t, b.h, name, n))
 		b.spots[name] = b.find(t, name)
 	}
 	// The tests below query all nodes, so every node must already know all
@@ -125,7 +128,7 @@ func spotsOf(t *testing.T, bed *testbed.Bed, service string) (all []spot) {
 // vip returns a service's virtual IP on a network.
 func (b *netBed) vip(t *testing.T, name, network string) string {
 	t.Helper()
-	id := strings.TrimSpace(testbed.Must(t, b.h.Shoal("network", "inspect", "--format", "{{.ID}}", network)))
+	id := inspectClusterNetwork(t, b.h, network).ID
 	for _, v := range service(t, b.h, name).Endpoint.VirtualIPs {
 		if v.NetworkID == id {
 			return netip.MustParsePrefix(v.Addr).Addr().String()
@@ -133,6 +136,21 @@ func (b *netBed) vip(t *testing.T, name, network string) string {
 	}
 	t.Fatalf("%s has no virtual address on %s", name, network)
 	return ""
+}
+
+// inspectClusterNetwork returns a network from shoal's API.
+func inspectClusterNetwork(t *testing.T, h *testbed.Host, name string) network.Inspect {
+	t.Helper()
+	c, err := h.API()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	n, err := c.NetworkInspect(t.Context(), name, network.InspectOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
 }
 
 // sameByIPv6 checks that a name resolves to the IPv6 addresses that correspond to its IPv4 addresses.
@@ -338,7 +356,7 @@ func (b *netBed) removal(t *testing.T) {
 	if err := h3.KillEngine(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	testbed.Must(t, b.h.Shoal("service", "rm", "web", "db", "both", "inner", "shut"))
+	testbed.Must(t, b.h.Shoal("service", "rm", "web", "db", "inner", "shut"))
 	testbed.Must(t, b.h.Shoal("network", "rm", "front", "back", "open", "shut"))
 	b.gone(t, b.h)
 	if err := h2.StartShoal(t.Context()); err != nil {
