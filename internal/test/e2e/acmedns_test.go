@@ -29,13 +29,15 @@ type dnsBed struct {
 	roots  *x509.CertPool
 }
 
-// newDNSBed delegates the challenges of apps.shop.test to the last host.
+// newDNSBed delegates the challenges of apps.shop.test to the last host, to which www.shop.test also resolves.
+// The domain wrong.shop.test resolves to no node.
 func newDNSBed(t *testing.T, managers, workers int) *dnsBed {
 	authority := pebble.Binary(t, "pebble")
 	b := &dnsBed{Bed: swarmOf(t, managers, workers), t: t, dir: t.TempDir(), roots: x509.NewCertPool()}
 	outside, ip := b.Client(), b.Client().IP.String()
 	b.server = netip.MustParseAddrPort(ip + ":53")
-	records := fmt.Sprintf("@ NS ns1\nns1 A %s\n*.apps A %s\n_acme-challenge.apps NS ns.apps", ip, b.Host(managers+workers-1).IP)
+	last := b.Host(managers + workers - 1).IP
+	records := fmt.Sprintf("@ NS ns1\nns1 A %s\n*.apps A %s\n_acme-challenge.apps NS ns.apps\nwww A %[2]s\nwrong A 127.0.0.1", ip, last)
 	named := bind.Server{Address: b.server, Records: records, Recursive: true}
 	background(t, outside, filepath.Join(outside.LogDir(), "named.log"), nil, named.Command(t)...)
 	for _, h := range b.Hosts() {
@@ -47,6 +49,7 @@ func newDNSBed(t *testing.T, managers, workers int) *dnsBed {
 	root := b.write("cert.pem", string(cert))
 	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress": "0.0.0.0:14000", "managementListenAddress": "0.0.0.0:15000", "keyAlgorithm": "ecdsa",
+		"httpPort": 80, "tlsPort": 443,
 		"certificate": root, "privateKey": b.write("key.pem", string(key)), "retryAfter": map[string]int{"authz": 1, "order": 1},
 	}})
 	if err != nil {
@@ -57,7 +60,8 @@ func newDNSBed(t *testing.T, managers, workers int) *dnsBed {
 	testbed.Eventually(t, patience, func() error {
 		return errors.Join(reach(outside, ip+":14000"), reach(outside, ip+":53"), b.trustAuthority())
 	})
-	testbed.Must(t, b.Host(0).Shoal("swarm", "update", "--acme-url", "https://"+ip+":14000/dir", "--acme-root", root))
+	testbed.Must(t, b.Host(0).Shoal("swarm", "update", "--acme-url", "https://"+ip+":14000/dir", "--acme-root", root,
+		"--acme-email", "admin@shop.test"))
 	return b
 }
 
@@ -85,14 +89,14 @@ func (b *dnsBed) trustAuthority() error {
 // awaitHTTPS waits until a manager has the certificate for a route, and serves a host with it.
 func (b *dnsBed) awaitHTTPS(manager *testbed.Host, route, host string) {
 	b.t.Helper()
-	testbed.Eventually(b.t, 3*patience, func() error {
+	testbed.Eventually(b.t, 3*patience, withPauses(func() error {
 		list := manager.Shoal("http", "ls", "--format", "{{.Rule}} {{.Certificate}} {{.Problem}}").Stdout
 		if !strings.Contains(list, "`"+route+"`) authority") {
 			return errors.New(list)
 		}
 		_, err := ask(browser(b.t, b.Client(), manager, b.roots, false), "https://"+host+"/")
 		return err
-	})
+	}))
 }
 
 // awaitPort waits until a host's port 53 is open or closed.
@@ -119,10 +123,8 @@ func (b *dnsBed) holdDNSPort(h *testbed.Host, ip string) (conn net.PacketConn) {
 	return conn
 }
 
-// TestDNSChallenges gets certificates with all three methods. A worker answers the delegated challenge.
-func TestDNSChallenges(t *testing.T) {
-	t.Parallel()
-	b := newDNSBed(t, 1, 1)
+// dnsChallenges gets certificates with all three methods. A worker answers the delegated challenge.
+func dnsChallenges(t *testing.T, b *dnsBed) {
 	manager, worker := b.Host(0), b.Host(1)
 	b.holdDNSPort(worker, "127.0.0.53") // as systemd-resolved does
 	create(t, manager, "--name", "web", "--http", "*.apps.shop.test,*.lab.shop.test", testbed.WebV1)

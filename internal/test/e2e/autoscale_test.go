@@ -38,11 +38,16 @@ func TestAutoscale(t *testing.T) {
 	s.write(t, "stack.yml", scaledFile)
 	file := filepath.Join(s.dir, "stack.yml")
 	testbed.Must(t, m.Docker("stack", "deploy", "--resolve-image", "never", "-c", file, "app"))
-	testbed.Eventually(t, patience, func() error {
+	testbed.Eventually(t, patience, withPauses(func() error {
 		if out := testbed.Must(t, m.Shoal("explain", "app_web")); !strings.Contains(out, "of the limit of 0.1 cores, target 50%") {
 			return fmt.Errorf("the autoscaler does not see an idle task:\n%s", out)
 		}
 		return nil
+	}))
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(m.Shoal("explain", "app_web").Stdout)
+		}
 	})
 
 	ctx, stop := context.WithTimeout(t.Context(), patience)
@@ -56,12 +61,7 @@ func TestAutoscale(t *testing.T) {
 			t.Errorf("the load ended early: %v", err)
 		}
 	})
-	testbed.Eventually(t, patience, func() error {
-		if err := running(t, m, "app_web", 2)(); err != nil {
-			return fmt.Errorf("%w\n%s", err, m.Shoal("explain", "app_web").Stdout)
-		}
-		return nil
-	})
+	testbed.Eventually(t, patience, running(t, m, "app_web", 2))
 	t.Logf("the second task ran %s after the load began", time.Since(start).Round(100*time.Millisecond))
 	served(t, bed.Client(), url(w, "8080"), 2)
 

@@ -11,11 +11,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestContainerPorts checks that a standalone container on a cluster network publishes its ports on its node,
+// containerPorts checks that a standalone container on a cluster network publishes its ports on its node,
 // as it would on the engine's own networks.
-func TestContainerPorts(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
+func containerPorts(t *testing.T, h, outside *testbed.Host) {
 	host := h.IP.String()
 	testbed.Must(t, h.Docker("network", "create", "-d", "overlay", "--attachable", "open"))
 	run := func(name string, args ...string) testbed.Result {
@@ -116,10 +114,8 @@ func TestContainerPorts(t *testing.T) {
 	open("8095")
 }
 
-// TestPortOnAddress checks that a service's port can be published on a single IP address only.
-func TestPortOnAddress(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
+// portOnAddress checks that a service's port can be published on a single IP address only.
+func portOnAddress(t *testing.T, h, outside *testbed.Host) {
 	host := h.IP.String()
 	create(t, h, "--name", "db", "--publish", "5432:80", "--label", "shoal.host-ip=127.0.0.1", testbed.WebV1)
 	create(t, h, "--name", "own", "--publish", "mode=host,published=5433,target=80", "--label", "shoal.host-ip=127.0.0.1", testbed.WebV1)

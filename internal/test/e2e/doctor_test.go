@@ -48,7 +48,7 @@ func well(h *testbed.Host) func() error {
 // contains all the words and suggests a fix.
 func finds(t *testing.T, h *testbed.Host, check string, words ...string) {
 	t.Helper()
-	testbed.Eventually(t, patience, func() error {
+	testbed.Eventually(t, patience, withPauses(func() error {
 		findings, code, err := diagnosis(h)
 		if err != nil {
 			return err
@@ -63,7 +63,7 @@ func finds(t *testing.T, h *testbed.Host, check string, words ...string) {
 			}
 		}
 		return fmt.Errorf("%s exits with %d and does not find %q: %+v", h.Name, code, words, findings)
-	})
+	}))
 }
 
 func TestDoctor(t *testing.T) {
@@ -138,6 +138,7 @@ func TestDoctor(t *testing.T) {
 		finds(t, h1, doctor.CheckReach, h1.Name+" -> "+h2.Name, "TCP "+h2.IP.String()+":2377")
 		finds(t, h2, doctor.CheckReach, h1.Name+" -> "+h2.Name, "TCP port")
 	})
+	t.Run("host firewall", func(t *testing.T) { hostFirewall(t, bed) })
 	t.Run("no leader", func(t *testing.T) {
 		if err := h1.KillShoal(ctx); err != nil {
 			t.Fatal(err)

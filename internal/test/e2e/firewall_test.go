@@ -9,22 +9,18 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestHostFirewall checks that an operator's firewall rules can close published ports without blocking
+// hostFirewall checks that an operator's firewall rules can close published ports without blocking
 // traffic between tasks. It also checks that "shoal doctor" detects host settings that break traffic between
 // tasks.
-func TestHostFirewall(t *testing.T) {
-	t.Parallel()
-	bed := testbed.Start(t, 2)
+func hostFirewall(t *testing.T, bed *testbed.Bed) {
 	h1, h2 := bed.Host(0), bed.Host(1)
 	sh := func(t *testing.T, h *testbed.Host, script string) {
 		t.Helper()
 		testbed.Must(t, h.Run(t.Context(), "sh", "-ec", script))
 	}
-	testbed.Must(t, h1.Shoal("swarm", "init"))
-	join(t, h1, h2, "worker")
-	create(t, h1, "--name", "web", "--constraint", "node.hostname=="+h2.Name, "--publish", "8080:80", testbed.WebV1)
+	create(t, h1, "--name", "filtered", "--constraint", "node.hostname=="+h2.Name, "--publish", "8081:80", testbed.WebV1)
 	answers := func(h *testbed.Host) func() error {
-		return func() error { return bed.Client().Run(t.Context(), "curl", "-fsS", "-m", "1", url(h, "8080")).Err() }
+		return func() error { return bed.Client().Run(t.Context(), "curl", "-fsS", "-m", "1", url(h, "8081")).Err() }
 	}
 	testbed.Eventually(t, patience, answers(h2))
 

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,13 +9,26 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestHTTPWaitsForRestart checks that a website with one replica and a volume loses no requests on any node
+// TestHeldConnections tests clients that must wait while their service has no running task, on two nodes.
+func TestHeldConnections(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 1)
+	h1 := bed.Host(0)
+	t.Run("restart", func(t *testing.T) { httpWaitsForRestart(t, bed) }) // This part needs nodes without other tasks.
+	testbed.Must(t, h1.Shoal("network", "create", "-d", "overlay", "back"))
+	create(t, h1, "--name", "other", "--network", "back", "--constraint", "node.hostname=="+h1.Name, testbed.WebV1)
+	client := containerOf(tasks(t, h1, "other")[0])
+	subtestsAtOnce(t, map[string]func(*testing.T){
+		"scale to zero": func(t *testing.T) { scaleToZero(t, bed, client) },
+		"slow wake":     func(t *testing.T) { slowWake(t, h1, bed.Client(), client) },
+	})
+}
+
+// httpWaitsForRestart checks that a website with one replica and a volume loses no requests on any node
 // during an update or while its volume is moved. After a crash, requests must wait for the restart. A stopped
 // service must return status 503 immediately.
-func TestHTTPWaitsForRestart(t *testing.T) {
-	t.Parallel()
+func httpWaitsForRestart(t *testing.T, bed *testbed.Bed) {
 	const site = "http://site.test/"
-	bed := swarmOf(t, 1, 1)
 	h1, h2 := bed.Host(0), bed.Host(1)
 	create(t, h1, "--name", "site", "--label", "shoal.http=site.test", "--label", "shoal.http.tls=off",
 		"--mount", "type=volume,src=site_data,dst=/data", "--env", "START_DELAY=500ms", "--update-monitor", "1s", testbed.WebV1)
@@ -27,11 +39,7 @@ func TestHTTPWaitsForRestart(t *testing.T) {
 			t.Errorf("by %s, the task does not see the router's range: %d %s", h.Name, status, text)
 		}
 		for _, keep := range []bool{false, true} {
-			ctx, stop := context.WithCancel(t.Context())
-			l := &load{stop: stop, seen: map[string]int{}}
-			l.wait.Go(func() { l.run(ctx, browser(t, bed.Client(), h, nil, keep), site) })
-			t.Cleanup(func() { l.end() })
-			loads = append(loads, l)
+			loads = append(loads, startBrowserLoad(t, browser(t, bed.Client(), h, nil, keep), site))
 		}
 	}
 	target := h2
@@ -42,6 +50,7 @@ func TestHTTPWaitsForRestart(t *testing.T) {
 	update(t, h1, "--env-add", "VERSION=v7", "site")
 	for _, l := range loads {
 		testbed.Eventually(t, patience, l.met("v7"))
+		testbed.Eventually(t, patience, l.steady)
 		l.unharmed(t)
 	}
 

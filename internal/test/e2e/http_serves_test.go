@@ -12,11 +12,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestRouteMustServe checks that a service whose route does not serve is never reported as a success. The
+// routeMustServe checks that a service whose route does not serve is never reported as a success. The
 // three cases run at the same time, because each waits for a timeout.
-func TestRouteMustServe(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
+func routeMustServe(t *testing.T, h, outside *testbed.Host) {
 	client := browser(t, outside, h, nil, false)
 	routed := func(name string, more ...string) []string {
 		return append([]string{"--name", name, "--label", "shoal.http=" + name + ".test", "--label", "shoal.http.tls=off"}, more...)

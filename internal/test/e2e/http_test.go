@@ -119,15 +119,7 @@ func TestHTTPRoutes(t *testing.T) {
 	var loads []*load
 	for _, h := range bed.Hosts() {
 		for _, keep := range []bool{false, true} {
-			ctx, stop := context.WithCancel(t.Context())
-			l := &load{stop: stop, seen: map[string]int{}}
-			c := browser(t, bed.Client(), h, roots, keep)
-			if !keep {
-				c.Transport = pacedTransport{c.Transport}
-			}
-			l.wait.Go(func() { l.run(ctx, c, "https://shop.test/") })
-			t.Cleanup(func() { l.end() })
-			loads = append(loads, l)
+			loads = append(loads, startBrowserLoad(t, browser(t, bed.Client(), h, roots, keep), "https://shop.test/"))
 		}
 	}
 	update(t, h1, "--force", "--update-delay", "0s", "shop")
@@ -150,17 +142,9 @@ func TestHTTPRoutes(t *testing.T) {
 	update(t, h1, "--env-add", "VERSION=v7", "--update-order", "start-first", "--update-delay", "0s", "shop")
 	for _, l := range loads {
 		testbed.Eventually(t, patience, l.met("v7"))
+		testbed.Eventually(t, patience, l.steady)
 		l.unharmed(t)
 	}
-}
-
-// pacedTransport pauses before each request. A load generator that makes a TLS handshake for each request would
-// otherwise keep a processor busy.
-type pacedTransport struct{ next http.RoundTripper }
-
-func (p pacedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	time.Sleep(40 * time.Millisecond)
-	return p.next.RoundTrip(r)
 }
 
 // preflight turns a request into a CORS preflight request.
@@ -211,14 +195,14 @@ func guarded(t *testing.T, bed *testbed.Bed, roots *x509.CertPool) {
 // resolve in the other stack, which has its own service with the same name.
 func strangers(t *testing.T, bed *testbed.Bed) {
 	h := bed.Host(0)
-	const site = `
-    image: ` + testbed.WebV1 + `
-    deploy:
-      mode: global
-      labels: {shoal.http.tls: "off", shoal.http: `
+	// The site of the blog runs on both nodes, so it has a task next to each task of the shop and a task elsewhere.
+	site := func(mode, domain string) string {
+		return fmt.Sprintf("    image: %s\n    deploy: {mode: %s, labels: {shoal.http.tls: 'off', shoal.http: %s}}\n", testbed.WebV1, mode, domain)
+	}
 	for name, text := range map[string]string{
-		"shop": "services:\n  site:\n    hostname: db" + site + "shop.strangers.test}\n  mail:\n    hostname: mail.strangers.test" + site + "mail.strangers.test}\n",
-		"blog": "services:\n  site:" + site + "blog.strangers.test}\n  db:\n    image: " + testbed.WebV1 + "\n",
+		"shop": "services:\n  site:\n    hostname: db\n" + site("replicated", "shop.strangers.test") +
+			"  mail:\n    hostname: mail.strangers.test\n" + site("replicated", "mail.strangers.test"),
+		"blog": "services:\n  site:\n" + site("global", "blog.strangers.test") + "  db:\n    image: " + testbed.WebV1 + "\n",
 	} {
 		file := filepath.Join(t.TempDir(), name+".yml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -226,7 +210,7 @@ func strangers(t *testing.T, bed *testbed.Bed) {
 		}
 		testbed.Must(t, h.Shoal("stack", "deploy", "--detach", "--resolve-image", "never", "-c", file, name))
 	}
-	for name, n := range map[string]int{"shop_site": 2, "shop_mail": 2, "blog_site": 2, "blog_db": 1} {
+	for name, n := range map[string]int{"shop_site": 1, "shop_mail": 1, "blog_site": 2, "blog_db": 1} {
 		testbed.Eventually(t, patience, running(t, h, name, n))
 	}
 	db := (&netBed{bed: bed, h: h}).vip(t, "blog_db", "blog_default")
@@ -265,11 +249,16 @@ func requested(t *testing.T, h1, h2 *testbed.Host) {
 	}
 }
 
-// TestHTTPRefusals checks that errors in an HTTP route are reported when the route is deployed.
-func TestHTTPRefusals(t *testing.T) {
+// TestHTTPErrors tests routes that are invalid, are in conflict or do not serve, on one node.
+func TestHTTPErrors(t *testing.T) {
 	t.Parallel()
-	bed := swarmOf(t, 1, 0)
-	h := bed.Host(0)
+	h, outside := node(t)
+	t.Run("refusals", func(t *testing.T) { httpRefusals(t, h, outside) }) // This part needs a cluster without other routes.
+	t.Run("route must serve", func(t *testing.T) { routeMustServe(t, h, outside) })
+}
+
+// httpRefusals checks that errors in an HTTP route are reported when the route is deployed.
+func httpRefusals(t *testing.T, h, outside *testbed.Host) {
 	for label, want := range map[string]string{
 		"shoal.http=https://a.test": "shoal.http=a.test",
 		"shoal.http.prot=80":        "did you mean shoal.http.port?",
@@ -280,7 +269,8 @@ func TestHTTPRefusals(t *testing.T) {
 			t.Errorf("%s: %v %s, want %q", label, r.Err(), r.Stderr, want)
 		}
 	}
-	r := h.Shoal("service", "create", "--detach", "--no-resolve-image", "--name", "x", "--label", "traefik.http.routers.x.rule=Host(`a.test)", testbed.WebV1)
+	r := h.Shoal("service", "create", "--detach", "--no-resolve-image", "--name", "x", "--replicas", "0",
+		"--label", "traefik.http.routers.x.rule=Host(`a.test)", testbed.WebV1)
 	if r.Err() != nil || !strings.Contains(r.Stdout+r.Stderr, "backtick") {
 		t.Errorf("a rule without its last backtick: %v %s %s", r.Err(), r.Stdout, r.Stderr)
 	}
@@ -290,7 +280,7 @@ func TestHTTPRefusals(t *testing.T) {
 	create(t, h, "--name", "traefik", "--publish", "80:80", testbed.WebV1)
 	create(t, h, "--name", "app", "--label", "shoal.http=app.test", testbed.WebV1)
 	shown(t, func() testbed.Result { return h.Shoal("http", "ls") }, "not served: service traefik publishes port 80")
-	if _, err := answers(bed.Client(), url(h, "80"), 1); err != nil {
+	if _, err := answers(outside, url(h, "80"), 1); err != nil {
 		t.Errorf("the other router's port: %v", err)
 	}
 	for _, args := range [][]string{{"--label", "shoal.http=app.test"}, {"--publish", "443:80"}} {
@@ -301,7 +291,7 @@ func TestHTTPRefusals(t *testing.T) {
 	}
 	testbed.Must(t, h.Shoal("service", "rm", "traefik"))
 	testbed.Eventually(t, patience, func() error {
-		c := browser(t, bed.Client(), h, nil, false)
+		c := browser(t, outside, h, nil, false)
 		c.Timeout = time.Second
 		resp, err := c.Get("http://app.test/")
 		if err != nil {

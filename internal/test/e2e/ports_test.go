@@ -10,7 +10,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestPublishedPorts tests which ports a service can publish, and changes of its ports.
+// TestPublishedPorts tests which ports a service or a standalone container can publish, and changes of its ports.
 func TestPublishedPorts(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -21,12 +21,14 @@ func TestPublishedPorts(t *testing.T) {
 		{"in use on the node", portTaken},
 		{"in use by a service", portOfService},
 		{"changed", portMoves},
+		{"on one IP address", portOnAddress},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, h, outside) })
 		if left := lines(testbed.Must(t, h.Shoal("service", "ls", "-q"))); len(left) > 0 {
 			testbed.Must(t, h.Shoal(append([]string{"service", "rm"}, left...)...))
 		}
 	}
+	t.Run("of standalone containers", func(t *testing.T) { containerPorts(t, h, outside) })
 }
 
 // portTaken checks that a port that is in use on a node cannot be published, and that the error names the

@@ -22,17 +22,13 @@ func runsNoContainer(h *testbed.Host, service string) error {
 	return err
 }
 
-// TestScaleToZero leaves a service idle until it has been scaled to zero replicas. A client that then
+// scaleToZero leaves a service idle until it has been scaled to zero replicas. A client that then
 // connects through any node, from outside the cluster or from another task, must wait for the first replica
-// to start and then be served.
-func TestScaleToZero(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
+// to start and then be served. The client container runs on the first host, on the network "back".
+func scaleToZero(t *testing.T, bed *testbed.Bed, client string) {
 	h1, h2 := bed.Host(0), bed.Host(1)
-	testbed.Must(t, h1.Shoal("network", "create", "-d", "overlay", "back"))
 	create(t, h1, "--name", "web", "--network", "back", "--publish", "8080:80", "--stop-grace-period", "1s",
 		"--label", "shoal.autoscale=0-3", "--label", "shoal.idle=10s", testbed.WebV1)
-	create(t, h1, "--name", "other", "--network", "back", testbed.WebV1)
 	asleep := func() error {
 		if s := service(t, h1, "web"); *s.Spec.Mode.Replicated.Replicas > 0 {
 			return errors.New("web is not scaled to zero")
@@ -47,8 +43,6 @@ func TestScaleToZero(t *testing.T) {
 		_, err := ask(&http.Client{Transport: transport, Timeout: patience}, url(h, "8080"))
 		return err
 	}
-	client := containerOf(tasks(t, h1, "other")[0])
-	on := bed.Hosts()[slices.IndexFunc(bed.Hosts(), func(h *testbed.Host) bool { return h.EngineDocker("inspect", client).Err() == nil })]
 
 	// In each round, all clients connect at the same time.
 	var took []time.Duration
@@ -65,7 +59,7 @@ func TestScaleToZero(t *testing.T) {
 			}
 		}
 		clients.Go(func() {
-			if _, err := inside(on, client, "wait", "http://web/"); err != nil {
+			if _, err := inside(h1, client, "wait", "http://web/"); err != nil {
 				t.Errorf("by its name: %v", err)
 			}
 		})
@@ -98,22 +92,20 @@ func TestScaleToZero(t *testing.T) {
 	})
 }
 
-// TestSlowWake checks that clients of a service with zero replicas wait for a first task that is slow to
+// slowWake checks that clients of a service with zero replicas wait for a first task that is slow to
 // start listening. The clients connect through a published port, a reverse proxy route and the service's
-// name.
-func TestSlowWake(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	testbed.Must(t, h.Shoal("network", "create", "-d", "overlay", "back"))
-	create(t, h, "--name", "other", "--network", "back", testbed.WebV1)
-	client := containerOf(tasks(t, h, "other")[0])
+// name. The services and the client container run on the given host.
+func slowWake(t *testing.T, h, outside *testbed.Host, client string) {
 	web := &http.Client{Transport: &http.Transport{DialContext: outside.Dial, DisableKeepAlives: true}, Timeout: patience}
 	services := map[string][]string{
-		"port":  {"--publish", "8080:80"},
+		"port":  {"--publish", "8082:80"},
 		"route": {"--label", "shoal.http=late.test", "--label", "shoal.http.tls=off"},
 		"name":  {"--network", "back", "--publish", "8081:80"},
 	}
-	slow := []string{"--detach", "--env", "START_DELAY=7s", "--stop-grace-period", "1s", "--label", "shoal.autoscale=0-1"}
+	slow := []string{
+		"--detach", "--env", "START_DELAY=7s", "--stop-grace-period", "1s", "--label", "shoal.autoscale=0-1",
+		"--constraint", "node.hostname==" + h.Name,
+	}
 	for name, args := range services {
 		create(t, h, slices.Concat(slow, args, []string{"--name", name, testbed.WebV1})...)
 	}
@@ -146,7 +138,7 @@ func TestSlowWake(t *testing.T) {
 			}
 		})
 	}
-	get("port", "", "8080")
+	get("port", "", "8082")
 	get("route", "late.test", "80")
 	clients.Go(func() {
 		if _, err := inside(h, client, "wait", "http://name/"); err != nil {

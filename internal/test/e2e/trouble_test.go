@@ -13,14 +13,23 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestTaskFails checks that the error of a failed task describes the cause in one line, for every kind of
-// failure, and that tasks of other services are not affected.
+// TestTaskFails tests tasks that are stopped, are killed, cannot start or become unhealthy, on one node.
 func TestTaskFails(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
-	create(t, h, "--name", "good", "--replicas", "2", "--publish", "8080:80", testbed.WebV1)
-	good := ids(t, h, "good")
-	l := startLoad(t, outside, url(h, "8080"))
+	t.Run("grace period", func(t *testing.T) { gracePeriod(t, h, outside) }) // This part needs a node without other tasks.
+	create(t, h, "--name", "web", "--replicas", "2", "--publish", "8081:80", "--restart-delay", "100ms", testbed.WebV1)
+	t.Run("container lost", func(t *testing.T) { containerLost(t, h, outside) })
+	t.Run("causes", func(t *testing.T) { failureCauses(t, h, outside) })
+	t.Run("unhealthy", func(t *testing.T) { becomesUnhealthy(t, h, outside) })
+}
+
+// failureCauses checks that the error of a failed task describes the cause in one line, for every kind of
+// failure, and that the tasks of the service "web" are not affected.
+func failureCauses(t *testing.T, h, outside *testbed.Host) {
+	good := ids(t, h, "web")
+	served(t, outside, url(h, "8081"), 2)
+	l := startLoadEvery(t, outside, url(h, "8081"), longLoadInterval)
 
 	launch := func(name string, args ...string) {
 		t.Helper()
@@ -30,7 +39,7 @@ func TestTaskFails(t *testing.T) {
 	launch("nocommand", testbed.WebV1, "/bin/none", "at", "all")
 	launch("crash", "--env", "CRASH_AFTER=100ms", testbed.WebV1)
 	launch("once", "--restart-condition", "none", testbed.WebV1, "sh", "-c", "exit 3")
-	launch("sick", "--env", "HEALTH=fail", "--publish", "8081:80", "--health-cmd", "webapp healthcheck",
+	launch("sick", "--env", "HEALTH=fail", "--publish", "8083:80", "--health-cmd", "webapp healthcheck",
 		"--health-interval", "300ms", "--health-retries", "2", testbed.WebV1)
 
 	says(t, h, "noimage", "noimage.1", "Rejected", "No such image: "+testbed.Web+":none")
@@ -50,15 +59,15 @@ func TestTaskFails(t *testing.T) {
 	if n := len(history(t, h, "once", "{{.ID}}")); n != 1 {
 		t.Errorf("a task that was not to be restarted has %d", n)
 	}
-	if err := reach(outside, h.IP.String()+":8081"); err == nil {
+	if err := reach(outside, h.IP.String()+":8083"); err == nil {
 		t.Error("a task that was never healthy answers")
 	}
 	l.unharmed(t)
-	if after := ids(t, h, "good"); !maps.Equal(good, after) {
+	if after := ids(t, h, "web"); !maps.Equal(good, after) {
 		t.Errorf("tasks of another service were replaced: %v, before %v", after, good)
 	}
 	// The crashing service has a running task for a moment now and then, so retry until it shows 0/1.
-	shown(t, func() testbed.Result { return h.Shoal("service", "ls", "--format", "{{.Name}} {{.Replicas}}") }, "good 2/2", "noimage 0/1", "crash 0/1")
+	shown(t, func() testbed.Result { return h.Shoal("service", "ls", "--format", "{{.Name}} {{.Replicas}}") }, "web 2/2", "noimage 0/1", "crash 0/1")
 
 	// Once the cause of the failure is fixed, the task must start automatically. An update must not wait for
 	// the restart backoff.
@@ -71,19 +80,9 @@ func TestTaskFails(t *testing.T) {
 	testbed.Eventually(t, patience, running(t, h, "noimage", 1))
 }
 
-// TestTaskStops tests running tasks that are stopped, are killed or become unhealthy, on one node.
-func TestTaskStops(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	t.Run("grace period", func(t *testing.T) { gracePeriod(t, h, outside) }) // This part needs a node without other tasks.
-	t.Run("container lost", func(t *testing.T) { containerLost(t, h, outside) })
-	t.Run("unhealthy", func(t *testing.T) { becomesUnhealthy(t, h, outside) })
-}
-
 // containerLost checks that a container that is stopped, killed or removed outside of shoal is replaced, and that its
-// task reports what happened.
+// task reports what happened. It uses the service "web".
 func containerLost(t *testing.T, h, outside *testbed.Host) {
-	create(t, h, "--name", "web", "--replicas", "2", "--publish", "8081:80", "--restart-delay", "100ms", testbed.WebV1)
 	for _, c := range []struct {
 		do    []string
 		words []string
@@ -119,7 +118,8 @@ func containerLost(t *testing.T, h, outside *testbed.Host) {
 // becomesUnhealthy checks that a task gets connections only while it is healthy, and is replaced once it is unhealthy.
 func becomesUnhealthy(t *testing.T, h, outside *testbed.Host) {
 	args := append([]string{"-d", "--name", "checked", "--replicas", "2", "--publish", "8082:80", "--env", "HEALTHY_AFTER=1500ms"}, healthy...)
-	create(t, h, append(args, "--health-retries", "8", testbed.WebV1)...)
+	// The start period ends with the first successful check, so a slow start never counts as a failure.
+	create(t, h, append(args, "--health-start-period", "1h", "--restart-delay", "100ms", testbed.WebV1)...)
 	testbed.Eventually(t, patience, func() error {
 		for _, task := range tasks(t, h, "checked") {
 			if task.Status.State != swarm.TaskStateStarting {
