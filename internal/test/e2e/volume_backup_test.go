@@ -36,6 +36,9 @@ func TestVolumeBackups(t *testing.T) {
 		"shoal.backup.before": "[ ! -e /shared/locked ] || { echo the tables are locked >&2; exit 3; }; cp /data/log /data/dump",
 		"shoal.backup.after":  "rm -f /data/dump; echo after >>/shared/commands",
 	})
+	// The daemon creates the repository in dir itself, with the default work factor.
+	db.createCheapRepository(ssh.Config, passphrase)
+	db.createCheapRepository(s3, passphrase)
 	db.deploy()
 	volumeIs(t, h, "shop_data", func(s api.VolumeStatus) bool { return s.State == "ready" })
 	written, before := db.writes(), mustLive(t, h, "shop_db")

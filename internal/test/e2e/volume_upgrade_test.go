@@ -23,10 +23,12 @@ func TestVolumeUpgrade(t *testing.T) {
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h1"))
 	db.deploy()
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", "h1"))
+	const passphrase = "long enough for a test"
 	secret, target := filepath.Join(db.dir, "passphrase"), t.TempDir()
-	db.must(os.WriteFile(secret, []byte("long enough for a test\n"), 0o600))
+	db.must(os.WriteFile(secret, []byte(passphrase+"\n"), 0o600))
 	volumeIs(t, m, "shop_data", func(s api.VolumeStatus) bool { return len(s.Copies) == 1 })
 	testbed.Must(t, m.Shoal("volume", "backup", "--passphrase-file", secret, "shop_data", target))
+	db.makeRepositoryCheap(target, passphrase)
 
 	replicated := func() {
 		t.Helper()
