@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"shoal/internal/test/testbed"
@@ -18,6 +20,7 @@ func TestAlerts(t *testing.T) {
 	var mu sync.Mutex
 	var texts []string
 	accepts := true
+	var hasRefused atomic.Bool
 	l, err := client.Listen("tcp", ":8000")
 	if err != nil {
 		t.Fatal(err)
@@ -27,6 +30,7 @@ func TestAlerts(t *testing.T) {
 		defer mu.Unlock()
 		var m struct{ Subject, Text string }
 		if !accepts || json.NewDecoder(r.Body).Decode(&m) != nil {
+			hasRefused.Store(true)
 			http.Error(w, "not now", http.StatusServiceUnavailable)
 			return
 		}
@@ -37,6 +41,12 @@ func TestAlerts(t *testing.T) {
 
 	testbed.Must(t, h.Shoal("notify", "add", "--title", "prod", "webhook", url(client, "8000")))
 	testbed.Must(t, h.Shoal("service", "create", "--detach", "--no-resolve-image", "--restart-delay", "0s", "--name", "web", testbed.WebV1, "sh", "-c", "exit 3"))
+	testbed.Eventually(t, patience, func() error { // The receiver is cheaper to poll than a command.
+		if !hasRefused.Load() {
+			return errors.New("no alert has reached the receiver")
+		}
+		return nil
+	})
 	shown(t, func() testbed.Result { return h.Shoal("notify", "ls") }, "1 waiting", "503 Service Unavailable")
 	contains(t, h.Shoal("doctor").Stdout, "accepts no messages, and 1 messages are queued")
 	do(t, h.KillShoal)

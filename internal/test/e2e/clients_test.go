@@ -206,12 +206,14 @@ func promQL(h *testbed.Host, query string) (values []string, err error) {
 
 func ansible(t *testing.T, h *testbed.Host, debian testbed.Debian) {
 	service := "docker_swarm_service: name=ans resolve_image=no image=" + testbed.WebV1 + ` args='{{["sleep","1000"]}}'`
+	create(t, h, "--detach", "--name", "unwanted", "--replicas", "0", testbed.WebV1)
 	results := playbook(t, h, debian,
 		"docker_swarm_info: nodes=yes",
 		service+" replicas=2",
 		service+" replicas=2",
 		service+" replicas=1",
 		"docker_swarm_service_info: name=ans",
+		"docker_swarm_service: name=unwanted state=absent",
 	)
 	contains(t, results[0], `"Hostname": "h1"`, `"docker_swarm_manager": true`)
 	contains(t, results[1], `"changed": true`)
@@ -219,7 +221,7 @@ func ansible(t *testing.T, h *testbed.Host, debian testbed.Debian) {
 	contains(t, results[3], `"changed": true`)
 	contains(t, results[4], `"exists": true`, `"Replicas": 1`)
 	testbed.Eventually(t, patience, running(t, h, "ans", 1))
-	contains(t, playbook(t, h, debian, "docker_swarm_service: name=ans state=absent")[0], `"changed": true`)
+	contains(t, results[5], `"changed": true`)
 }
 
 // playbook runs modules of Ansible's Docker collection, and returns the result of each as JSON. One playbook is

@@ -99,7 +99,7 @@ type clientLoad struct {
 var (
 	// checkSize shows that the clients work, without keeping the processors busy. Each of wrk's connections
 	// pauses for 40 ms between requests.
-	checkSize = clientLoad{redisRequests: 1000, pgbenchSeconds: 3, wrkScript: "function delay() return 40 end\n"}
+	checkSize = clientLoad{redisRequests: 1000, pgbenchSeconds: 1, wrkScript: "function delay() return 40 end\n"}
 	// measureSize is large enough for the clients' own results to be meaningful.
 	measureSize = clientLoad{redisRequests: 20000, pgbenchSeconds: 3}
 )

@@ -37,13 +37,13 @@ func TestSwarmEngine(t *testing.T) {
 
 	// An engine that enters swarm mode later must be detected.
 	testbed.Must(t, h.EngineDocker("swarm", "init", "--advertise-addr", h.IP.String(), "--listen-addr", "127.0.0.1:3377"))
+	daemon, self := dialed(t, h.API), nodeID(t, h)
 	testbed.Eventually(t, patience, func() error {
-		status := testbed.Must(t, h.Shoal("node", "inspect", "self", "--format", "{{.Status.State}} {{.Status.Message}}"))
-		if !strings.Contains(status, "swarm mode") {
-			return fmt.Errorf("the node is %s", status)
+		node, _, err := daemon.NodeInspectWithRaw(t.Context(), self)
+		if err == nil && !strings.Contains(node.Status.Message, "swarm mode") {
+			return fmt.Errorf("the node is %s: %s", node.Status.State, node.Status.Message)
 		}
-		t.Log(status)
-		return nil
+		return err
 	})
 }
 

@@ -44,7 +44,7 @@ func TestServices(t *testing.T) {
 func rebalance(t *testing.T, bed *testbed.Bed) {
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("node", "update", "--availability", "drain", "h3"))
-	create(t, h, append([]string{"--name", "web", "--replicas", "3", "--publish", "8086:80"}, append(healthy, testbed.WebV1)...)...)
+	create(t, h, append([]string{"--name", "web", "--replicas", "3", "--publish", "8086:80"}, append(checkedAtStart, testbed.WebV1)...)...)
 	testbed.Must(t, h.Shoal("node", "update", "--availability", "active", "h3"))
 	contains(t, testbed.Must(t, h.Shoal("rebalance", "--dry-run")), "web.", "h3")
 	before := ids(t, h, "web")

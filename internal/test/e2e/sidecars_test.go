@@ -28,7 +28,7 @@ services:
     pid: service:vpn
     ipc: service:vpn
     environment: {PORT: "5432"}
-    healthcheck: {test: [CMD, webapp, get, "http://127.0.0.1:5432/"], interval: 500ms, retries: 200}
+    healthcheck: {test: [CMD, webapp, get, "http://127.0.0.1:5432/"], interval: 1h, start_period: 1h, start_interval: 500ms}
   app:
     <<: *quick
     network_mode: service:vpn

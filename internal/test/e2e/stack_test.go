@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -122,12 +121,7 @@ func TestStack(t *testing.T) {
 		contains(t, testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "-c", filepath.Join(s.dir, "stack.yml"), "app")),
 			"secret app_password: tasks are replaced", "content changed, used by app_db")
 		testbed.Must(t, m.Docker("stack", "deploy", "--resolve-image", "never", "-c", filepath.Join(s.dir, "docker.yml"), "app"))
-		testbed.Eventually(t, patience, func() error {
-			if r := m.Shoal("exec", "app_db.1", "cat", "/run/secrets/password"); r.Stdout != "changed" {
-				return fmt.Errorf("%q, %w", r.Stdout, r.Err())
-			}
-			return nil
-		})
+		reads(t, m, m, "app_db", "cat /run/secrets/password", "changed")
 		after := s.tasks(t)
 		for name, id := range before {
 			if db := strings.HasPrefix(name, "app_db."); db == (after[name] == id) {

@@ -39,7 +39,7 @@ services:
     <<: *quick
     restart: "no"
     links: ["db:database"]
-    healthcheck: {test: [CMD, webapp, get, "http://app/"], interval: 1s, retries: 100}
+    healthcheck: {test: [CMD, webapp, get, "http://app/"], interval: 1h, start_period: 1h, start_interval: 500ms}
     depends_on: {seed: {condition: %[2]s}}
   sealed:
     <<: *quick

@@ -38,10 +38,11 @@ seq 1 $n | cmp -s - log || n=-1
 seed=$({ md5sum big; stat -c '%n %u:%g %a %h %F' . hard link fifo sub/deep; stat -c '%Y' sub/file; du -k sparse; readlink link; } 2>&1 | md5sum | cut -c1-8)
 echo "$NODE $n $(wc -l </wal/log) $(wc -l </shared/acked) $seed" >>/shared/starts
 cp log /wal/log && cp log /shared/acked
+mkfifo /tmp/silent
 while :; do
 	n=$((n + 1))
 	echo $n >>/data/log; echo $n >>/wal/log; [ -e /shared/fenced.$NODE ] || echo $n >>/shared/acked
-	usleep 100000
+	read -t 0.1 <>/tmp/silent # Unlike sleep, this starts no process.
 done`
 
 // ledger is the service shop_db, which runs ledgerScript with the volumes shop_data and shop_wal.

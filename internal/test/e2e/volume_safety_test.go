@@ -18,7 +18,7 @@ func TestVolumeSafety(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 2)
 	m, a, b := bed.Host(0), bed.Host(1), bed.Host(2)
-	db := newLedger(t, bed, map[string]string{"shoal.copies": "2", "shoal.copies.every": "1s"})
+	db := newLedger(t, bed, map[string]string{"shoal.copies": "2", "shoal.copies.every": "3s"})
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", "h1"))
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h3"))
 	db.deploy()

@@ -19,7 +19,7 @@ func TestVolumeUpgrade(t *testing.T) {
 	before, now := buildReleased(t), testbed.Binary(t)
 	bed := swarmOf(t, 1, 1, testbed.WithBinary(before))
 	m, worker := bed.Host(0), bed.Host(1)
-	db := newLedger(t, bed, map[string]string{"shoal.copies": "2", "shoal.copies.every": "1s"})
+	db := newLedger(t, bed, map[string]string{"shoal.copies": "2", "shoal.copies.every": "3s"})
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h1"))
 	db.deploy()
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", "h1"))

@@ -11,8 +11,9 @@ services:
     ulimits: {nofile: 10000}
     healthcheck:
       test: [CMD-SHELL, 'REDISCLI_AUTH="$$(cat /run/secrets/password)" redis-cli ping | grep -q PONG']
-      interval: 1s
-      retries: 20
+      interval: 1h
+      start_period: 1h
+      start_interval: 1s
     deploy:
       placement: {constraints: [node.labels.disk == ssd]}
       resources: {limits: {memory: 256M}}

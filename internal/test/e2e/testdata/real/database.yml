@@ -15,7 +15,7 @@ services:
     ports: ["5432:5432"]
     stop_signal: SIGINT
     stop_grace_period: 20s
-    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres], interval: 1s, retries: 60}
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres], interval: 1h, start_period: 1h, start_interval: 1s}
     deploy:
       placement: {constraints: [node.labels.disk == ssd]}
       update_config: {order: stop-first, monitor: 500ms}

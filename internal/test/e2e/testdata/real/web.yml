@@ -17,6 +17,7 @@ services:
   proxy:
     <<: *nginx
     ports: ["8080:80"]
+    healthcheck: {test: [CMD, curl, -fsS, "http://127.0.0.1/health"], interval: 6s, timeout: 10s, retries: 20}
     configs: [{source: proxy, target: /etc/nginx/conf.d/default.conf}]
     networks: [edge]
     deploy:
