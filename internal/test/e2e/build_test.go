@@ -42,11 +42,17 @@ FROM run
 RUN exit 1
 `
 
-// TestBuild builds and deploys a directory from a machine without a Docker engine, using a token that is
-// limited to one stack.
+// TestBuild deploys stacks whose images the cluster builds.
 func TestBuild(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1, testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
+	t.Run("without an engine", func(t *testing.T) { buildWithoutEngine(t, bed) })
+	t.Run("shared", func(t *testing.T) { sharedBuilds(t, bed) })
+}
+
+// buildWithoutEngine builds and deploys a directory from a machine without a Docker engine, using a token that is
+// limited to one stack.
+func buildWithoutEngine(t *testing.T, bed *testbed.Bed) {
 	m := bed.Host(0)
 	address, err := bed.StartRegistry(t.Context(), aliceOne)
 	if err != nil {

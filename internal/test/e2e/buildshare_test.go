@@ -15,10 +15,10 @@ const sharedBuildsFile = `
 services:
   base:
     build: base
-    image: shop-base
+    image: wiki-base
     deploy: {replicas: 0, placement: {constraints: [node.role==worker]}}
   web:
-    image: shop-app
+    image: wiki-app
     build:
       context: web
       pull: ${PULL:-true}
@@ -28,23 +28,21 @@ services:
     stop_grace_period: 1s
     deploy: {update_config: {monitor: 300ms}, placement: {constraints: [node.role==manager]}}
   worker:
-    image: shop-app
+    image: wiki-app
     stop_grace_period: 1s
     deploy: {update_config: {monitor: 300ms}, placement: {constraints: [node.role==worker]}}
 `
 
-const sharedBuildsDockerfile = `ARG BASE=shop-base
+const sharedBuildsDockerfile = `ARG BASE=wiki-base
 FROM $BASE
 COPY . /own
 COPY --from=shared /file /shared
 RUN --mount=from=remote,target=/remote echo $(cat /version /shared /remote/file) $(ls -A /own) >/result
 `
 
-// TestSharedBuilds builds an image from another service's build, which is on another node, and from additional contexts.
+// sharedBuilds builds an image from another service's build, which is on another node, and from additional contexts.
 // A third service names that image. The stack is deployed from a folder, and then from git with a limited token.
-func TestSharedBuilds(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
+func sharedBuilds(t *testing.T, bed *testbed.Bed) {
 	m, outside := bed.Host(0), bed.Client()
 	l, err := outside.Listen("tcp", ":8000")
 	if err != nil {
@@ -58,25 +56,25 @@ func TestSharedBuilds(t *testing.T) {
 		"shared/file", "folder\n", "remote/file", "git\n")
 	runs := func(want string) {
 		t.Helper()
-		for _, service := range []string{"shop_web", "shop_worker"} {
+		for _, service := range []string{"wiki_web", "wiki_worker"} {
 			if got := strings.TrimSpace(testbed.Must(t, m.Shoal("exec", service, "cat", "/result"))); got != want {
 				t.Fatalf("%s has %q, want %q", service, got, want)
 			}
 		}
 	}
 
-	byHand := []string{"stack", "deploy", "--build", "--env", "LOGIN=me:" + gitserver.Token + "@", "-c", filepath.Join(repo.Dir, "compose.yml"), "shop"}
+	byHand := []string{"stack", "deploy", "--build", "--env", "LOGIN=me:" + gitserver.Token + "@", "-c", filepath.Join(repo.Dir, "compose.yml"), "wiki"}
 	testbed.Must(t, m.Shoal(byHand...))
 	runs("one folder git Dockerfile")
-	first := ids(t, m, "shop_worker")
+	first := ids(t, m, "wiki_worker")
 	output := testbed.Must(t, m.Shoal(append(byHand, "--env", "PULL=false")...)) // A build that pulls is never skipped.
-	if strings.Contains(output, " on node ") || !maps.Equal(ids(t, m, "shop_worker"), first) {
+	if strings.Contains(output, " on node ") || !maps.Equal(ids(t, m, "wiki_worker"), first) {
 		t.Errorf("an unchanged stack was built or restarted:\n%s", output)
 	}
 
 	repo.Commit("Change the base", "base/version", "two\n")
 	pipe(t, m, gitserver.Token, "secret", "create", "forge", "-")
-	token := strings.TrimSpace(testbed.Must(t, m.Shoal("token", "create", "--role", "deploy", "--stack", "shop", "--allow", "secret:forge", "ci")))
-	testbed.Must(t, m.Shoal("--token", token, "stack", "deploy", "--build", "--git", "http://"+address, "--git-secret", "forge", "shop"))
+	token := strings.TrimSpace(testbed.Must(t, m.Shoal("token", "create", "--role", "deploy", "--stack", "wiki", "--allow", "secret:forge", "wiki-ci")))
+	testbed.Must(t, m.Shoal("--token", token, "stack", "deploy", "--build", "--git", "http://"+address, "--git-secret", "forge", "wiki"))
 	runs("two folder git Dockerfile")
 }

@@ -21,11 +21,17 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestConsoleAddress checks that a user can log in to the web console at the cluster's console domain,
-// through a worker, and can view pages until the user's role is removed.
-func TestConsoleAddress(t *testing.T) {
+// TestConsoleDomain tests the logins and webhooks at the console's domain, through a worker.
+func TestConsoleDomain(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
+	t.Run("login", func(t *testing.T) { consoleLogin(t, bed) })
+	t.Run("git webhook", func(t *testing.T) { gitWithToken(t, bed) })
+}
+
+// consoleLogin checks that a user can log in to the web console at the cluster's console domain,
+// through a worker, and can view pages until the user's role is removed.
+func consoleLogin(t *testing.T, bed *testbed.Bed) {
 	manager, worker, outside := bed.Host(0), bed.Host(1), bed.Client()
 	create(t, manager, "--name", "web", testbed.WebV1)
 

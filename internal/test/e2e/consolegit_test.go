@@ -9,11 +9,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestConsoleGit deploys a stack from git in the browser, breaks it with a commit, sees why, and rolls it back. Then
+// gitInBrowser deploys a stack from git in the browser, breaks it with a commit, sees why, and rolls it back. Then
 // it changes a setting, and removes the stack.
-func TestConsoleGit(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 0)
+func gitInBrowser(t *testing.T, v *viewer, bed *testbed.Bed) {
 	m, outside := bed.Host(0), bed.Client()
 	l, err := outside.Listen("tcp", ":8000")
 	if err != nil {
@@ -31,8 +29,7 @@ func TestConsoleGit(t *testing.T) {
 		}, want)
 	}
 
-	v := newViewer(t)
-	v.connect(m)
+	v.open("")
 	v.click("a[href='deploy-git']")
 	v.do(nil, chromium.Fill("[name=url]", address), chromium.Fill("[name=stack]", "shop"),
 		chromium.Fill("[name=credentials]", "forge"))

@@ -23,20 +23,22 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestConsoleVolumeAndToken restores a volume in a browser, and then creates a token and logs in with it.
-func TestConsoleVolumeAndToken(t *testing.T) {
+// TestConsoleForms deploys a stack from git in a browser, restores a volume, and then creates a token and logs in with it.
+func TestConsoleForms(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("swarm", "update", "--ui", "ops.test"))
-	create(t, h, "--name", "db", "--mount", "source=orders,target=/data,volume-label=shoal.home=true", testbed.WebV1)
 	v := newViewer(t)
 	v.connect(h)
+	gitInBrowser(t, v, bed)
+	v.leave()
 	restoreInBrowser(t, v, h)
 	logInWithNewToken(t, v, bed)
 }
 
 func restoreInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
+	create(t, h, "--name", "db", "--mount", "source=orders,target=/data,volume-label=shoal.home=true", testbed.WebV1)
 	volumeIs(t, h, "orders", func(s api.VolumeStatus) bool { return s.State == "ready" && !s.Starting })
 	file := volumeFile(h, "orders", "table")
 	write := func(text string) {

@@ -13,11 +13,13 @@ import (
 
 const examplesDir = "../../../examples"
 
-// TestExampleStacks deploys the projects in examples/ on one host. TestTutorial deploys the project shop.
-func TestExampleStacks(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t, testbed.WithoutImages())
-	importPublicImages(t, h)
+// deployExamples deploys the projects in examples/ on hosts that have the images of testbed.Debian.
+// TestTutorial deploys the project shop.
+func deployExamples(t *testing.T, bed *testbed.Bed) {
+	h, outside := bed.Host(0), bed.Client()
+	for _, node := range bed.Hosts() {
+		tagPublicImages(t, node)
+	}
 	tests := map[string]func(*testing.T){
 		"website": func(t *testing.T) {
 			folder := exampleProject(t, h, "website")
@@ -93,12 +95,25 @@ func importPublicImages(t *testing.T, hosts ...*testbed.Host) {
 				return err
 			}
 			defer files.Close()
-			const script = `export DOCKER_HOST=unix:///run/docker.sock
-				docker import - alpine:3.22; docker tag "$0" nginx:1.28; docker tag "$1" postgres:17`
-			return errors.Join(debian.Import(ctx, h), h.RunInput(ctx, files, "/bin/sh", "-euc", script, testbed.Nginx, testbed.Postgres).Err())
+			imported := h.RunInput(ctx, files, "docker", "-H", "unix:///run/docker.sock", "import", "-", "alpine:3.22")
+			return errors.Join(imported.Err(), debian.Import(ctx, h))
 		})
 	}
 	if err := imports.Wait(); err != nil {
 		t.Fatal(err)
+	}
+	for _, h := range hosts {
+		tagPublicImages(t, h)
+	}
+}
+
+// tagPublicImages gives the images of testbed.Debian the names that they have on Docker Hub.
+func tagPublicImages(t *testing.T, h *testbed.Host) {
+	t.Helper()
+	engine := dialed(t, h.Engine)
+	for image, name := range map[string]string{testbed.Nginx: "nginx:1.28", testbed.Postgres: "postgres:17"} {
+		if err := engine.ImageTag(t.Context(), image, name); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -14,13 +14,27 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestExec runs commands in tasks on both nodes, through the leader and through a manager that is not the leader.
-func TestExec(t *testing.T) {
+// TestTaskTools tests the commands that reach into a task, on two managers.
+func TestTaskTools(t *testing.T) {
 	t.Parallel()
-	bed := testbed.Start(t, 2)
+	bed := swarmOf(t, 2, 0)
 	h, other := bed.Host(0), bed.Host(1)
-	testbed.Must(t, h.Shoal("swarm", "init"))
-	join(t, h, other, "manager")
+	t.Run("exec", func(t *testing.T) { execInTasks(t, h, other) })
+	t.Run("port-forward, cp and debug", func(t *testing.T) { taskTools(t, h, other) })
+
+	// A worker node rejects the exec command, and the error says to use a manager. The demotion is retried,
+	// because taskTools restarts the leader.
+	testbed.Eventually(t, patience, func() error { return h.Shoal("node", "demote", other.Name).Err() })
+	testbed.Eventually(t, patience, func() error {
+		if r := other.Shoal("exec", "web.1", "true"); r.Code == 0 || missing(r.Stderr, "Worker nodes can't be used") != "" {
+			return fmt.Errorf("on a worker: %+v", r)
+		}
+		return nil
+	})
+}
+
+// execInTasks runs commands in tasks on both nodes, through the leader and through a manager that is not the leader.
+func execInTasks(t *testing.T, h, other *testbed.Host) {
 	create(t, h, "--name", "web", "--replicas", "2", "--replicas-max-per-node", "1", testbed.WebV1)
 	noise := make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
@@ -86,13 +100,5 @@ func TestExec(t *testing.T) {
 		return errNotYet
 	})
 	refused(t, h.Shoal("exec", "web.1", "true"), "is not running: it is "+string(swarm.TaskStateFailed))
-
-	// A worker node rejects the exec command, and the error says to use a manager.
-	testbed.Must(t, h.Shoal("node", "demote", other.Name))
-	testbed.Eventually(t, patience, func() error {
-		if r := other.Shoal("exec", "web.1", "true"); r.Code == 0 || missing(r.Stderr, "Worker nodes can't be used") != "" {
-			return fmt.Errorf("on a worker: %+v", r)
-		}
-		return nil
-	})
+	testbed.Must(t, h.Shoal("service", "rm", "web"))
 }

@@ -7,37 +7,30 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestFollow checks automatic image updates. Pushing a newer image version updates the service, and
+// automaticImageUpdates checks automatic image updates. Pushing a newer image version updates the service, and
 // redeploying the service's stack file does not revert that update.
-func TestFollow(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 0)
-	m := bed.Host(0)
-	registry, err := bed.StartRegistry(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+func automaticImageUpdates(t *testing.T, m *testbed.Host, registry string) {
 	for tag, image := range map[string]string{"1.0.0": testbed.WebV1, "1.1.0": testbed.WebV2, "2.0.0": testbed.WebV1} {
-		if err := m.Push(t.Context(), image, registry+"/app:"+tag); err != nil {
+		if err := m.Push(t.Context(), image, registry+"/blog:"+tag); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s := stack{dir: t.TempDir(), m: m}
-	s.write(t, "stack.yml", `{services: {web: {image: "`+registry+`/app:1.0.0", deploy: {labels: {shoal.follow: "v1.*"}, update_config: {monitor: 300ms}}}}}`)
-	testbed.Must(t, m.Shoal("stack", "deploy", "--detach", "-c", s.dir+"/stack.yml", "shop"))
+	s.write(t, "stack.yml", `{services: {web: {image: "`+registry+`/blog:1.0.0", deploy: {labels: {shoal.follow: "v1.*"}, update_config: {monitor: 300ms}}}}}`)
+	testbed.Must(t, m.Shoal("stack", "deploy", "--detach", "-c", s.dir+"/stack.yml", "blog"))
 	shown(t, func() testbed.Result {
-		return m.Shoal("service", "ps", "--format", "{{.Image}} {{.CurrentState}}", "shop_web")
-	}, "/app:1.1.0 Running")
+		return m.Shoal("service", "ps", "--format", "{{.Image}} {{.CurrentState}}", "blog_web")
+	}, "/blog:1.1.0 Running")
 	// The end of the update changes the service's version, and the docker CLI does not retry after such a conflict.
 	shown(t, func() testbed.Result {
-		return m.Shoal("service", "inspect", "--format", "{{.UpdateStatus.State}}", "shop_web")
+		return m.Shoal("service", "inspect", "--format", "{{.UpdateStatus.State}}", "blog_web")
 	}, "completed")
 
-	before := mustLive(t, m, "shop_web")
-	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "-c", s.dir+"/stack.yml", "shop")), "= service shop_web", "keeping image ", "/app:1.1.0: automatic image updates")
-	testbed.Must(t, m.Docker("stack", "deploy", "-c", s.dir+"/stack.yml", "shop"))
-	if image := service(t, m, "shop_web").Spec.TaskTemplate.ContainerSpec.Image; !strings.Contains(image, "/app:1.1.0@sha256:") {
+	before := mustLive(t, m, "blog_web")
+	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "-c", s.dir+"/stack.yml", "blog")), "= service blog_web", "keeping image ", "/blog:1.1.0: automatic image updates")
+	testbed.Must(t, m.Docker("stack", "deploy", "-c", s.dir+"/stack.yml", "blog"))
+	if image := service(t, m, "blog_web").Spec.TaskTemplate.ContainerSpec.Image; !strings.Contains(image, "/blog:1.1.0@sha256:") {
 		t.Errorf("after docker stack deploy: %s", image)
 	}
-	untouched(t, m, "shop_web", before)
+	untouched(t, m, "blog_web", before)
 }

@@ -69,11 +69,9 @@ func shopFile(image, more string) string {
 	return fmt.Sprintf(`{services: {web: {image: %q, ports: ["8080:80"], stop_grace_period: 1s, deploy: {update_config: {monitor: 500ms}}%s}}`, image, more)
 }
 
-// TestGit deploys a stack from git with the permissions of a token. Commits that need more permissions than
+// gitWithToken deploys a stack from git with the permissions of a token. Commits that need more permissions than
 // the token has, or that refer to files on the manager, must change nothing.
-func TestGit(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
+func gitWithToken(t *testing.T, bed *testbed.Bed) {
 	m, worker, outside := bed.Host(0), bed.Host(1), bed.Client()
 	l, err := outside.Listen("tcp", ":8000")
 	if err != nil {
@@ -142,6 +140,7 @@ func TestImagesFromCI(t *testing.T) {
 		"stack from git": func(t *testing.T) { gitStackFromCI(t, bed, registry) },
 	})
 
+	t.Run("automatic updates", func(t *testing.T) { automaticImageUpdates(t, m, registry) })
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", m.Name))
 	shown(t, func() testbed.Result { return m.Shoal("stack", "ls") }, "down: shop_web")
 }

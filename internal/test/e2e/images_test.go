@@ -25,11 +25,17 @@ services:
       rollback_config: {monitor: 300ms, parallelism: 2}
 `
 
-// TestRebuiltImage builds images on one node, without a registry. All nodes must be able to run these images.
-// A rebuilt image may be used only after a new deployment, not when the service is scaled.
-func TestRebuiltImage(t *testing.T) {
+// TestLocalImages tests images that are in no registry.
+func TestLocalImages(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
+	t.Run("rebuilt", func(t *testing.T) { rebuiltImage(t, bed) })
+	t.Run("survives its node", func(t *testing.T) { imageSurvivesItsNode(t, bed) })
+}
+
+// rebuiltImage builds images on one node, without a registry. All nodes must be able to run these images.
+// A rebuilt image may be used only after a new deployment, not when the service is scaled.
+func rebuiltImage(t *testing.T, bed *testbed.Bed) {
 	m, w := bed.Host(0), bed.Host(1)
 	dir := t.TempDir()
 	s := stack{dir: dir, m: m}
@@ -40,7 +46,7 @@ func TestRebuiltImage(t *testing.T) {
 		t.Helper()
 		s.write(t, "Dockerfile", "FROM "+testbed.WebV1+"\nENV VERSION="+version+"\nCOPY Dockerfile /\n")
 		testbed.Must(t, h.Docker("build", "-q", "-t", app, dir))
-		return imageID(t, h)
+		return imageID(t, h, app)
 	}
 	serves := func(version string, n int) {
 		t.Helper()
@@ -61,7 +67,7 @@ func TestRebuiltImage(t *testing.T) {
 	one := build(m, "one")
 	testbed.Must(t, m.Shoal("stack", "deploy", "-c", file, "app"))
 	serves("one", 2)
-	if id := imageID(t, w); id != one {
+	if id := imageID(t, w, app); id != one {
 		t.Errorf("the worker has %s as %s, not %s", id, app, one)
 	}
 
@@ -71,7 +77,7 @@ func TestRebuiltImage(t *testing.T) {
 	contains(t, testbed.Must(t, m.Shoal("stack", "plan", "-c", file, "app")), "service app_web: tasks are replaced", app+" > "+app+"@local+sha256:")
 	testbed.Must(t, m.Docker("stack", "deploy", "--detach=false", "-c", file, "app"))
 	serves("two", 2)
-	if id := imageID(t, w); id != two {
+	if id := imageID(t, w, app); id != two {
 		t.Errorf("the worker has %s as %s, not the new %s", id, app, two)
 	}
 
@@ -97,10 +103,11 @@ func TestRebuiltImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	serves("three", 3)
+	testbed.Must(t, m.Shoal("stack", "rm", "app"))
 }
 
-// imageID returns the ID that the test image named by the constant app has on a host's Docker Engine.
-func imageID(t *testing.T, h *testbed.Host) string {
+// imageID returns the ID that an image has on a host's Docker Engine.
+func imageID(t *testing.T, h *testbed.Host, image string) string {
 	t.Helper()
-	return strings.TrimSpace(testbed.Must(t, h.Docker("image", "inspect", "--format", "{{.Id}}", app)))
+	return strings.TrimSpace(testbed.Must(t, h.Docker("image", "inspect", "--format", "{{.Id}}", image)))
 }

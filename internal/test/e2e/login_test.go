@@ -13,11 +13,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestLogin logs in from another machine, both with a token and as a user, and then uses the cluster with the
+// logInFromOutside logs in from another machine, both with a token and as a user, and then uses the cluster with the
 // shoal CLI and the Docker CLI.
-func TestLogin(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t, testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
+func logInFromOutside(t *testing.T, h, outside *testbed.Host) {
 	home, addr := t.TempDir(), "tcp://"+h.IP.String()+":2376"
 	run := func(stdin string, argv ...string) testbed.Result {
 		t.Helper()

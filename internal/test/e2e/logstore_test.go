@@ -11,13 +11,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestLogsOutliveTasks reads the lines of a removed task, and the last lines of a failed task whose node has left.
-func TestLogsOutliveTasks(t *testing.T) {
-	t.Parallel()
-	bed := testbed.Start(t, 2)
-	m, w := bed.Host(0), bed.Host(1)
-	testbed.Must(t, m.Shoal("swarm", "init"))
-	join(t, m, w, "worker")
+// logsOutliveTasks reads the lines of a removed task, and the last lines of a failed task whose node has left.
+func logsOutliveTasks(t *testing.T, m, w *testbed.Host) {
 	onWorker := "--constraint=node.hostname==" + w.Name
 	create(t, m, "--name", "web", onWorker, testbed.WebV1)
 	id := tasks(t, m, "web")[0].ID

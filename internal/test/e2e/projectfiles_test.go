@@ -29,11 +29,9 @@ services:
     deploy: {replicas: 0, update_config: {monitor: 200ms}, rollback_config: {monitor: 200ms}}
 `
 
-// TestProjectFiles deploys, updates and rolls back a project whose folder the node cannot see.
-func TestProjectFiles(t *testing.T) {
-	t.Parallel()
-	h, _ := node(t)
-	p := testbed.NewProject(t, h, "shop")
+// projectFiles deploys, updates and rolls back a project whose folder the node cannot see.
+func projectFiles(t *testing.T, h *testbed.Host) {
+	p := testbed.NewProject(t, h, "wiki")
 	p.Write("compose.yaml", projectWithFiles)
 	p.Write(".gitignore", "data/\n")
 	p.Write("data/local", "")
@@ -53,8 +51,8 @@ func TestProjectFiles(t *testing.T) {
 		return r.Stdout + r.Stderr
 	}
 	current := func() (id string) {
-		testbed.Eventually(t, patience, running(t, h, "shop_web", 1))
-		for _, task := range tasks(t, h, "shop_web") {
+		testbed.Eventually(t, patience, running(t, h, "wiki_web", 1))
+		for _, task := range tasks(t, h, "wiki_web") {
 			if task.Status.State == "running" {
 				id = containerOf(task)
 			}
@@ -86,7 +84,7 @@ func TestProjectFiles(t *testing.T) {
 	const state = "/site/run.sh; cat /site/data/db /conf/created /conf/settings"
 	shows(state, "two row new mine")
 
-	testbed.Must(t, p.Shoal("stack", "rollback", "shop"))
+	testbed.Must(t, p.Shoal("stack", "rollback", "wiki"))
 	shows(state, "one row new mine")
-	contains(t, testbed.Must(t, p.Shoal("run", "--like", "shop_tool", "/site/run.sh")), "one")
+	contains(t, testbed.Must(t, p.Shoal("run", "--like", "wiki_tool", "/site/run.sh")), "one")
 }

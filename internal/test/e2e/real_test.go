@@ -21,7 +21,7 @@ import (
 
 // TestRealSoftware deploys stacks of nginx, redis and postgres on two hosts,
 // and uses them with their own clients: from outside through published ports,
-// and from tasks on the other host. The Compose projects run on the same hosts,
+// and from tasks on the other host. The Compose projects and the examples run on the same hosts,
 // because importing the images is expensive.
 func TestRealSoftware(t *testing.T) {
 	t.Parallel()
@@ -67,6 +67,8 @@ func TestRealSoftware(t *testing.T) {
 		},
 		"Projects": func(t *testing.T) { runComposeProjects(t, bed, debian) },
 	})
+	// The examples come last, because one of them publishes the same port as the stack db.
+	t.Run("Examples", func(t *testing.T) { deployExamples(t, bed) })
 }
 
 // subtestsAtOnce runs subtests at the same time, and waits for them. Subtests that call t.Parallel would instead queue

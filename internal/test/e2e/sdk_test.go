@@ -85,6 +85,8 @@ func TestFromOutside(t *testing.T) {
 	if got := testbed.Must(t, h.Run(t.Context(), "/bin/sh", "-c", `printf 'GET /_ping HTTP/1.0\r\n\r\n' | shoal system dial-stdio`)); !strings.HasSuffix(got, "OK") {
 		t.Errorf("dial-stdio: %q", got)
 	}
+	t.Run("login", func(t *testing.T) { logInFromOutside(t, h, from) })
+
 	testbed.Must(t, h.Shoal("swarm", "ca", "--rotate", "--quiet"))
 	pair, err := tls.LoadX509KeyPair(file("cert.pem"), file("key.pem"))
 	if err != nil {

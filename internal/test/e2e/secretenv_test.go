@@ -35,10 +35,8 @@ secrets:
   password: {driver: exec, driver_opts: {command: cat vault.txt}}
 `
 
-// TestSecretVariablesAndHooks follows a secret from a command into the variables of a task and of its hooks.
-func TestSecretVariablesAndHooks(t *testing.T) {
-	t.Parallel()
-	m := swarmOf(t, 1, 0).Host(0)
+// secretVariablesAndHooks follows a secret from a command into the variables of a task and of its hooks.
+func secretVariablesAndHooks(t *testing.T, m *testbed.Host) {
 	project := stack{dir: t.TempDir(), m: m}
 	file := filepath.Join(project.dir, "compose.yaml")
 	up := func(password, script string, flags ...string) testbed.Result {

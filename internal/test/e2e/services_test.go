@@ -38,6 +38,7 @@ func TestServices(t *testing.T) {
 	scheduled.Wait()
 	t.Run("rebalance", func(t *testing.T) { rebalance(t, bed) })
 	t.Run("zones", func(t *testing.T) { zones(t, bed) })
+	t.Run("shared image", func(t *testing.T) { sharedImage(t, bed) })
 }
 
 // rebalance moves tasks to a node that is active again. No request may fail.

@@ -9,10 +9,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestSharedImage checks that only one node pulls an image from its registry when several nodes need the image.
-func TestSharedImage(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 2)
+// sharedImage checks that only one node pulls an image from its registry when several nodes need the image.
+func sharedImage(t *testing.T, bed *testbed.Bed) {
 	m := bed.Host(0)
 	registry, err := bed.StartRegistry(t.Context())
 	if err != nil {

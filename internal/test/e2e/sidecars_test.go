@@ -21,7 +21,7 @@ services:
   vpn:
     <<: *quick
     command: [sh, -c, "echo '# tunnel' >>/etc/resolv.conf; echo shared >/dev/shm/note; exec sleep 86400"]
-    ports: ["8080:80"]
+    ports: ["8082:80"]
   proxy:
     <<: *quick
     network_mode: service:vpn
@@ -41,10 +41,8 @@ services:
 volumes: {data: }
 `
 
-// TestSidecars checks what only a real engine shows: the shared namespaces and files, and traffic that reaches a sidecar.
-func TestSidecars(t *testing.T) {
-	t.Parallel()
-	m := swarmOf(t, 1, 0).Host(0)
+// sidecarsShareNamespaces checks what only a real engine shows: the shared namespaces and files, and traffic that reaches a sidecar.
+func sidecarsShareNamespaces(t *testing.T, m *testbed.Host) {
 	project := stack{dir: t.TempDir(), m: m}
 	up := func(release int) {
 		t.Helper()

@@ -33,19 +33,17 @@ volumes:
   db:
 `
 
-// TestMigrations checks that a rollback does not repeat a migration, that a failed one keeps the old version running, and
+// migrationsRunOnce checks that a rollback does not repeat a migration, that a failed one keeps the old version running, and
 // that the next deployment retries a failed job.
-func TestMigrations(t *testing.T) {
-	t.Parallel()
-	h, _ := node(t)
+func migrationsRunOnce(t *testing.T, h *testbed.Host) {
 	s := stack{dir: t.TempDir(), m: h}
 	deploy := func(step, code int, more ...string) {
 		s.write(t, "stack.yml", fmt.Sprintf(migratedStack, testbed.WebV1, step))
-		s.deploy(t, code, "stack.yml", "shop", more...)
+		s.deploy(t, code, "stack.yml", "blog", more...)
 	}
 	want := func(step, runs string) {
 		t.Helper()
-		for _, service := range []string{"shop_web", "shop_a-worker"} {
+		for _, service := range []string{"blog_web", "blog_a-worker"} {
 			out := testbed.Must(t, h.Shoal("exec", service+".1", "sh", "-c", "echo $STEP: $(cat /db/runs)"))
 			if got := strings.TrimSpace(out); got != step+": "+runs {
 				t.Fatalf("%s has the version and migrations %q, want %s: %s", service, got, step, runs)
@@ -54,7 +52,7 @@ func TestMigrations(t *testing.T) {
 	}
 	deploy(1, 0)
 	deploy(2, 0)
-	testbed.Must(t, h.Shoal("stack", "rollback", "shop"))
+	testbed.Must(t, h.Shoal("stack", "rollback", "blog"))
 	deploy(1, 0)
 	want("1", "1 2")
 	deploy(3, 2, "--detach")
@@ -62,7 +60,7 @@ func TestMigrations(t *testing.T) {
 
 	// Migration 2 refuses the newer schema. After the database is repaired, the same file runs the job again.
 	deploy(2, 1)
-	testbed.Must(t, h.Shoal("exec", "shop_web.1", "rm", "/db/runs"))
+	testbed.Must(t, h.Shoal("exec", "blog_web.1", "rm", "/db/runs"))
 	deploy(2, 0)
 	want("2", "2")
 }

@@ -115,4 +115,6 @@ func TestReleases(t *testing.T) {
 	contains(t, testbed.Must(t, h.Docker("volume", "ls")), "shop-data", "shop_cache")
 	shoal("stack rm shop")
 	refused(t, h.Shoal("stack", "history", "shop"), "stack shop has no releases")
+
+	t.Run("migrations", func(t *testing.T) { migrationsRunOnce(t, h) })
 }

@@ -161,6 +161,9 @@ func TestStack(t *testing.T) {
 	if left := lines(testbed.Must(t, m.Shoal("network", "ls", "--filter", "driver=overlay", "--format", "{{.Name}}"))); len(left) != 1 {
 		t.Errorf("networks after rm: %q, want only ingress", left)
 	}
+
+	// This subtest comes last, because the worker leaves the cluster.
+	t.Run("LogsOutliveTasks", func(t *testing.T) { logsOutliveTasks(t, m, w) })
 }
 
 // stack is a directory of files to deploy from a host.

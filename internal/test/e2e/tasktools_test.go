@@ -9,13 +9,8 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestTaskTools uses port-forward, cp and debug through a manager that is not the leader, on a task without a network.
-func TestTaskTools(t *testing.T) {
-	t.Parallel()
-	bed := testbed.Start(t, 2)
-	leader, h := bed.Host(0), bed.Host(1)
-	testbed.Must(t, leader.Shoal("swarm", "init"))
-	join(t, leader, h, "manager")
+// taskTools uses port-forward, cp and debug through a manager that is not the leader, on a task without a network.
+func taskTools(t *testing.T, leader, h *testbed.Host) {
 	testbed.Eventually(t, patience, func() error { // The label is refused until the new node has reported its features.
 		return h.Shoal("service", "create", "-d", "--no-resolve-image", "--name", "web", "--constraint", "node.hostname=="+leader.Name,
 			"--label", "shoal.network-mode=none", "--user", "nobody", "--cap-drop", "ALL", "--env", "PORT=8000", "--update-monitor", "1s",

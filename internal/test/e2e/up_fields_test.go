@@ -24,7 +24,7 @@ services:
   db:
     <<: *quick
     image: ` + imageWithVolume + `
-    container_name: shop_postgres
+    container_name: blog_postgres
     environment: {RELEASE: "%[1]d", FORMAT: "{{.Name}}"}
     volumes: [/data, "runs:/runs", "/var/lib/made/by/up:/host"]
   seed:
@@ -50,20 +50,28 @@ services:
 volumes: {runs: }
 `
 
-// TestUpHonorsComposeFields deploys a project several times, and checks what runs again and which data survives.
+// TestUpHonorsComposeFields deploys projects with the Compose fields whose effect only real containers show.
 func TestUpHonorsComposeFields(t *testing.T) {
 	t.Parallel()
-	m := swarmOf(t, 1, 0).Host(0)
+	m, _ := node(t)
+	// This subtest comes first, because it requires that no container is left.
+	t.Run("secret variables and hooks", func(t *testing.T) { secretVariablesAndHooks(t, m) })
+	t.Run("project files", func(t *testing.T) { projectFiles(t, m) })
+	t.Run("reruns and volumes", func(t *testing.T) { rerunsAndVolumes(t, m) })
+}
+
+// rerunsAndVolumes deploys a project several times, and checks what runs again and which data survives.
+func rerunsAndVolumes(t *testing.T, m *testbed.Host) {
 	template := strings.TrimSpace(testbed.Must(t, m.EngineDocker("create", testbed.WebV1)))
 	testbed.Must(t, m.EngineDocker("commit", "--change", "VOLUME /state", template, imageWithVolume))
 	project := stack{dir: t.TempDir(), m: m}
 	up := func(release int, condition string) testbed.Result {
 		project.write(t, "compose.yaml", fmt.Sprintf(fieldsProject, release, condition))
-		return m.Shoal("up", "--pull", "never", "-p", "shop", "-f", filepath.Join(project.dir, "compose.yaml"))
+		return m.Shoal("up", "--pull", "never", "-p", "blog", "-f", filepath.Join(project.dir, "compose.yaml"))
 	}
 	run := func(service, script string) string {
 		t.Helper()
-		return strings.Join(strings.Fields(testbed.Must(t, m.Shoal("exec", "shop_"+service+".1", "sh", "-c", script))), " ")
+		return strings.Join(strings.Fields(testbed.Must(t, m.Shoal("exec", "blog_"+service+".1", "sh", "-c", script))), " ")
 	}
 	expect := func(service, script, want string) {
 		t.Helper()
@@ -74,10 +82,10 @@ func TestUpHonorsComposeFields(t *testing.T) {
 	const completed = "service_completed_successfully"
 
 	testbed.Must(t, up(1, completed))
-	run("app", "webapp get http://database/ && webapp get http://shop_postgres/")
+	run("app", "webapp get http://database/ && webapp get http://blog_postgres/")
 	expect("db", "echo $FORMAT; echo a >/data/f; echo b >/state/f; echo c >/host/f", "{{.Name}}")
 	// A one-off command gets its own anonymous volumes.
-	testbed.Must(t, m.Shoal("run", "--like", "shop_db", "--", "sh", "-c", "test ! -e /data/f && test ! -e /state/f && echo x >/data/f"))
+	testbed.Must(t, m.Shoal("run", "--like", "blog_db", "--", "sh", "-c", "test ! -e /data/f && test ! -e /state/f && echo x >/data/f"))
 	expect("sealed", "grep -c eth /proc/net/dev; grep NoNewPrivs /proc/1/status", "0 NoNewPrivs: 1")
 	contains(t, run("sealed", "grep ' /dev/shm ' /proc/mounts"), "size=102400k")
 	if options := run("sealed", "grep ' /run ' /proc/mounts"); strings.Contains(options, "noexec") {
@@ -85,15 +93,15 @@ func TestUpHonorsComposeFields(t *testing.T) {
 	}
 
 	// An unchanged project starts only the service that has exited.
-	db := ids(t, m, "shop_db")
-	for _, container := range ids(t, m, "shop_app") {
+	db := ids(t, m, "blog_db")
+	for _, container := range ids(t, m, "blog_app") {
 		testbed.Must(t, m.EngineDocker("kill", container))
 	}
-	shown(t, func() testbed.Result { return m.Shoal("service", "ps", "shop_app") }, "Failed")
+	shown(t, func() testbed.Result { return m.Shoal("service", "ps", "blog_app") }, "Failed")
 	testbed.Must(t, up(1, completed))
 	expect("app", "echo back", "back")
 	expect("db", "cat /runs/seed /runs/step; touch /runs/fail", "1 ran")
-	if after := ids(t, m, "shop_db"); !maps.Equal(db, after) {
+	if after := ids(t, m, "blog_db"); !maps.Equal(db, after) {
 		t.Errorf("an unchanged project replaced tasks: %v, then %v", db, after)
 	}
 
@@ -107,7 +115,7 @@ func TestUpHonorsComposeFields(t *testing.T) {
 
 	// The job becomes an ordinary service once nothing waits for it to complete.
 	testbed.Must(t, up(2, "service_started"))
-	if mode := service(t, m, "shop_seed").Spec.Mode; mode.Replicated == nil {
-		t.Errorf("the mode of shop_seed is %+v", mode)
+	if mode := service(t, m, "blog_seed").Spec.Mode; mode.Replicated == nil {
+		t.Errorf("the mode of blog_seed is %+v", mode)
 	}
 }

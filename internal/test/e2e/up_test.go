@@ -25,12 +25,20 @@ volumes:
   kept: %s
 `
 
-// TestUpKeepsAServerServing makes three mistakes that Swarm's rules would accept. None may succeed or last.
-func TestUpKeepsAServerServing(t *testing.T) {
+// TestUp runs "shoal up" and "shoal down" with several projects on one node.
+func TestUp(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 0)
+	// This subtest comes first, because it lists all volumes.
+	t.Run("up and down", func(t *testing.T) { upAndDown(t, bed) })
+	t.Run("keeps a server serving", func(t *testing.T) { upKeepsAServerServing(t, bed) })
+	t.Run("sidecars", func(t *testing.T) { sidecarsShareNamespaces(t, bed.Host(0)) })
+}
+
+// upKeepsAServerServing makes three mistakes that Swarm's rules would accept. None may succeed or last.
+func upKeepsAServerServing(t *testing.T, bed *testbed.Bed) {
 	m := bed.Host(0)
-	project := testbed.NewProject(t, m, "shop")
+	project := testbed.NewProject(t, m, "blog")
 	up := func(code int, fields string) string {
 		t.Helper()
 		const quick = "stop_grace_period: 0s, deploy: {update_config: {monitor: 3s}, rollback_config: {monitor: 300ms}}"
@@ -43,7 +51,7 @@ func TestUpKeepsAServerServing(t *testing.T) {
 		return r.Stdout + r.Stderr
 	}
 	contains(t, up(0, "ports: ['8080:80']"), m.IP.String()+":8080")
-	before := ids(t, m, "shop_web")
+	before := ids(t, m, "blog_web")
 
 	optional := up(0, "ports: ['8080:80', '8081:81']")
 	contains(t, optional, m.IP.String()+":8080", "no task listens on port 81", "only on port 80")
@@ -51,18 +59,16 @@ func TestUpKeepsAServerServing(t *testing.T) {
 		t.Errorf("a closed port is listed as reachable:\n%s", optional)
 	}
 	contains(t, up(2, "ports: ['8080:3000']"), "published port 8080", "only on port 80")
-	contains(t, testbed.Must(t, m.Shoal("service", "inspect", "shop_web")), "update rolled back by its deployment")
+	contains(t, testbed.Must(t, m.Shoal("service", "inspect", "blog_web")), "update rolled back by its deployment")
 	contains(t, up(2, "ports: ['8080:80'], command: [sh, -c, 'echo usage']"), "usage")
-	if after := ids(t, m, "shop_web"); !maps.Equal(before, after) {
+	if after := ids(t, m, "blog_web"); !maps.Equal(before, after) {
 		t.Errorf("the task that served was replaced: %v, then %v", before, after)
 	}
 	contains(t, up(2, "ports: ['8080:80'], command: [sh, -c, 'echo usage'], restart: 'no'"), "must keep running", "usage")
 }
 
-// TestUpAndDown follows a Compose project from its first deployment to the removal of its data.
-func TestUpAndDown(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 0)
+// upAndDown follows a Compose project from its first deployment to the removal of its data.
+func upAndDown(t *testing.T, bed *testbed.Bed) {
 	m := bed.Host(0)
 	const image = "127.0.0.1:9/shop:local"
 	testbed.Must(t, m.EngineDocker("tag", testbed.WebV1, image))

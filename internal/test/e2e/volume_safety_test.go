@@ -100,25 +100,24 @@ func TestVolumeSafety(t *testing.T) {
 	if info, err := os.Stat(volumeFile(a, "earlier", "big")); err != nil || info.Size() != 3000000 {
 		t.Errorf("after the undelete: %v, %v", info, err)
 	}
+
+	t.Run("shrinks", func(t *testing.T) { volumeShrinks(t, m, a, b) })
 }
 
-// TestVolumeShrinks checks that a volume that has lost most of its data overwrites its volume replica only
-// after "shoal volume confirm".
-func TestVolumeShrinks(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
-	m, worker := bed.Host(0), bed.Host(1)
-	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h2"))
+// volumeShrinks checks that a volume that has lost most of its data overwrites its volume replica only
+// after "shoal volume confirm". Only the nodes home and spare may be active.
+func volumeShrinks(t *testing.T, m, home, spare *testbed.Host) {
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", spare.Name))
 	create(t, m, "--name", "queue",
 		"--mount", "src=jobs,dst=/data,volume-label=shoal.copies=2,volume-label=shoal.copies.every=1s", testbed.WebV1)
-	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", "h2"))
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", spare.Name))
 	for name, size := range map[string]int{"small": 10, "big": 1 << 20} {
-		if err := os.WriteFile(volumeFile(m, "jobs", name), make([]byte, size), 0o600); err != nil {
+		if err := os.WriteFile(volumeFile(home, "jobs", name), make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	replicaHas := func(name string) bool {
-		_, err := os.Stat(volumeFile(worker, "shoal-copy.jobs", "data/"+name))
+		_, err := os.Stat(volumeFile(spare, "shoal-copy.jobs", "data/"+name))
 		return err == nil
 	}
 	replicated := func() {
@@ -130,7 +129,7 @@ func TestVolumeShrinks(t *testing.T) {
 	contains(t, m.Shoal("volume", "confirm", "jobs").Stderr, "no task and no volume replica was waiting")
 	replicated()
 
-	if err := os.Remove(volumeFile(m, "jobs", "big")); err != nil {
+	if err := os.Remove(volumeFile(home, "jobs", "big")); err != nil {
 		t.Fatal(err)
 	}
 	volumeIs(t, m, "jobs", func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].Shrunk })
@@ -144,11 +143,11 @@ func TestVolumeShrinks(t *testing.T) {
 	if replicaHas("big") || !replicaHas("small") {
 		t.Error("after the confirmation, the replica differs from the volume")
 	}
-	trash := lines(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--quiet")))
+	trash := lines(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--quiet", "--filter", "name=jobs")))
 	if len(trash) != 1 {
 		t.Fatalf("the trash has %q", trash)
 	}
-	if _, err := os.Stat(volumeFile(worker, trash[0], "big")); err != nil {
+	if _, err := os.Stat(volumeFile(spare, trash[0], "big")); err != nil {
 		t.Errorf("the old replica is not in the trash: %v", err)
 	}
 }
