@@ -21,7 +21,7 @@ import (
 
 // TestRealSoftware deploys stacks of nginx, redis and postgres on two hosts,
 // and uses them with their own clients: from outside through published ports,
-// and from tasks on the other host. The Compose projects run on the same hosts,
+// and from tasks on the other host. The Compose projects and the examples run on the same hosts,
 // because importing the images is expensive.
 func TestRealSoftware(t *testing.T) {
 	t.Parallel()
@@ -67,6 +67,8 @@ func TestRealSoftware(t *testing.T) {
 		},
 		"Projects": func(t *testing.T) { runComposeProjects(t, bed, debian) },
 	})
+	// The examples come last, because one of them publishes the same port as the stack db.
+	t.Run("Examples", func(t *testing.T) { deployExamples(t, bed) })
 }
 
 // subtestsAtOnce runs subtests at the same time, and waits for them. Subtests that call t.Parallel would instead queue
@@ -99,7 +101,7 @@ type clientLoad struct {
 var (
 	// checkSize shows that the clients work, without keeping the processors busy. Each of wrk's connections
 	// pauses for 40 ms between requests.
-	checkSize = clientLoad{redisRequests: 1000, pgbenchSeconds: 3, wrkScript: "function delay() return 40 end\n"}
+	checkSize = clientLoad{redisRequests: 1000, pgbenchSeconds: 1, wrkScript: "function delay() return 40 end\n"}
 	// measureSize is large enough for the clients' own results to be meaningful.
 	measureSize = clientLoad{redisRequests: 20000, pgbenchSeconds: 3}
 )

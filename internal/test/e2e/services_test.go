@@ -38,13 +38,14 @@ func TestServices(t *testing.T) {
 	scheduled.Wait()
 	t.Run("rebalance", func(t *testing.T) { rebalance(t, bed) })
 	t.Run("zones", func(t *testing.T) { zones(t, bed) })
+	t.Run("shared image", func(t *testing.T) { sharedImage(t, bed) })
 }
 
 // rebalance moves tasks to a node that is active again. No request may fail.
 func rebalance(t *testing.T, bed *testbed.Bed) {
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("node", "update", "--availability", "drain", "h3"))
-	create(t, h, append([]string{"--name", "web", "--replicas", "3", "--publish", "8086:80"}, append(healthy, testbed.WebV1)...)...)
+	create(t, h, append([]string{"--name", "web", "--replicas", "3", "--publish", "8086:80"}, append(checkedAtStart, testbed.WebV1)...)...)
 	testbed.Must(t, h.Shoal("node", "update", "--availability", "active", "h3"))
 	contains(t, testbed.Must(t, h.Shoal("rebalance", "--dry-run")), "web.", "h3")
 	before := ids(t, h, "web")

@@ -21,14 +21,14 @@ services:
   vpn:
     <<: *quick
     command: [sh, -c, "echo '# tunnel' >>/etc/resolv.conf; echo shared >/dev/shm/note; exec sleep 86400"]
-    ports: ["8080:80"]
+    ports: ["8082:80"]
   proxy:
     <<: *quick
     network_mode: service:vpn
     pid: service:vpn
     ipc: service:vpn
     environment: {PORT: "5432"}
-    healthcheck: {test: [CMD, webapp, get, "http://127.0.0.1:5432/"], interval: 500ms, retries: 200}
+    healthcheck: {test: [CMD, webapp, get, "http://127.0.0.1:5432/"], interval: 1h, start_period: 1h, start_interval: 500ms}
   app:
     <<: *quick
     network_mode: service:vpn
@@ -41,10 +41,8 @@ services:
 volumes: {data: }
 `
 
-// TestSidecars checks what only a real engine shows: the shared namespaces and files, and traffic that reaches a sidecar.
-func TestSidecars(t *testing.T) {
-	t.Parallel()
-	m := swarmOf(t, 1, 0).Host(0)
+// sidecarsShareNamespaces checks what only a real engine shows: the shared namespaces and files, and traffic that reaches a sidecar.
+func sidecarsShareNamespaces(t *testing.T, m *testbed.Host) {
 	project := stack{dir: t.TempDir(), m: m}
 	up := func(release int) {
 		t.Helper()
