@@ -337,6 +337,9 @@ func letIn(addr string, config *tls.Config, expected bool) bool {
 // TestWhoMayCallWhat calls every endpoint with every kind of client. It does so on the leader, on a follower,
 // and on a manager that has no leader.
 func TestWhoMayCallWhat(t *testing.T) {
+	if testing.Short() {
+		t.Skip("makes thousands of requests and TLS handshakes")
+	}
 	x := newMatrix(t)
 	x.check(x.m1, "on the leader", true, true)
 	x.check(x.m2, "on a follower", false, true)

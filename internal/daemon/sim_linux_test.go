@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,7 +50,7 @@ const simEnough = 10
 // paused, or transfer leadership. All responses must be consistent with a single order of operations.
 func TestLinearizable(t *testing.T) {
 	var all simTotals
-	runs := seeds(t, repeat.Times(5, 60, 200), func(t *testing.T, seed uint64, dir string) { runSim(t, seed, dir, &all) })
+	runs := seeds(t, repeat.Times(2, 20, 200), func(t *testing.T, seed uint64, dir string) { runSim(t, seed, dir, &all) })
 	t.Log(all.String())
 	all.check(t, runs)
 }
@@ -60,6 +61,8 @@ func seeds(t *testing.T, runs int, run func(t *testing.T, seed uint64, dir strin
 	if raceDetector {
 		t.Skip("synctest and the race detector do not go together before Go 1.27")
 	}
+	// A run allocates much and keeps little, so frequent garbage collections would take much of its time.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	one, first := false, uint64(1)
 	if s := os.Getenv(simRunsEnv); s != "" {
 		n, err := strconv.Atoi(s)

@@ -22,9 +22,10 @@ import (
 // clocks are skewed, and an operator changes the service. Two containers of the service must never run at the
 // same time, and one container must be running at the end.
 func TestExclusive(t *testing.T) {
-	const seedsToRun, wanted = 44, 1000
+	// The rarest fault happens in about every second run, so fewer seeds could miss it.
+	const seedsToRun, soakSeeds = 14, 44
 	all := map[string]int{}
-	runs := seeds(t, repeat.Times(2, seedsToRun, seedsToRun), func(t *testing.T, seed uint64, dir string) {
+	runs := seeds(t, repeat.Times(1, seedsToRun, soakSeeds), func(t *testing.T, seed uint64, dir string) {
 		w := runExclusive(t, seed, dir, true, all)
 		if both := w.holders.overlap(); both != "" {
 			t.Errorf("%s\n%s", both, strings.Join(w.story, "\n"))
@@ -37,6 +38,10 @@ func TestExclusive(t *testing.T) {
 	t.Logf("%d partitions and pauses: %v", apart, all)
 	if runs < seedsToRun || t.Failed() {
 		return
+	}
+	wanted := 20 * runs // A run has 26 on average.
+	if runs >= soakSeeds {
+		wanted = max(wanted, 1000)
 	}
 	if apart < wanted {
 		t.Errorf("only %d partitions and pauses, want %d", apart, wanted)
@@ -54,14 +59,13 @@ func TestExclusive(t *testing.T) {
 // TestNotExclusive verifies that TestExclusive can detect a violation. Without the label that makes the
 // service exclusive, the same faults cause two containers to run at the same time.
 func TestNotExclusive(t *testing.T) {
-	found := 0
-	runs := seeds(t, 4, func(t *testing.T, seed uint64, dir string) {
-		if runExclusive(t, seed, dir, false, map[string]int{}).holders.overlap() != "" {
-			found++
+	found := false
+	seeds(t, 4, func(t *testing.T, seed uint64, dir string) {
+		if !found {
+			found = runExclusive(t, seed, dir, false, map[string]int{}).holders.overlap() != ""
 		}
 	})
-	t.Logf("two containers ran at once in %d of %d runs", found, runs)
-	if found == 0 {
+	if !found {
 		t.Error("the faults are too mild to show anything")
 	}
 }

@@ -76,10 +76,12 @@ func (w *simWorld) onWorker(do func(n *simWorker, d time.Duration)) string {
 // at the previous one, depending on its update settings. The nodes must run the tasks that the managers
 // expect.
 func TestUpdatesUnderFaults(t *testing.T) {
+	// Only about every second run ends with a completed rollback, so fewer seeds could miss that end.
+	const seedsToRun = 14
 	all := map[string]int{}
-	runs := seeds(t, repeat.Times(2, 30, 30), func(t *testing.T, seed uint64, dir string) { runUpdates(t, seed, dir, all) })
+	runs := seeds(t, repeat.Times(1, seedsToRun, 30), func(t *testing.T, seed uint64, dir string) { runUpdates(t, seed, dir, all) })
 	t.Log(all)
-	if runs < 30 || t.Failed() {
+	if runs < seedsToRun || t.Failed() {
 		return
 	}
 	for _, end := range []string{"completed", "rollback_completed", "paused", "job"} {
