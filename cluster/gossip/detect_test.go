@@ -35,7 +35,13 @@ func skipLargeIfShort(t *testing.T, nodes int) {
 }
 
 func TestKilledHostIsGone(t *testing.T) {
-	for _, c := range []struct{ nodes, trials int }{{2, 5}, {3, 20}, {10, 20}, {30, repeat.Times(1, 5, 10)}, {100, repeat.Times(1, 2, 6)}} {
+	for _, c := range []struct{ nodes, trials int }{
+		{2, 5},
+		{3, 20},
+		{10, repeat.Times(3, 10, 20)},
+		{30, repeat.Times(1, 2, 10)},
+		{100, repeat.Times(1, 1, 6)},
+	} {
 		t.Run(fmt.Sprint(c.nodes), func(t *testing.T) {
 			skipLargeIfShort(t, c.nodes)
 			bubble(t, func(t *testing.T) {
@@ -293,6 +299,7 @@ func TestHintIsNotBelieved(t *testing.T) {
 // TestTrafficAtRest logs the gossip traffic of an idle cluster. DESIGN.md quotes these results.
 func TestTrafficAtRest(t *testing.T) {
 	for _, nodes := range []int{3, 50} {
+		skipLargeIfShort(t, nodes)
 		bubble(t, func(t *testing.T) {
 			w := newWorld(t, nodes)
 			w.startAll()

@@ -39,6 +39,9 @@ func (w *world) lose(victim, observer int) time.Duration {
 // TestSlowLinks checks that on high-latency links no node is ever wrongly reported as failed, even right
 // after startup, and that gossip traffic is about the same as on a LAN.
 func TestSlowLinks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates eight nodes for several minutes")
+	}
 	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, time.Second} {
 		t.Run(fmt.Sprint(roundTrip), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -94,6 +97,9 @@ func TestDistantDaemonNeverAnswered(t *testing.T) {
 
 // TestNearNodesStayFast checks that distant nodes do not slow down failure detection between nearby nodes.
 func TestNearNodesStayFast(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates eight nodes for several minutes")
+	}
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 8)
 		w.far = func(from, to int) time.Duration {

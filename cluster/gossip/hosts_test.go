@@ -26,6 +26,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/secret"
+	"shoal/internal/test/repeat"
 )
 
 var trials = flag.Int("trials", 3, "how often a real host dies, and half the seconds it starves")
@@ -429,7 +430,8 @@ func TestOnRealHosts(t *testing.T) {
 		gone := func() bool { return victim.others(Unreachable) }
 		// Probe rounds do not count while a daemon gets no CPU time. Detecting the failure may therefore take
 		// as long as the CPU starvation lasts, but no longer.
-		for end := time.After(30 * time.Second); !gone(); {
+		starvation := time.Duration(repeat.Times(3, 3, 30)) * time.Second
+		for end := time.After(starvation); !gone(); {
 			select {
 			case <-end:
 				t.Log("not while they starved")

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,8 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	if raceDetector {
 		t.Skip("synctest and the race detector do not go together before Go 1.27")
 	}
+	// A simulation allocates much and keeps little, so frequent garbage collections would take much of its time.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	synctest.Test(t, f)
 }
 
@@ -252,11 +255,14 @@ func (w *world) count(v Reachability) (n int) {
 		if h.cancel == nil {
 			continue
 		}
-		for _, m := range h.g.Members() {
-			if m.Reachability == v {
+		// Tests poll this count, and the copies that Members makes would cost more than the gossip itself.
+		h.g.mu.Lock()
+		for _, p := range h.g.peers {
+			if p.Reachability == v {
 				n++
 			}
 		}
+		h.g.mu.Unlock()
 	}
 	return n
 }
