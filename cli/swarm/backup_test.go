@@ -2,10 +2,13 @@ package swarm
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"slices"
 	"strings"
 	"testing"
+
+	"filippo.io/age"
 
 	"shoal/cluster/backup"
 )
@@ -18,32 +21,66 @@ func (c contentOf) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-func TestSealedBackup(t *testing.T) {
-	const text = "the state of a cluster"
-	var plain, file bytes.Buffer
-	if err := backup.Write(&plain, backup.Header{ClusterID: "c1"}, contentOf(text)); err != nil {
+const backupText = "the state of a cluster"
+
+func plainBackup(t *testing.T) []byte {
+	t.Helper()
+	var plain bytes.Buffer
+	if err := backup.Write(&plain, backup.Header{ClusterID: "c1"}, contentOf(backupText)); err != nil {
 		t.Fatal(err)
 	}
-	half := plain.Bytes()[:plain.Len()/2]
-	if _, err := sealBackup(io.Discard, bytes.NewReader(half), "right"); err == nil {
+	return plain.Bytes()
+}
+
+// readSealed decrypts a backup and returns its content.
+func readSealed(file []byte, passphrase string) (got string, err error) {
+	opened, err := unsealBackup(bytes.NewReader(file), passphrase)
+	if err != nil {
+		return "", err
+	}
+	err = backup.Read(opened, func(_ backup.Header, r io.Reader) error {
+		raw, err := io.ReadAll(r)
+		got = string(raw)
+		return err
+	})
+	return got, err
+}
+
+func TestSealedBackup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("derives three keys with the real scrypt work factor")
+	}
+	plain := plainBackup(t)
+	if _, err := sealBackup(io.Discard, bytes.NewReader(plain[:len(plain)/2]), "right"); err == nil {
 		t.Error("half of an answer was taken for a backup")
 	}
-	if h, err := sealBackup(&file, &plain, "right"); err != nil || h.ClusterID != "c1" {
+	var file bytes.Buffer
+	if h, err := sealBackup(&file, bytes.NewReader(plain), "right"); err != nil || h.ClusterID != "c1" {
 		t.Fatalf("%+v, %v", h, err)
 	}
-	open := func(file []byte, passphrase string) (got string, err error) {
-		opened, err := unsealBackup(bytes.NewReader(file), passphrase)
-		if err != nil {
-			return "", err
-		}
-		err = backup.Read(opened, func(_ backup.Header, r io.Reader) error {
-			raw, err := io.ReadAll(r)
-			got = string(raw)
-			return err
-		})
-		return got, err
+	if got, err := readSealed(file.Bytes(), "right"); err != nil || got != backupText {
+		t.Errorf("%q, %v", got, err)
 	}
-	if got, err := open(file.Bytes(), "right"); err != nil || got != text {
+}
+
+// TestUnsealBackup uses a file with the lowest scrypt work factor, because each attempt to open a file from
+// sealBackup takes a second.
+func TestUnsealBackup(t *testing.T) {
+	recipient, err := age.NewScryptRecipient("right")
+	if err != nil {
+		t.Fatal(err)
+	}
+	recipient.SetWorkFactor(1)
+	var file bytes.Buffer
+	w, err := age.Encrypt(&file, recipient)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = w.Write(plainBackup(t))
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := readSealed(file.Bytes(), "right"); err != nil || got != backupText {
 		t.Errorf("%q, %v", got, err)
 	}
 	if _, err := unsealBackup(bytes.NewReader(file.Bytes()), "wrong", "right"); err != nil {
@@ -61,7 +98,7 @@ func TestSealedBackup(t *testing.T) {
 		"another file":       {[]byte("#!/bin/sh\n"), "right", "not a backup"},
 		"only the beginning": {file.Bytes()[:10], "right", "not a backup"},
 	} {
-		if _, err := open(c.file, c.passphrase); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := readSealed(c.file, c.passphrase); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}

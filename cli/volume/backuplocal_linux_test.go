@@ -26,7 +26,7 @@ func TestPassphraseThatIsNotUTF8(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	options := backup.Options{Volume: "data", Passphrase: received.Passphrase, ClusterID: "one", Write: true}
+	options := backup.Options{Volume: "data", Passphrase: received.Passphrase, ClusterID: "one", Write: true, WorkFactor: 1}
 	if _, err := backup.Open(t.Context(), store, options); err != nil {
 		t.Fatal(err)
 	}

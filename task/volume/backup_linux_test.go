@@ -8,17 +8,31 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/task/volume/backup"
+	"shoal/task/volume/target"
 	"shoal/task/volume/tree/treetest"
 )
 
-// TestBackupJobs runs many scenarios in sequence on one small backup target, because each job needs a second
-// to derive the key from its passphrase.
+// createRepository creates the backup repository of the volume "data" with the lowest scrypt work factor. If a
+// job creates the repository, each job needs a second to derive the key from the passphrase.
+func createRepository(t *testing.T, dir, clusterID string, passphrase secret.Value) {
+	t.Helper()
+	store, err := target.Open(t.Context(), target.ConfigOf(api.BackupTarget{URL: dir}))
+	must(t, err)
+	defer store.Close()
+	options := backup.Options{Volume: "data", Passphrase: passphrase, ClusterID: clusterID, Write: true, WorkFactor: 1}
+	_, err = backup.Open(t.Context(), store, options)
+	must(t, err)
+}
+
+// TestBackupJobs runs many scenarios in sequence on one small backup target.
 func TestBackupJobs(t *testing.T) {
 	a, e := newAgent(t)
 	a.State = func() *api.NodeState { return &api.NodeState{} }
 	dir := treetest.Tmpfs(t, "2500k")
 	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: secret.New("correct horse ")}
 	job := api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}
+	createRepository(t, dir, job.ClusterID, plan.Passphrase)
 	backUp := func(data []byte, keep int) (api.JobResult, error) {
 		e.put("data", string(data))
 		plan.Keep = keep
@@ -98,6 +112,7 @@ func TestBackupReportsSkippedFiles(t *testing.T) {
 	must(t, err)
 	treetest.WriteLong(t, own.Dir, treetest.LongPath(170, "file"), "x")
 	plan := api.BackupPlan{Target: api.BackupTarget{URL: t.TempDir()}, Passphrase: secret.New("correct horse")}
+	createRepository(t, plan.Target.URL, "one", plan.Passphrase)
 	r, err := run(t, a, api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}, "data")
 	must(t, err)
 	if !r.Repository.Incomplete || len(r.Warnings) != 1 {

@@ -23,6 +23,7 @@ func backUpTo(t *testing.T, a *Agent, dir string, confirm bool) (api.JobResult, 
 func TestNewVolumeDoesNotPruneTheOldOne(t *testing.T) {
 	a, e := newAgent(t)
 	dir := t.TempDir()
+	createRepository(t, dir, "cluster", secret.New("long enough"))
 	var r api.JobResult
 	for range 2 {
 		must(t, e.RemoveVolume(t.Context(), "data"))

@@ -9,6 +9,9 @@ import (
 
 // TestPassphraseOfAnOlderClient uses one passphrase file, which ends with a space, with clients of two releases.
 func TestPassphraseOfAnOlderClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("derives three keys with the real scrypt work factor")
+	}
 	a, e := newAgent(t)
 	a.State = func() *api.NodeState { return &api.NodeState{} }
 	e.put("data", "rows")

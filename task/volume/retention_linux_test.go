@@ -20,6 +20,7 @@ func TestFailedBackupConfirmsNothing(t *testing.T) {
 	dir := treetest.Tmpfs(t, "1500k")
 	plan := api.BackupPlan{Target: api.BackupTarget{URL: dir}, Passphrase: secret.New("correct horse"), Keep: 1}
 	job := api.VolumeJob{Kind: api.JobBackup, Backup: &plan, ClusterID: "one"}
+	createRepository(t, dir, job.ClusterID, plan.Passphrase)
 	e.put("data", string(treetest.Bytes(1, 1<<20)))
 	good, err := run(t, a, job, "data")
 	must(t, err)
