@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/repeat"
 )
 
 // TestPacketsDuringChanges constantly changes the number of a service's backends while datagrams arrive as
@@ -33,8 +34,8 @@ func TestPacketsDuringChanges(t *testing.T) {
 	const (
 		most      = 4
 		published = 8080
-		duration  = 5 * time.Second
 	)
+	duration := time.Duration(repeat.Times(200, 2000, 5000)) * time.Millisecond // A second has about 40,000 datagrams.
 	node := netip.MustParseAddr("192.0.2.1")
 	state := func(backends int) *api.NodeState {
 		s := with(cluster(1, most), 0, backends)

@@ -349,6 +349,9 @@ func TestWalk(t *testing.T) {
 func TestLarge(t *testing.T) { eachFamily(t, testLarge) }
 
 func testLarge(t *testing.T, f netkit.Family) {
+	if testing.Short() {
+		t.Skip("writes and lists thousands of set elements")
+	}
 	p := newMeshOf(f, Config{Log: zaptest.NewLogger(t)})
 	t.Cleanup(func() { _ = p.Clear(ctx) })
 	if err := p.Set(ctx, cluster(2000, 4)); err != nil {
@@ -431,7 +434,7 @@ func checkInKernel(t *testing.T, property func(*rapid.T)) {
 		}
 	}
 	if flag.Lookup(name).Value.String() == fmt.Sprint(usual) {
-		set(repeat.Times(15, 30, usual)) // With -short, rapid tries a fifth of these.
+		set(repeat.Times(5, 10, usual)) // With -short, rapid tries a fifth of these.
 		defer set(usual)
 	}
 	rapid.Check(t, property)

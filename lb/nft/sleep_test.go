@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/repeat"
 	"shoal/network/netkit"
 )
 
@@ -94,7 +95,7 @@ func testClearWhileAsked(t *testing.T, f netkit.Family) {
 			}
 		})
 	}
-	for range 50 {
+	for range repeat.Times(2, 20, 50) {
 		if err := m.Set(ctx, s); err != nil {
 			t.Fatal(err)
 		}

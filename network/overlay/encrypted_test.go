@@ -265,6 +265,9 @@ func TestNoIPv6Firewall(t *testing.T) {
 // TestBar checks that packets from containers cannot leave the host until the node has received its first
 // network state.
 func TestBar(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for packets that must not arrive")
+	}
 	for _, tc := range []struct {
 		family                    netkit.Family
 		host, outside, gw, inside string

@@ -21,6 +21,9 @@ import (
 // TestHostOnly checks that a host on which shoal enabled IPv6 forwarding forwards only the traffic of
 // containers and Docker networks. A host that was already a router must keep forwarding all traffic.
 func TestHostOnly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for duplicate address detection, and for connections that must fail")
+	}
 	for _, router := range []bool{false, true} {
 		t.Run(fmt.Sprintf("router %t", router), func(t *testing.T) {
 			host := nettest.NewNS(t)

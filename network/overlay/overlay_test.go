@@ -95,6 +95,9 @@ var two = state(network("a", false, "10.1.0.0/24", "10.1.1.0/24"), network("b", 
 // TestConverge checks that the overlay converges to the desired kernel state from states left behind by other
 // tools and crashed daemons.
 func TestConverge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes to damage and list the kernel state")
+	}
 	run(t, "nft flush ruleset; iptables -P INPUT ACCEPT; iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER; iptables -P FORWARD DROP")
 	run(t, "echo 0 > /proc/sys/net/ipv4/ip_forward")
 	before := kernel(t)

@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -93,13 +95,20 @@ func TestMarks(t *testing.T) {
 	}
 }
 
+// changingDetails matches interface indexes, lifetimes of IP addresses, and forwarding entries for multicast.
+var changingDetails = regexp.MustCompile(`(?m)^[0-9]+: |valid_lft .*|^(33:33|01:00:5e):.*`)
+
 // ways returns all kernel state that makes up the tunnel, sorted and without counters.
 func ways(t testing.TB) string {
 	t.Helper()
-	return kernel(t) + run(t, `ip rule | sort; ip -6 rule | sort; ip -d -o link show type vxlan | sed 's/^[0-9]*: //'
-		bridge fdb show | grep -v 33:33: | grep -v 01:00:5e | sort; ip neigh show nud permanent | sort
-		ip -6 addr show dev lo scope global | sed 's/valid_lft .*//'; cat /proc/sys/net/ipv6/conf/all/forwarding
-		for k in route_localnet src_valid_mark forwarding; do cat /proc/sys/net/ipv4/conf/shoal0/$k 2>/dev/null || true; done`)
+	// Tests call this function very often, so it starts no processes to filter or sort.
+	out := run(t, `ip rule; ip -6 rule; ip -d -o link show type vxlan; bridge fdb show; ip neigh show nud permanent
+		ip -6 addr show dev lo scope global
+		cd /proc/sys/net; grep -sH . ipv6/conf/all/forwarding ipv4/conf/shoal0/route_localnet ipv4/conf/shoal0/src_valid_mark ipv4/conf/shoal0/forwarding || true`)
+	lines := strings.Split(changingDetails.ReplaceAllString(out, ""), "\n")
+	lines = slices.DeleteFunc(lines, func(l string) bool { return l == "" })
+	slices.Sort(lines)
+	return kernel(t) + "\n" + strings.Join(lines, "\n")
 }
 
 // TestTunnelConverges checks that the tunnel converges to the desired kernel state from states left behind by
