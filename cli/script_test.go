@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,9 +35,27 @@ func TestMain(m *testing.M) {
 	}})
 }
 
+// scripts returns the files of the scripts. With -short, it leaves out the scripts that start many processes.
+func scripts(t *testing.T) []string {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !testing.Short() {
+		return files
+	}
+	return slices.DeleteFunc(files, func(file string) bool {
+		script, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Count(string(script), "exec shoal") > 5
+	})
+}
+
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata",
+		Files: scripts(t),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			// The expand script command substitutes environment variables in the given files.
 			"expand": func(ts *testscript.TestScript, _ bool, files []string) {
@@ -55,6 +74,7 @@ func TestScripts(t *testing.T) {
 			env.Setenv("SOCKDIR", dir)
 			env.Setenv("SHOAL_HOST", "unix://"+filepath.Join(dir, "api.sock"))
 			env.Setenv("HOME", env.WorkDir)
+			env.Setenv("GOGC", "600") // In the real program, internal/startup delays the first collection like this.
 			stop, err := serveFiles(filepath.Join(dir, "api.sock"), env.WorkDir)
 			if err != nil {
 				return err

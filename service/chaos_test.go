@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 	"shoal/service/scheduler"
 )
 
@@ -20,7 +21,7 @@ import (
 // crashes, node changes and leader changes. No IP address may ever have two owners, and no slot may have more
 // tasks than the update order allows. In the end, the service must reach its desired state.
 func TestChaos(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(repeat.Times(3, 12, 12)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inWorld(t, 3, func(w *world) { chaos(w, rand.New(rand.NewPCG(seed, 1))) })
 		})

@@ -18,6 +18,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 )
 
 // comparePlans watches the test cluster until ctx is canceled, and checks that each incremental plan equals
@@ -130,7 +131,7 @@ func describe(p *planner) string {
 // TestOpenSlots applies random sequences of changes to a service that is large enough for incremental
 // planning to skip stable slots. comparePlans checks each plan.
 func TestOpenSlots(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(repeat.Times(1, 8, 8)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inWorld(t, 5, func(w *world) {
 				w.history(rand.New(rand.NewPCG(seed, 2)))

@@ -40,6 +40,9 @@ func (w *world) setFate(fate func(*api.Task, string) string) {
 // followed by a valid update. The failed update must not stop any old task. The test covers every update
 // order and every failure action.
 func TestFailedPreparationStopsNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates 160 updates")
+	}
 	kinds := map[string]struct {
 		replicas uint64
 		options  []option

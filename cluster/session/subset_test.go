@@ -79,6 +79,9 @@ func (r *journalRig) node(id string) (c *conn, read func() *api.NodeState) {
 // TestLoadIsEven checks that all tasks of a large service get the same number of connections, whichever nodes
 // the clients connect through. Nodes without clients know only a subset of the tasks.
 func TestLoadIsEven(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds a cluster of 10,000 tasks")
+	}
 	const tasks, nodes = 10_000, 200
 	r := largeRig(t, tasks, nodes)
 	for i := range 5 {

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"shoal/cluster/seal"
+	"shoal/internal/test/repeat"
 )
 
 var who = seal.NewKey(seal.Owner{ClusterID: "cluster1", NodeID: "node1"})
@@ -340,7 +341,7 @@ func TestOpenAfterDamage(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(strings.ReplaceAll(kind.name, " ", "-"), func(t *testing.T) {
 			var refused, sound int
-			for trial := range 100 {
+			for trial := range repeat.Times(10, 50, 100) {
 				victim := filepath.Join(dir, "victim.db")
 				if err := os.WriteFile(victim, kind.damage(bytes.Clone(healthy)), 0o600); err != nil {
 					t.Fatal(err)
@@ -645,7 +646,7 @@ func TestUnfinishedWrite(t *testing.T) {
 		copy(after[markAt:headerSize], before[markAt:headerSize])
 		first := len(bytes.TrimRight(before, "\x00")) / sector
 		last := len(bytes.TrimRight(after, "\x00")) / sector
-		for trial := range 60 {
+		for trial := range repeat.Times(10, 60, 60) {
 			torn := bytes.Clone(after)
 			missing := 0
 			for at := first; at <= last; at++ {

@@ -189,6 +189,9 @@ func TestSiteLogin(t *testing.T) {
 // TestSiteRenewal checks that an expired ID token is renewed without prompting the user, if the identity
 // provider allows it.
 func TestSiteRenewal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for two ID tokens to expire")
+	}
 	x := newWeb(t)
 	person := map[string]any{"sub": "42", "email": "ann@example.com", "groups": []string{"ops"}}
 	x.people.Person(4*time.Second, person)

@@ -169,6 +169,9 @@ func TestContentType(t *testing.T) {
 }
 
 func TestNotAManager(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits twice for a node that is not ready")
+	}
 	t.Parallel()
 	h := newHarness(t, noEngine)
 	for _, c := range []struct {

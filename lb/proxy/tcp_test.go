@@ -318,6 +318,9 @@ func deaf(t *testing.T, addr string, port uint16) {
 // TestDeafTask checks that a task that does not respond is skipped, and that a new table immediately ends the
 // wait for that task.
 func TestDeafTask(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits half a minute for a connection attempt to time out")
+	}
 	target, published := free(t), free(t)
 	deaf(t, "127.0.12.1", target)
 	startTask(t, "127.0.12.2", int(target), echo("alive"))

@@ -142,6 +142,9 @@ func testCutOff(t *testing.T) {
 func TestKilled(t *testing.T) { nettest.Parallel(t, testKilled) }
 
 func testKilled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits until floating IPs expire")
+	}
 	hosts, four, six := link(t, 2), families["IPv4"], families["IPv6"]
 	one, two := hosts[0], hosts[1]
 	one.start()

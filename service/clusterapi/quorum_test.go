@@ -94,6 +94,9 @@ func TestDemoteKeepsQuorum(t *testing.T) {
 // TestDemotedOneByOne checks that a manager which is being demoted does not count toward the quorum, so that
 // two demotions in a row cannot break the quorum.
 func TestDemotedOneByOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits ten seconds for a demotion")
+	}
 	w := controltest.New(t)
 	w.Members = fakeRaft{lost: map[string]bool{"node3": true}}
 	for _, id := range []string{"node2", "node3", "node4"} {

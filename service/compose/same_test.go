@@ -137,6 +137,9 @@ func seeded(t *testing.T) *rand.Rand {
 // TestGeneratedSameAsDocker checks that shoal and the Docker CLI convert generated stack files identically.
 // It tests each YAML snippet alone, then random combinations, then services merged from two files.
 func TestGeneratedSameAsDocker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("converts hundreds of services with shoal and with the Docker CLI")
+	}
 	docker, err := exec.LookPath("docker")
 	if err != nil {
 		t.Skip("needs the docker client")

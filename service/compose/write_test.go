@@ -8,6 +8,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/internal/test/repeat"
 )
 
 // inCluster returns the services and networks of a stack file in the form in which a cluster stores them.
@@ -63,7 +65,7 @@ func TestWriteReadsTheSame(t *testing.T) {
 	for _, snippet := range snippets {
 		check([][]string{{snippet}})
 	}
-	for range 100 {
+	for range repeat.Times(5, 30, 100) {
 		check([][]string{pick(random, 8, func(string) bool { return false }), pick(random, 8, func(string) bool { return false })})
 	}
 }

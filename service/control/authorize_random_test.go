@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/repeat"
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/gitapi"
@@ -43,7 +45,10 @@ const (
 // administrator deploys and rolls back, and the leader runs its background work. The caller's code must never
 // run with more privileges than the caller could request directly.
 func TestNoWayAround(t *testing.T) {
-	const seeds = 60
+	// A run allocates much and keeps little, so frequent garbage collections would take much of its time.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	const enoughSeeds = 60 // With 20 seeds, no canary is promoted.
+	seeds := repeat.Times(3, enoughSeeds, 60)
 	succeeded, ran := map[string]int{}, 0
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -62,7 +67,8 @@ func TestNoWayAround(t *testing.T) {
 			})
 		})
 	}
-	if t.Failed() || ran < seeds {
+	t.Logf("successful steps: %v", succeeded)
+	if t.Failed() || ran < enoughSeeds {
 		return
 	}
 	// A step that always fails tests nothing.

@@ -24,6 +24,9 @@ func repeatedEntries(count int, mode, hash string) string {
 }
 
 func TestLimitsAreCheckedBeforeWriting(t *testing.T) {
+	if testing.Short() {
+		t.Skip("walks trees of 200,000 files")
+	}
 	s := emptyStore(t)
 	add := func(kind plumbing.ObjectType, data string) string {
 		if err := s.unpack(bytes.NewReader(packOf(packEntry(kind, nil, data)))); err != nil {

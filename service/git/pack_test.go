@@ -135,6 +135,9 @@ func TestEveryObjectIsVerified(t *testing.T) {
 }
 
 func TestLargeFilesStayOutOfMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("commits and fetches 32 MiB")
+	}
 	r, f := overHTTP(t)
 	large := strings.Repeat("0123456789abcde\n", 1<<20)
 	r.Commit("first", "large", large, "similar", large+"more")

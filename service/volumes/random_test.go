@@ -3,6 +3,7 @@ package volumes_test
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -16,10 +17,11 @@ import (
 )
 
 // TestRandom performs random operations and faults at random times, while the simulated nodes check that
-// volume data stays safe. SHOAL_SOAK=N tries N times as many seeds. IDs and goroutine scheduling are not
+// volume data stays safe. SHOAL_SOAK=N tries N times 150 seeds. IDs and goroutine scheduling are not
 // seeded, so a failing run prints its event history, and reproducing it may need -count.
 func TestRandom(t *testing.T) {
-	for seed := range uint64(repeat.Times(15, 150, 150)) {
+	collectGarbageRarely(t)
+	for seed := range uint64(repeat.Times(3, 45, 150)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			simulateSeed(t, seed, 2+int(seed%3), func(w *world) {
@@ -182,4 +184,11 @@ func (c *chaos) end() {
 		}
 		return idle && data.Home == log.Home
 	})
+}
+
+// collectGarbageRarely raises the target of the garbage collector until the test and its subtests have ended.
+// A run allocates much and keeps little, so frequent collections would take half of its time.
+func collectGarbageRarely(t *testing.T) {
+	before := debug.SetGCPercent(400)
+	t.Cleanup(func() { debug.SetGCPercent(before) })
 }

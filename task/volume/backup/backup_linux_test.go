@@ -72,6 +72,9 @@ func TestRealTargets(t *testing.T) {
 }
 
 func TestOnlyChangesAreSent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("backs up 64 MiB several times")
+	}
 	t.Parallel()
 	r, dir, data := open(t, newMemory(), testOptions), t.TempDir(), treetest.Bytes(1, 32<<20)
 	for _, step := range []struct {
@@ -116,6 +119,9 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 }
 
 func TestManySmallFilesAndHoles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("backs up and restores 2,000 files")
+	}
 	t.Parallel()
 	store, dir, to := newMemory(), t.TempDir(), t.TempDir()
 	for i := range 2000 {

@@ -142,6 +142,9 @@ func startUntil(n int, store Store, run func(Store) error) (paused bool, finish 
 // TestConcurrentWriters pauses one writer at each of its requests, and runs a second writer up to each of its
 // own requests. Then both finish in turn. Either writer may give up, but no snapshot may be lost.
 func TestConcurrentWriters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs two writers for each pair of their requests")
+	}
 	t.Parallel()
 	h := newHistory(t)
 	for name, pair := range map[string][2]func(*testing.T, Store) error{

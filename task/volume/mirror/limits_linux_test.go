@@ -27,6 +27,9 @@ func (p *pair) round(t *testing.T, version string, o SendOptions) (string, error
 }
 
 func TestLongPaths(t *testing.T) {
+	if testing.Short() {
+		t.Skip("transfers trees with thousands of levels")
+	}
 	p := newPair(t, treetest.Tmpfs(t, "16m"), treetest.Tmpfs(t, "64m"))
 	long, deep := treetest.LongPath(160, "file"), strings.Repeat("d/", tree.MaxDepth-1)+"file"
 	treetest.WriteLong(t, p.src, long, "")
@@ -50,6 +53,9 @@ func TestLongPaths(t *testing.T) {
 }
 
 func TestUnsupportedEntries(t *testing.T) {
+	if testing.Short() {
+		t.Skip("transfers trees with thousands of levels")
+	}
 	for want, create := range map[string]func(t *testing.T, dir string){
 		"longer than 32767 bytes": func(t *testing.T, dir string) {
 			treetest.WriteLong(t, dir, "odd/"+treetest.LongPath(170, "file"), "x")
