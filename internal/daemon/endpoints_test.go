@@ -434,6 +434,9 @@ func TestADemotedManagerIsHeardNoMore(t *testing.T) {
 // TestAManagerOfYesterdayStaysOut checks that a starting manager does not accept a former manager based on
 // outdated state. Until a leader is elected, a starting manager only has the state of its last snapshot.
 func TestAManagerOfYesterdayStaysOut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for two clusters in real time")
+	}
 	for name, snapshot := range map[string]bool{"without a snapshot": false, "with one of when it was a manager": true} {
 		t.Run(name, func(t *testing.T) {
 			f := newFleet(t)

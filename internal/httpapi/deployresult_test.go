@@ -120,6 +120,9 @@ func once[E deploy.Event](do func()) func(deploy.Event) {
 func appVersion(n int) string { return fmt.Sprintf("services: {web: {image: 'app:%d'}}", n) }
 
 func TestLaterDeploymentWins(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for several deployments")
+	}
 	t.Parallel()
 	for name, c := range map[string]struct {
 		later func(s shop) error

@@ -307,6 +307,9 @@ func TestKeptConnectionClosed(t *testing.T) {
 // TestRetryElsewhere checks that no request fails when one task refuses connections, whatever the size of the
 // request body.
 func TestRetryElsewhere(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes five seconds")
+	}
 	dead := listen(t)
 	_ = dead.Close()
 	e := newEdge(t, route.Route{}, dead.Addr().String(), task(t, func(w http.ResponseWriter, r *http.Request) {

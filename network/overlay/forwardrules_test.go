@@ -12,6 +12,9 @@ import (
 
 // TestForwardRules runs the planned commands with the real iptables, and checks the rules after each command.
 func TestForwardRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs iptables hundreds of times")
+	}
 	const (
 		engine   = "iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER; "
 		operator = "iptables -I DOCKER-USER -i eth0 -j DROP; "

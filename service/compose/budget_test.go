@@ -28,6 +28,9 @@ func doubling(n int) string {
 }
 
 func TestExpansionIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("loads dozens of files that expand to many megabytes")
+	}
 	long := strings.Repeat("x", 100_000)
 	aliases := func(n int) string { return "x-a: &a " + long + "\nx-b:\n" + numbered(n, "- *a") }
 	services := func(body string) string { return "services:\n" + numbered(200, "  s#N: {image: x, "+body+"}") }

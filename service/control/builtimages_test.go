@@ -70,6 +70,9 @@ func TestPreviewUsesImagesOfItsRealStack(t *testing.T) {
 }
 
 func TestNoTaskGetsAnotherStacksImage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes six seconds")
+	}
 	w, _ := worldWithImage(t)
 	shop := w.LimitedTo("shop")
 	id := controltest.MustCreate(t, shop, controltest.Spec("shop_web", controltest.InStack("shop")))

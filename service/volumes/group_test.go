@@ -13,6 +13,9 @@ import (
 // TestReplicasOfTwoVolumes tests a service with two volumes. Only the volume "data" is configured to have a
 // replica, but a failover also needs a replica of the volume "wal".
 func TestReplicasOfTwoVolumes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many long scenarios")
+	}
 	loseData := func(w *world) {
 		w.withCopy([]option{mounts("wal")})
 		w.rest()
@@ -149,6 +152,9 @@ func (w *world) shrink(name string) {
 }
 
 func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many long scenarios")
+	}
 	staysOnN1 := func(w *world, reason string) {
 		w.t.Helper()
 		time.Sleep(time.Hour)

@@ -21,6 +21,9 @@ var occasion = time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)
 // TestJobsAreRepeated checks that repeating a job gives the same result, whether the first attempt failed at
 // any engine call or completed.
 func TestJobsAreRepeated(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats each job for each of its engine calls")
+	}
 	aside := api.AsideName("a", occasion)
 	for name, c := range map[string]struct {
 		job   api.VolumeJob

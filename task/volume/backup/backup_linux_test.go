@@ -46,6 +46,9 @@ func TestSnapshotIsTheTreeDuringThePause(t *testing.T) {
 }
 
 func TestRealTargets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts servers for the backup targets")
+	}
 	t.Parallel()
 	for name, config := range map[string]target.Config{
 		"directory": {URL: t.TempDir()},

@@ -27,6 +27,9 @@ func TestLongPathsAreSavedOrNamed(t *testing.T) {
 }
 
 func TestLongPathsInPartialReads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restores trees with very long paths")
+	}
 	t.Parallel()
 	store, src := newMemory(), t.TempDir()
 	r := open(t, store, testOptions)

@@ -17,6 +17,9 @@ import (
 // TestBusyWriter runs a writer that moves amounts between accounts in two files, one of which is
 // memory-mapped. In each replica, the sum of the accounts must be zero.
 func TestBusyWriter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("keeps a processor busy on three file systems")
+	}
 	for name, mount := range map[string]func(*testing.T) string{
 		"disk":    (*testing.T).TempDir,
 		"tmpfs":   func(t *testing.T) string { return treetest.Tmpfs(t, "32m") },
