@@ -337,6 +337,9 @@ func letIn(addr string, config *tls.Config, expected bool) bool {
 // TestWhoMayCallWhat calls every endpoint with every kind of client. It does so on the leader, on a follower,
 // and on a manager that has no leader.
 func TestWhoMayCallWhat(t *testing.T) {
+	if testing.Short() {
+		t.Skip("makes thousands of requests and TLS handshakes")
+	}
 	x := newMatrix(t)
 	x.check(x.m1, "on the leader", true, true)
 	x.check(x.m2, "on a follower", false, true)
@@ -431,6 +434,9 @@ func TestADemotedManagerIsHeardNoMore(t *testing.T) {
 // TestAManagerOfYesterdayStaysOut checks that a starting manager does not accept a former manager based on
 // outdated state. Until a leader is elected, a starting manager only has the state of its last snapshot.
 func TestAManagerOfYesterdayStaysOut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for two clusters in real time")
+	}
 	for name, snapshot := range map[string]bool{"without a snapshot": false, "with one of when it was a manager": true} {
 		t.Run(name, func(t *testing.T) {
 			f := newFleet(t)
