@@ -3,9 +3,10 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/internal/test/testbed"
 )
@@ -34,13 +35,17 @@ func readdress(t *testing.T, h *testbed.Host) {
 func known(t *testing.T, m *testbed.Host, hosts ...*testbed.Host) {
 	t.Helper()
 	testbed.Eventually(t, patience, func() error {
+		nodes, err := listNodes(m)
+		if err != nil {
+			return err
+		}
+		status := map[string]swarm.NodeStatus{}
+		for _, n := range nodes {
+			status[n.Description.Hostname] = n.Status
+		}
 		for _, h := range hosts {
-			r := m.Shoal("node", "inspect", "--format", "{{.Status.Addr}} {{.Status.State}}", h.Name)
-			if err := r.Err(); err != nil {
-				return err
-			}
-			if got := strings.TrimSpace(r.Stdout); got != h.IP.String()+" ready" {
-				return fmt.Errorf("%s is %q, want it ready at %s", h.Name, got, h.IP)
+			if got := status[h.Name]; got.Addr != h.IP.String() || got.State != swarm.NodeStateReady {
+				return fmt.Errorf("%s is %+v, want it ready at %s", h.Name, got, h.IP)
 			}
 		}
 		return nil

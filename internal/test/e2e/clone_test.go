@@ -9,14 +9,9 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestClonedWorker starts a daemon with a copy of a worker's data directory on another host. The cloned node
-// is rejected. It can then leave and join as a new node without affecting the original worker.
-func TestClonedWorker(t *testing.T) {
-	t.Parallel()
-	bed := testbed.Start(t, 3)
-	manager, original, clone := bed.Host(0), bed.Host(1), bed.Host(2)
-	testbed.Must(t, manager.Shoal("swarm", "init", "--advertise-addr", manager.IP.String()))
-	join(t, manager, original, "worker")
+// cloneWorker starts a daemon with a copy of a worker's data directory on a host that is in no cluster. The cloned
+// node is rejected. It can then leave and join as a new node without affecting the original worker.
+func cloneWorker(t *testing.T, manager, original, clone *testbed.Host) {
 	create(t, manager, "--name", "only", "--label", "shoal.exclusive=true", "--constraint", "node.role==worker", testbed.WebV1)
 	before := history(t, manager, "only", "{{.ID}} {{.DesiredState}}")
 

@@ -1,13 +1,18 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/lib/format"
 	"shoal/internal/test/testbed"
 )
 
@@ -28,23 +33,58 @@ func swarmOf(t *testing.T, managers, workers int, opts ...testbed.Option) *testb
 
 func join(t testing.TB, to, h *testbed.Host, role string) {
 	t.Helper()
-	token := strings.TrimSpace(testbed.Must(t, to.Shoal("swarm", "join-token", "-q", role)))
+	cluster, err := dialed(t, to.API).SwarmInspect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	token := map[string]string{"manager": cluster.JoinTokens.Manager, "worker": cluster.JoinTokens.Worker}[role]
 	testbed.Must(t, h.Shoal("swarm", "join", "--token", token, to.IP.String()+":2377"))
 }
 
-// roles returns each node's state and role as a manager lists them, such as
-// "Ready Leader".
+// listNodes returns the nodes as a manager lists them. Tests poll this list, and a request costs far less than a command.
+func listNodes(h *testbed.Host) ([]swarm.Node, error) {
+	api, err := h.API()
+	if err != nil {
+		return nil, err
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	return api.NodeList(ctx, swarm.NodeListOptions{})
+}
+
+// roles returns each node's state and role in the words of "node ls", such as "Ready Leader".
 func roles(h *testbed.Host) (map[string]string, error) {
-	r := h.Shoal("node", "ls", "--format", "{{.Hostname}} {{.Status}} {{.ManagerStatus}}")
-	if err := r.Err(); err != nil {
+	nodes, err := listNodes(h)
+	if err != nil {
 		return nil, err
 	}
 	out := map[string]string{}
-	for _, line := range strings.Split(strings.TrimSpace(r.Stdout), "\n") {
-		name, rest, _ := strings.Cut(line, " ")
-		out[name] = strings.TrimSpace(rest)
+	for _, n := range nodes {
+		role := format.Title(n.Status.State)
+		switch m := n.ManagerStatus; {
+		case m == nil:
+		case m.Leader:
+			role += " Leader"
+		default:
+			role += " " + format.Title(m.Reachability)
+		}
+		out[n.Description.Hostname] = strings.TrimSpace(role)
 	}
 	return out, nil
+}
+
+// listsRoles is like hasRoles, and also checks that "node ls" shows these states and roles.
+func listsRoles(t *testing.T, h *testbed.Host, want map[string]string) {
+	t.Helper()
+	hasRoles(t, h, want)
+	var rows []string
+	for name, role := range want {
+		rows = append(rows, name+" "+role)
+	}
+	shown(t, func() testbed.Result {
+		return h.Shoal("node", "ls", "--format", "{{.Hostname}} {{.Status}} {{.ManagerStatus}}")
+	}, rows...)
 }
 
 // hasRoles waits until a manager lists the nodes with these states and roles.
@@ -67,7 +107,7 @@ func hasRoles(t *testing.T, h *testbed.Host, want map[string]string) {
 	})
 }
 
-// TestMembership lets nodes join, change their roles, fail and leave.
+// TestMembership lets nodes join, change their roles, fail, leave and be cloned.
 func TestMembership(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3)
@@ -83,7 +123,7 @@ func TestMembership(t *testing.T) {
 
 	t.Run("promotion", func(t *testing.T) {
 		testbed.Must(t, h1.Shoal("node", "promote", h2.Name, h3.Name))
-		hasRoles(t, h3, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready Reachable", h3.Name: "Ready Reachable"})
+		listsRoles(t, h3, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready Reachable", h3.Name: "Ready Reachable"})
 	})
 	t.Run("any manager will do", func(t *testing.T) {
 		testbed.Must(t, h3.Shoal("service", "update", "-q", "--label-add", "by=h3", "web"))
@@ -97,6 +137,12 @@ func TestMembership(t *testing.T) {
 			return nil
 		})
 	})
+	t.Run("the leader is killed", func(t *testing.T) { killLeader(t, bed) })
+
+	// From here on, h1 is the manager that has won the election.
+	h1 = leaderAmong(t, bed.Hosts())
+	followers := slices.DeleteFunc(slices.Clone(bed.Hosts()), func(h *testbed.Host) bool { return h == h1 })
+	h2, h3 = followers[0], followers[1]
 	t.Run("demoting the leader hands over", func(t *testing.T) {
 		testbed.Must(t, h1.Shoal("node", "demote", h1.Name))
 		testbed.Eventually(t, patience, func() error {
@@ -106,6 +152,9 @@ func TestMembership(t *testing.T) {
 			}
 			if got[h1.Name] != "Ready" || !strings.Contains(got[h2.Name]+got[h3.Name], "Leader") {
 				return fmt.Errorf("%v", got)
+			}
+			if _, err := os.Stat(filepath.Join(h1.DataDir(), "raft")); err == nil {
+				return fmt.Errorf("%s was demoted, but keeps its raft log", h1.Name)
 			}
 			return nil
 		})
@@ -139,9 +188,8 @@ func TestMembership(t *testing.T) {
 		if out := testbed.Must(t, h3.EngineDocker("ps", "-aq")); strings.TrimSpace(out) != "" {
 			t.Errorf("containers left on a host that left: %s", out)
 		}
-		join(t, h2, h3, "worker")
-		hasRoles(t, h2, map[string]string{h1.Name: "Ready", h2.Name: "Ready Leader", h3.Name: "Ready"})
 	})
+	t.Run("a worker is cloned", func(t *testing.T) { cloneWorker(t, h2, h1, h3) })
 }
 
 // joinAfterBadTokens joins h2 to the cluster of h1 as a worker, after several attempts that must be refused.

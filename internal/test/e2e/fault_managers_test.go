@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,20 +15,20 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// killFor is how long the test keeps killing managers. SHOAL_SOAK multiplies this duration and adds a run
-// with five managers. TestLinearizable covers other faults, and always uses five managers.
+// killFor is how long the test keeps killing managers, for each unit of SHOAL_SOAK.
 const killFor = 6 * time.Second
 
 // TestMinorityKilled kills the leader's daemon. It then repeatedly kills the daemons of a random minority of the
 // managers while clients of every manager write. Acknowledged changes must survive, all managers must agree in
-// the end, and tasks must not be affected.
+// the end, and tasks must not be affected. It is a soak test: in other runs, TestLinearizable kills managers
+// while clients write, and TestMembership kills a leader that runs a task.
 func TestMinorityKilled(t *testing.T) {
 	t.Parallel()
-	soak, sizes := rounds(t, 1), []int{3}
-	if os.Getenv(soakEnv) != "" {
-		sizes = append(sizes, 5)
+	soak := rounds(t, 0)
+	if soak == 0 {
+		t.Skip("repeats the faults of TestLinearizable: set " + soakEnv)
 	}
-	for _, managers := range sizes {
+	for _, managers := range []int{3, 5} {
 		t.Run(fmt.Sprint(managers), func(t *testing.T) {
 			rnd, seed := seeded(t)
 			bed := swarmOf(t, managers, 0)

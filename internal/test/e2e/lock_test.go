@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"shoal/internal/test/testbed"
 )
 
@@ -206,7 +204,7 @@ var keyText = regexp.MustCompile(`SWMKEY-1-[A-Za-z0-9+/]{43}`)
 
 // TestKilledWhileLocking kills the daemon at random moments while autolock is repeatedly enabled, rotated and
 // disabled. Each time, the manager must either start unlocked or accept one of the unlock keys that were
-// shown to the user.
+// shown to the user. TestKilledWhileChangingLocks (cluster/seal) kills the writer of the key file far more often.
 func TestKilledWhileLocking(t *testing.T) {
 	t.Parallel()
 	rng, _ := seeded(t)
@@ -214,7 +212,7 @@ func TestKilledWhileLocking(t *testing.T) {
 	h := bed.Host(0)
 	testbed.Must(t, h.Shoal("swarm", "init"))
 	var keys []string // The unlock keys, with the newest key last.
-	locked, kills := 0, rounds(t, 12)
+	locked, kills := 0, rounds(t, 3)
 	for round := range kills {
 		commands := [][]string{
 			{"swarm", "update", "--autolock=true"}, {"swarm", "unlock-key", "--rotate", "-q"}, {"swarm", "update", "--autolock=false"},
@@ -259,19 +257,20 @@ func TestKilledWhileLocking(t *testing.T) {
 	t.Logf("locked after %d of %d kills", locked, kills)
 }
 
-// TestForceNewCluster recovers a cluster after two of its three managers fail permanently while the third
-// manager is locked.
+// TestForceNewCluster recovers a cluster of three managers after one has failed and one has left by force, while the
+// third is locked. On the way, it checks the commands that are refused to keep a quorum.
 func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
-	bed := testbed.Start(t, 4)
-	h1, h2, h3, worker := bed.Host(0), bed.Host(1), bed.Host(2), bed.Host(3)
+	bed := testbed.Start(t, 3)
+	h1, h2, h3 := bed.Host(0), bed.Host(1), bed.Host(2)
 	testbed.Must(t, h1.Shoal("swarm", "init", "--autolock"))
 	join(t, h1, h2, "manager")
 	join(t, h1, h3, "manager")
-	join(t, h1, worker, "worker")
-	hasRoles(t, h1, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready Reachable", h3.Name: "Ready Reachable", worker.Name: "Ready"})
+	all := map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready Reachable", h3.Name: "Ready Reachable"}
+	hasRoles(t, h1, all)
+	refused(t, h2.Shoal("swarm", "leave"), "Demote it first")
 	diskAt(t, 1, h1, h2, h3)
-	create(t, h1, "--name", "web", "--replicas", "4", "--publish", "8080:80", "--env", "TASK={{.Task.ID}}", testbed.WebV1)
+	create(t, h1, "--name", "web", "--mode", "global", "--publish", "8080:80", testbed.WebV1)
 	old := unlockKey(t, h1)
 
 	// One manager misses a rotation of the unlock key, so the old key must be kept for that manager.
@@ -290,7 +289,7 @@ func TestForceNewCluster(t *testing.T) {
 	}
 	refused(t, unlock(t, h3, key), "invalid key provided")
 	testbed.Must(t, unlock(t, h3, old))
-	hasRoles(t, h1, map[string]string{h1.Name: "Ready Leader", h2.Name: "Ready Reachable", h3.Name: "Ready Reachable", worker.Name: "Ready"})
+	hasRoles(t, h1, all)
 	testbed.Eventually(t, patience, func() error {
 		if out := testbed.Must(t, h1.Shoal("swarm", "unlock-key")); strings.Contains(out, old) {
 			return fmt.Errorf("a key that nobody needs is kept: %s", out)
@@ -300,14 +299,19 @@ func TestForceNewCluster(t *testing.T) {
 	restart(t, h3)
 	testbed.Must(t, unlock(t, h3, key))
 	hasState(t, h3, "active")
+	hasRoles(t, h1, all)
+	testbed.Eventually(t, patience, running(t, h1, "web", 3))
 
-	// Two hosts fail and lose all their data. The daemon on the third host restarts.
+	// One host fails, the leader leaves, and the daemon on the third host restarts.
 	before := mustLive(t, h3, "web")
-	for _, h := range []*testbed.Host{h1, h2} {
-		if err := h.Crash(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+	if err := h2.LinkDown(); err != nil {
+		t.Fatal(err)
 	}
+	do(t, h2.Crash)
+	all[h2.Name] = "Down Unreachable"
+	hasRoles(t, h1, all)
+	t.Run("the quorum is kept", func(t *testing.T) { quorumIsKept(t, h1, h3, h2) })
+	t.Run("a forced leave warns", func(t *testing.T) { forcedLeaveWarns(t, h1, h3) })
 	restart(t, h3)
 	hasState(t, h3, "locked")
 	// The routing mesh may still choose tasks on the failed hosts. Such requests get no answer, so they time out early and are repeated.
@@ -320,52 +324,39 @@ func TestForceNewCluster(t *testing.T) {
 	refused(t, h3.Shoal("swarm", "init", "--force-new-cluster"), "needs to be unlocked")
 	testbed.Must(t, unlock(t, h3, key))
 	refused(t, h3.Shoal("node", "ls"), "trouble connecting to the cluster")
-	refused(t, worker.Shoal("swarm", "init", "--force-new-cluster"), "not a manager")
 	testbed.Must(t, h3.Shoal("swarm", "init", "--force-new-cluster"))
 
-	hasRoles(t, h3, map[string]string{h1.Name: "Down", h2.Name: "Down", h3.Name: "Ready Leader", worker.Name: "Ready"})
-	testbed.Eventually(t, 2*patience, func() error { return running(t, h3, "web", 4)() })
-	for task, l := range before {
-		if now := mustLive(t, h3, "web"); now[task] != l {
-			t.Errorf("task %s was touched: %v, was %v", task, now[task], l)
-		}
-	}
+	alone := map[string]string{h1.Name: "Down", h2.Name: "Down", h3.Name: "Ready Leader"}
+	hasRoles(t, h3, alone)
+	untouched(t, h3, "web", before)
 	if got := unlockKey(t, h3); got != key {
 		t.Errorf("the unlock key has changed")
 	}
-	testbed.Must(t, h3.Shoal("service", "scale", "-d", "web=5"))
 
-	// The new cluster must work like any other: managers can restart and be
-	// added.
+	// The new cluster must work like any other: it starts tasks, and its manager can restart.
+	deploy(t, h3, "later", 1, 0)
 	restart(t, h3)
 	testbed.Must(t, unlock(t, h3, key))
-	hasRoles(t, h3, map[string]string{h1.Name: "Down", h2.Name: "Down", h3.Name: "Ready Leader", worker.Name: "Ready"})
-	testbed.Must(t, h3.Shoal("node", "promote", worker.Name))
-	hasRoles(t, h3, map[string]string{h1.Name: "Down", h2.Name: "Down", h3.Name: "Ready Leader", worker.Name: "Ready Reachable"})
-	diskAt(t, 2, worker)
-	testbed.Must(t, h3.Shoal("node", "demote", worker.Name))
-	testbed.Eventually(t, patience, func() error {
-		if _, err := os.Stat(filepath.Join(worker.DataDir(), "raft")); err == nil {
-			return errors.New("a demoted node keeps its log")
-		}
-		return nil
-	})
+	hasRoles(t, h3, alone)
+	testbed.Must(t, h3.Shoal("service", "rm", "web", "later"))
+	testbed.Must(t, h3.Shoal("node", "rm", h1.Name))
 
-	// One of the failed managers comes back, and must find out that it is now only a worker.
-	if err := h1.StartEngine(t.Context()); err != nil {
+	// The failed manager comes back, and must find out that it is now only a worker.
+	if err := h2.LinkUp(); err != nil {
 		t.Fatal(err)
 	}
-	if err := h1.StartShoal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	testbed.Must(t, unlock(t, h1, key))
-	hasRoles(t, h3, map[string]string{h1.Name: "Ready", h2.Name: "Down", h3.Name: "Ready Leader", worker.Name: "Ready"})
-	refusedEventually(t, h1, "Worker nodes can't be used", "node", "ls")
-	c := dialed(t, h3.API)
-	nodes, err := c.NodeList(t.Context(), swarm.NodeListOptions{})
-	if err != nil || len(nodes) != 4 {
-		t.Fatalf("%d nodes, %v", len(nodes), err)
-	}
+	do(t, h2.StartEngine)
+	do(t, startShoal(h2))
+	testbed.Must(t, unlock(t, h2, key))
+	hasRoles(t, h3, map[string]string{h2.Name: "Ready", h3.Name: "Ready Leader"})
+	refusedEventually(t, h2, "Worker nodes can't be used", "node", "ls")
+	refused(t, h2.Shoal("swarm", "init", "--force-new-cluster"), "not a manager")
+
+	testbed.Must(t, h3.Shoal("node", "promote", h2.Name))
+	hasRoles(t, h3, map[string]string{h2.Name: "Ready Reachable", h3.Name: "Ready Leader"})
+	diskAt(t, 2, h2)
+	hasState(t, h2, "active")
+	twoManagers(t, h3, h2)
 }
 
 func refusedEventually(t *testing.T, h *testbed.Host, word string, args ...string) {

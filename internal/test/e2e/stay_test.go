@@ -123,6 +123,7 @@ func siteWorksAlone(t *testing.T, bed *testbed.Bed, cut, connect func() error, n
 	if err := cut(); err != nil {
 		t.Fatal(err)
 	}
+	hasRoles(t, m, map[string]string{m.Name: "Ready Leader", edge.Name: "Down", peer.Name: "Down"})
 	says(t, m, "till", "Running", "its node is down")
 	powerCycle(t, edge)
 	contains(t, testbed.Must(t, m.Shoal("service", "ls", "--format", "{{.Name}} {{.Replicas}}")), "till 0/1")
