@@ -12,12 +12,65 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestNoManagers simulates the failure of the only manager's host. The worker's tasks must keep running,
-// crashed tasks must be restarted, and restarting the worker's daemon must change nothing. When the manager
-// comes back, it must find the same tasks as before.
-func TestNoManagers(t *testing.T) {
+// TestManagerAndWorker injects faults into a cluster of one manager and one worker. Each subtest starts with two ready
+// nodes and no services.
+func TestManagerAndWorker(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
+	manager, worker := bed.Host(0), bed.Host(1)
+	for _, c := range []struct {
+		name string
+		test func(*testing.T, *testbed.Bed)
+	}{
+		{"no managers", noManagers},
+		{"jobs run once", jobsRunOnce},
+		{"the engine is unavailable", engineAway}, // This subtest is the last, because the engine stays off if it is skipped.
+	} {
+		removeServices(t, bed)
+		hasRoles(t, manager, map[string]string{manager.Name: "Ready Leader", worker.Name: "Ready"})
+		if !t.Run(c.name, func(t *testing.T) { c.test(t, bed) }) {
+			return
+		}
+	}
+}
+
+// removeServices removes all services through the first host, and waits until no host has a container of a task.
+func removeServices(t *testing.T, bed *testbed.Bed) {
+	t.Helper()
+	api := dialed(t, bed.Host(0).API)
+	services, err := api.ServiceList(t.Context(), swarm.ServiceListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range services {
+		if err := api.ServiceRemove(t.Context(), s.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, h := range bed.Hosts() {
+		testbed.Eventually(t, patience, func() error { return onlyThese(h, nil) })
+	}
+}
+
+// losesSession injects a fault into the manager, and waits until the worker has noticed that the manager is unavailable.
+// The worker leaves tasks that exit before then for the managers to handle.
+func losesSession(t *testing.T, worker *testbed.Host, fault func(context.Context) error) {
+	t.Helper()
+	losses := func() int { return strings.Count(strings.Join(logLines(t, worker), "\n"), "session lost") }
+	before := losses()
+	do(t, fault)
+	testbed.Eventually(t, patience, func() error {
+		if losses() == before {
+			return fmt.Errorf("%s has not lost its session", worker.Name)
+		}
+		return nil
+	})
+}
+
+// noManagers simulates the failure of the only manager's host. The worker's tasks must keep running,
+// crashed tasks must be restarted, and restarting the worker's daemon must change nothing. When the manager
+// comes back, it must find the same tasks as before.
+func noManagers(t *testing.T, bed *testbed.Bed) {
 	manager, worker := bed.Host(0), bed.Host(1)
 	create(t, manager, "--name", "web", "--replicas", "2", "--publish", "8080:80", "--constraint", "node.role==worker", testbed.WebV1)
 	create(t, manager, "--name", "once", "--restart-condition", "none", "--constraint", "node.role==worker", testbed.WebV1)
@@ -34,18 +87,7 @@ func TestNoManagers(t *testing.T) {
 
 	// Disconnect the network too: a host without power does not respond at all, but the kernel of a crashed
 	// test host still would.
-	if err := manager.LinkDown(); err != nil {
-		t.Fatal(err)
-	}
-	do(t, manager.Crash)
-	// Wait until the worker has noticed that the manager is gone, because it leaves tasks that exit before
-	// then for the managers to handle.
-	testbed.Eventually(t, patience, func() error {
-		if log := strings.Join(logLines(t, worker), "\n"); !strings.Contains(log, "session lost") {
-			return errNotYet
-		}
-		return nil
-	})
+	losesSession(t, worker, func(ctx context.Context) error { return errors.Join(manager.LinkDown(), manager.Crash(ctx)) })
 	crash(t, worker, web[0], once[0])
 	runs(t, worker, web[0])
 	testbed.Eventually(t, patience, serve)

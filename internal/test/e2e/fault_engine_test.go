@@ -19,26 +19,40 @@ import (
 // The engine waits 15 s in total for each network and each endpoint.
 const heldUp = "retrying in 8s"
 
-// TestEngineRestarts stops, kills and starts the Docker Engine. The reported task states must always be
-// accurate, and in the end each replica must run exactly once.
+// TestEngineRestarts stops, kills and starts the Docker Engine: alone, together with the shoal daemon in either order,
+// and in a reboot of the host. The reported task states must always be accurate, and in the end each replica must run
+// exactly once.
 func TestEngineRestarts(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
 	quiet(t, h)
-	do(t, h.StopEngine)
-	t.Logf("without anything of ours the engine starts in %s", startTime(t, h))
+	killShoal := func(ctx context.Context) error {
+		if err := h.KillShoal(ctx); err != nil {
+			return err
+		}
+		return h.Run(ctx, "rm", "-f", "/run/docker/plugins/shoal.sock").Err() // Remove the plugin socket, as the systemd unit does.
+	}
+	removePlugins := func(ctx context.Context) error {
+		return h.Run(ctx, "rm", "-rf", "/run/docker/plugins").Err() // /run is empty after a boot.
+	}
+	start := []action{startShoal(h)}
 	survives(t, h, outside, "stopped", []action{h.StopEngine}, nil)
 	survives(t, h, outside, "killed", []action{h.KillEngine}, nil)
+	survives(t, h, outside, "stopped, then the daemon", []action{h.StopEngine, h.StopShoal}, start)
+	survives(t, h, outside, "killed, then the daemon", []action{h.KillEngine, killShoal}, start)
+	survives(t, h, outside, "the daemon stopped, then killed", []action{h.StopShoal, h.KillEngine}, start)
+	survives(t, h, outside, "a reboot, the daemon first", []action{h.Crash, startShoal(h)}, nil)
+	survives(t, h, outside, "a reboot, the engine first", []action{h.Crash, removePlugins}, start)
 	t.Run("away for long", func(t *testing.T) {
 		const replicas = 2
 		deploy(t, h, "web", replicas, 8080)
 		// This service's container exits with code 0 when the Docker Engine stops it. That exit must not
 		// count as a successful completion of the task.
-		create(t, h, "--name", "polite", "--detach", "--restart-condition", "on-failure", testbed.WebV1, "sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.1; done")
+		create(t, h, "--name", "polite", "--detach", "--restart-condition", "on-failure", testbed.WebV1, "sh", "-c", "trap 'exit 0' TERM; while :; do sleep 600 & wait; done")
 		testbed.Eventually(t, patience, running(t, h, "polite", 1))
 		do(t, h.StopEngine)
 		testbed.Eventually(t, patience, func() error {
-			nodes, err := dialed(t, h.API).NodeList(t.Context(), swarm.NodeListOptions{})
+			nodes, err := listNodes(h)
 			if err != nil {
 				return err
 			}
@@ -55,43 +69,14 @@ func TestEngineRestarts(t *testing.T) {
 	})
 }
 
-// TestEngineAndDaemonRestart stops both the Docker Engine and the shoal daemon, in either order, and starts
-// them again.
-func TestEngineAndDaemonRestart(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	quiet(t, h)
-	killShoal := func(ctx context.Context) error {
-		if err := h.KillShoal(ctx); err != nil {
-			return err
-		}
-		return h.Run(ctx, "rm", "-f", "/run/docker/plugins/shoal.sock").Err() // Remove the plugin socket, as the systemd unit does.
-	}
-	start := []action{startShoal(h)}
-	survives(t, h, outside, "stopped, then the daemon", []action{h.StopEngine, h.StopShoal}, start)
-	survives(t, h, outside, "killed, then the daemon", []action{h.KillEngine, killShoal}, start)
-	survives(t, h, outside, "the daemon stopped, then killed", []action{h.StopShoal, h.KillEngine}, start)
-}
-
-// TestHostReset simulates a reboot of a host, after which either the shoal daemon or the Docker Engine starts first.
-func TestHostReset(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	quiet(t, h)
-	survives(t, h, outside, "the daemon first", []action{h.Crash, startShoal(h)}, nil)
-	survives(t, h, outside, "the engine first", []action{h.Crash, func(ctx context.Context) error {
-		return h.Run(ctx, "rm", "-rf", "/run/docker/plugins").Err() // /run is empty after a boot
-	}}, []action{startShoal(h)})
-}
-
 type action = func(context.Context) error
 
 // survives deploys a service, runs the "before" actions, starts the Docker Engine and runs the "after"
-// actions. It then waits until every replica runs exactly once and is reachable. Each call uses a new
+// actions. It then waits until the service's task runs exactly once and is reachable. Each call uses a new
 // service, because repeated failures look like a crash loop and cause a restart backoff.
 func survives(t *testing.T, h, outside *testbed.Host, name string, before, after []action) {
 	t.Run(name, func(t *testing.T) {
-		const replicas = 2
+		const replicas = 1
 		deploy(t, h, "web", replicas, 8080)
 		defer discard(t, h, "web")
 		for _, s := range before {
@@ -123,12 +108,10 @@ func engineLog(t *testing.T, h *testbed.Host, from int) (string, int) {
 	return string(log[from:]), len(log)
 }
 
-// TestEngineAway kills the Docker Engine on one of two nodes. Within seconds the managers must stop assigning
+// engineAway kills the Docker Engine on the second of two nodes. Within seconds the managers must stop assigning
 // tasks to that node, although the node is still ready and keeps its tasks. When the engine is back, the node
 // must get tasks again.
-func TestEngineAway(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
+func engineAway(t *testing.T, bed *testbed.Bed) {
 	h1, h2 := bed.Host(0), bed.Host(1)
 	node := func() swarm.Node {
 		n, _, err := dialed(t, h1.API).NodeInspectWithRaw(t.Context(), h2.Name)

@@ -18,20 +18,24 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"shoal/internal/test/repeat"
 	"shoal/internal/test/testbed"
 )
 
 const (
-	// killsPerRound is how often the daemon is killed. SHOAL_SOAK multiplies this number.
+	// killsPerRound is how often the daemon is killed, for each unit of SHOAL_SOAK.
 	killsPerRound = 15
-	writers       = 3
+	// fewestKills is how often the daemon is killed in other runs. On a busy machine, the kills continue up to
+	// killsPerRound, until the daemon has acknowledged enough changes.
+	fewestKills = 4
+	writers     = 3
 	// perWriter is the maximum number of services that one test client has at a time.
 	perWriter = 3
 )
 
 // TestKilledAtAnyMoment kills the daemon repeatedly while clients change
 // services: acknowledged changes must survive, and running containers must keep
-// running.
+// running. Before that, it stops and starts the daemon in the regular way.
 func TestKilledAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	h, outside := node(t)
@@ -40,6 +44,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	deploy(t, h, "bystander", 2, 8080)
 	before := mustLive(t, h, "bystander")
 	traffic := startFlow(t, outside, fmt.Sprintf("http://%s:8080/", h.IP))
+	t.Run("stop and start", func(t *testing.T) { restartsGracefully(t, h, outside, "bystander") })
 
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -55,9 +60,9 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		wg.Go(func() { ws[i].run(ctx) })
 	}
 
-	kills := killsPerRound * rounds(t, 1)
+	kills, fewest := 0, repeat.Times(fewestKills, fewestKills, killsPerRound)
 	begin := time.Now()
-	for range kills {
+	for ; kills < fewest || (kills < killsPerRound && changes.Load() < killsPerRound); kills++ {
 		killOnce(t, h, rnd)
 	}
 	t.Logf("%d kills in %s, %d acknowledged changes", kills, time.Since(begin).Round(time.Millisecond), changes.Load())

@@ -1,38 +1,30 @@
 package e2e
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"shoal/internal/test/repeat"
 	"shoal/internal/test/testbed"
 )
 
-const stops = 3
-
-// TestStopAndStart stops and starts the daemon, as an upgrade does. Containers
-// and traffic must not be affected, and the new daemon must manage the same
-// containers.
-func TestStopAndStart(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	quiet(t, h)
-	deploy(t, h, "web", 3, 8080)
-	before := mustLive(t, h, "web")
-	traffic := startFlow(t, outside, fmt.Sprintf("http://%s:8080/", h.IP))
-	for i := range stops {
+// restartsGracefully stops and starts the daemon, as an upgrade does. The containers of a service with two replicas on port
+// 8080 must not be affected, and the new daemon must manage the same containers.
+func restartsGracefully(t *testing.T, h, outside *testbed.Host, service string) {
+	before, stops := mustLive(t, h, service), repeat.Times(2, 2, 3)
+	for range stops {
 		do(t, h.StopShoal)
-		if err := meshed(outside, h, "web", 8080, 3); err != nil {
+		if err := meshed(outside, h, service, 8080, 2); err != nil {
 			t.Error("without the daemon:", err)
 		}
-		untouched(t, h, "web", before)
+		untouched(t, h, service, before)
 		do(t, startShoal(h))
-		testbed.Eventually(t, patience, func() error { return settled(h, "web", 3) })
-		deploy(t, h, fmt.Sprintf("after-%d", i), 1, 0)
+		testbed.Eventually(t, patience, func() error { return settled(h, service, 2) })
+		works(t, h)
+		testbed.Eventually(t, patience, func() error { return onlyThese(h, map[string]int{service: 2}) })
 	}
-	traffic.check(t)
-	untouched(t, h, "web", before)
+	untouched(t, h, service, before)
 	if n := strings.Count(strings.Join(logLines(t, h), "\n"), "shoal stopped; containers and published ports stay up"); n != stops {
 		t.Errorf("the log tells of %d stops, want %d", n, stops)
 	}

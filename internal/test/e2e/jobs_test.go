@@ -9,33 +9,43 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestJobsRunOnce checks that a job does not run again just because managers or daemons were down. If a job
+// jobsRunOnce checks that a job does not run again just because managers or daemons were down. If a job
 // ran twice because a host was disconnected, users must be told.
-func TestJobsRunOnce(t *testing.T) {
-	t.Parallel()
-	bed := swarmOf(t, 1, 1)
+func jobsRunOnce(t *testing.T, bed *testbed.Bed) {
 	manager, worker := bed.Host(0), bed.Host(1)
 	testbed.Must(t, manager.Shoal("service", "create", "--no-resolve-image", "--name", "job", "--mode", "replicated-job", "--schedule", "@yearly",
-		"--stop-grace-period", "100ms", testbed.WebV1, "sh", "-c", "until [ -e /done ]; do sleep 0.1; done"))
+		"--stop-grace-period", "100ms", testbed.WebV1, "sh", "-c", "until [ -e /done ]; do sleep 1; done"))
+	// containerOn waits until a host runs a container of the job, and returns that container.
+	containerOn := func(h *testbed.Host) (container string) {
+		t.Helper()
+		testbed.Eventually(t, patience, func() error {
+			all, err := lives(h, "job")
+			for _, l := range all {
+				container = l.Container
+				return nil
+			}
+			return errors.Join(err, errNotYet)
+		})
+		return container
+	}
 	// start starts a run of the job on the worker, and returns the container of that run.
 	start := func() string {
 		t.Helper()
 		testbed.Must(t, manager.Shoal("node", "update", "--availability", "pause", manager.Name))
 		testbed.Must(t, manager.Shoal("service", "run", "-d", "job"))
-		container := ""
-		testbed.Eventually(t, patience, func() error {
-			r := worker.EngineDocker("ps", "-q", "--filter", "name=job")
-			if container = strings.TrimSpace(r.Stdout); container == "" {
-				return errors.Join(r.Err(), errNotYet)
-			}
-			return nil
-		})
+		container := containerOn(worker)
 		testbed.Must(t, manager.Shoal("node", "update", "--availability", "active", manager.Name))
 		return container
 	}
 	finish := func(h *testbed.Host, container string) {
 		t.Helper()
 		testbed.Must(t, h.Exec(t.Context(), nil, container, "touch", "/done"))
+		testbed.Eventually(t, patience, func() error {
+			if inspect(t, h, container).State.Running {
+				return fmt.Errorf("the job's container on %s still runs", h.Name)
+			}
+			return nil
+		})
 	}
 	last := func(want string) {
 		t.Helper()
@@ -53,13 +63,7 @@ func TestJobsRunOnce(t *testing.T) {
 	// restarts tasks that have exited.
 	create(t, manager, "--name", "web", "--constraint", "node.hostname=="+worker.Name, testbed.WebV1)
 	web, container := tasks(t, manager, "web"), start()
-	do(t, manager.KillShoal)
-	testbed.Eventually(t, patience, func() error {
-		if log := strings.Join(logLines(t, worker), "\n"); !strings.Contains(log, "session lost") {
-			return errNotYet
-		}
-		return nil
-	})
+	losesSession(t, worker, manager.KillShoal)
 	finish(worker, container)
 	crash(t, worker, web[0])
 	runs(t, worker, web[0])
@@ -72,6 +76,7 @@ func TestJobsRunOnce(t *testing.T) {
 	// The worker's daemon stays stopped for so long that the node is marked down.
 	container = start()
 	do(t, worker.KillShoal)
+	hasRoles(t, manager, map[string]string{manager.Name: "Ready Leader", worker.Name: "Down"})
 	last("running " + oneTask + " the daemon on " + worker.Name + " does not respond; the task keeps running there")
 	finish(worker, container)
 	do(t, startShoal(worker))
@@ -82,13 +87,7 @@ func TestJobsRunOnce(t *testing.T) {
 	if err := worker.LinkDown(); err != nil {
 		t.Fatal(err)
 	}
-	testbed.Eventually(t, patience, func() error {
-		r := manager.EngineDocker("ps", "-q", "--filter", "name=job")
-		if container = strings.TrimSpace(r.Stdout); container == "" {
-			return errors.Join(r.Err(), errNotYet)
-		}
-		return nil
-	})
+	container = containerOn(manager)
 	last("running")
 	if err := worker.LinkUp(); err != nil {
 		t.Fatal(err)

@@ -135,14 +135,13 @@ func TestUpdate(t *testing.T) {
 		shows    func(swarm.ContainerSpec, swarm.Service) bool
 	}{
 		{
-			"environment, command and container label",
-			[]string{"--env-add", "SLOW=5ms", "--entrypoint", "/bin/busybox env B=2", "--args", "C=3 webapp", "--container-label-add", "a=b"},
+			"image, environment, command and container label",
+			[]string{"--image", testbed.WebV3, "--env-add", "SLOW=5ms", "--entrypoint", "/bin/busybox env B=2", "--args", "C=3 webapp", "--container-label-add", "a=b"},
 			true,
 			func(c swarm.ContainerSpec, _ swarm.Service) bool {
-				return slices.Contains(c.Env, "SLOW=5ms") && c.Labels["a"] == "b"
+				return c.Image == testbed.WebV3 && slices.Contains(c.Env, "SLOW=5ms") && c.Labels["a"] == "b"
 			},
 		},
-		{"image", []string{"--image", testbed.WebV3}, true, func(c swarm.ContainerSpec, _ swarm.Service) bool { return c.Image == testbed.WebV3 }},
 		{"service label", []string{"--label-add", "x=y"}, false, func(_ swarm.ContainerSpec, s swarm.Service) bool { return s.Spec.Labels["x"] == "y" }},
 		{"order", []string{"--update-order", "start-first"}, false, nil},
 		{"nothing", nil, false, nil},
@@ -174,6 +173,7 @@ func TestUpdate(t *testing.T) {
 		}
 	}
 	t.Run("rollback", func(t *testing.T) { rollBackTwice(t, h, outside) })
+	t.Run("failures", func(t *testing.T) { updatesFail(t, h, outside) })
 }
 
 // steady returns an error until the load generator has sent at least 20 requests.
@@ -217,13 +217,10 @@ func version(t *testing.T, h, from *testbed.Host, want string) {
 	}
 }
 
-// TestUpdateFails checks that a failing update pauses at its first task and reports the reason, while the
-// other tasks keep serving requests. A later, valid update must replace the paused update.
-func TestUpdateFails(t *testing.T) {
-	t.Parallel()
-	h, outside := node(t)
-	args := append([]string{"--name", "web", "--replicas", "2", "--publish", "8080:80", "--update-order", "start-first"}, healthy...)
-	create(t, h, append(args, testbed.WebV1)...)
+// updatesFail checks that a failing update pauses at its first task and reports the reason, while the other tasks keep
+// serving requests. A later, valid update must replace the paused update. The service "web" must run v2, and have the
+// update order start-first.
+func updatesFail(t *testing.T, h, outside *testbed.Host) {
 	l := startLoad(t, outside, url(h, "8080"))
 	testbed.Eventually(t, patience, l.steady)
 
@@ -240,17 +237,18 @@ func TestUpdateFails(t *testing.T) {
 		t.Errorf("service inspect does not show the pause:\n%s", inspected)
 	}
 	says(t, h, "web", "Rejected", "No such image", testbed.Web+":none")
-	if n := strings.Count(strings.Join(history(t, h, "web", "{{.Image}} {{.DesiredState}}"), "\n"), testbed.WebV1+" Running"); n != 2 {
+	if n := strings.Count(strings.Join(history(t, h, "web", "{{.Image}} {{.DesiredState}}"), "\n"), testbed.WebV2+" Running"); n != 2 {
 		t.Errorf("%d tasks of the old version run on, want 2", n)
 	}
-	update(t, h, "--image", testbed.WebV2, "web")
+	update(t, h, "--image", testbed.WebV1, "web")
 	l.unharmed(t)
-	version(t, h, outside, "v2")
+	version(t, h, outside, "v1")
 
 	// Now test a failing health check, with rollback as the update failure action.
 	update(t, h, "--update-failure-action", "rollback", "web")
 	l = startLoad(t, outside, url(h, "8080"))
-	failed := h.Shoal("service", "update", "--no-resolve-image", "--env-add", "HEALTH=fail", "web")
+	failed := h.Shoal("service", "update", "--no-resolve-image", "--env-add", "HEALTH=fail",
+		"--health-interval", "1s", "--health-retries", "2", "--health-start-period", "3s", "--health-start-interval", "1s", "web")
 	if failed.Code != 1 || strings.Contains(failed.Stdout, "converged") {
 		t.Errorf("an update that was rolled back: exit code %d\n%s", failed.Code, failed.Stdout)
 	}
@@ -266,5 +264,5 @@ func TestUpdateFails(t *testing.T) {
 	if env := service(t, h, "web").Spec.TaskTemplate.ContainerSpec.Env; slices.Contains(env, "HEALTH=fail") {
 		t.Errorf("environment after the rollback: %v", env)
 	}
-	version(t, h, outside, "v2")
+	version(t, h, outside, "v1")
 }
