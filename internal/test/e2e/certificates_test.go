@@ -101,7 +101,7 @@ const (
 	// minWrites is the number of writes that each host must have made during the rotations.
 	minWrites = 10
 	// writePause is the pause after each further write. Without it, the writes would keep all processors busy.
-	writePause = 20 * time.Millisecond
+	writePause = 50 * time.Millisecond
 )
 
 // writes sends API writes to each of the hosts until stop is called. The test

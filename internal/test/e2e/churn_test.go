@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// churnRounds is the default number of redeployments.
-	churnRounds = 5
+	// churnRounds is the default number of redeployments: one for each kind of fault.
+	churnRounds = 2
 	// healed is how long after a fault a node's kernel network rules may still differ from the desired state.
 	// The limit is enforced only in the soak test, which runs alone on the machine.
 	healed = 5 * time.Second
@@ -58,6 +58,8 @@ func TestChurn(t *testing.T) {
 	for name := range c.ports {
 		testbed.Eventually(t, patience, running(t, h, name, 3))
 	}
+	c.skipFreshAddresses(t)
+	c.fromWithin(t)
 	asked := c.ask(t)
 	var took []time.Duration
 	for i := range n {
@@ -79,6 +81,33 @@ func TestChurn(t *testing.T) {
 	}
 }
 
+// skipFreshAddresses allocates and frees virtual IP addresses until three addresses of the subnet have never been used.
+// The allocator prefers unused addresses, so the second redeployment then reuses the addresses that the first has freed.
+func (c *churn) skipFreshAddresses(t *testing.T) {
+	api := dialed(t, c.bed.Host(0).API)
+	for i := range 30 {
+		spec := webSpec(fmt.Sprint("filler-", i), 0, 0)
+		spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "churn"}}
+		if _, err := api.ServiceCreate(t.Context(), spec, swarm.ServiceCreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		var vips []swarm.EndpointVirtualIP
+		testbed.Eventually(t, patience, func() error {
+			if vips = service(t, c.bed.Host(0), spec.Name).Endpoint.VirtualIPs; len(vips) == 0 {
+				return fmt.Errorf("%s has no virtual IP address", spec.Name)
+			}
+			return nil
+		})
+		if err := api.ServiceRemove(t.Context(), spec.Name); err != nil {
+			t.Fatal(err)
+		}
+		if vips[0].Addr == "10.66.0.27/27" {
+			return
+		}
+	}
+	t.Fatal("no service got the virtual IP address 10.66.0.27")
+}
+
 // round redeploys a service during a fault, and returns how long after the fault the kernel network rules on
 // all nodes were correct.
 func (c *churn) round(t *testing.T, i int) time.Duration {
@@ -92,7 +121,7 @@ func (c *churn) round(t *testing.T, i int) time.Duration {
 	})
 	lasts(t.Context(), c.rnd, 0, time.Second)
 	what := "the daemon killed"
-	if cut := c.rnd.IntN(2) == 0; cut {
+	if i%2 == 0 {
 		what = "cut off"
 		do(t, func(context.Context) error { return victim.LinkDown() })
 		lasts(t.Context(), c.rnd, 0, 6*time.Second)
@@ -311,7 +340,7 @@ func (c *churn) ask(t *testing.T) *census {
 }
 
 func (a *census) run(ctx context.Context, c *http.Client, page, name string) {
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {

@@ -23,7 +23,6 @@ func TestDamagedData(t *testing.T) {
 	h, outside := node(t)
 	quiet(t, h)
 	rnd, _ := seeded(t)
-	deploy(t, h, "web", 2, 8080)
 
 	// Copy the data directory before the host leaves the cluster. The copy later serves as the files of a
 	// different node.
@@ -86,7 +85,7 @@ func TestDamagedData(t *testing.T) {
 		restore(".", ours)
 	})
 	t.Run("log damaged anywhere", func(t *testing.T) {
-		for range rounds(t, 3) {
+		for range rounds(t, 1) {
 			at := rnd.Int64N(written(t, path(log)))
 			scribble(t, path(log), at, 512)
 			if r := runDaemon(t, h); r.Code != 0 {

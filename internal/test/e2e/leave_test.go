@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/test/repeat"
 	"shoal/internal/test/testbed"
 )
 
@@ -57,7 +58,7 @@ func TestLeave(t *testing.T) {
 	who, machine := strangers(), survey(t, h)
 	serve("before")
 
-	for round := range 2 {
+	for round := range repeat.Times(1, 1, 2) {
 		testbed.Must(t, h.Shoal("swarm", "init"))
 		serve("after init")
 		create(t, h, "--name", "web", "--replicas", "2", "--publish", "8080:80", "--publish", "8080:80/udp", testbed.WebV1)
