@@ -39,6 +39,10 @@ E2E := ./internal/test/testbed/... ./internal/test/e2e/... ./task/docker ./inter
 JOBS    := $$(($$(nproc) + 2))
 STORIES := -timeout 60m -parallel $(JOBS)
 
+# The compiler, the linker and the simulated tests allocate much and keep little. Fewer
+# garbage collections save much of their time. Test hosts do not inherit the setting.
+GOTEST := GOGC=400 $(GO) test -vet=off
+
 # All packages. The slowest come first, so that none of them runs alone at the end.
 PACKAGES := ./network/netkit/meshtest ./cluster/gossip ./internal/test/testbed ./internal/daemon ./internal/httpapi \
 	./internal/test/simulation ./network/overlay ./lb/nft ./task/docker ./network/floating ./...
@@ -66,12 +70,12 @@ tools: ## compile bin/testbed, which creates and removes test hosts
 test: setup browser reflinks build ## run all tests except soak tests and those of make compare (as root)
 	@export SHOAL_BIN=$(CURDIR)/bin/shoal; { \
 	$(GO) run ./internal/test/testbed/cmd/testbed fetch >&2 & \
-	$(GO) test -json -vet=off -count=1 -timeout 20m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v /internal/test/e2e) || echo FAIL; \
-	wait; $(GO) test -json -vet=off -count=1 $(STORIES) ./internal/test/e2e || echo FAIL; \
+	$(GOTEST) -json -count=1 -timeout 20m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v /internal/test/e2e) || echo FAIL; \
+	wait; $(GOTEST) -json -count=1 $(STORIES) ./internal/test/e2e || echo FAIL; \
 	} | $(GO) run ./internal/test/report
 
 unit: ## run the fast tests that need no engine
-	$(GO) test -short -vet=off -timeout 10m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v -e /internal/test/testbed -e /internal/test/e2e)
+	$(GOTEST) -short -timeout 10m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v -e /internal/test/testbed -e /internal/test/e2e)
 
 e2e: setup browser build ## run the tests on real engines (as root)
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 $(STORIES) $(E2E)

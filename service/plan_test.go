@@ -3,7 +3,6 @@ package service
 import (
 	"fmt"
 	"maps"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -191,8 +190,6 @@ func (m *model) String() string {
 // crashes, a node is drained and another node goes down. In the end, every slot must have one running task of
 // the current revision, and no changes may be pending.
 func TestConvergesFromAnyState(t *testing.T) {
-	// Each case allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	states := []swarm.TaskState{"pending", "assigned", "preparing", "ready", "starting", "running", "complete", "shutdown", "failed", "rejected", "orphaned"}
 	rapid.Check(t, func(t *rapid.T) {
 		replicas := rapid.Uint64Range(0, 5).Draw(t, "replicas")

@@ -57,7 +57,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	binary := pebble.Binary(t, "pebble")
+	binary := pebble.Binary(t)
 	w := &world{t: t, store: store.New()}
 	target := w.startPebble(binary, w.startPlain(), w.startTLS(), w.startDNS())
 

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,8 +23,6 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	if raceDetector {
 		t.Skip("synctest and the race detector do not go together before Go 1.27")
 	}
-	// A simulation allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	synctest.Test(t, f)
 }
 

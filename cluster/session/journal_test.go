@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -291,8 +290,6 @@ func notePauses(v *store.View, state *api.NodeState, paused map[string]bool) {
 // times, some from the beginning and some from a later point. Each node must end up with the state that is in
 // the store.
 func TestJournal(t *testing.T) {
-	// Each case allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	resumed := false
 	many, known := subsetNodes, knownToAll
 	subsetNodes, knownToAll = 2, 2

@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,8 +60,6 @@ func seeds(t *testing.T, runs int, run func(t *testing.T, seed uint64, dir strin
 	if raceDetector {
 		t.Skip("synctest and the race detector do not go together before Go 1.27")
 	}
-	// A run allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	one, first := false, uint64(1)
 	if s := os.Getenv(simRunsEnv); s != "" {
 		n, err := strconv.Atoi(s)

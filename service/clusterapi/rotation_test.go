@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -105,8 +104,6 @@ type simNode struct {
 // At all times, every node must be able to verify every other node, and a machine must be able to join with
 // the cluster's token. When the events stop, the rotation must complete.
 func TestRotationKeepsEveryPairTogether(t *testing.T) {
-	// Each case allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx := t.Context()
 		c := control.New(control.Config{Store: store.New(), Log: zap.NewNop()})

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -104,8 +103,6 @@ func TestHonored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads a large stack file once for each of its fields")
 	}
-	// Loading a file allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	doc, found := fieldsFile(t, "every.yml", Honored)
 	stack, warnings, err := outcome(t, "every.yml")
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -45,8 +44,6 @@ const (
 // administrator deploys and rolls back, and the leader runs its background work. The caller's code must never
 // run with more privileges than the caller could request directly.
 func TestNoWayAround(t *testing.T) {
-	// A run allocates much and keeps little, so frequent garbage collections would take much of its time.
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	const enoughSeeds = 60 // With 20 seeds, no canary is promoted.
 	seeds := repeat.Times(3, enoughSeeds, 60)
 	succeeded, ran := map[string]int{}, 0

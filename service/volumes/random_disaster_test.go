@@ -18,7 +18,6 @@ import (
 // task may start with an empty volume. A task may start with outdated data only if a user has accepted that,
 // or if the nodes with newer data were unreachable.
 func TestRandomDisasters(t *testing.T) {
-	collectGarbageRarely(t)
 	for seed := range uint64(repeat.Times(3, 30, 100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

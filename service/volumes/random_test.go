@@ -3,7 +3,6 @@ package volumes_test
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +19,6 @@ import (
 // volume data stays safe. SHOAL_SOAK=N tries N times 150 seeds. IDs and goroutine scheduling are not
 // seeded, so a failing run prints its event history, and reproducing it may need -count.
 func TestRandom(t *testing.T) {
-	collectGarbageRarely(t)
 	for seed := range uint64(repeat.Times(3, 45, 150)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -184,11 +182,4 @@ func (c *chaos) end() {
 		}
 		return idle && data.Home == log.Home
 	})
-}
-
-// collectGarbageRarely raises the target of the garbage collector until the test and its subtests have ended.
-// A run allocates much and keeps little, so frequent collections would take half of its time.
-func collectGarbageRarely(t *testing.T) {
-	before := debug.SetGCPercent(400)
-	t.Cleanup(func() { debug.SetGCPercent(before) })
 }

@@ -32,7 +32,7 @@ type dnsBed struct {
 // newDNSBed delegates the challenges of apps.shop.test to the last host, to which www.shop.test also resolves.
 // The domain wrong.shop.test resolves to no node.
 func newDNSBed(t *testing.T, managers, workers int) *dnsBed {
-	authority := pebble.Binary(t, "pebble")
+	authority := pebble.Binary(t)
 	b := &dnsBed{Bed: swarmOf(t, managers, workers), t: t, dir: t.TempDir(), roots: x509.NewCertPool()}
 	outside, ip := b.Client(), b.Client().IP.String()
 	b.server = netip.MustParseAddrPort(ip + ":53")

@@ -287,7 +287,7 @@ var otherTests = map[string]map[string]string{
 		"with-registry-auth": "service/control", "health-start-interval": "TestReady", "schedule": "cli/spec",
 		"autoscale": "cli/spec", "http": "cli/spec", "port": "cli/spec",
 		"abort": "TestCanary", "canary": "TestCanary", "promote": "TestCanary",
-		"canary-errors": "TestCanaryByItself", "canary-for": "TestCanaryByItself", "canary-latency": "TestCanaryByItself",
+		"canary-errors": "TestCanary", "canary-for": "TestCanary", "canary-latency": "TestCanary",
 	},
 }
 

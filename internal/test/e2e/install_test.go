@@ -41,7 +41,8 @@ func output(t *testing.T, argv ...string) string {
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	tree, dest := installation(t, testbed.Binary(t)), t.TempDir()
-	output(t, "make", "-C", tree, "install", "GO=true", "DESTDIR="+dest)
+	// Some tools and shells export PREFIX, which would replace the default.
+	output(t, "env", "-u", "PREFIX", "make", "-C", tree, "install", "GO=true", "DESTDIR="+dest)
 	want := []string{
 		"usr/local/bin/shoal",
 		"usr/local/lib/sysctl.d/60-shoal.conf",
@@ -92,7 +93,7 @@ try shoal service create --pub`
 		output(t, shell, "-n", filepath.Join(dest, file))
 	}
 
-	output(t, "make", "-C", tree, "uninstall", "GO=true", "DESTDIR="+dest)
+	output(t, "env", "-u", "PREFIX", "make", "-C", tree, "uninstall", "GO=true", "DESTDIR="+dest)
 	if left := files(t, dest); len(left) != 0 {
 		t.Errorf("uninstall left %v", left)
 	}

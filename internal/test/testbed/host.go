@@ -167,11 +167,12 @@ func (h *Host) StartOn(cmd *exec.Cmd) error {
 }
 
 // environment returns this process's environment, without the variables that would point a Docker or shoal
-// client at a daemon outside the testbed host.
+// client at a daemon outside the testbed host, and without the garbage collection setting of the tests.
 func (h *Host) environment() []string {
 	var env []string
 	for _, kv := range os.Environ() {
-		if strings.HasPrefix(kv, "DOCKER_") || strings.HasPrefix(kv, "SHOAL_") || strings.HasPrefix(kv, "PATH=") {
+		name, _, _ := strings.Cut(kv, "=")
+		if strings.HasPrefix(name, "DOCKER_") || strings.HasPrefix(name, "SHOAL_") || name == "PATH" || name == "GOGC" {
 			continue
 		}
 		// Unpacked Debian packages have no bytecode. Without a cache, Ansible and firewalld would be compiled at each start.
