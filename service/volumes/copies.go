@@ -159,18 +159,11 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		return
 	}
 	for _, u := range g {
-		c := u.editCopy(nodeID)
 		if r.err == nil {
-			*c = api.VolumeCopy{
-				NodeID:  nodeID,
-				At:      r.at.UTC().Add(-r.Age),
-				TriedAt: r.at.UTC(),
-				Warning: strings.Join(r.Warnings, "; "),
-				OnDisk:  c.OnDisk,
-			}
-			u.Bytes = r.Bytes[u.Name]
+			u.recordTransfer(nodeID, r)
 			continue
 		}
+		c := u.editCopy(nodeID)
 		c.TriedAt = r.at.UTC()
 		if errdefs.IsUnavailable(r.err) && c.AwaitsConfirmation() {
 			continue // Keep the volume replica's earlier problem message, because that message asks the user for a confirmation.
@@ -182,6 +175,19 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 			c.Failures++
 		}
 	}
+}
+
+// recordTransfer records that a successful transfer has made the volume's replica on a node a snapshot of the volume.
+func (u *Use) recordTransfer(nodeID string, r result) {
+	c := u.editCopy(nodeID)
+	*c = api.VolumeCopy{
+		NodeID:  nodeID,
+		At:      r.at.UTC().Add(-r.Age),
+		TriedAt: r.at.UTC(),
+		Warning: strings.Join(r.Warnings, "; "),
+		OnDisk:  c.OnDisk,
+	}
+	u.Bytes = r.Bytes[u.Name]
 }
 
 // editCopy returns a modifiable pointer to the record of the volume's replica on a node. It adds a record if

@@ -47,6 +47,19 @@ func TestCopies(t *testing.T) {
 				w.t.Fatalf("the replica is recorded as of %s, but the move updated it at %s", at, began)
 			}
 		},
+		"the other replicas catch up after a failed move": func(w *world) {
+			w.deploy("db", "n1", mounts("data", "shoal.copies=3", "shoal.copies.every=1h"))
+			w.copied("data", "n2", "n3")
+			time.Sleep(10 * time.Minute)
+			w.locked(func() { w.nodes["n2"].broken = true })
+			w.must(w.move("data", "n2"))
+			w.ends("data", true, "cannot run on n2")
+			time.Sleep(time.Minute)
+			target, _ := w.volume("data").CopyOn("n2")
+			if other, _ := w.volume("data").CopyOn("n3"); other.At.Before(target.At) {
+				w.t.Fatalf("the replica on n3 is as of %s, and the replica on the move's target as of %s", other.At, target.At)
+			}
+		},
 		"a transfer fails": func(w *world) {
 			w.withCopy(nil)
 			w.failJobs(api.JobSend, false)

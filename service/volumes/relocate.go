@@ -86,10 +86,22 @@ func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 		u.Edit().Operation, u.Bytes = next, r.Bytes[u.Name]
 		if w.job.Guarded {
 			// If the move fails and the home node is lost, a failover must know that this replica is the newest.
-			u.editCopy(op.To).At = r.at.UTC().Add(-r.Age)
+			u.recordTransfer(op.To, r)
+			u.updateOtherReplicasSoon(op.To)
 		}
 	}
 	return true
+}
+
+// updateOtherReplicasSoon makes the healthy volume replicas on other nodes due for a transfer, which starts if the move
+// fails. A failover would otherwise prefer the move's target for a long time, although the service may not run there.
+func (u *Use) updateOtherReplicasSoon(target string) {
+	v := u.Edit()
+	for i, c := range v.Copies {
+		if c.NodeID != target && c.Problem == "" {
+			v.Copies[i].TriedAt = time.Time{}
+		}
+	}
 }
 
 // prepared reports whether every task on the old home node has a replacement that is ready on the new home
