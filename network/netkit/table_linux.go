@@ -44,9 +44,9 @@ type Table struct {
 	// a call, it may hold the state that was read from the kernel.
 	live *observed
 	sock *sockets
-	// verifiedAt is the nftables generation in which Verify last found the table correct. It is nil after each
-	// change of the desired ruleset.
-	verifiedAt *uint32
+	// verifiedGeneration is the nftables generation in which Verify last found the table correct, or nil. Set does
+	// not reset it: if the ruleset differs, Set either starts a new generation by writing, or sets live to nil.
+	verifiedGeneration *uint32
 
 	postponed postponements
 }
@@ -65,7 +65,7 @@ func (t *Table) Set(want *Ruleset) error {
 	if t.live != nil {
 		t.recallElements()
 	}
-	t.want, t.verifiedAt = want, nil
+	t.want = want
 	return t.converge()
 }
 
@@ -78,7 +78,8 @@ func (t *Table) Patch(p Patch) error {
 		return fmt.Errorf("patch nftables table %s: no ruleset has been set yet", t.name)
 	}
 	defer t.forgetElements()
-	t.want.Again, t.verifiedAt = p.Again, nil
+	t.want.Again = p.Again
+	t.verifiedGeneration = nil
 	c := &change{elems: map[string]*elementChange{}}
 	whole := t.live == nil // whether the whole ruleset must be read or written, not only the change
 	for _, ch := range p.Chains {
@@ -135,7 +136,7 @@ func (t *Table) Verify() (repaired bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if t.verifiedAt != nil && *t.verifiedAt == now {
+	if t.live != nil && t.verifiedGeneration != nil && *t.verifiedGeneration == now {
 		return false, nil
 	}
 	defer t.forgetElements()
@@ -147,7 +148,7 @@ func (t *Table) Verify() (repaired bool, err error) {
 		return false, err
 	}
 	if c.empty() {
-		t.verifiedAt = &now
+		t.verifiedGeneration = &now
 		return false, nil
 	}
 	return true, t.converge()

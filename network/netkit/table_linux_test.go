@@ -15,9 +15,12 @@ func TestVerifyReadsOnlyAfterChanges(t *testing.T) {
 		return []Set{{Name: "ports", Key: nftables.TypeInetService, Elements: Elements{}}}
 	}
 	table := NewTable(IPv4, "verified", zap.NewNop())
-	if err := table.Set(&Ruleset{Table: "verified", Sets: sets(), Again: sets}); err != nil {
-		t.Fatal(err)
+	set := func() {
+		if err := table.Set(&Ruleset{Table: "verified", Sets: sets(), Again: sets}); err != nil {
+			t.Fatal(err)
+		}
 	}
+	set()
 	t.Cleanup(func() { _ = table.Clear() })
 	verify := func(situation string, wantCompared, wantRepaired bool) {
 		t.Helper()
@@ -29,6 +32,8 @@ func TestVerifyReadsOnlyAfterChanges(t *testing.T) {
 	}
 	verify("after Set", true, false)
 	verify("without a change", false, false)
+	set()
+	verify("after setting the same ruleset", false, false)
 
 	if out, err := exec.Command("nft", "add element ip verified ports { 80 }").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

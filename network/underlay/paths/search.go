@@ -139,7 +139,7 @@ func (t *Table) choose(now time.Time, p *peer) {
 
 // followsPeer reports whether this node should switch to a direct path because the peer sends on it. If two nodes
 // use different paths, nothing comes back on either path, and both nodes keep checking. Only the node with the
-// higher address follows, or the two could swap their paths forever.
+// higher IP address in the WireGuard network follows, or the two could swap their paths forever.
 func (t *Table) followsPeer(now time.Time, w *path) bool {
 	current := w.peer.current
 	if w.kind != api.PathDirect || current.kind != api.PathDirect || t.self.Addr().Less(w.peer.Addr) {
