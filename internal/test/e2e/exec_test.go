@@ -14,7 +14,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestTaskTools tests the commands that reach into a task, on two managers.
+// TestTaskTools tests exec, port-forward, cp and debug, on two managers.
 func TestTaskTools(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 2, 0)

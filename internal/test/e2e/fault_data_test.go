@@ -23,6 +23,7 @@ func TestDamagedData(t *testing.T) {
 	h, outside := node(t)
 	quiet(t, h)
 	rnd, _ := seeded(t)
+	deploy(t, h, "web", 1, 8080)
 
 	// Copy the data directory before the host leaves the cluster. The copy later serves as the files of a
 	// different node.

@@ -311,7 +311,7 @@ func TestForceNewCluster(t *testing.T) {
 	all[h2.Name] = "Down Unreachable"
 	hasRoles(t, h1, all)
 	t.Run("the quorum is kept", func(t *testing.T) { quorumIsKept(t, h1, h3, h2) })
-	t.Run("a forced leave warns", func(t *testing.T) { forcedLeaveWarns(t, h1, h3) })
+	forcedLeaveWarns(t, h1, h3)
 	restart(t, h3)
 	hasState(t, h3, "locked")
 	// The routing mesh may still choose tasks on the failed hosts. Such requests get no answer, so they time out early and are repeated.

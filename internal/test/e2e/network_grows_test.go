@@ -32,7 +32,7 @@ func TestNetworksGrow(t *testing.T) {
 	networks := []string{"front", "inner", "closed"}
 	create(t, h1, "--detach", "--name", "web", "--replicas", "3", "--publish", "8080:80",
 		"--network", "front", "--network", "inner", "--network", "closed", testbed.WebV1)
-	// The engine of h3 restarts later, and would stop the tasks of this service for nothing.
+	// The engine of h3 restarts later, and would stop the tasks of this service unnecessarily.
 	create(t, h1, "--detach", "--name", "db", "--replicas", "6", "--network", "other",
 		"--constraint", firstTwoHosts, testbed.WebV1)
 	testbed.Eventually(t, patience, running(t, h1, "web", 3))

@@ -43,7 +43,8 @@ func (b *netBed) published(t *testing.T) {
 			}
 		}
 	}
-	// Each kind of task sends from another node. TestNodes in network/netkit/meshtest tries all pairs of nodes.
+	// One task of each service sends requests, each from a different node.
+	// TestNodes in network/netkit/meshtest tries all pairs of nodes.
 	for i, service := range []string{"web", "db", "both"} {
 		b.fromTask(t, b.spots[service][i])
 	}

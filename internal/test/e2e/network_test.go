@@ -356,6 +356,7 @@ func (b *netBed) removal(t *testing.T) {
 	if err := h3.KillEngine(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	_ = b.h.Shoal("service", "rm", "both") // The subtest of another ingress network may have removed this service.
 	testbed.Must(t, b.h.Shoal("service", "rm", "web", "db", "inner", "shut"))
 	testbed.Must(t, b.h.Shoal("network", "rm", "front", "back", "open", "shut"))
 	b.gone(t, b.h)

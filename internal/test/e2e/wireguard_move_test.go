@@ -63,6 +63,14 @@ func TestMoveToWireGuard(t *testing.T) {
 	// The requests from h3 also reach the task on h3, which must not see the host's IP address outside of WireGuard.
 	served(t, h3, url(h1, "8080"), 2)
 
+	managers := []*testbed.Host{h1, h2}
+	(&upgrade{managers: managers}).sameOnDisk(t) // stops the daemons
+	for _, h := range managers {
+		if err := h.StartShoal(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+
 	// After the migration to WireGuard, a node may be on any network, even behind NAT.
 	testbed.Behind(t, testbed.PortRestricted, h3)
 	served(t, bed.Client(), url(h1, "8080"), 2)

@@ -263,14 +263,14 @@ func Eventually(t testing.TB, within time.Duration, cond func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), within)
 	defer cancel()
-	if err := poll(ctx, eventually, sparing(cond)); err != nil {
+	if err := poll(ctx, eventually, pauseAfterFailure(cond)); err != nil {
 		t.Fatalf("not within %s: %v", within, err)
 	}
 }
 
-// sparing returns a condition that pauses after each failure for twice as long as the failed call took, and for
+// pauseAfterFailure returns a condition that pauses after each failure for twice as long as the failed call took, and for
 // a second at most. A condition that starts a process would otherwise use a third of a processor.
-func sparing(cond func() error) func() error {
+func pauseAfterFailure(cond func() error) func() error {
 	return func() error {
 		called := time.Now()
 		err := cond()
