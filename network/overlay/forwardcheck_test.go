@@ -27,8 +27,10 @@ func TestIptablesRunsOnlyAfterChanges(t *testing.T) {
 		return calls() > before
 	}
 	// The first call adds the rules, and the second one sees that change.
-	if !runsIptables() || !runsIptables() || runsIptables() {
-		t.Error("iptables must run until it has found the rules in place, and no longer")
+	for call, want := range []bool{true, true, false} {
+		if got := runsIptables(); got != want {
+			t.Errorf("call %d ran iptables: %t, want %t", call+1, got, want)
+		}
 	}
 
 	run(t, "iptables -F FORWARD")
