@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -94,7 +96,7 @@ func noManagers(t *testing.T, bed *testbed.Bed) {
 
 	before := mustLive(t, worker, "web")
 	do(t, worker.KillShoal)
-	crash(t, worker, web[1])
+	crashWithoutDaemon(t, worker, web[1])
 	do(t, startShoal(worker))
 	runs(t, worker, web[1])
 	if now := mustLive(t, worker, "web"); now[web[0].ID] != before[web[0].ID] {
@@ -125,6 +127,18 @@ func crash(t *testing.T, h *testbed.Host, of ...swarm.Task) {
 	for _, task := range of {
 		testbed.Must(t, h.EngineDocker("kill", containerOf(task)))
 	}
+}
+
+// crashWithoutDaemon kills a task's process. "docker kill" would wait for 90 seconds, because the engine retries each
+// call to the network driver of a daemon that is not running. Only soak runs wait until the engine has given up.
+func crashWithoutDaemon(t *testing.T, h *testbed.Host, task swarm.Task) {
+	t.Helper()
+	if os.Getenv("SHOAL_SOAK") != "" {
+		crash(t, h, task)
+		return
+	}
+	pid := strconv.Itoa(inspect(t, h, containerOf(task)).State.Pid)
+	testbed.Must(t, h.Run(t.Context(), "sh", "-c", "kill -9 $0; while [ -e /proc/$0 ]; do sleep 0.1; done", pid))
 }
 
 // runs waits until a task's original container runs again.

@@ -345,8 +345,7 @@ func TestForceNewCluster(t *testing.T) {
 	if err := h2.LinkUp(); err != nil {
 		t.Fatal(err)
 	}
-	do(t, h2.StartEngine)
-	do(t, startShoal(h2))
+	do(t, h2.Boot)
 	testbed.Must(t, unlock(t, h2, key))
 	hasRoles(t, h3, map[string]string{h2.Name: "Ready", h3.Name: "Ready Leader"})
 	refusedEventually(t, h2, "Worker nodes can't be used", "node", "ls")
