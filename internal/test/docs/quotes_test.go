@@ -12,7 +12,7 @@ var quotes = []struct{ page, quote, source, figure string }{
 	{"README.md", `make test .*\((\d+) minutes`, "CONTRIBUTING.md", "`make test` .* \\| (\\d+) minutes"},
 	{"README.md", `engines ([\d.]+ to \d+) are tested`, "docs/reference/compatibility.md", `engines \| ([\d.]+ to \d+)\.`},
 	{"README.md", `the next write succeeds after ([\d.]+) s`, "docs/benchmarks.md", `leader's daemon killed .*? \| ([\d.]+) \|`},
-	{"README.md", `after ([\d.]+) s if its host does`, "docs/benchmarks.md", `leader's host lost, .*? \| ([\d.]+) \|`},
+	{"README.md", `host fails, that takes ([\d.]+) s`, "docs/benchmarks.md", `leader's host lost, .*? \| ([\d.]+) \|`},
 	{"README.md", `run elsewhere after ([\d.]+) s`, "docs/benchmarks.md", `its tasks run elsewhere \| ([\d.]+) \|`},
 	{"README.md", `(\d+) MB of memory`, "docs/benchmarks.md", `with one route \| (\d+) MB`},
 	{"README.md", `([\d.]+) times as many small requests`, "docs/benchmarks.md", `([\d.]+) times as many as nginx`},
