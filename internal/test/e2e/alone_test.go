@@ -96,8 +96,15 @@ func noManagers(t *testing.T, bed *testbed.Bed) {
 
 	before := mustLive(t, worker, "web")
 	do(t, worker.KillShoal)
+	killed := inspect(t, worker, containerOf(web[1])).State.StartedAt
 	crashWithoutDaemon(t, worker, web[1])
 	do(t, startShoal(worker))
+	testbed.Eventually(t, patience, func() error {
+		if inspect(t, worker, containerOf(web[1])).State.StartedAt == killed {
+			return errors.New("the killed container was not started again")
+		}
+		return nil
+	})
 	runs(t, worker, web[1])
 	if now := mustLive(t, worker, "web"); now[web[0].ID] != before[web[0].ID] {
 		t.Errorf("a restart of the daemon touched a container: %v, was %v", now, before)

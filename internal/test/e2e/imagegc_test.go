@@ -74,7 +74,7 @@ func TestImagesAreRemoved(t *testing.T) {
 	}
 	do(t, w.KillShoal) // After a restart, the daemon must still know which images shoal pulled and which images the user pulled.
 	do(t, startShoal(w))
-	contains(t, testbed.Must(t, m.Shoal("df", "--filter", "node="+w.Name)), w.Name, "104.9MB")
+	shown(t, func() testbed.Result { return m.Shoal("df", "--filter", "node="+w.Name) }, w.Name, "104.9MB")
 
 	testbed.Must(t, m.Shoal("swarm", "update", "--image-gc", "1%"))
 	testbed.Eventually(t, patience, func() error {

@@ -92,7 +92,9 @@ func TestUpgrade(t *testing.T) {
 	u.to(t, now, old, worker)
 
 	u.request(t, bed.Client()) // Without URLs, this only stops and checks the earlier requests.
-	u.sameOnDisk(t)            // stops the daemons
+	if err := sameOnDisk(t, u.managers); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestUpgradeToWireGuard upgrades the manager of a cluster of the last release, but not its worker. The worker joins
@@ -369,11 +371,11 @@ func checksums(t *testing.T, h *testbed.Host) string {
 	return run(t, h.DataDir(), "sh", "-c", "find node.json raft tls -type f | sort | xargs sha256sum")
 }
 
-// sameOnDisk kills all managers at once and compares their stored objects.
-func (u *upgrade) sameOnDisk(t *testing.T) {
+// sameOnDisk kills all managers at once, and returns an error if their stored objects differ.
+func sameOnDisk(t *testing.T, managers []*testbed.Host) error {
 	t.Helper()
 	var all sync.WaitGroup
-	for _, h := range u.managers {
+	for _, h := range managers {
 		all.Go(func() {
 			if err := h.KillShoal(t.Context()); err != nil {
 				t.Error(err)
@@ -382,7 +384,7 @@ func (u *upgrade) sameOnDisk(t *testing.T) {
 	}
 	all.Wait()
 	var want []string
-	for _, h := range u.managers {
+	for _, h := range managers {
 		got, err := datadir.Objects(h.DataDir(), "")
 		if err != nil {
 			t.Fatal(err)
@@ -391,9 +393,10 @@ func (u *upgrade) sameOnDisk(t *testing.T) {
 			want = got
 		}
 		if !slices.Equal(want, got) {
-			t.Errorf("%s has other objects than %s:\n%s\nand\n%s", h.Name, u.managers[0].Name, strings.Join(got, "\n"), strings.Join(want, "\n"))
+			return fmt.Errorf("%s has other objects than %s:\n%s\nand\n%s", h.Name, managers[0].Name, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	}
+	return nil
 }
 
 // leaderAmong waits until there is a leader, and returns its host.

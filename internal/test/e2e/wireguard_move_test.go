@@ -63,13 +63,14 @@ func TestMoveToWireGuard(t *testing.T) {
 	// The requests from h3 also reach the task on h3, which must not see the host's IP address outside of WireGuard.
 	served(t, h3, url(h1, "8080"), 2)
 
-	managers := []*testbed.Host{h1, h2}
-	(&upgrade{managers: managers}).sameOnDisk(t) // stops the daemons
-	for _, h := range managers {
-		if err := h.StartShoal(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
+	// The comparison is repeated if a write was on its way when the daemons were killed.
+	testbed.Eventually(t, patience, func() error {
+		err := sameOnDisk(t, []*testbed.Host{h1, h2})
+		do(t, startShoal(h1))
+		do(t, startShoal(h2))
+		leaderAmong(t, []*testbed.Host{h1, h2})
+		return err
+	})
 
 	// After the migration to WireGuard, a node may be on any network, even behind NAT.
 	testbed.Behind(t, testbed.PortRestricted, h3)
