@@ -93,8 +93,9 @@ func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 	return true
 }
 
-// updateOtherReplicasSoon makes the healthy volume replicas on other nodes due for a transfer, which starts if the move
-// fails. A failover would otherwise prefer the move's target for a long time, although the service may not run there.
+// updateOtherReplicasSoon makes the healthy volume replicas on other nodes due for a transfer, which starts when the move
+// ends. After a failed move, a failover would otherwise prefer the target for a long time, although the service
+// may not run there.
 func (u *Use) updateOtherReplicasSoon(target string) {
 	v := u.Edit()
 	for i, c := range v.Copies {
