@@ -62,7 +62,7 @@ type forwardCheck struct {
 }
 
 // keepForwardOpen calls openForward, unless neither the needs nor the host's rules have changed since the last call.
-// Running iptables is the largest part of a periodic check. Legacy iptables has no generation ID, so it is always run.
+// That saves two processes in each periodic check. Legacy iptables has no generation ID, so it is always run.
 func (o *Overlay) keepForwardOpen(ctx context.Context, needs forwardNeeds) error {
 	generation, err := netkit.Generation()
 	check := forwardCheck{needs, generation}

@@ -89,14 +89,14 @@ func (b *dnsBed) trustAuthority() error {
 // awaitHTTPS waits until a manager has the certificate for a route, and serves a host with it.
 func (b *dnsBed) awaitHTTPS(manager *testbed.Host, route, host string) {
 	b.t.Helper()
-	testbed.Eventually(b.t, 3*patience, withPauses(func() error {
+	testbed.Eventually(b.t, 3*patience, func() error {
 		list := manager.Shoal("http", "ls", "--format", "{{.Rule}} {{.Certificate}} {{.Problem}}").Stdout
 		if !strings.Contains(list, "`"+route+"`) authority") {
 			return errors.New(list)
 		}
 		_, err := ask(browser(b.t, b.Client(), manager, b.roots, false), "https://"+host+"/")
 		return err
-	}))
+	})
 }
 
 // awaitPort waits until a host's port 53 is open or closed.

@@ -38,12 +38,12 @@ func TestAutoscale(t *testing.T) {
 	s.write(t, "stack.yml", scaledFile)
 	file := filepath.Join(s.dir, "stack.yml")
 	testbed.Must(t, m.Docker("stack", "deploy", "--resolve-image", "never", "-c", file, "app"))
-	testbed.Eventually(t, patience, withPauses(func() error {
+	testbed.Eventually(t, patience, func() error {
 		if out := testbed.Must(t, m.Shoal("explain", "app_web")); !strings.Contains(out, "of the limit of 0.1 cores, target 50%") {
 			return fmt.Errorf("the autoscaler does not see an idle task:\n%s", out)
 		}
 		return nil
-	}))
+	})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(m.Shoal("explain", "app_web").Stdout)

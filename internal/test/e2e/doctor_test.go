@@ -48,7 +48,7 @@ func well(h *testbed.Host) func() error {
 // contains all the words and suggests a fix.
 func finds(t *testing.T, h *testbed.Host, check string, words ...string) {
 	t.Helper()
-	testbed.Eventually(t, patience, withPauses(func() error {
+	testbed.Eventually(t, patience, func() error {
 		findings, code, err := diagnosis(h)
 		if err != nil {
 			return err
@@ -63,7 +63,7 @@ func finds(t *testing.T, h *testbed.Host, check string, words ...string) {
 			}
 		}
 		return fmt.Errorf("%s exits with %d and does not find %q: %+v", h.Name, code, words, findings)
-	}))
+	})
 }
 
 func TestDoctor(t *testing.T) {

@@ -30,18 +30,6 @@ func startBrowserLoad(t *testing.T, c *http.Client, page string) *load {
 	return l
 }
 
-// withPauses adds a pause after each failure of a condition. It suits a condition that starts a process, and that
-// takes many seconds to become true.
-func withPauses(cond func() error) func() error {
-	return func() error {
-		err := cond()
-		if err != nil {
-			time.Sleep(700 * time.Millisecond)
-		}
-		return err
-	}
-}
-
 // dialer returns a function that opens connections from the container's network namespace. Unlike a command in the
 // container, it starts no process. It accepts only IP addresses, and its timeout is askTimeout.
 func (p spot) dialer(t *testing.T) func(ctx context.Context, network, address string) (net.Conn, error) {
