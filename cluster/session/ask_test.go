@@ -34,7 +34,7 @@ func TestAsk(t *testing.T) {
 		},
 	}
 	r := newRig(t, methods)
-	background(t, r.server.Run)
+	r.lead(t)
 	if got, err := r.server.ask(t.Context(), "echo", 1); len(got) != 0 || err != nil {
 		t.Errorf("without nodes: %v, %v", got, err)
 	}

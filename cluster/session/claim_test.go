@@ -26,7 +26,7 @@ func TestClaimIsRenewed(t *testing.T) {
 			sessions.Add(1)
 		}
 	}
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1", Description: swarm.NodeDescription{Hostname: "host"}})
 	background(t, r.client.Run)
 	r.state(t, "the first state", func(*api.NodeState) bool { return true })

@@ -65,7 +65,7 @@ func TestDrain(t *testing.T) {
 		cl := api.Clone(r.store.View().Cluster())
 		cl.Spec.Dispatcher.HeartbeatPeriod = period
 		r.update(t, cl)
-		stopLeader = background(t, r.server.Run)
+		stopLeader = r.lead(t)
 		r.client.Hello(Hello{Addr: "192.0.2.1:1"})
 		background(t, r.client.Run)
 		applies, hangs = make(chan error), make(chan struct{}, 100)
@@ -164,7 +164,7 @@ func TestDrain(t *testing.T) {
 		<-hangs
 		stopLeader()
 		applies <- nil // The acknowledgment is lost, because the leader has stopped.
-		background(t, r.server.Run)
+		r.lead(t)
 		r.state(t, "draining", stoppingAs("t1", true))
 		go func() {
 			for {

@@ -25,8 +25,8 @@ func TestOldLeader(t *testing.T) {
 	after.update(t, cl)
 	told := make(chan []byte, 100)
 	before.server.cfg.Replaced = func(by []byte) { told <- by }
-	background(t, before.server.Run)
-	background(t, after.server.Run)
+	before.lead(t)
+	after.lead(t)
 
 	var (
 		highest atomic.Uint64

@@ -29,7 +29,7 @@ var (
 // heartbeat period.
 func withOriginal(t *testing.T) (r *rig, stop func()) {
 	r = newRig(t, map[string]Method{})
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(original)
 	stop = background(t, r.client.Run)
 	r.state(t, "the first state", func(*api.NodeState) bool { return true })
@@ -81,7 +81,7 @@ func TestALiveCloneIsRefused(t *testing.T) {
 func TestTheLeaderDoesNotRefuseItself(t *testing.T) {
 	r := newRig(t, map[string]Method{})
 	r.server.cfg.Machine = clone.Machine
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(original)
 	background(t, r.client.Run)
 	r.state(t, "the first state", func(*api.NodeState) bool { return true })
@@ -179,7 +179,7 @@ func TestLeasesAreFenced(t *testing.T) {
 	lost := &api.Node{Meta: api.Meta{ID: "n1"}, Addr: original.Addr, Machine: original.Machine}
 	lost.SetStatus(swarm.NodeStatus{State: swarm.NodeStateDown}, time.Now().Add(-time.Minute))
 	r.update(t, lost, task("exclusive", true), task("plain", false))
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(clone)
 	background(t, r.client.Run)
 	r.state(t, "the tasks", func(s *api.NodeState) bool { return len(s.Tasks) == 2 })

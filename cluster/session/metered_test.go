@@ -98,7 +98,7 @@ func TestMeteredSession(t *testing.T) {
 		task.Networks = []api.Attachment{{NetworkID: "ingress", Addr: netip.MustParsePrefix(fmt.Sprintf("10.0.0.%d/24", 5+i))}}
 		r.update(t, task)
 	}
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1:1"})
 	background(t, r.client.Run)
 

@@ -12,7 +12,7 @@ import (
 // use, even after a new session has begun. If a node has reported no list, any port may be in use.
 func TestHeldPorts(t *testing.T) {
 	r := newRig(t, map[string]Method{})
-	stop := background(t, r.server.Run)
+	stop := r.lead(t)
 	background(t, r.client.Run)
 	r.client.Hello(Hello{})
 	mayHave := func(ports ...uint16) bool {
@@ -43,6 +43,6 @@ func TestHeldPorts(t *testing.T) {
 	becomes("the next list replaces it", func() bool { return mayHave(81) && !mayHave(80) })
 
 	stop()
-	background(t, r.server.Run)
+	r.lead(t)
 	becomes("the next session begins with the list", func() bool { return mayHave(81) && !mayHave(80) })
 }

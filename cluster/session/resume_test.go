@@ -18,7 +18,7 @@ func TestResumableTask(t *testing.T) {
 	task := serving("t1", "n1")
 	task.DesiredState, task.Resumable = swarm.TaskStateShutdown, true
 	r.update(t, web, task)
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Report([]api.TaskReport{{TaskID: "t1", Status: task.Status}})
 	r.client.Hello(Hello{Addr: "192.0.2.1:1"})
 	background(t, r.client.Run)

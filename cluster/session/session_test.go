@@ -204,6 +204,26 @@ func background(t *testing.T, run func(context.Context) error) (stop func()) {
 	return stop
 }
 
+// lead runs the server until stop is called or the test ends. It returns when the server accepts sessions.
+func (r *rig) lead(t *testing.T) (stop func()) {
+	t.Helper()
+	stop = background(t, r.server.Run)
+	deadline := time.Now().Add(30 * time.Second)
+	for !r.server.acceptsSessions() {
+		if time.Now().After(deadline) {
+			t.Fatal("the server does not start")
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return stop
+}
+
+func (s *Server) acceptsSessions() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.term != nil
+}
+
 // eventually waits for a condition on the store.
 func (r *rig) eventually(t *testing.T, what string, ok func(*store.View) bool) {
 	t.Helper()
@@ -244,7 +264,7 @@ func nodeIs(state swarm.NodeState) func(*store.View) bool {
 
 func TestSession(t *testing.T) {
 	r := newRig(t, nil)
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1", Description: swarm.NodeDescription{Hostname: "host"}, WireGuard: api.WireGuard{Key: "k1"}})
 	stopClient := background(t, r.client.Run)
 	r.eventually(t, "node ready", nodeIs(swarm.NodeStateReady))
@@ -297,7 +317,7 @@ func TestSession(t *testing.T) {
 // responding, and exactly once when it responds again.
 func TestEngineSilent(t *testing.T) {
 	r := newRig(t, nil)
-	background(t, r.server.Run)
+	r.lead(t)
 	h := Hello{Addr: "192.0.2.1", Description: swarm.NodeDescription{Hostname: "host"}}
 	r.client.Hello(h)
 	background(t, r.client.Run)
@@ -332,7 +352,7 @@ func TestEngineSilent(t *testing.T) {
 // reports again.
 func TestNewLeader(t *testing.T) {
 	r := newRig(t, nil)
-	stop := background(t, r.server.Run)
+	stop := r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1"})
 	background(t, r.client.Run)
 	// Wait for this leader's final state. If a state without the task arrived later, the node would drop the
@@ -342,7 +362,7 @@ func TestNewLeader(t *testing.T) {
 	task := &api.Task{Meta: api.Meta{ID: "t1"}, ServiceID: "s1", Revision: "r1", NodeID: "n1", DesiredState: swarm.TaskStateRunning}
 	r.update(t, task)
 	r.client.Report([]api.TaskReport{{TaskID: "t1", Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}})
-	background(t, r.server.Run)
+	r.lead(t)
 	r.eventually(t, "report of the time between", func(v *store.View) bool {
 		t, _ := v.Tasks.Get("t1")
 		return t.Status.State == swarm.TaskStateRunning
@@ -351,7 +371,7 @@ func TestNewLeader(t *testing.T) {
 
 func TestReportsOfOthersTasksAreIgnored(t *testing.T) {
 	r := newRig(t, nil)
-	background(t, r.server.Run)
+	r.lead(t)
 	mine := &api.Task{Meta: api.Meta{ID: "mine"}, ServiceID: "s1", Revision: "r1", NodeID: "n1"}
 	other := &api.Task{Meta: api.Meta{ID: "other"}, ServiceID: "s1", Revision: "r1", NodeID: "n2"}
 	r.update(t, mine, other)
@@ -417,7 +437,7 @@ func TestOversizedStatuses(t *testing.T) {
 
 func TestStrangersAreRefused(t *testing.T) {
 	r := newRig(t, nil)
-	background(t, r.server.Run)
+	r.lead(t)
 	for id, want := range map[string]int{"": http.StatusForbidden, "stranger": http.StatusServiceUnavailable} {
 		req, _ := http.NewRequest(http.MethodPost, r.web.URL+PathSession, nil)
 		req.Header.Set("Upgrade", protocol)
@@ -445,7 +465,7 @@ func TestEndOfTermWaitsForNobody(t *testing.T) {
 	for _, o := range big {
 		r.update(t, o)
 	}
-	stop := background(t, r.server.Run)
+	stop := r.lead(t)
 
 	// One node never sends its Hello message, and the other node never reads its 5 MB of state.
 	open := func(node string, first string) {
@@ -480,7 +500,7 @@ func TestEndOfTermWaitsForNobody(t *testing.T) {
 // and must not be marked DOWN based on a period that it does not know yet.
 func TestHeartbeatChanges(t *testing.T) {
 	r := newRig(t, nil)
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1:1"})
 	background(t, r.client.Run)
 	r.eventually(t, "node ready", nodeIs(swarm.NodeStateReady))
@@ -549,7 +569,7 @@ func TestCall(t *testing.T) {
 			return ctx.Err()
 		},
 	})
-	background(t, r.server.Run)
+	r.lead(t)
 	if _, err := r.server.callForOutput(t.Context(), "n1", "echo", 1); !errdefs.IsUnavailable(err) {
 		t.Fatalf("call to a node without session: %v", err)
 	}
@@ -630,7 +650,7 @@ func TestASlowApplyIsNotTheLeadersSilence(t *testing.T) {
 			}
 		}
 	}
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1"})
 	stop := background(t, r.client.Run)
 	<-hangs
@@ -767,7 +787,7 @@ func TestDialogue(t *testing.T) {
 			return fmt.Errorf("task x: %w", errdefs.ErrNotFound)
 		},
 	}
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1"})
 	background(t, r.client.Run)
 	r.state(t, "first state", func(*api.NodeState) bool { return true })

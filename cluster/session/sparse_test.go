@@ -11,7 +11,7 @@ import (
 func TestOnlyNodeHasSparseHeartbeats(t *testing.T) {
 	r := newRig(t, map[string]Method{})
 	r.server.cfg.Machine = api.Machine{Boot: "boot"}
-	background(t, r.server.Run)
+	r.lead(t)
 	r.client.Hello(Hello{Addr: "192.0.2.1:1", Machine: r.server.cfg.Machine})
 	background(t, r.client.Run)
 	r.state(t, "the node is connected", func(*api.NodeState) bool { return true })

@@ -11,7 +11,7 @@ import (
 // and ignores reports about tasks of other nodes.
 func TestUsage(t *testing.T) {
 	r := newRig(t, nil)
-	background(t, r.server.Run)
+	r.lead(t)
 	background(t, r.client.Run)
 	r.update(t, &api.Task{Meta: api.Meta{ID: "mine"}, NodeID: "n1", ServiceID: "s1", Revision: "r1"},
 		&api.Task{Meta: api.Meta{ID: "theirs"}, NodeID: "n2", ServiceID: "s1", Revision: "r1"})
