@@ -156,14 +156,18 @@ func pick[T any](r *requests, from ...T) T { return from[r.rand.IntN(len(from))]
 
 // step sends a random request as the limited caller or the administrator, or lets time pass.
 func (r *requests) step() {
-	byName := func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
-	s := pick(r, slices.SortedFunc(r.View().Services.All(), byName)...) // never empty, because no step removes blog_web
+	s := pick(r, r.services()...) // never empty, because no step removes blog_web
 	if r.rand.IntN(5) < 3 {
 		pick(r, r.attach, r.create, r.create, r.change, r.change, r.change, r.rollBack, r.rollBack, r.remove, r.setPrivileged, r.scale, r.endCanary, r.endCanary)(s)
 		return
 	}
 	pick(r, r.deployTheirs, r.deployTheirs, r.deployOurs, r.deployOurs, r.buildOntoTag, r.beginPreview, r.rollBackStack, r.rollBackStack,
 		r.followRepository, r.push, r.callHook, r.useDNS, r.wait)()
+}
+
+// services returns all services in an order that does not depend on their random IDs.
+func (r *requests) services() []*api.Service {
+	return slices.SortedFunc(r.View().Services.All(), func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 }
 
 func (r *requests) theirImage() string {
@@ -233,8 +237,14 @@ func (r *requests) scale(s *api.Service) {
 	}
 }
 
-// endCanary advances the clock so that the trial period of a canary ends, if the period is short.
-func (r *requests) endCanary(canary *api.Service) {
+// endCanary advances the clock so that the trial period of a canary ends, if the period is short. Few services are
+// canaries, so the step chooses among them.
+func (r *requests) endCanary(*api.Service) {
+	canaries := slices.DeleteFunc(r.services(), func(s *api.Service) bool { return s.Spec.Labels[api.CanaryOfLabel] == "" })
+	if len(canaries) == 0 {
+		return
+	}
+	canary := pick(r, canaries...)
 	stable, ok := r.View().Services.One(store.ByName, canary.Spec.Labels[api.CanaryOfLabel])
 	if !ok {
 		return
