@@ -94,21 +94,30 @@ func (in *stateApplier) serve(ctx context.Context, s *api.NodeState) error {
 	return served
 }
 
+// saveManagers saves the managers' addresses if they have changed, or if the last attempt has failed.
+func (in *stateApplier) saveManagers() {
+	record := in.plan.Record
+	saved, managers, former := record.Get(), in.peers.managers.List(), in.peers.managers.Former()
+	joined := saved.Joining && in.hasLog()
+	changed := joined || !slices.Equal(saved.Managers, managers) || !slices.Equal(saved.FormerManagers, former)
+	if !changed && !record.HasUnsavedChange() {
+		return
+	}
+	err := record.Change(func(id *membership.Identity) {
+		id.Managers = managers
+		id.FormerManagers = former
+		id.Joining = id.Joining && !joined
+	})
+	if err != nil && changed {
+		in.log.Error("cannot save the managers' addresses; after a restart, this node may not find them", zap.Error(err))
+	}
+}
+
 // note saves the managers' addresses from a new state. It also signals when the managers want this node to
 // change its role or move to another address.
 func (in *stateApplier) note(s *api.NodeState) {
-	saved, managers, former := in.plan.Record.Get(), in.peers.managers.List(), in.peers.managers.Former()
-	joined := saved.Joining && in.hasLog()
-	if joined || !slices.Equal(saved.Managers, managers) || !slices.Equal(saved.FormerManagers, former) {
-		err := in.plan.Record.Change(func(id *membership.Identity) {
-			id.Managers = managers
-			id.FormerManagers = former
-			id.Joining = id.Joining && !joined
-		})
-		if err != nil {
-			in.log.Error("cannot save the managers' addresses; after a restart, this node may not find them", zap.Error(err))
-		}
-	}
+	in.saveManagers()
+	saved := in.plan.Record.Get()
 	if u := s.Node.Underlay; u.Step == api.MoveNow && !saved.Underlay.On() {
 		select {
 		case in.plan.Moves <- membership.Move{NodeID: saved.NodeID, Underlay: s.Underlay, Addr: u.Addr}:

@@ -138,8 +138,9 @@ type Record struct {
 	learned  notify.Chan // learned is notified when this node learns of a new cluster epoch.
 	followed atomic.Bool // followed is true if this node has followed a leader since it started.
 
-	mu sync.Mutex
-	id Identity
+	mu      sync.Mutex
+	id      Identity
+	unsaved bool // unsaved is true if the last attempt to save id has failed.
 }
 
 // NewRecord returns a record with the given identity, without writing it.
@@ -155,10 +156,20 @@ func (r *Record) Get() Identity {
 	return r.id
 }
 
-// Change changes the identity and saves it.
+// Change changes the identity and saves it. If it cannot be saved, Get still returns the changed identity.
 func (r *Record) Change(change func(*Identity)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.id)
-	return r.id.save(r.dir)
+	err := r.id.save(r.dir)
+	r.unsaved = err != nil
+	return err
+}
+
+// HasUnsavedChange reports whether the last call of Change could not save the identity, for example because the
+// disk was full.
+func (r *Record) HasUnsavedChange() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.unsaved
 }
