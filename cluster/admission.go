@@ -29,12 +29,24 @@ func (n *Node) Admit(id ca.Identity, protocol string) error {
 	if _, known := v.Nodes.Get(id.NodeID); known {
 		return nil
 	}
-	// Until a leader is known, the cluster state comes from the last snapshot, and a manager may have joined
-	// since then. Check raft's configuration, which is up to date.
-	if id.Role == ca.RoleManager && isRaftServer(n.Raft.Stats(), id.NodeID) {
+	if id.Role == ca.RoleManager && isNewerManager(id, n.Raft.Stats(), v.Index) {
 		return nil
 	}
 	return errRemoved
+}
+
+// isNewerManager reports whether a manager that is missing from this manager's cluster state has joined after
+// that state. stateIndex is the raft index of the state.
+func isNewerManager(id ca.Identity, st Stats, stateIndex uint64) bool {
+	// Until a leader is known, the cluster state comes from the last snapshot. Raft's configuration is as new as
+	// the log.
+	if isRaftServer(st, id.NodeID) {
+		return true
+	}
+	// A manager that was demoted during an outage receives no more log entries. It learns of its demotion only
+	// through a session with the leader, which may have joined since. A node whose removal is part of the state
+	// got its certificate at a lower index.
+	return st.LeaderID == "" && id.Since >= stateIndex
 }
 
 var (

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -86,6 +87,17 @@ type peer struct {
 	// raft and gossip are true if the respective protocol accepts the client. alone is true if raft accepts
 	// the client while there is no leader, when the manager's log may be outdated.
 	raft, alone, gossip bool
+	// newer is true for a manager that may have joined after the server's state. While there is no leader, it
+	// has the rights of any node.
+	newer bool
+}
+
+// withoutLeader returns the client with the rights that it has while there is no leader.
+func (p *peer) withoutLeader() *peer {
+	if !p.newer {
+		return p
+	}
+	return &peer{name: p.name, creds: p.creds, rank: rpc.Nodes, alone: p.alone, gossip: true}
 }
 
 func (p *peer) config(protocol string) *tls.Config {
@@ -223,7 +235,8 @@ func newMatrix(t *testing.T) *matrix {
 		{name: "expired manager", creds: issue(t, f.root, "m1", ca.RoleManager, now.Add(-200*24*time.Hour)), why: barred},
 		{name: "removed worker", creds: issue(t, f.root, "gone", ca.RoleWorker, now), why: removed},
 		{name: "removed manager", creds: issue(t, f.root, "gone", ca.RoleManager, now), why: removed},
-		{name: "manager that this one cannot have heard of", creds: issueSince(t, f.root, "later", ca.RoleManager, now, 1<<40), why: later, alone: true},
+		{name: "manager that this one cannot have heard of", creds: issueSince(t, f.root, "later", ca.RoleManager, now, 1<<40), why: later, alone: true, newer: true},
+		{name: "worker that this one cannot have heard of", creds: issueSince(t, f.root, "later", ca.RoleWorker, now, 1<<40), why: later},
 		{name: "demoted manager that may have been promoted since", creds: issueSince(t, f.root, "demoted", ca.RoleManager, now, 1<<40), rank: rpc.Nodes, alone: true, gossip: true},
 	}
 	return x
@@ -269,7 +282,13 @@ func (x *matrix) leadBy(s *ship) {
 // expected ones.
 func (x *matrix) answers(s *ship, leads, led bool) (wrong []string) {
 	addr := s.port.Addr().String()
-	for _, p := range x.peers {
+	peers := slices.Clone(x.peers)
+	if !led {
+		for i, p := range peers {
+			peers[i] = p.withoutLeader()
+		}
+	}
+	for _, p := range peers {
 		rt := p.transport(addr)
 		for _, e := range allEndpoints(s.manager) {
 			methods, path := requests(e)
@@ -301,7 +320,7 @@ func (x *matrix) answers(s *ship, leads, led bool) (wrong []string) {
 		all sync.WaitGroup
 		mu  sync.Mutex
 	)
-	for _, p := range x.peers {
+	for _, p := range peers {
 		for protocol, want := range map[string]bool{cluster.ProtocolRaft: p.raft || !led && p.alone, cluster.ProtocolGossip: p.gossip} {
 			all.Go(func() {
 				if got := letIn(addr, p.config(protocol), want); got != want {
