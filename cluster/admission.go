@@ -22,6 +22,19 @@ func (n *Node) Admit(id ca.Identity, protocol string) error {
 	case protocol == ProtocolRaft:
 		return n.admitToRaft(id)
 	}
+	err := n.RequireMember(id)
+	isHTTP := protocol == ProtocolHTTP || protocol == ProtocolUpgrade
+	if err != nil && isHTTP && n.mayBeUnknownLeader(id) {
+		return nil
+	}
+	return err
+}
+
+// RequireMember returns an error if this manager does not know a peer as a node of the cluster.
+func (n *Node) RequireMember(id ca.Identity) error {
+	if n.nodes == nil {
+		return nil
+	}
 	v := n.nodes.View()
 	if v.Cluster() == nil {
 		return nil // this manager has not received the cluster state yet
@@ -29,24 +42,19 @@ func (n *Node) Admit(id ca.Identity, protocol string) error {
 	if _, known := v.Nodes.Get(id.NodeID); known {
 		return nil
 	}
-	if id.Role == ca.RoleManager && isNewerManager(id, n.Raft.Stats(), v.Index) {
+	// Until a leader is known, the cluster state comes from the last snapshot, and a manager may have joined
+	// since then. Check raft's configuration, which is up to date.
+	if id.Role == ca.RoleManager && isRaftServer(n.Raft.Stats(), id.NodeID) {
 		return nil
 	}
 	return errRemoved
 }
 
-// isNewerManager reports whether a manager that is missing from this manager's cluster state has joined after
-// that state. stateIndex is the raft index of the state.
-func isNewerManager(id ca.Identity, st Stats, stateIndex uint64) bool {
-	// Until a leader is known, the cluster state comes from the last snapshot. Raft's configuration is as new as
-	// the log.
-	if isRaftServer(st, id.NodeID) {
-		return true
-	}
-	// A manager that was demoted during an outage receives no more log entries. It learns of its demotion only
-	// through a session with the leader, which may have joined since. A node whose removal is part of the state
-	// got its certificate at a lower index.
-	return st.LeaderID == "" && id.Since >= stateIndex
+// mayBeUnknownLeader reports whether a peer may be a leader that has joined after this manager's last log entry. A
+// manager that was demoted during an outage receives no more log entries, and learns of its demotion only through a
+// session with the leader. A node whose removal is part of the state got its certificate at a lower index.
+func (n *Node) mayBeUnknownLeader(id ca.Identity) bool {
+	return id.Role == ca.RoleManager && n.Raft.Stats().LeaderID == "" && id.Since >= n.nodes.View().Index
 }
 
 var (

@@ -39,11 +39,11 @@ func (m *managerRules) mayCall(r *http.Request, rule Who) error {
 	if err != nil {
 		return err
 	}
-	if err := m.node.Admit(id, cluster.ProtocolHTTP); err != nil {
-		return err
+	if rule == Certified {
+		return m.node.Admit(id, cluster.ProtocolHTTP)
 	}
-	if rule == Certified || rule == Nodes {
-		return nil
+	if err := m.node.RequireMember(id); err != nil || rule == Nodes {
+		return err
 	}
 	n, ok := m.store.View().Nodes.Get(id.NodeID)
 	if id.Role != ca.RoleManager || !ok || n.Role != swarm.NodeRoleManager {

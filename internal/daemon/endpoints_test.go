@@ -88,7 +88,7 @@ type peer struct {
 	// the client while there is no leader, when the manager's log may be outdated.
 	raft, alone, gossip bool
 	// newer is true for a manager that may have joined after the server's state. While there is no leader, it
-	// has the rights of any node.
+	// may announce itself as the leader.
 	newer bool
 }
 
@@ -97,7 +97,7 @@ func (p *peer) withoutLeader() *peer {
 	if !p.newer {
 		return p
 	}
-	return &peer{name: p.name, creds: p.creds, rank: rpc.Nodes, alone: p.alone, gossip: true}
+	return &peer{name: p.name, creds: p.creds, rank: rpc.Certified, alone: p.alone}
 }
 
 func (p *peer) config(protocol string) *tls.Config {
@@ -296,7 +296,7 @@ func (x *matrix) answers(s *ship, leads, led bool) (wrong []string) {
 				for kind, header := range map[string]http.Header{"": nil, ", with forged headers": forged} {
 					want, got := p.expected(e, leads), call(x.context(), rt, method, path, header)
 					// A forbidden endpoint must never be reached, regardless of which manager is the leader.
-					if p.expected(e, true) != "200 reached" && strings.Contains(got, "reached") {
+					if p.withoutLeader().expected(e, true) != "200 reached" && strings.Contains(got, "reached") {
 						x.t.Errorf("%s%s: %s %s: %q", p.name, kind, method, path, got)
 					}
 					if !strings.HasPrefix(got, want) || (want != "200 reached" && strings.Contains(got, "reached")) {
@@ -389,7 +389,7 @@ func TestNobodyGetsThroughDuringALeaderChange(t *testing.T) {
 				for ctx.Err() == nil {
 					for _, e := range allEndpoints(s.manager) {
 						methods, path := requests(e)
-						allowed := p.expected(e, true) == "200 reached"
+						allowed := p.withoutLeader().expected(e, true) == "200 reached"
 						if got := call(ctx, rt, methods[0], path, forged); !allowed && strings.Contains(got, "reached") {
 							t.Errorf("%s: %s: %s", p.name, path, got)
 						}
