@@ -235,7 +235,7 @@ func (e *Executor) mountFiles(
 	if len(files)+len(resolver) == 0 {
 		return nil, nil
 	}
-	on, err := e.fileHost(ctx, c)
+	on, err := e.fileHost(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/versions"
+	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
@@ -115,9 +116,8 @@ type Executor struct {
 
 	// addressPools holds the engine's address pools, as last reported by the engine.
 	addressPools atomic.Pointer[[]api.Range]
-	// hostFiles describes how the engine treats files mounted from the host. It is nil until the engine's
-	// system info has been read.
-	hostFiles atomic.Pointer[fileHost]
+	// lastInfo is the engine's system info. It is nil until it has been read on the current connection.
+	lastInfo atomic.Pointer[system.Info]
 
 	logDefaults logDefaults
 
@@ -200,7 +200,7 @@ func (e *Executor) connect(ctx context.Context) (*client.Client, error) {
 		_ = e.origins.Close() // closes only idle connections; requests in progress continue
 	}
 	e.api, e.origins = ping.APIVersion, origins
-	e.hostFiles.Store(nil)
+	e.lastInfo.Store(nil)
 	e.logDefaults.known.Store(nil)
 	if e.client != nil && e.client.ClientVersion() == c.ClientVersion() {
 		_ = c.Close()

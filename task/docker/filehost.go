@@ -22,22 +22,13 @@ type fileHost struct {
 // userns-remap. It is the size of the range that useradd allocates for the engine's user in /etc/subuid.
 const remappedIDCount = 65536
 
-// fileHost returns how the engine treats files mounted from the host. It queries the engine at most once per
-// connection, and not at all if Describe has already done so. The engine runs several programs to collect its
-// system info, which delays a task's start by 30 to 120 ms.
-func (e *Executor) fileHost(ctx context.Context, c *client.Client) (fileHost, error) {
-	if on := e.hostFiles.Load(); on != nil {
-		return *on, nil
-	}
-	info, err := c.Info(ctx)
+// fileHost returns how the engine treats files mounted from the host.
+func (e *Executor) fileHost(ctx context.Context) (fileHost, error) {
+	info, err := e.cachedInfo(ctx)
 	if err != nil {
-		return fileHost{}, translateError(err)
+		return fileHost{}, err
 	}
-	on, err := fileHostOf(&info)
-	if err == nil {
-		e.hostFiles.Store(&on)
-	}
-	return on, err
+	return fileHostOf(info)
 }
 
 // fileHostOf derives from an engine's system info how the engine treats files mounted from the host.

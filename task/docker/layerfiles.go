@@ -29,7 +29,7 @@ const overlayDriver = "overlay2"
 
 // Blobs implements images.Engine.
 func (e *Executor) Blobs(ctx context.Context, id string, want []string) ([]images.Blob, error) {
-	info, err := e.Info(ctx)
+	info, err := e.cachedInfo(ctx)
 	if err != nil {
 		return nil, err
 	}

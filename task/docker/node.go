@@ -46,10 +46,7 @@ func (e *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) 
 		return swarm.NodeDescription{}, translateError(err)
 	}
 	e.addressPools.Store(poolRanges(&info))
-	// An error is ignored here, because fileHost reports it to any task that needs this information.
-	if on, err := fileHostOf(&info); err == nil {
-		e.hostFiles.Store(&on)
-	}
+	e.lastInfo.Store(&info)
 	managed, err := c.PluginList(ctx, filters.NewArgs(filters.Arg("enabled", "true")))
 	if err := translateError(err); errdefs.IsUnavailable(err) || ctx.Err() != nil {
 		return swarm.NodeDescription{}, err
@@ -200,6 +197,21 @@ func (e *Executor) Info(ctx context.Context) (info system.Info, err error) {
 	return info, err
 }
 
+// cachedInfo returns the engine's system info, for the fields that change only when the engine restarts. The
+// caller must not modify the result. The engine runs several programs to collect its system info, which takes 30
+// to 120 ms. So cachedInfo asks at most once per connection, and not at all if Describe has already done so.
+func (e *Executor) cachedInfo(ctx context.Context) (*system.Info, error) {
+	if info := e.lastInfo.Load(); info != nil {
+		return info, nil
+	}
+	info, err := e.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	e.lastInfo.Store(&info)
+	return &info, nil
+}
+
 // ImagesSize returns the disk space that the engine's images use, with each layer counted once. It fails for
 // API versions before 1.42, where the engine cannot measure only images and would also scan all containers.
 func (e *Executor) ImagesSize(ctx context.Context) (size uint64, err error) {
@@ -216,6 +228,9 @@ func (e *Executor) ImagesSize(ctx context.Context) (size uint64, err error) {
 
 // DataDir returns the Docker Engine's data directory, such as /var/lib/docker.
 func (e *Executor) DataDir(ctx context.Context) (string, error) {
-	info, err := e.Info(ctx)
-	return info.DockerRootDir, err
+	info, err := e.cachedInfo(ctx)
+	if err != nil {
+		return "", err
+	}
+	return info.DockerRootDir, nil
 }

@@ -87,14 +87,14 @@ func TestRemoveAllDuringRemoval(t *testing.T) {
 }
 
 // TestFirstTaskUsesDescription checks that a node's first task reuses the engine's system info instead of
-// waiting for another info request.
+// waiting for another info request, and that a new connection requests the info again.
 func TestFirstTaskUsesDescription(t *testing.T) {
 	var asked atomic.Int32
 	e := fakeEngineAt(t, "1.41", func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/info"):
 			asked.Add(1)
-			_, _ = fmt.Fprint(w, `{"SecurityOptions":["name=selinux"]}`)
+			_, _ = fmt.Fprint(w, `{"OSType":"linux","Architecture":"aarch64","SecurityOptions":["name=selinux"]}`)
 		case strings.HasSuffix(r.URL.Path, "/plugins"):
 			_, _ = fmt.Fprint(w, `[]`)
 		}
@@ -102,8 +102,23 @@ func TestFirstTaskUsesDescription(t *testing.T) {
 	if _, err := e.Describe(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	on, err := e.fileHost(t.Context(), e.client)
-	if err != nil || !on.selinux || asked.Load() != 1 {
-		t.Errorf("%+v, %v after %d descriptions, want SELinux after one", on, err, asked.Load())
+	on, err := e.fileHost(t.Context())
+	if err != nil || !on.selinux {
+		t.Errorf("%+v, %v; want SELinux", on, err)
 	}
+	wantPlatformAfter := func(requests int32) {
+		t.Helper()
+		platform, _, err := e.ImageHost(t.Context())
+		if err != nil || platform != "linux/arm64" || asked.Load() != requests {
+			t.Errorf("%q, %v after %d requests; want linux/arm64 after %d", platform, err, asked.Load(), requests)
+		}
+	}
+	wantPlatformAfter(1)
+
+	// The engine may have been restarted with another configuration.
+	if _, err := e.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wantPlatformAfter(2)
+	wantPlatformAfter(2)
 }

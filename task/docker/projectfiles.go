@@ -71,7 +71,7 @@ func (e *Executor) mountProjectFiles(
 	if len(mounts) == 0 {
 		return nil, release, nil
 	}
-	on, err := e.prepareProjectsDir(ctx, c)
+	on, err := e.prepareProjectsDir(ctx)
 	if err != nil {
 		return nil, release, err
 	}
@@ -105,12 +105,12 @@ func (e *Executor) mountProjectFiles(
 	return warnings, release, nil
 }
 
-func (e *Executor) prepareProjectsDir(ctx context.Context, c *client.Client) (fileHost, error) {
+func (e *Executor) prepareProjectsDir(ctx context.Context) (fileHost, error) {
 	dir := projectsDir(e.cfg.StateDir)
 	if dir == "" {
 		return fileHost{}, refuse("project files: this node has no data directory")
 	}
-	on, err := e.fileHost(ctx, c)
+	on, err := e.fileHost(ctx)
 	if err != nil {
 		return on, err
 	}

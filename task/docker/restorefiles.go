@@ -30,7 +30,7 @@ func (e *Executor) RestoreFiles(ctx context.Context, s *api.NodeState, a *api.As
 	if err != nil {
 		return err
 	}
-	on, err := e.fileHost(ctx, c)
+	on, err := e.fileHost(ctx)
 	if err != nil {
 		return err
 	}

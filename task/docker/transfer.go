@@ -24,12 +24,11 @@ var _ images.Engine = (*Executor)(nil)
 
 // ImageHost implements images.Engine.
 func (e *Executor) ImageHost(ctx context.Context) (platform string, manifests bool, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
-		info, err := c.Info(ctx)
-		platform, manifests = info.OSType+"/"+goArch(info.Architecture), usesContainerdStore(info.DriverStatus)
-		return err
-	})
-	return platform, manifests, err
+	info, err := e.cachedInfo(ctx)
+	if err != nil {
+		return "", false, err
+	}
+	return info.OSType + "/" + goArch(info.Architecture), usesContainerdStore(info.DriverStatus), nil
 }
 
 // usesContainerdStore reports whether an engine uses the containerd image store, which identifies images by their
@@ -56,14 +55,17 @@ func goArch(kernel string) string {
 
 // ImageInfo implements images.Engine.
 func (e *Executor) ImageInfo(ctx context.Context, id string) (out api.ImageInfo, err error) {
+	_, manifests, err := e.ImageHost(ctx)
+	if err != nil {
+		return api.ImageInfo{}, err
+	}
 	err = e.do(ctx, func(c *client.Client) error {
 		in, err := c.ImageInspect(ctx, id)
 		if err != nil {
 			return err
 		}
-		info, err := c.Info(ctx)
-		out = api.ImageInfo{ID: in.ID, Platform: platformOf(in), Layers: in.RootFS.Layers, Manifest: usesContainerdStore(info.DriverStatus)}
-		return err
+		out = api.ImageInfo{ID: in.ID, Platform: platformOf(in), Layers: in.RootFS.Layers, Manifest: manifests}
+		return nil
 	})
 	return out, err
 }
