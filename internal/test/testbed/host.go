@@ -3,7 +3,6 @@ package testbed
 import (
 	"bytes"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -48,9 +47,6 @@ func IPv6Of(v4 netip.Addr) netip.Addr {
 	return netip.AddrFrom16(a)
 }
 
-//go:embed hostfs.sh
-var hostfsScript string
-
 // Dir returns the directory that holds the host's private files. For example, the subdirectory run/ is
 // mounted as the host's /run.
 func (h *Host) Dir() string { return filepath.Join(h.bed.Dir(), h.Name) }
@@ -84,14 +80,13 @@ func (h *Host) make(ctx context.Context) error {
 	if err := h.connect(); err != nil {
 		return err
 	}
-	res := h.Run(ctx, "/bin/sh", "-c", hostfsScript, "hostfs", h.Dir(), h.Name, h.bed.Dir(), filepath.Dir(h.bed.state.Shoal))
-	if res.Err() != nil {
-		return fmt.Errorf("set up the file system: %w", res.Err())
+	if err := h.mountFiles(ctx); err != nil {
+		return fmt.Errorf("set up the file system: %w", err)
 	}
 	return nil
 }
 
-// makeFiles creates the files and directories that hostfs.sh mounts.
+// makeFiles creates the files and directories that mountFiles mounts.
 func (h *Host) makeFiles() error {
 	for _, d := range []string{"log", "sys", "run/docker/plugins", "run/lock", "etc/docker", "var/lib/docker", "var/lib/shoal"} {
 		if err := os.MkdirAll(filepath.Join(h.Dir(), d), 0o755); err != nil {

@@ -4,7 +4,8 @@
 # large as all the rest.
 rm -rf "$root"/usr/share/perl* "$root"/usr/lib/llvm-* "$root"/usr/lib/*/libLLVM* \
 	"$root"/usr/lib/*/perl* "$root"/usr/lib/systemd "$root"/usr/lib/postgresql/*/lib/bitcode \
-	"$root"/usr/lib/postgresql/*/lib/llvmjit*
+	"$root"/usr/lib/postgresql/*/lib/llvmjit* "$root"/usr/lib/*/libz3* \
+	"$root"/usr/share/i18n "$root"/usr/share/zoneinfo/right
 
 mkdir -p "$root/var/log/nginx" "$root/usr/local/bin"
 cat >"$root/etc/passwd" <<EOF
