@@ -20,8 +20,8 @@ import (
 // TestPlatforms type-checks and vets shoal's own code for other platforms, because nodes may be 32-bit and the client
 // runs on every operating system. "go vet" would take minutes, because it compiles and analyzes all libraries.
 func TestPlatforms(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reads the source of all libraries")
+	if os.Getenv("SHOAL_CROSS") == "" {
+		t.Skip(`reads the source of all libraries; "make cross" runs it`)
 	}
 	root, err := os.Getwd()
 	if err != nil {
