@@ -12,7 +12,8 @@ import (
 
 // Admit decides whether to accept a connection from a peer. It rejects removed nodes, and for raft it also
 // rejects nodes that are not managers. A worker has no node list, so it rejects only raft connections. It
-// leaves HTTP to the access rules of each endpoint, and gossip to the member list.
+// leaves HTTP to the access rules of each endpoint, and gossip to the member list. A manager without a leader
+// also accepts managers that it cannot know yet; see mayBeUnknownLeader.
 func (n *Node) Admit(id ca.Identity, protocol string) error {
 	switch {
 	case n.Raft == nil && protocol == ProtocolRaft:
@@ -23,14 +24,16 @@ func (n *Node) Admit(id ca.Identity, protocol string) error {
 		return n.admitToRaft(id)
 	}
 	err := n.RequireMember(id)
-	isHTTP := protocol == ProtocolHTTP || protocol == ProtocolUpgrade
-	if err != nil && isHTTP && n.mayBeUnknownLeader(id) {
+	// A session needs HTTP, and in a WireGuard network without UDP also a relay.
+	neededForSession := protocol == ProtocolHTTP || protocol == ProtocolUpgrade || protocol == ProtocolCarry
+	if err != nil && neededForSession && n.mayBeUnknownLeader(id) {
 		return nil
 	}
 	return err
 }
 
-// RequireMember returns an error if this manager does not know a peer as a node of the cluster.
+// RequireMember returns an error if this manager does not know a peer as a node of the cluster. It returns nil on
+// a worker, and on a manager that has no cluster state yet.
 func (n *Node) RequireMember(id ca.Identity) error {
 	if n.nodes == nil {
 		return nil
@@ -50,7 +53,7 @@ func (n *Node) RequireMember(id ca.Identity) error {
 	return errRemoved
 }
 
-// mayBeUnknownLeader reports whether a peer may be a leader that has joined after this manager's last log entry. A
+// mayBeUnknownLeader reports whether a peer may be a leader that has joined after this manager's cluster state. A
 // manager that was demoted during an outage receives no more log entries, and learns of its demotion only through a
 // session with the leader. A node whose removal is part of the state got its certificate at a lower index.
 func (n *Node) mayBeUnknownLeader(id ca.Identity) bool {

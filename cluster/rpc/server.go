@@ -44,8 +44,8 @@ const (
 	// or a proof that the peer owns the key of an expired certificate.
 	Anyone Who = iota + 1
 	// Certified allows all peers with a cluster certificate. On workers this includes nodes that were removed
-	// from the cluster; a manager rejects the nodes whose removal it knows. The handler must itself verify the
-	// content of the request.
+	// from the cluster; a manager rejects the nodes whose removal it has applied. The handler must itself
+	// verify the content of the request.
 	Certified
 	Nodes        // members of this cluster, checked against both the certificate and the current cluster state
 	OnlyManagers // managers, checked against both the certificate and the current cluster state

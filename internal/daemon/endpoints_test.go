@@ -373,6 +373,14 @@ func TestWhoMayCallWhat(t *testing.T) {
 		return alone > 100
 	})
 	x.check(x.m2, "without a leader", false, false)
+
+	// In a WireGuard network without UDP, a session with a new leader needs a relay, which may be new too.
+	for since, want := range map[uint64]bool{0: false, 1 << 40: true} {
+		relay := ca.Identity{NodeID: "later", Role: ca.RoleManager, ClusterID: "c1", Since: since}
+		if err := x.m2.node.Admit(relay, cluster.ProtocolCarry); (err == nil) != want {
+			t.Errorf("unknown relay with a certificate of index %d: %v, want it admitted: %v", since, err, want)
+		}
+	}
 }
 
 // TestNobodyGetsThroughDuringALeaderChange sends requests continuously while the leader changes, and checks

@@ -41,6 +41,7 @@ type fleet struct {
 type ship struct {
 	*manager
 	id   string
+	node *cluster.Node
 	port *cluster.Port
 	key  *seal.Key
 	stop func()
@@ -148,7 +149,7 @@ func (f *fleet) run(id string, how cluster.Start, key *seal.Key, endpoints func(
 	f.mu.Lock()
 	f.addrs[id] = node.Port.Addr().String()
 	f.mu.Unlock()
-	return &ship{m, id, node.Port, key, stop}
+	return &ship{m, id, node, node.Port, key, stop}
 }
 
 // put writes objects to the cluster store. The manager must be the leader.
