@@ -49,17 +49,13 @@ type Bed struct {
 	bare   bool    // If bare is true, no Docker engines are started.
 	ground *Host   // ground is the network namespace of the virtual switch that connects the hosts. See network.go.
 	images *[]byte // images is an archive of images to preload into each engine, or nil. See preload.go.
-	// If savesCPU is true, programs on the hosts get cpuSavingSettings.
-	savesCPU bool
+	// If savesCPU is true, programs on the hosts get the settings of cpuSettings. If measuresShoal is true too,
+	// shoal does not get them.
+	savesCPU, measuresShoal bool
 	// reexec is a faster helper that the engines run instead of re-executing dockerd. It is nil if the
 	// engines re-execute themselves.
 	reexec *reexec
 }
-
-// cpuSavingSettings make Go programs, such as the engine and runc, collect garbage late and use one thread at a
-// time. Most programs in a testbed are short-lived, and would otherwise spend a fifth of their CPU time on garbage
-// collection and on waking threads.
-var cpuSavingSettings = []string{"GOGC=400", "GOMAXPROCS=1"}
 
 // validName restricts testbed names, because they become part of interface names, paths and cgroups.
 var validName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,30}$`)

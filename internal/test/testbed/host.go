@@ -141,10 +141,7 @@ func (h *Host) Command(ctx context.Context, argv ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, h.find(argv[0]), argv[1:]...)
 	cmd.Args[0] = argv[0]
 	cmd.Env = append(h.environment(), "PATH="+h.path())
-	// shoal runs as it does for users. Its commands have a faster start of their own, which GOGC would turn off.
-	if h.bed.savesCPU && !isShoalProgram(argv) {
-		cmd.Env = append(cmd.Env, cpuSavingSettings...)
-	}
+	cmd.Env = append(cmd.Env, h.cpuSettings(argv)...)
 	if h.bed.reexec != nil && isEngine(argv) {
 		cmd.Env = append(cmd.Env, "LD_AUDIT="+reexecLibrary)
 	}

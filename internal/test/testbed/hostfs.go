@@ -14,7 +14,7 @@ import (
 // because a process for each mount would cost a host a tenth of a second of CPU time.
 func (h *Host) mountFiles(ctx context.Context) error {
 	err := enter(h.initPID(), allNamespaces, func() error {
-		// Mounts of the host must not reach the machine, nor the other way round.
+		// Mounts of the host must not reach the machine, and the machine's mounts must not reach the host.
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return fmt.Errorf("make the mounts private: %w", err)
 		}

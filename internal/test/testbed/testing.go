@@ -109,7 +109,9 @@ func Start(t testing.TB, n int, opts ...Option) *Bed {
 	// so this call keeps the directories until no container can write to them any more.
 	t.TempDir()
 	t.Cleanup(func() { bed.finish(t) })
-	bed.savesCPU, bed.bare = true, o.bare
+	bed.savesCPU = true
+	bed.measuresShoal = measuresShoal(t)
+	bed.bare = o.bare
 	if o.shoal { // tests without shoal use the unmodified engine
 		if bed.reexec, err = ownReexec(); err != nil {
 			log.Warn("engines start themselves for each container, which takes long", zap.Error(err))
