@@ -33,9 +33,9 @@ GOFUMPT     := mvdan.cc/gofumpt@v0.12.0
 # kernel tests, and the tests in these packages that need no engine.
 E2E := ./internal/test/testbed/... ./internal/test/e2e/... ./task/docker ./internal/httpapi
 
-# Run two more tests at a time than there are processors, and three more end-to-end
-# tests: many wait for half of their time. The few end-to-end tests that measure, load
-# or need the whole machine run alone, before the others.
+# Run two more tests at a time than there are processors: many wait for half of their
+# time. For end-to-end tests, run three more. The few end-to-end tests that measure,
+# load or need the whole machine run alone, before the others.
 JOBS    := $$(($$(nproc) + 2))
 STORIES := -timeout 60m -parallel $$(($(JOBS) + 1))
 
@@ -228,7 +228,7 @@ package: ## the same for Linux only: .deb, .rpm and .tar.gz (ARCHS="amd64 arm64 
 	@$(MAKE) -s release PLATFORMS='$(addprefix linux/,$(ARCHS))'
 
 # Optimization and debug information would only cost time here.
-cross: ## vet the code for 32-bit Linux, macOS and Windows, and check that their clients compile and link
+cross: ## vet the code for 32-bit Linux, macOS and Windows, and link the clients for macOS and Windows
 	SHOAL_CROSS=1 $(GOTEST) -count=1 -run '^TestPlatforms$$' .
 	GOOS=darwin GOARCH=arm64 $(CROSS_BUILD)
 	GOOS=windows GOARCH=amd64 $(CROSS_BUILD)

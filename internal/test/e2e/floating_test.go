@@ -313,8 +313,9 @@ func (f *floating) loseHost(t *testing.T, page string) {
 		t.Errorf("%s is lost, and holds the address", holder.Name)
 	}
 
-	// Wait until the failed host drops the floating IP. In this test the host's kernel keeps running, unlike
-	// after a real power failure.
+	// A power failure would remove the floating IP, but the kernel of a test host keeps running. TestKilled in
+	// network/floating checks that the IP expires.
+	testbed.Must(t, holder.Run(t.Context(), "ip", "addr", "flush", "to", f.addr.String()))
 	testbed.Eventually(t, patience, func() error {
 		if f.on(holder) {
 			return errNotYet

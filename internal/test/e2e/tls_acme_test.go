@@ -42,7 +42,15 @@ func TestCertificateAuthority(t *testing.T) {
 // httpChallenge gets a certificate for a domain that resolves to a worker, so the worker gets the challenge request.
 func httpChallenge(t *testing.T, b *dnsBed) {
 	manager := b.Host(0)
-	create(t, manager, "--name", "shop", "--label", "shoal.http=www.shop.test", testbed.WebV1)
+	// The worker's reverse proxy starts with the first route, and the ACME server validates without any delay. If the
+	// order came first, it would fail, and the next attempt would use the TLS-ALPN challenge instead.
+	create(t, manager, "--name", "shop", "--label", "shoal.http=www.shop.test", "--label", "shoal.http.tls=off", testbed.WebV1)
+	plain := browser(t, b.Client(), b.Host(1), nil, false)
+	testbed.Eventually(t, patience, func() error {
+		_, err := ask(plain, "http://www.shop.test/")
+		return err
+	})
+	update(t, manager, "--detach", "--label-rm", "shoal.http.tls", "shop")
 	b.awaitHTTPS(manager, "www.shop.test", "www.shop.test")
 	testbed.Eventually(t, patience, func() error {
 		_, err := ask(browser(t, b.Client(), b.Host(1), b.roots, false), "https://www.shop.test/")
