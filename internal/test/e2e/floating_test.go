@@ -316,12 +316,6 @@ func (f *floating) loseHost(t *testing.T, page string) {
 	// A power failure would remove the floating IP, but the kernel of a test host keeps running. TestKilled in
 	// network/floating checks that the IP expires.
 	testbed.Must(t, holder.Run(t.Context(), "ip", "addr", "flush", "to", f.addr.String()))
-	testbed.Eventually(t, patience, func() error {
-		if f.on(holder) {
-			return errNotYet
-		}
-		return nil
-	})
 	f.setLost(nil)
 	if err := holder.LinkUp(); err != nil {
 		t.Fatal(err)

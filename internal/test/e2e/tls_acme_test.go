@@ -57,6 +57,19 @@ func httpChallenge(t *testing.T, b *dnsBed) {
 		return err
 	})
 	shown(t, func() testbed.Result { return manager.Shoal("http", "ls") }, "authority until")
+	if n := validations(t, b, "www.shop.test"); n != 1 {
+		t.Errorf("the ACME server validated %d challenges, want only the first, which is the HTTP challenge", n)
+	}
+}
+
+// validations returns how many challenges for a domain the ACME server has validated, with or without success.
+func validations(t *testing.T, b *dnsBed, domain string) int {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(b.Client().LogDir(), "pebble.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Count(string(text), `Value:"`+domain+`"`) // The ACME server logs this text once per challenge.
 }
 
 // firstRetryPause is the shortest time between a failed certificate order and the next attempt.
@@ -66,13 +79,7 @@ const firstRetryPause = 30 * time.Second
 // restarts in the meantime. TestFailuresAreCounted in cluster/acme checks the longer delays after more failures.
 func failuresOutliveDaemon(t *testing.T, b *dnsBed) {
 	manager := b.Host(0)
-	attempts := func() (n int) {
-		text, err := os.ReadFile(filepath.Join(b.Client().LogDir(), "pebble.log"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Count(string(text), `Value:"wrong.shop.test"`) // The ACME server logs this text once per challenge.
-	}
+	attempts := func() int { return validations(t, b, "wrong.shop.test") }
 	problem := func() testbed.Result { return manager.Shoal("http", "ls") }
 	began := time.Now()
 	create(t, manager, "--name", "wrong", "--label", "shoal.http=wrong.shop.test", testbed.WebV1)
