@@ -147,7 +147,7 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if err != nil {
 		return "", "", err
 	}
-	hidden, release, err := e.mountProjectFiles(ctx, c, s, a, cc.host)
+	hidden, release, err := e.mountProjectFiles(ctx, s, a, cc.host)
 	defer release()
 	if err != nil {
 		return "", "", err

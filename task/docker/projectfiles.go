@@ -58,7 +58,7 @@ const sharedLabel = "system_u:object_r:container_file_t:s0"
 // mountProjectFiles unpacks the task's project files, and adds them to the container's mounts. The caller must call
 // release, also after an error, once the container exists or its creation has failed.
 func (e *Executor) mountProjectFiles(
-	ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment, host *container.HostConfig,
+	ctx context.Context, s *api.NodeState, a *api.Assignment, host *container.HostConfig,
 ) (warnings []string, release func(), err error) {
 	var releases []func()
 	release = func() {
