@@ -50,7 +50,7 @@ func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p
 	if s == nil || len(s.Homes) == 0 && v.Volumes.Len() == 0 {
 		return p
 	}
-	for _, m := range api.VolumeMounts(s.ID, spec, slot) {
+	for _, m := range api.DataMounts(s, spec, slot) {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		switch {
 		case !m.RunsOnHomeNode():

@@ -423,6 +423,8 @@ type Task struct {
 	// Volumes lists the volumes with a home node (primary) that the task mounts. It is set when the task is
 	// assigned to a node.
 	Volumes []TaskVolume `json:",omitempty"`
+	// HostPaths is like Volumes, for data of the type DataHostPath.
+	HostPaths []TaskVolume `json:",omitempty"`
 	// NotBefore is the end of the restart backoff. A replacement task stays at desired state READY until this time.
 	NotBefore time.Time
 	// Attempts counts how many earlier tasks in this slot stopped in a row without running stably. The

@@ -45,6 +45,7 @@ func Features() []Feature {
 		FeatureLogStore,
 		FeatureValueSyntax,
 		FeatureBuildBases,
+		FeatureAppData,
 	}
 }
 
@@ -69,6 +70,9 @@ func UnknownLabel(labels map[string]string, features []Feature) *Setting {
 	}
 	if labels[ProjectFilesLabel] != "" && !slices.Contains(features, FeatureProjectFiles) {
 		return &Setting{Label: ProjectFilesLabel, Older: "not be able to mount the files of a Compose project"}
+	}
+	if labels[NoHomeLabel] != "" && !slices.Contains(features, FeatureAppData) {
+		return &Setting{Label: NoHomeLabel, Older: "reject the service's tasks"}
 	}
 	// Do not check the labels that configure reverse proxy routes here. A service may have had
 	// shoal.http.sticky=off before the upgrade, and its tasks must still be able to run on older nodes.

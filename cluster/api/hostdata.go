@@ -60,15 +60,12 @@ func VolumeHostPath(driver string, options map[string]string) string {
 // directories do not count, because they are mounted to access the node that the task runs on.
 func MayHoldData(hostPath string) bool {
 	hostPath = path.Clean(hostPath)
-	if !path.IsAbs(hostPath) || hostPath == "/" || path.Ext(hostPath) == ".sock" || path.Ext(hostPath) == ".socket" {
+	if !path.IsAbs(hostPath) || hostPath == "/" || IsScratchPath(hostPath) || path.Ext(hostPath) == ".sock" || path.Ext(hostPath) == ".socket" {
 		return false
 	}
 	system := []string{
 		"/proc",
 		"/sys",
-		"/run",
-		"/var/run",
-		"/tmp",
 		"/lib/modules",
 		"/etc/localtime",
 		"/etc/timezone",

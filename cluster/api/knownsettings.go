@@ -247,6 +247,12 @@ var KnownSettings = []Setting{
 		Tasks:   Replaced, Older: "not be able to mount the files of a Compose project",
 	},
 	{
+		Label: NoHomeLabel, Value: "paths in the container, such as /cache,/media",
+		Meaning: "the mounts at these paths are disposable or shared by all nodes, so they do not keep the service on a node",
+		read:    func(v string, _ *Settings) (err error) { _, err = parseNoHome(v); return err },
+		Log:     LogValue, Older: "reject the service's tasks",
+	},
+	{
 		Label: RuntimeLabel, Value: "a container runtime of the Docker engine, such as runsc",
 		Meaning: "containers use this container runtime, and run only on nodes whose Docker engine has it",
 		read:    func(v string, s *Settings) (err error) { s.Runtime, err = readRuntime(v); return err },

@@ -13,6 +13,7 @@ import (
 type Volume struct {
 	Meta
 	Name string
+	Type DataType `json:",omitempty"`
 	// Labels are the Docker volume's labels, which include its settings; see ReadVolumeSettings. SpecLabels
 	// are the labels that the services' specs most recently gave the volume. Specs affect Labels only when
 	// SpecLabels changes, because users may also set Labels directly.
@@ -64,9 +65,12 @@ type Volume struct {
 	Bytes        uint64       `json:",omitempty"` // Bytes is the volume's size at the time of the last replication or backup.
 	Copies       []VolumeCopy `json:",omitempty"`
 	Former       []FormerHome `json:",omitempty"`
-	// HostPath is the host directory or device that holds the data of a volume that is treated as shared
-	// storage (state VolumeShared) but actually has separate data on each node; see VolumeHostPath.
+	// HostPath is the directory or file of a volume of type DataHostPath. It is also set for a named volume in the
+	// state VolumeShared that actually has separate data on each node; see VolumeHostPath.
 	HostPath string `json:",omitempty"`
+	// Elsewhere lists, by name, the services that use a host path on other nodes than its home node. The value is the ID of
+	// the node on which the service stays, or "" if the service's placement rules decide.
+	Elsewhere map[string]string `json:",omitempty"`
 	// Operation is the operation in progress. Outcome is the result of the previous operation.
 	Operation *VolumeOperation `json:",omitempty"`
 	Outcome   *VolumeOutcome   `json:",omitempty"`
@@ -260,6 +264,8 @@ const DataNotice = "started with earlier data: "
 // TaskVolume describes a volume that a task mounts and that has a home node (primary).
 type TaskVolume struct {
 	Name string
+	// HostPath is set for the entries of Task.HostPaths.
+	HostPath string `json:",omitempty"`
 	// Expected is true if the volume must already exist on the node. The task then does not start with a new,
 	// empty volume.
 	Expected bool `json:",omitempty"`

@@ -29,6 +29,11 @@ type VolumeFacts struct {
 	Mounted bool `json:",omitempty"`
 	// Replica is set if the node has a replica of the volume.
 	Replica *ReplicaFacts `json:",omitempty"`
+	// Network is set for a host path on a network file system. Special is set for a socket, a pipe or a device.
+	Network bool `json:",omitempty"`
+	Special bool `json:",omitempty"`
+	// Modified is the last change of a host path, or of an entry directly in it.
+	Modified time.Time `json:",omitzero"`
 }
 
 // NodeVolumes is a node's response to a query about volumes.
@@ -113,6 +118,8 @@ type JobVolume struct {
 	// Data is the identity that the volume's data has, or that this job assigns to it. A node refuses to hand
 	// over a volume if it does not have the data with this identity.
 	Data DataIdentity `json:",omitzero"`
+	// HostPath is set for data of the type DataHostPath.
+	HostPath string `json:",omitempty"`
 }
 
 // JobKind is the type of operation that a VolumeJob performs.

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// VolumeMount is a mount of a named volume in a service.
+// VolumeMount is a mount of a named volume in a service. DataMounts also describes other types of data with it.
 type VolumeMount struct {
 	Source   string // the volume name as written in the service spec
 	Name     string // the volume name with its template placeholders filled in
@@ -22,6 +22,10 @@ type VolumeMount struct {
 	// Homeless is the reason why the volume cannot have a home node (primary), regardless of its labels. It
 	// is "" if the volume can have one.
 	Homeless string
+	Type     DataType
+	Target   string // the path in the container
+	// NeedsHome is set for a host path that gets a home node. For volumes, Service.Homes decides.
+	NeedsHome bool
 }
 
 // RunsOnHomeNode reports whether tasks with this mount must run on the volume's home node (primary), if the volume has one.
@@ -64,7 +68,7 @@ func VolumeMounts(serviceID string, spec *swarm.ServiceSpec, slot int) (out []Vo
 		if m.Type != mount.TypeVolume || m.Source == "" {
 			continue
 		}
-		v := VolumeMount{Source: m.Source, Name: m.Source, ReadOnly: m.ReadOnly}
+		v := VolumeMount{Source: m.Source, Name: m.Source, Target: m.Target, ReadOnly: m.ReadOnly}
 		if strings.Contains(m.Source, "{{") {
 			v.fill(serviceID, spec, slot)
 		}

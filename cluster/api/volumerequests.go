@@ -38,6 +38,9 @@ type VolumeStatus struct {
 	// Warnings describes data that users may expect to be in the volume, but that is not in the volume's
 	// replicas and backups.
 	Warnings []string `json:",omitempty"`
+	// Type is empty for a named volume. HostPath is set if the type is DataHostPath.
+	Type     DataType `json:",omitempty"`
+	HostPath string   `json:",omitempty"`
 }
 
 // Values of VolumeStatus.State that need a user's attention.
@@ -82,7 +85,7 @@ type VolumeMove struct {
 	All   bool   `json:",omitempty"` // if true, also move all volumes that must move together with the named volumes
 	Limit uint64 `json:",omitempty"`
 	// Force allows a failover even though the volume's home node (primary) has not failed. It also allows a
-	// move that loses the data in an anonymous volume created for the image (ImageVolume).
+	// move that loses the data in an anonymous volume created for the image (ImageVolume), or that leaves a host path behind.
 	Force bool `json:",omitempty"`
 }
 

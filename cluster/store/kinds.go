@@ -194,7 +194,7 @@ func publishedPorts(s *api.Service, host bool) []string {
 }
 
 func volumeNames(s *api.Service) (keys []string) {
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+	for _, m := range api.DataMounts(s, &s.Spec, 1) {
 		keys = append(keys, AnyVolume, m.Name)
 	}
 	slices.Sort(keys)

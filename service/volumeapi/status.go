@@ -115,6 +115,10 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		), Problem: u.Problem, Notice: u.Notice, FailedOverAt: u.FailedOverAt, WantedCopies: settings.Copies, Outcome: u.Outcome, Starting: u.Fresh, CreatedAt: u.CreatedAt,
 	}
 	s.Prunable = u.Prunable
+	s.Type = u.Type
+	if u.Type == api.DataHostPath {
+		s.HostPath = u.HostPath
+	}
 	if settings.Copies > 1 {
 		s.CopyEvery = settings.CopyEvery
 	}

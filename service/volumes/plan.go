@@ -268,7 +268,11 @@ const clockSkew = time.Minute
 // jobVolumes returns the volumes of a group in the form that a job needs.
 func (g Group) jobVolumes() (out []api.JobVolume) {
 	for _, u := range g {
-		out = append(out, api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data})
+		v := api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data}
+		if u.IsHostPath() {
+			v.HostPath = u.HostPath
+		}
+		out = append(out, v)
 	}
 	return out
 }

@@ -68,7 +68,7 @@ func NewSurvey(v *store.View) *Survey {
 	}
 	for _, svc := range users {
 		homed := func(m api.VolumeMount) bool { return m.RunsOnHomeNode() && (m.PerSlot || s.byName[m.Name] != nil) }
-		if listed[svc.ID] || len(s.byName) > 0 && slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), homed) {
+		if listed[svc.ID] || len(s.byName) > 0 && slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), homed) {
 			s.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { s.use(svc, mounts, t, current) })
 		}
 	}
@@ -84,7 +84,7 @@ func NewSurvey(v *store.View) *Survey {
 // each task. current is false for the mounts of a task that runs an earlier revision.
 func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount, t *api.Task, current bool)) {
 	following := func(spec *swarm.ServiceSpec, slot int) []api.VolumeMount {
-		return slices.DeleteFunc(api.VolumeMounts(svc.ID, spec, slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() })
+		return slices.DeleteFunc(api.DataMounts(svc, spec, slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() })
 	}
 	visit(slices.DeleteFunc(following(&svc.Spec, 1), func(m api.VolumeMount) bool { return m.PerSlot }), nil, true)
 	for t := range s.view.Tasks.By(store.ByService, svc.ID) {
@@ -98,13 +98,13 @@ func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount,
 		case !ended(t):
 			has := following(&svc.Spec, t.Slot)
 			visit(
-				slices.DeleteFunc(api.VolumeMounts(svc.ID, &r.Spec, t.Slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() && !mounted(has, m) }),
+				slices.DeleteFunc(api.DataMounts(svc, &r.Spec, t.Slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() && !mounted(has, m) }),
 				t,
 				false,
 			)
 		// an exited task shows where the data is, if the service still mounts the volume
 		case t.DesiredState != swarm.TaskStateRemove:
-			had := api.VolumeMounts(svc.ID, &r.Spec, t.Slot)
+			had := api.DataMounts(svc, &r.Spec, t.Slot)
 			visit(slices.DeleteFunc(following(&svc.Spec, t.Slot), func(m api.VolumeMount) bool { return !mounted(had, m) }), t, true)
 		}
 	}
@@ -201,8 +201,19 @@ func (s *Survey) Mounted(name string) bool {
 // log in one volume and its tables in another.
 type Group []*Use
 
-// GroupOf returns the group of a volume.
+// GroupOf returns the volumes that move and replicate together with a volume. A host path does neither, so it is alone.
 func GroupOf(u *Use) Group {
+	if u.IsHostPath() {
+		return Group{u}
+	}
+	return slices.DeleteFunc(DataOf(u), (*Use).IsHostPath)
+}
+
+// IsHostPath reports whether the volume stands for a directory or file of its home node.
+func (u *Use) IsHostPath() bool { return u.Type == api.DataHostPath }
+
+// DataOf returns all data that is connected to a volume by the tasks on its home node, including host paths.
+func DataOf(u *Use) Group {
 	g, seen := Group{u}, map[*Use]bool{u: true}
 	for i := 0; i < len(g) && u.Home != ""; i++ {
 		for _, o := range g[i].with {

@@ -1,0 +1,39 @@
+package api
+
+import "encoding/json"
+
+// DataGroupLabel is the service label that holds a DataGroup as JSON. The services of a Compose project are created one
+// after another, so the leader could not otherwise know the whole group when it places the first task.
+const DataGroupLabel = "com.shoal.data-group"
+
+// MaxGroupData limits the lists of a DataGroup, because each service of the group has a copy of them.
+const MaxGroupData = 32
+
+// DataGroup describes the services of a Compose project that are connected by data, directly or through a chain.
+type DataGroup struct {
+	// Name is the same for all services of the group, and unique in their stack.
+	Name string `json:",omitempty"`
+	// Data lists what the services write.
+	Data []GroupData `json:",omitempty"`
+	// Constraints are the placement constraints of all the services.
+	Constraints []string `json:",omitempty"`
+}
+
+// GroupData names a Volume of a DataGroup.
+type GroupData struct {
+	Name     string
+	HostPath string `json:",omitempty"`
+}
+
+// DataGroupOf returns the group in a service's labels. It returns the zero value if the label is missing or invalid.
+func DataGroupOf(labels map[string]string) DataGroup {
+	value := labels[DataGroupLabel]
+	if value == "" {
+		return DataGroup{}
+	}
+	var group DataGroup
+	if json.Unmarshal([]byte(value), &group) != nil || len(group.Data) > MaxGroupData || len(group.Constraints) > MaxGroupData {
+		return DataGroup{}
+	}
+	return group
+}

@@ -1,0 +1,115 @@
+package api
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// KeepsHostPaths reports whether a service stays with the host paths that it writes. That holds for the services of
+// Compose projects. Release 0.4.0 wrote no DataGroupLabel, but the bind mounts of its Compose projects create their
+// source, which those of a stack file never do.
+func KeepsHostPaths(spec *swarm.ServiceSpec) bool {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil || len(c.Mounts) == 0 || spec.Labels[StackLabel] == "" || Global(spec.Mode) {
+		return false
+	}
+	createsSource := func(m mount.Mount) bool { return m.BindOptions != nil && m.BindOptions.CreateMountpoint }
+	return spec.Labels[DataGroupLabel] != "" || slices.ContainsFunc(c.Mounts, createsSource)
+}
+
+// HostPathName returns the name of the Volume for a host path of a stack. The name must never change, because backups
+// are stored under it.
+func HostPathName(stack, hostPath string) string {
+	const maxWords = 40
+	isSeparator := func(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') }
+	words := strings.Join(strings.FieldsFunc(hostPath, isSeparator), "-")
+	return fmt.Sprintf("%s_%s-%.3x", stack, words[max(0, len(words)-maxWords):], sha256.Sum256([]byte(hostPath)))
+}
+
+// PathsOverlap reports whether two clean, absolute paths have files in common.
+func PathsOverlap(a, b string) bool { return PathContains(a, b) || PathContains(b, a) }
+
+// withHostPaths adds a service's bind mounts to its volumes, and marks the volumes that are bound to a host path.
+func withHostPaths(mounts []VolumeMount, s *Service, spec *swarm.ServiceSpec) []VolumeMount {
+	if spec.TaskTemplate.ContainerSpec == nil || !KeepsHostPaths(&s.Spec) && !KeepsHostPaths(spec) {
+		return mounts
+	}
+	stack := s.Spec.Labels[StackLabel]
+	for i, m := range mounts {
+		if isDataPath(m.HostPath) && !strings.Contains(m.Source, "{{") {
+			m.Type = DataHostPath
+			m.HostPath = path.Clean(m.HostPath)
+			m.Homeless = ""
+			m.NeedsHome = !m.ReadOnly && m.RunsOnHomeNode()
+			mounts[i] = m
+		}
+	}
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		source := path.Clean(m.Source)
+		if m.Type == mount.TypeBind && isDataPath(source) && !PathContains("/dev", source) {
+			bind := hostPathMount(stack, GroupData{Name: HostPathName(stack, source), HostPath: source}, m.Target)
+			bind.ReadOnly = m.ReadOnly
+			bind.NeedsHome = !m.ReadOnly
+			mounts = append(mounts, bind)
+		}
+	}
+	return withPathsOfGroup(mounts, stack, DataGroupOf(s.Spec.Labels))
+}
+
+// withPathsOfGroup makes a service a reader of the host paths that other services of its group write, and that it sees
+// through its own mounts. The service then runs with that data even if it is created before the writers.
+func withPathsOfGroup(mounts []VolumeMount, stack string, group DataGroup) []VolumeMount {
+	own := len(mounts)
+	for _, data := range group.Data {
+		if data.HostPath == "" {
+			continue
+		}
+		sees := func(m VolumeMount) bool {
+			return m.Type == DataHostPath && m.RunsOnHomeNode() && PathsOverlap(m.HostPath, data.HostPath)
+		}
+		same := slices.IndexFunc(mounts, func(m VolumeMount) bool { return m.Name == data.Name && sees(m) })
+		through := slices.IndexFunc(mounts[:own], sees)
+		switch {
+		case same >= 0:
+			mounts[same].NeedsHome = true
+		case through >= 0 && strings.HasPrefix(data.Name, stack+"_"):
+			// The label is user input, so it can create a record only for a path that the service may mount.
+			reader := hostPathMount(stack, data, mounts[through].Target)
+			reader.ReadOnly = true
+			mounts = append(mounts, reader)
+			mounts[through].NeedsHome = true
+		}
+	}
+	return mounts
+}
+
+func hostPathMount(stack string, data GroupData, target string) VolumeMount {
+	return VolumeMount{
+		Type:     DataHostPath,
+		Source:   data.Name,
+		Name:     data.Name,
+		Target:   target,
+		HostPath: data.HostPath,
+		Local:    true,
+		Labels:   map[string]string{StackLabel: stack},
+	}
+}
+
+// isDataPath reports whether a host path is the same for all tasks, and is not a part of the node's operating system.
+func isDataPath(hostPath string) bool {
+	return MayHoldData(hostPath) && !strings.Contains(hostPath, "{{")
+}
+
+// InspectName returns the name by which nodes are asked about a volume. No name of an engine's volume begins with a slash.
+func (v *Volume) InspectName() string {
+	if v.Type == DataHostPath {
+		return v.HostPath
+	}
+	return v.Name
+}
