@@ -90,7 +90,10 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		return []string{"the cluster could not read the VOLUME paths of image " + image + ": data at a path that the Compose file " +
 			"does not list in volumes is lost when a task is replaced"}
 	}
-	op.service.KeepImageVolumes(found.Paths)
+	// A scratch path that has a volume keeps it, because the application may rely on that by now.
+	op.service.KeepImageVolumes(slices.DeleteFunc(found.Paths, func(path string) bool {
+		return api.HasNoHome(spec.Labels, path) || api.IsScratchPath(path) && !slices.Contains(kept, path)
+	}))
 	if op.ID == "" || !sameImage(spec, op.had.Spec) {
 		return nil
 	}
