@@ -223,6 +223,10 @@ type VolumeOperation struct {
 	ConfirmPrune bool `json:",omitempty"`
 	// Partial is true for a restore that is allowed to skip damaged files.
 	Partial bool `json:",omitempty"`
+	// With names the other members of the group that a backup saves. They do not get an operation of their own.
+	With []string `json:",omitempty"`
+	// Implied is true if the volume is restored because the user has named another member of its group.
+	Implied bool `json:",omitempty"`
 }
 
 // OperationKind is the type of a volume operation.
@@ -256,6 +260,8 @@ type VolumeOutcome struct {
 	At     time.Time
 	Failed bool `json:",omitempty"`
 	Text   string
+	// ImpliedBackup is the ID of the backup that was restored, if the operation was Implied.
+	ImpliedBackup string `json:",omitempty"`
 }
 
 // DataNotice is the prefix of the warning for a task that started with an older version of its volume's data.

@@ -20,6 +20,9 @@ type BackupPlan struct {
 	Keep      int            `json:",omitempty"` // Keep is the number of backups to retain. 0 retains all backups.
 	Verify    bool           `json:",omitempty"`
 	Limit     uint64         `json:",omitempty"` // Limit is the maximum transfer rate in bytes per second. 0 means no limit.
+	Scope     BackupScope    `json:",omitempty"`
+	// Exclude names the members of the volume's group that are not backed up with the volume.
+	Exclude []string `json:",omitempty"`
 }
 
 // IsDirectory reports whether the backup target is a directory path, which may refer to a different local
@@ -243,4 +246,9 @@ type VolumeSnapshot struct {
 	Shrunk string `json:",omitempty"`
 	// Nodes are the names of the nodes that have the backup, if the target is a directory.
 	Nodes []string `json:",omitempty"`
+	// Moment is an ID that is the same for all backups from one pause. With names the other data that was read then.
+	Moment string   `json:",omitempty"`
+	With   []string `json:",omitempty"`
+	// HostPath is the directory or file that was backed up, if it was not a volume.
+	HostPath string `json:",omitempty"`
 }

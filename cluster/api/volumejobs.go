@@ -109,6 +109,8 @@ type VolumeJob struct {
 	// would remain.
 	Remove     []string `json:",omitempty"`
 	RemoveLast bool     `json:",omitempty"`
+	// With lists further data that a backup saves during the same pause. It requires FeatureAppData.
+	With []BackupMember `json:",omitempty"`
 }
 
 // JobVolume is a volume that a VolumeJob operates on.
@@ -173,6 +175,10 @@ type JobResult struct {
 	// NothingToUndelete is set if the data named in VolumeJob.Undelete no longer exists. The volume is then
 	// unchanged.
 	NothingToUndelete bool `json:",omitempty"`
+	// With has a result for each entry of VolumeJob.With.
+	With []MemberResult `json:",omitempty"`
+	// DataElsewhere is set after the backup of an empty volume. It names the other volumes of the same containers that have data.
+	DataElsewhere []string `json:",omitempty"`
 }
 
 // RepositoryReport describes what a job found and changed in the repository at a backup target.

@@ -1,0 +1,39 @@
+package api
+
+import "slices"
+
+// A backup is requested for one volume. The other data of the volume's group is read during the same pause. Each member
+// of the group keeps its own repository, so that every release can restore it.
+
+// BackupScope says which data a backup or restore covers. In a request, the default is ScopeGroup. A stored schedule
+// without a scope is from release 0.4.0 or earlier, and covers only its volume.
+type BackupScope string
+
+// These are the scopes of backups and restores.
+const (
+	ScopeGroup  BackupScope = "group"  // the volume, and all data that its services use with it
+	ScopeVolume BackupScope = "volume" // only the volume
+)
+
+// Includes reports whether a volume's plan covers another member of the volume's group.
+func (p *BackupPlan) Includes(name string) bool {
+	return p.Scope == ScopeGroup && !slices.Contains(p.Exclude, name)
+}
+
+// BackupMember is data that a backup job saves together with the job's volume, at the same target.
+type BackupMember struct {
+	Volume JobVolume
+	// Plan has the member's passphrase, and says how many backups to keep and whether to verify them.
+	Plan BackupPlan
+	// Scheduled is true if the backup also stands for the member's own schedule.
+	Scheduled bool `json:",omitempty"`
+}
+
+// MemberResult is the result of a backup job for a BackupMember.
+type MemberResult struct {
+	Name       string
+	Error      string           `json:",omitempty"` // Error is set if the member was not saved.
+	Snapshot   VolumeSnapshot   `json:",omitzero"`
+	Repository RepositoryReport `json:",omitzero"`
+	Warnings   []string         `json:",omitempty"`
+}
