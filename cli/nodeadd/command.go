@@ -79,7 +79,7 @@ func run(ctx context.Context, cli *command.CLI, in command.Input, system SystemF
 		return nil
 	}
 	if cli.AtTerminal() && !in.Bool("yes") && o.changesAnything() {
-		if yes, err := interruptible(ctx, func() (bool, error) { return cli.Confirm("Continue?") }); !yes {
+		if yes, err := command.Interruptible(ctx, func() (bool, error) { return cli.Confirm("Continue?") }); !yes {
 			return failure(ctx, errors.Join(errors.New("not confirmed"), err), unchanged)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/term"
 
+	"shoal/cli/command"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/visible"
 )
@@ -74,25 +75,8 @@ func readPassword(ctx context.Context, terminal int) (secret.Value, error) {
 	if err != nil {
 		return secret.Value{}, err
 	}
-	text, err := interruptible(ctx, func() ([]byte, error) { return term.ReadPassword(terminal) })
+	text, err := command.Interruptible(ctx, func() ([]byte, error) { return term.ReadPassword(terminal) })
 	return secret.New(string(text)), errors.Join(err, term.Restore(terminal, state))
-}
-
-// interruptible lets Ctrl-C end a question. A read from a terminal cannot be canceled, so it ends with the process.
-func interruptible[T any](ctx context.Context, ask func() (T, error)) (T, error) {
-	var answer, none T
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		answer, err = ask()
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return answer, err
-	case <-ctx.Done():
-		return none, ctx.Err()
-	}
 }
 
 func (o *operation) disconnectAll() {

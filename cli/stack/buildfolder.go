@@ -53,6 +53,7 @@ func FolderCommand() command.Spec {
 			flags.Text("target", "", "Set the target build stage to build"),
 			flags.Duration("timeout", "Stop waiting for the service after this time, with exit code 4").WithDefault("none"),
 			flags.Bool("with-registry-auth", "", "Send registry authentication details for base images"),
+			command.YesFlag(),
 		),
 		Examples: folderExamples,
 	}

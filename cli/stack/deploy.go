@@ -27,6 +27,7 @@ func deployFlags() flags.Set {
 		retryImagesFlag(),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Bool("with-registry-auth", "", "Send registry authentication details to Swarm agents"),
+		command.YesFlag(),
 	))
 }
 

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,8 @@ type printer struct {
 	cli *command.CLI
 	// quiet hides progress and the output of successful builds. detach hides only the progress of tasks.
 	quiet, detach bool
+	// ask is nil if the user cannot be asked.
+	ask func(context.Context, api.Question) (api.Answer, error)
 
 	// display shows the progress of tasks. It is reset to nil when a line of text is printed, and created
 	// again for the next progress update.
@@ -28,13 +31,13 @@ type printer struct {
 }
 
 func newPrinter(cli *command.CLI, in command.Input) *printer {
-	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach")}
+	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach"), ask: cli.Asker(in)}
 }
 
 // deployer returns an object that deploys stacks (Deployer) and that sends its deployment events to this
 // printer for display.
 func (p *printer) deployer() deploy.Deployer {
-	return deploy.Deployer{Cluster: p.cli.Cluster(), OnEvent: p.show, Explain: p.cli.Explain}
+	return deploy.Deployer{Cluster: p.cli.Cluster(), OnEvent: p.show, Explain: p.cli.Explain, Ask: p.ask}
 }
 
 func (p *printer) show(event deploy.Event) {

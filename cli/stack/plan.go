@@ -107,11 +107,17 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 		for _, note := range c.Notes {
 			out.Line("    %s", strings.TrimRight(strings.ReplaceAll(note, "\n", " "), " "))
 		}
+		for _, warning := range c.Warnings() {
+			out.Line("    warning: %s", warning)
+		}
 		if c.Preview != nil {
 			writePreview(&out, *c.Preview)
 		}
 	}
 	out.Line("")
+	for _, q := range p.Questions {
+		out.Line("warning: %s", q.Text)
+	}
 	out.Line("Create %d, change in place %d, replace %d, remove %d; %d unchanged.",
 		count[deploy.Create], count[deploy.InPlace], count[deploy.Replace], count[deploy.Remove], count[deploy.Unchanged])
 	if !slices.ContainsFunc(p.Changes, func(c deploy.Change) bool { return c.Preview != nil && c.Preview.Refused != "" }) {
@@ -125,9 +131,6 @@ func writePreview(p *format.Page, v api.Preview) {
 		p.Line("    refused: %s", v.Refused)
 		return
 	}
-	for _, warning := range v.Warnings {
-		p.Line("    warning: %s", warning)
-	}
 	for _, volume := range v.Volumes {
 		p.Line("    %s", volume)
 	}
@@ -140,10 +143,6 @@ func writePreview(p *format.Page, v api.Preview) {
 			list = append(list, fmt.Sprintf("%d on %s", v.Nodes[node], node))
 		}
 		p.Line("    new tasks: %s", strings.Join(list, ", "))
-	}
-	if v.StopsFirst != "" {
-		p.Line("    warning: the update order is start-first, but there is no room for additional tasks, so one task at a time "+
-			"is stopped before its replacement starts: %s", v.StopsFirst)
 	}
 	if v.Waiting > 0 {
 		p.Line("    %d %s could not be scheduled on any node: %s", v.Waiting, format.Plural(v.Waiting, "task"), v.Why)

@@ -40,6 +40,7 @@ func rollbackFlags() flags.Set {
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Var("to", "", "release", `Number of the release to roll back to, as shown by "stack history"`, releaseNumber).
 			WithDefault("the last release that worked before the current one"),
+		command.YesFlag(),
 	}
 }
 

@@ -40,6 +40,7 @@ func UpCommand() command.Spec {
 			retryImagesFlag(),
 			flags.Many("scale", "", "list", "Set the number of replicas of a service: SERVICE=NUMBER", parseScale),
 			ttlFlag(),
+			command.YesFlag(),
 			flags.Bool("with-registry-auth", "", `Store your "docker login" credentials with all services; with =false, store no credentials`).
 				WithDefault("only for images that the cluster cannot pull otherwise"),
 		),
@@ -116,7 +117,7 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Bool("dry-run") {
 		return showPlan(ctx, cli, in, stack, options, upPlanPage)
 	}
-	out := &printer{cli: cli, quiet: in.Bool("quiet")}
+	out := &printer{cli: cli, quiet: in.Bool("quiet"), ask: cli.Asker(in)}
 	if !out.quiet {
 		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
 	}

@@ -54,6 +54,8 @@ type Preview struct {
 	Volumes []string `json:",omitempty"`
 	// Warnings lists issues with the service that the user should know about, but that are not errors.
 	Warnings []string `json:",omitempty"`
+	// Questions lists the risks to data that the user should confirm before the real request.
+	Questions []Question `json:",omitempty"`
 }
 
 // NewObjects are the objects that a deployment creates before its services.

@@ -19,12 +19,14 @@ type ToolTarget struct {
 	Warnings   []string `json:",omitempty"`
 }
 
-// ToolRequest asks a node to run a tool on one of its tasks. Exactly one of Forward, Copy and Debug is set.
+// ToolRequest asks a node to run a tool on one of its tasks. Exactly one of Forward, Copy, Debug and Import is set.
 type ToolRequest struct {
 	TaskID  string
 	Forward *ForwardOptions `json:",omitempty"`
 	Copy    *CopyOptions    `json:",omitempty"`
 	Debug   *DebugOptions   `json:",omitempty"`
+	// Import creates a volume from the archive in the stream. It needs no task.
+	Import *JobVolume `json:",omitempty"`
 	// RegistryAuths and PullLimit apply to the image of a debug container.
 	RegistryAuths []secret.Value `json:",omitempty"`
 	PullLimit     *OutboundLimit `json:",omitempty"`

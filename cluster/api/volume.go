@@ -23,6 +23,8 @@ type Volume struct {
 	// their service is added to the list.
 	Services []string    `json:",omitempty"`
 	State    VolumeState `json:",omitempty"`
+	// LastMounts says where services mount the volume. It keeps its value when the last service is removed.
+	LastMounts []LastMount `json:",omitempty"`
 	// Problem explains why the volume is stuck in its current state or in the current phase of its operation.
 	Problem string `json:",omitempty"`
 	// Home is the ID of the node that has the volume's data. It is empty until a home node is chosen, and in

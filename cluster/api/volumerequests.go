@@ -8,6 +8,8 @@ type VolumeStatus struct {
 	Stack    string            `json:",omitempty"`
 	Labels   map[string]string `json:",omitempty"`
 	Services []string
+	// LastMounts says where services mount the volume, or have last mounted it.
+	LastMounts []LastMount `json:",omitempty"`
 	// PerNode is set if the volume has no home node (primary), so each node has its own separate volume with
 	// this name.
 	PerNode bool   `json:",omitempty"`

@@ -44,6 +44,9 @@ func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
 		return d.RecordRefusal(ctx, plan.Stack, err)
 	}
 	if plan.Refused() == nil { // A refused plan must not stop a deployment that is in progress.
+		if err := run.confirmPlan(ctx, plan); err != nil {
+			return d.RecordRefusal(ctx, plan.Stack, err)
+		}
 		run.takeNumber(ctx, api.ReleasePreparing)
 	}
 	release := run.beginRelease(ctx)
@@ -59,11 +62,16 @@ type applier struct {
 	ids objectIDs
 	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
 	release uint64
+	// warned holds the warnings about each service that were already reported.
+	warned map[string][]string
 }
 
 // apply runs the operations of a plan, and waits for the services.
 func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	if err := plan.Refused(); err != nil {
+		return err
+	}
+	if err := d.confirmPlan(ctx, plan); err != nil {
 		return err
 	}
 	var removals, postponed []Object
@@ -84,12 +92,12 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
-	d.warn(plan.warnings...)
+	warned := d.warnOfPlan(plan)
 	d.emit(Applying{Plan: plan})
 	if err := d.removeAll(ctx, removals); err != nil {
 		return err
 	}
-	a := &applier{deployment: d, ids: plan.ids.clone(), release: plan.release}
+	a := &applier{deployment: d, ids: plan.ids.clone(), release: plan.release, warned: warned}
 	for _, op := range others {
 		if err := a.applyObject(ctx, op); err != nil {
 			return err
@@ -229,7 +237,7 @@ func (a *applier) createService(ctx context.Context, op Operation, spec swarm.Se
 	if a.wrote(err) != nil {
 		return applied{}, fmt.Errorf("failed to create service %s: %w", spec.Name, err)
 	}
-	a.warn(slices.Concat(op.warnings, made.Warnings)...)
+	a.warnOfWrite(op.Name, slices.Concat(op.warnings, made.Warnings))
 	return applied{id: made.ID, changed: true}, nil
 }
 
@@ -296,7 +304,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	}
 	response, err := u.docker.ServiceUpdate(ctx, now.ID, now.Version, next, options)
 	if u.wrote(err) == nil {
-		u.warn(slices.Concat(response.Warnings, u.op.warnings)...)
+		u.warnOfWrite(u.op.Name, slices.Concat(response.Warnings, u.op.warnings))
 	}
 	return err
 }

@@ -158,6 +158,7 @@ func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
 		if preview.Refused != "" {
 			p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", name, "service %s: %s", name, explainOlderLeader(preview.Refused, nil)))
 		}
+		p.takeQuestions(&preview)
 		// A rollback removes a service and creates it again if its mode differs, so a name can have two changes.
 		described := slices.IndexFunc(p.result.Changes, func(c Change) bool {
 			return c.Kind == string(api.KindService) && c.Name == name && (c.Action == Remove) == request.Remove

@@ -37,6 +37,9 @@ type Deployer struct {
 	OnEvent func(Event)
 	// Explain returns the text for an error that becomes part of a warning or of another error. The default is err.Error().
 	Explain func(err error) string
+	// Ask lets the user decide a question before any service changes. It returns one of the question's choices, api.AnswerYes
+	// if there are none, or an error such as ErrDeclined. If Ask is nil, each question becomes a Warning.
+	Ask func(context.Context, api.Question) (api.Answer, error)
 }
 
 // Options control a deployment. The zero value deploys a stack and waits until its services have converged.
@@ -129,6 +132,8 @@ type deployment struct {
 	stack *compose.Stack
 	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
 	asPreview *stackPreview
+	// confirmed holds the IDs of the questions that were already asked.
+	confirmed []string
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {

@@ -49,6 +49,9 @@ func (d *deployment) planAndTakeOver(ctx context.Context, makePlan func() (*Plan
 	if err := plan.Refused(); err != nil {
 		return nil, err
 	}
+	if err := d.confirmPlan(ctx, plan); err != nil {
+		return nil, err
+	}
 	takeOver()
 	after, err := d.indexIfOrdered(ctx)
 	if err != nil || after == before {

@@ -20,6 +20,8 @@ type Plan struct {
 	Stack   string
 	Index   uint64
 	Changes []Change
+	// Questions are asked before the first operation; see Deployer.Ask.
+	Questions []api.Question `json:",omitempty"`
 
 	stack      *compose.Stack
 	options    Options
@@ -138,9 +140,11 @@ func (p *Plan) Unplaceable() bool {
 
 // Redact hides decrypted secret values in the differences and notes that a deployment plan shows.
 func (p *Plan) Redact(secrets *redact.Redactor) {
+	redactQuestions(p.Questions, secrets)
 	for _, c := range p.Changes {
 		lists := [][]string{c.Differences, c.fileDifferences, c.Notes}
 		if v := c.Preview; v != nil {
+			redactQuestions(v.Questions, secrets)
 			lists = append(lists, v.Volumes, v.Warnings)
 			for _, text := range []*string{&v.Refused, &v.Why, &v.StopsFirst, &v.Starts} {
 				*text = secrets.Text(*text)
@@ -151,6 +155,13 @@ func (p *Plan) Redact(secrets *redact.Redactor) {
 				list[i] = secrets.Text(text)
 			}
 		}
+	}
+}
+
+func redactQuestions(questions []api.Question, secrets *redact.Redactor) {
+	for i, q := range questions {
+		questions[i].Subject = secrets.Text(q.Subject)
+		questions[i].Text = secrets.Text(q.Text)
 	}
 }
 

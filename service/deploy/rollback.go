@@ -125,16 +125,6 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 	if err != nil {
 		return nil, cannotRollBack(plan.Stack, plan.release, err)
 	}
-	// Take the warnings from the dry run, for example that a volume loses its replicas, because the actual
-	// rollback requests return no warnings.
-	for _, c := range plan.Changes {
-		if c.Preview == nil {
-			continue
-		}
-		for _, warning := range c.Preview.Warnings {
-			plan.warnings = append(plan.warnings, fmt.Sprintf("service %s: %s", c.Name, warning))
-		}
-	}
 	return plan, nil
 }
 

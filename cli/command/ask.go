@@ -1,0 +1,92 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"shoal/cli/flags"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/bounded"
+	"shoal/service/deploy"
+)
+
+// YesFlag returns --yes, which every command that calls Asker needs.
+func YesFlag() *flags.Flag {
+	return flags.Bool("yes", "y", "Do not ask questions about data in a terminal: print them as warnings, and continue")
+}
+
+// Asker returns the value for deploy.Deployer.Ask. It is nil with --yes, and if no user would see a question: a script
+// that captures the output may still have a terminal as its input.
+func (c *CLI) Asker(in Input) func(context.Context, api.Question) (api.Answer, error) {
+	outputs := []io.Writer{c.Err, c.Out}
+	terminal := slices.IndexFunc(outputs, IsTerminal)
+	if in.Bool("yes") || !c.AtTerminal() || terminal < 0 {
+		return nil
+	}
+	return func(ctx context.Context, q api.Question) (api.Answer, error) {
+		answer, err := Interruptible(ctx, func() (api.Answer, error) { return ask(c.In, outputs[terminal], q) })
+		if ctx.Err() != nil {
+			return "", deploy.ErrDeclined
+		}
+		return answer, err
+	}
+}
+
+// Confirmer returns a Deployer whose Confirm method asks the user, or else prints warnings.
+func (c *CLI) Confirmer(in Input) deploy.Deployer {
+	return deploy.Deployer{Cluster: c.Cluster(), Ask: c.Asker(in), OnEvent: func(e deploy.Event) { c.Warnf("%s", e) }}
+}
+
+// ask prints a question, and reads lines until it gets a valid answer. An empty line cancels.
+func ask(in io.Reader, out io.Writer, q api.Question) (api.Answer, error) {
+	PrintWarning(out, "Warning: "+q.Text)
+	var answers []string
+	for _, choice := range q.Choices {
+		fmt.Fprintf(out, "  %-6s %s\n", choice.Answer, choice.Text)
+		answers = append(answers, string(choice.Answer))
+	}
+	prompt := "Type " + strings.Join(answers, " or ") + ", or press Enter to cancel: "
+	if len(answers) == 0 {
+		answers = []string{string(api.AnswerYes)}
+		prompt = "Continue? [y/N] "
+	}
+	for {
+		fmt.Fprint(out, prompt)
+		line, err := bounded.ReadLine("stdin", in)
+		if err != nil {
+			return "", fmt.Errorf("read the answer: %w", err)
+		}
+		if !strings.HasSuffix(line, "\n") {
+			fmt.Fprintln(out)
+		}
+		typed := strings.ToLower(strings.TrimSpace(line))
+		if slices.Contains([]string{"", "n", "no", "cancel"}, typed) {
+			return "", deploy.ErrDeclined
+		}
+		for _, answer := range answers {
+			if strings.HasPrefix(answer, typed) {
+				return api.Answer(answer), nil
+			}
+		}
+	}
+}
+
+// Interruptible lets Ctrl-C end a question. A read from a terminal cannot be canceled, so it ends with the process.
+func Interruptible[T any](ctx context.Context, ask func() (T, error)) (T, error) {
+	var answer, none T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		answer, err = ask()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return answer, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}

@@ -1,0 +1,67 @@
+package api
+
+import "encoding/json"
+
+// Question is a decision about data that the user should make before a change is applied. A client that cannot ask
+// prints Text as a warning, and continues.
+type Question struct {
+	Kind QuestionKind
+	// Subject distinguishes the questions of one kind, for example by a path or by the name of a volume.
+	Subject string
+	// Text says what happens if the change continues without an answer.
+	Text string
+	// Choices is empty if the user can only continue or cancel.
+	Choices []Choice `json:",omitempty"`
+	// FormerService is set if the question applies only if this service has left the stack's files, as after a rename.
+	// Only the client knows the files.
+	FormerService string `json:",omitempty"`
+}
+
+// ID identifies a question, also in a later plan of the same deployment.
+func (q Question) ID() string { return string(q.Kind) + " " + q.Subject }
+
+// QuestionKind says what a Question is about.
+type QuestionKind string
+
+// These are the kinds of questions.
+const (
+	QuestionReplaceData  QuestionKind = "replace-data"  // A service would start without the data that it has had.
+	QuestionSecondWriter QuestionKind = "second-writer" // Several tasks would write to the same data.
+	QuestionLocalContent QuestionKind = "local-content" // Containers would not get the content of a mounted local directory.
+)
+
+// Choice is a possible answer to a Question, with its description.
+type Choice struct {
+	Answer Answer
+	Text   string
+}
+
+// Answer is the user's reply to a Question. It is empty if the user was not asked.
+type Answer string
+
+// AnswerYes confirms a question without choices. The other answers belong to QuestionLocalContent.
+const (
+	AnswerYes   Answer = "yes"
+	AnswerCopy  Answer = "copy"  // The content is copied into a new volume.
+	AnswerFiles Answer = "files" // All the content is sent as project files.
+	AnswerSkip  Answer = "skip"  // The content is left out.
+)
+
+// PathAnswersLabel is the service label that stores the answers to QuestionLocalContent, as a JSON object by relative path.
+const PathAnswersLabel = "com.shoal.path-answers"
+
+// PathAnswers returns the answers in a service's PathAnswersLabel.
+func PathAnswers(labels map[string]string) (answers map[string]Answer) {
+	if value := labels[PathAnswersLabel]; value != "" {
+		_ = json.Unmarshal([]byte(value), &answers) // After an invalid label, the user is asked again.
+	}
+	return answers
+}
+
+// LastMount records how a service has mounted a volume. The record outlasts the service.
+type LastMount struct {
+	Service, Target string
+	// Path is the relative path in the Compose project, if there is one. Answer is its entry in PathAnswersLabel.
+	Path   string `json:",omitempty"`
+	Answer Answer `json:",omitempty"`
+}

@@ -1,0 +1,69 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"shoal/cluster/api"
+)
+
+// ErrDeclined is the error with which Deployer.Ask cancels a change.
+var ErrDeclined = errors.New("canceled: nothing was changed")
+
+// Confirm asks questions that have no choices, such as those in the Preview of PlanService. It returns an error if the
+// user cancels. Without Ask, it reports each question as a warning.
+func (d Deployer) Confirm(ctx context.Context, questions ...api.Question) error {
+	for _, q := range questions {
+		if _, err := d.askOrWarn(ctx, q); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d Deployer) askOrWarn(ctx context.Context, q api.Question) (api.Answer, error) {
+	if d.Ask == nil {
+		d.warn(q.Text)
+		return "", nil
+	}
+	answer, err := d.Ask(ctx, q)
+	isOffered := slices.ContainsFunc(q.Choices, func(c api.Choice) bool { return c.Answer == answer })
+	isConfirmed := len(q.Choices) == 0 && answer == api.AnswerYes
+	if err == nil && !isOffered && !isConfirmed {
+		return "", fmt.Errorf("invalid answer %q to the question %q", answer, q.ID())
+	}
+	return answer, err
+}
+
+// confirmPlan asks the questions of a plan. A deployment may plan twice, but asks each question once.
+func (d *deployment) confirmPlan(ctx context.Context, plan *Plan) error {
+	for _, q := range plan.Questions {
+		if slices.Contains(d.confirmed, q.ID()) {
+			continue
+		}
+		if err := d.Confirm(ctx, q); err != nil {
+			return err
+		}
+		d.confirmed = append(d.confirmed, q.ID())
+	}
+	return nil
+}
+
+// addQuestions adds the questions that the plan does not have yet.
+func (p *Plan) addQuestions(questions ...api.Question) {
+	for _, q := range questions {
+		if !slices.ContainsFunc(p.Questions, func(had api.Question) bool { return had.ID() == q.ID() }) {
+			p.Questions = append(p.Questions, q)
+		}
+	}
+}
+
+// takeQuestions adds the questions of the leader's dry run to the plan, and drops those that do not apply.
+func (p *planner) takeQuestions(preview *api.Preview) {
+	preview.Questions = slices.DeleteFunc(preview.Questions, func(q api.Question) bool {
+		return q.FormerService != "" && p.stack.Defines(q.FormerService)
+	})
+	p.result.addQuestions(preview.Questions...)
+}

@@ -1,0 +1,42 @@
+package deploy
+
+import (
+	"slices"
+	"strings"
+)
+
+// Warnings returns the cluster's warnings about a change. A dry run and a deployment both print this list.
+func (c Change) Warnings() []string {
+	if c.Preview == nil {
+		return nil
+	}
+	warnings := slices.Clone(c.Preview.Warnings)
+	if why := c.Preview.StopsFirst; why != "" {
+		warnings = append(warnings, "the update order is start-first, but there is no room for additional tasks, so one task at a time "+
+			"is stopped before its replacement starts: "+why)
+	}
+	return warnings
+}
+
+// warnOfPlan reports all warnings of a plan. It returns the warnings of each service, by the service's name.
+func (d *deployment) warnOfPlan(plan *Plan) map[string][]string {
+	d.warn(plan.warnings...)
+	warned := map[string][]string{}
+	for _, c := range plan.Changes {
+		prefix := "service " + c.Name + ": "
+		for _, text := range c.Warnings() {
+			d.warn(prefix + strings.TrimPrefix(text, prefix))
+			warned[c.Name] = append(warned[c.Name], text)
+		}
+	}
+	return warned
+}
+
+// warnOfWrite reports the warnings about a written service that the plan did not have.
+func (a *applier) warnOfWrite(service string, warnings []string) {
+	for _, text := range warnings {
+		if !slices.Contains(a.warned[service], text) {
+			a.warn(text)
+		}
+	}
+}
