@@ -425,6 +425,8 @@ type Task struct {
 	Volumes []TaskVolume `json:",omitempty"`
 	// HostPaths is like Volumes, for data of the type DataHostPath.
 	HostPaths []TaskVolume `json:",omitempty"`
+	// Hostname is the stable hostname of a task with data. If it is empty, the spec or the engine chooses the hostname.
+	Hostname string `json:",omitempty"`
 	// NotBefore is the end of the restart backoff. A replacement task stays at desired state READY until this time.
 	NotBefore time.Time
 	// Attempts counts how many earlier tasks in this slot stopped in a row without running stably. The

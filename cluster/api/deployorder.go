@@ -22,10 +22,11 @@ const (
 // WithoutBookkeeping returns the labels of a service without those that only record how the service was deployed. A
 // change of these labels is not an update of the service, and not a release of its stack. It does not modify labels.
 func WithoutBookkeeping(labels map[string]string) map[string]string {
-	if _, ok := labels[BuildInputsLabel]; !ok {
-		return labels
+	for _, label := range []string{BuildInputsLabel, ContainerNameLabel, DataGroupLabel} {
+		if _, ok := labels[label]; ok {
+			labels = maps.Clone(labels)
+			delete(labels, label)
+		}
 	}
-	labels = maps.Clone(labels)
-	delete(labels, BuildInputsLabel)
 	return labels
 }

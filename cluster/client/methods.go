@@ -439,6 +439,11 @@ func (c *Client) RunJob(ctx context.Context, id string) error {
 	return err
 }
 
+// PullForService pulls an image on the node that has a service's data.
+func (c *Client) PullForService(ctx context.Context, id string, request endpoint.PullRequest) (endpoint.PullResult, error) {
+	return Call(ctx, c, endpoint.PullForService, id, endpoint.None{}, request)
+}
+
 // CheckRunCommand checks that a service exists and that the leader can run one-off commands.
 func (c *Client) CheckRunCommand(ctx context.Context, id string) error {
 	_, err := Call(ctx, c, endpoint.CheckRunCommand, id, endpoint.None{}, endpoint.None{})

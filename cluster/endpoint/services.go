@@ -84,6 +84,14 @@ var (
 		Rights:  May(access.Update, access.Services),
 		RunsOn:  Leader,
 	})
+	PullForService = declare[None, PullRequest, PullResult](Spec{
+		Name:    "PullForService",
+		Summary: "pulls an image on the node that has a service's data",
+		Method:  http.MethodPost,
+		Path:    "/shoal/services/{id}/pull",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
 	CheckRunCommand = declare[None, None, None](Spec{
 		Name:    "CheckRunCommand",
 		Summary: "checks that a service exists and that the leader can run one-off commands",
@@ -225,4 +233,15 @@ type TaskOutputParams struct {
 	Until string `query:"until"`
 	// Follow keeps the response open for new lines.
 	Follow bool `query:"follow"`
+}
+
+// PullRequest is the request of PullForService.
+type PullRequest struct {
+	Image string
+}
+
+// PullResult is the response of PullForService.
+type PullResult struct {
+	// Error says why the node cannot get the image.
+	Error string `json:",omitempty"`
 }

@@ -33,6 +33,7 @@ func Feature(newRegistries func() Registries) feature.Feature {
 			feature.Handle(endpoint.PromoteCanary, handlePromote),
 			feature.Find(endpoint.JobRuns, Runs),
 			feature.Act(endpoint.RunJob, Run),
+			feature.Handle(endpoint.PullForService, handlePull),
 			feature.Act(endpoint.CheckRunCommand, handleCheckRunCommand),
 			feature.Submit(endpoint.DryRunServices, Preview),
 			feature.Submit(endpoint.DryRunObjects, Refusals),
