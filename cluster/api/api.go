@@ -128,6 +128,8 @@ type Cluster struct {
 	// version between Since and the current version is accepted, because the update cannot overwrite a user's
 	// change.
 	Since uint64 `json:",omitempty"`
+	// FileAuthors says who could write to project files, by ProjectFilesName.
+	FileAuthors map[string]FileAuthors `json:",omitempty"`
 }
 
 // Pools returns the prefixes that subnets of new networks are allocated from.
@@ -269,6 +271,8 @@ type Node struct {
 	// the key that the node last proved to own, and the key of the most recently issued certificate, which
 	// may have been lost in transit.
 	Keys []string `json:",omitempty"`
+	// WrittenFiles lists the folders of project files that containers have written to on this node; see ProjectFolder.
+	WrittenFiles []string `json:",omitempty"`
 }
 
 // SetStatus sets a node's status and records when the node went down. It clears the flag that says that the
@@ -482,6 +486,8 @@ type Task struct {
 	// Sidecar is set if the task runs beside a task of another service. Group is set if the task's service has sidecars.
 	Sidecar *SidecarTask `json:",omitempty"`
 	Group   *TaskGroup   `json:",omitempty"`
+	// Files is set for a task with ProjectFileMounts, unless the task was placed while a node ran release 0.4.0.
+	Files *TaskFiles `json:",omitempty"`
 }
 
 // RestartTimes returns the times in Restarts, or nil.

@@ -61,6 +61,7 @@ func PathContains(dir, name string) bool {
 // its revisions. The labels that decide about placement come from the service, because they change without a new revision.
 func DataMounts(s *Service, spec *swarm.ServiceSpec, slot int) []VolumeMount {
 	mounts := withHostPaths(VolumeMounts(s.ID, spec, slot), s, spec)
+	mounts = append(mounts, ProjectFileMounts(spec)...)
 	for i, m := range mounts {
 		if HasNoHome(s.Spec.Labels, m.Target) {
 			mounts[i].Homeless = "the label " + NoHomeLabel + " lists " + m.Target

@@ -82,6 +82,8 @@ type Volume struct {
 	Backup *VolumeBackup `json:",omitempty"`
 	// OtherBackups holds the backup records for additional targets.
 	OtherBackups []VolumeBackup `json:",omitempty"`
+	// Files is set for the type DataProjectFiles.
+	Files WrittenFiles `json:",omitzero"`
 }
 
 // Kind implements Object.

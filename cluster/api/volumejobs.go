@@ -122,6 +122,8 @@ type JobVolume struct {
 	Data DataIdentity `json:",omitzero"`
 	// HostPath is set for data of the type DataHostPath.
 	HostPath string `json:",omitempty"`
+	// Folder is the ProjectFolder for JobAdoptFiles.
+	Folder string `json:",omitempty"`
 }
 
 // JobKind is the type of operation that a VolumeJob performs.
@@ -140,6 +142,7 @@ const (
 	JobListBackup   JobKind = "list-backup"   // list the volume's backups at a backup target
 	JobRemoveBackup JobKind = "remove-backup" // remove backups from a backup target
 	JobIdentify     JobKind = "identify"      // store the identity of the volume's data
+	JobAdoptFiles   JobKind = "adopt-files"   // turn a folder of written project files into the volume
 )
 
 // ShrunkMarker is a substring of the error for a transfer that was refused because a volume has shrunk. In

@@ -26,6 +26,8 @@ type VolumeMount struct {
 	Target   string // the path in the container
 	// NeedsHome is set for a host path that gets a home node. For volumes, Service.Homes decides.
 	NeedsHome bool
+	// Folder is the ProjectFolder of project files.
+	Folder string
 }
 
 // RunsOnHomeNode reports whether tasks with this mount must run on the volume's home node (primary), if the volume has one.

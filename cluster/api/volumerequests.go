@@ -103,6 +103,8 @@ type VolumeChange struct {
 	// with that URL is removed. Otherwise all schedules are removed.
 	NoSchedule     bool   `json:",omitempty"`
 	ScheduleTarget string `json:",omitempty"`
+	// Trust allows services with any privileges to use what the tasks of limited roles have written to project files.
+	Trust bool `json:",omitempty"`
 }
 
 // Started is the response to a request that starts a volume operation.
