@@ -82,7 +82,7 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 // verified. The exception is a backup target that has no space for the new backup.
 func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	name := job.Volumes[0].Name
-	v, own, err := a.source(ctx, job.Volumes[0], true)
+	v, own, err := a.source(ctx, job.Volumes[0])
 	if err != nil {
 		return r, err
 	}
@@ -99,9 +99,7 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 		Busy: !job.Pause, SpoolDir: filepath.Dir(v.Dir), Limit: int64(job.Limit), Node: a.hostname(),
 		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
 	}
-	if own.Data.Origin != "" {
-		options.Labels = map[string]string{backup.OriginLabel: own.Data.Origin}
-	}
+	options.Labels = own.snapshotLabels()
 	if job.Pause {
 		options.Pause = a.pauser(job.Volumes, &read)
 	}

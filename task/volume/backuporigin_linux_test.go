@@ -33,7 +33,7 @@ func TestNewVolumeDoesNotPruneTheOldOne(t *testing.T) {
 		r, err = backUpTo(t, a, dir, false)
 		must(t, err)
 	}
-	if len(r.Repository.Removed) > 0 || !strings.Contains(r.Repository.Shrunk, "is of a new volume") {
+	if len(r.Repository.Removed) > 0 || !r.Repository.Pruned {
 		t.Fatalf("%+v", r.Repository)
 	}
 	if r, err := backUpTo(t, a, dir, true); err != nil || len(r.Repository.Removed) != 2 {

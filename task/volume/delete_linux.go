@@ -83,9 +83,13 @@ func (a *Agent) delete(ctx context.Context, job api.VolumeJob) error {
 	if strings.HasPrefix(v.Name, api.TrashPrefix) {
 		defer a.trashChanged.Notify()
 	}
-	if own.hasData() && !job.Purge {
+	purges := job.Purge || !own.hasData()
+	if !purges {
 		err = a.toTrash(ctx, v, cmp.Or(job.Reason, "the volume was moved or removed"), own.Dir, own.moveDataTo)
-	} else {
+		// A full disk may have no room for the trash entry, which would be deleted at once anyway.
+		purges = err != nil && freeSpace(own.Dir) == 0 && a.usedPercent(own.Dir) > diskFull
+	}
+	if purges {
 		err = own.purge()
 	}
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 
@@ -86,7 +85,7 @@ func (e *Executor) checkExpectedData(ctx context.Context, want api.TaskVolume, a
 	if err := v.forgetLeft(); err != nil {
 		return false, err
 	}
-	return false, v.claim(want, node, "")
+	return false, v.claim(want, node)
 }
 
 // missingError returns the error for a task whose volume has lost its data. The message suggests no specific
@@ -97,9 +96,8 @@ func missingError(name, node, why string) error {
 }
 
 // claim returns an error if the volume has lost its data. Otherwise it copies the data identity, which says
-// which version of the volume's data the task expects, to the volume's metadata record. If containerID is not
-// empty, claim also records that the container is starting.
-func (v local) claim(want api.TaskVolume, node, containerID string) error {
+// which version of the volume's data the task expects, to the volume's metadata record.
+func (v local) claim(want api.TaskVolume, node string) error {
 	if v.usable() != nil {
 		return nil
 	}
@@ -119,13 +117,7 @@ func (v local) claim(want api.TaskVolume, node, containerID string) error {
 		if !want.Data.IsUnset() {
 			r.assign(want.Data)
 		}
-		if !want.Data.IsUnset() || want.Arriving { // in all other cases, the task does not carry the volume's settings
-			r.MayShrink = want.MayShrink
-		}
-		if loss = r.see(v.look()); loss == "" && containerID != "" {
-			r.started(containerID)
-			r.Valued = r.Valued || want.Valued
-		}
+		loss = r.see(v.look())
 	})
 	if loss != "" {
 		return missingError(v.name, node, loss)
@@ -149,7 +141,7 @@ func (e *Executor) Start(ctx context.Context, containerID string) error {
 		if want.Arriving && v.dataMovedAway() { // the volume's data was removed before the container was created
 			return missingError(want.Name, e.node, api.VolumeRemoved)
 		}
-		if err := v.claim(want, e.node, containerID); err != nil {
+		if err := v.claim(want, e.node); err != nil {
 			return err
 		}
 	}
@@ -169,40 +161,15 @@ func (e *Executor) Inspect(ctx context.Context, containerID string) (*task.Conta
 	return c, err
 }
 
-// exited records the state in which an exited container left its volumes. If this recording fails and a
-// volume is emptied later, the container is assumed to have emptied the volume.
+// exited records whether an exited container has left data in its volumes. After an error, the next inventory does that.
 func (e *Executor) exited(ctx context.Context, containerID string) {
 	volumes, _ := e.volumesOf(ctx, containerID)
 	for _, want := range volumes {
 		found, err := e.engine.Volume(ctx, want.Name)
-		if err != nil {
-			continue
+		if v := (local{found, want.Name}); err == nil && !v.dataMovedAway() {
+			v.observe()
 		}
-		v := local{found, want.Name}
-		r, _ := v.record()
-		if !slices.Contains(r.Containers, containerID) || v.dataMovedAway() {
-			continue
-		}
-		// Also check the other recorded containers. Their exits may have been missed, for example when the
-		// node left the swarm.
-		ended := slices.DeleteFunc(r.Containers, func(id string) bool { return id != containerID && !e.hasExited(ctx, id) })
-		// A task container that is older than the volume's record, for example after an upgrade, is not
-		// listed in the record. So also ask the engine which containers use the volume.
-		running, err := e.engine.VolumeUsers(ctx, want.Name)
-		mayBeInUse := err != nil || slices.ContainsFunc(running, func(u task.VolumeUser) bool { return u.TaskID != "" })
-		_, _ = v.editRecord(func(r *record) {
-			r.see(v.look())
-			for _, id := range ended {
-				r.exited(id)
-			}
-			r.Idle = r.Idle && !mayBeInUse
-		})
 	}
-}
-
-func (e *Executor) hasExited(ctx context.Context, containerID string) bool {
-	c, err := e.Executor.Inspect(ctx, containerID)
-	return errdefs.IsNotFound(err) || err == nil && c.Phase == task.Exited
 }
 
 // volumesOf returns the volumes of a container. If the container was created before the daemon restarted,

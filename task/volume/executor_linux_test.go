@@ -100,24 +100,16 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 		happens func(h *host)
 		loss    string // "" if the next task starts
 	}{
-		"the application empties its volume": {func(h *host) { h.removeFiles(); h.exit() }, ""},
-		"it does so just before a reboot":    {func(h *host) { h.removeFiles() }, ""},
-		"it empties a volume that has backups": {func(h *host) {
-			_, _, err := h.agent.source(h.Context(), api.JobVolume{Name: "data"}, true)
+		"the application empties its volume":       {func(h *host) { h.removeFiles(); h.exit() }, ""},
+		"it does so just before a reboot":          {func(h *host) { h.removeFiles() }, ""},
+		"the volume is emptied while no task runs": {func(h *host) { h.exit(); h.removeFiles() }, ""},
+		"release 0.4.0 has guarded the emptied volume": {func(h *host) {
+			v, _, err := h.agent.find(h.Context(), "data")
 			must(h.T, err)
+			_, err = v.editRecord(func(r *record) { r.emptyingRules = emptyingRules{Idle: true, Valued: true} })
+			must(h.T, err)
+			h.volume.Valued = true
 			h.removeFiles()
-			h.exit()
-		}, "was emptied"},
-		"the volume is emptied while no task runs": {func(h *host) { h.exit(); h.removeFiles() }, "was emptied"},
-		"the exit of an earlier task was missed": {func(h *host) {
-			must(h.T, h.start())
-			h.exit()
-			h.removeFiles()
-		}, "was emptied"},
-		"that is allowed by a label": {func(h *host) {
-			h.exit()
-			h.removeFiles()
-			h.volume.MayShrink = true
 		}, ""},
 		"the directory is another one after a reboot": {(*host).replaceDirectory, "replaced by an empty one"},
 		"the directory is a new file system": {func(h *host) {
@@ -145,7 +137,7 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.loss) {
 				t.Fatalf("got %v, want %q", err, c.loss)
 			}
-			if _, _, err := h.agent.source(t.Context(), api.JobVolume{Name: "data"}, true); err == nil && c.loss != api.VolumeRecreated {
+			if _, _, err := h.agent.source(t.Context(), api.JobVolume{Name: "data"}); err == nil && c.loss != api.VolumeRecreated {
 				t.Error("the volume can be backed up")
 			}
 			h.volume.Data, h.volume.Identified = h.volume.Data.Next(occasion), c.loss == api.VolumeRecreated
@@ -206,17 +198,6 @@ func TestOlderLeaderStartsAnew(t *testing.T) {
 	must(t, h.start())
 }
 
-// TestRecordBeginsUnderRunningTask covers a volume record that is created while a task is running, as during
-// an upgrade. The task removes its socket file when it stops, which must not count as data loss.
-func TestRecordBeginsUnderRunningTask(t *testing.T) {
-	h := newHost(t)
-	h.put("data", "socket")
-	must(t, runOn(t, h.agent, api.VolumeJob{Kind: api.JobIdentify}, api.JobVolume{Name: "data", Data: h.volume.Data}))
-	h.removeFiles()
-	h.volume.Expected, h.volume.Identified = true, true
-	must(t, h.start())
-}
-
 func TestTaskDoesNotStartOnOlderGeneration(t *testing.T) {
 	h := newHost(t)
 	h.run()
@@ -224,47 +205,6 @@ func TestTaskDoesNotStartOnOlderGeneration(t *testing.T) {
 	h.volume.Data = older.Next(occasion)
 	if err := h.start(); err == nil || !strings.Contains(err.Error(), api.VolumeRolledBack) || h.facts().Data.ID != older.ID {
 		t.Errorf("%v, %+v", err, h.facts())
-	}
-}
-
-// TestQueueWithBackups checks that the label that allows a volume to shrink takes effect with the next
-// backup, whatever setting the task was started with.
-func TestQueueWithBackups(t *testing.T) {
-	h := newHost(t)
-	h.run()
-	queue := api.JobVolume{Name: "data"}
-	_, _, err := h.agent.source(t.Context(), queue, true)
-	must(t, err)
-	h.removeFiles()
-	queue.Labels = map[string]string{api.ShrinkLabel: "true"}
-	_, _, err = h.agent.source(t.Context(), queue, true)
-	must(t, err)
-}
-
-// TestUnlistedContainerMayEmptyItsVolume checks that a container may empty its volume if the container is
-// older than the volume's record, as after an upgrade.
-func TestUnlistedContainerMayEmptyItsVolume(t *testing.T) {
-	h := newHost(t)
-	h.put("data", "a queued message")
-	h.users["data"] = []task.VolumeUser{{Name: "queue.1", TaskID: "old"}}
-	must(t, runOn(t, h.agent, api.VolumeJob{Kind: api.JobIdentify}, api.JobVolume{Name: "data", Data: h.volume.Data}))
-	h.volume.Expected, h.volume.Identified = true, true
-	must(t, h.start()) // a second task, such as one from "shoal run"
-	h.exit()
-	h.removeFiles()
-	must(t, h.start())
-}
-
-// TestValuedVolumeIsGuardedFromItsFirstTask checks that a volume with replicas or backups is protected
-// against data loss from its first task on, even before the first transfer or backup on its new home node.
-func TestValuedVolumeIsGuardedFromItsFirstTask(t *testing.T) {
-	h := newHost(t)
-	h.volume.Valued = true
-	h.run()
-	h.removeFiles()
-	h.exit()
-	if err := h.start(); err == nil || !strings.Contains(err.Error(), "was emptied") {
-		t.Errorf("a task on the emptied volume: %v", err)
 	}
 }
 
@@ -340,17 +280,6 @@ func TestDataMayMoveToADisk(t *testing.T) {
 	}
 	if _, found, err := h.agent.find(t.Context(), api.AsideName("data", occasion)); found || err != nil {
 		t.Errorf("a volume for the data is left: %v", err)
-	}
-}
-
-func TestStandaloneContainerDoesNotExcuseALoss(t *testing.T) {
-	h := newHost(t)
-	h.run()
-	h.users["data"] = []task.VolumeUser{{Name: "shell"}}
-	h.exit()
-	h.removeFiles()
-	if h.start() == nil {
-		t.Error("a task starts on a volume that was emptied while no task ran")
 	}
 }
 

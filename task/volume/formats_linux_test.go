@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"shoal/internal/test/golden"
+	"shoal/task/volume/shrink"
 )
 
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"record": new(record), "offer": new(offer), "receipt": new(receipt),
+		"shrink": new(shrink.Event), "shrink-names": []string{cloneDir, shrinkFile},
 		"names": []string{copyPrefix, restorePrefix, ownerLabel, dataDir, leftFile, arrivedFile, recordFile, trashFile, versionFile},
 	})
 }

@@ -20,7 +20,6 @@ func (a *Agent) identify(ctx context.Context, v api.JobVolume) (api.JobResult, e
 	}
 	r, err := own.editRecord(func(r *record) {
 		r.assign(v.Data)
-		r.MayShrink = settingsOf(v).MayShrink
 		r.see(own.look())
 	})
 	return api.JobResult{Data: r.Data}, err
@@ -55,9 +54,8 @@ func settingsOf(v api.JobVolume) api.VolumeSettings {
 	return settings
 }
 
-// source returns a volume that is about to be read, and fails if the volume has lost its data. valued is true
-// if the user has asked for a replica or a backup of this specific volume.
-func (a *Agent) source(ctx context.Context, volume api.JobVolume, valued bool) (local, record, error) {
+// source returns a volume that is about to be read, and fails if the volume has lost its data.
+func (a *Agent) source(ctx context.Context, volume api.JobVolume) (local, record, error) {
 	name := volume.Name
 	v, ok, err := a.find(ctx, name)
 	if err != nil {
@@ -66,12 +64,9 @@ func (a *Agent) source(ctx context.Context, volume api.JobVolume, valued bool) (
 	if !ok || v.dataMovedAway() {
 		return v, record{}, fmt.Errorf("volume %s is gone from its engine", name)
 	}
-	r, loss := v.observe(func(r *record) { r.MayShrink = settingsOf(volume).MayShrink })
+	r, loss := v.observe()
 	if loss != "" {
 		return v, r, fmt.Errorf("volume %s has lost its data: %s", name, loss)
-	}
-	if valued && !r.Valued {
-		r, _ = v.observe(func(r *record) { r.Valued = true })
 	}
 	return v, r, nil
 }

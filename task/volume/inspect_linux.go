@@ -113,7 +113,7 @@ func (v local) facts() api.VolumeFacts {
 	if v.dataMovedAway() {
 		return api.VolumeFacts{Mounted: mounted} // a mounted disk still prevents a move, failover or restore to this node
 	}
-	r, loss := v.observe(nil)
+	r, loss := v.observe()
 	if loss != "" {
 		return api.VolumeFacts{Data: r.Data, Lost: loss, Mounted: mounted}
 	}

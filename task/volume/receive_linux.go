@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httputil"
+	"os"
 	"syscall"
 	"time"
 
@@ -45,7 +46,7 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		// connection, and a retry may fix them.
 		var errno syscall.Errno
 		var path *fs.PathError
-		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(shrunkError)) || errors.As(err, new(permanentError))
+		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(permanentError))
 		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !lasts}
 	}
 	endIndex()
@@ -96,6 +97,10 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	if err != nil {
 		return err
 	}
+	if err := os.RemoveAll(to.beside(cloneDir)); err != nil { // A daemon that was killed may have left a clone.
+		return err
+	}
+	defer os.RemoveAll(to.beside(cloneDir))
 	o.Guarded = o.Guarded && to.wasComplete()
 	replica, err := mirror.Open(to.Dir)
 	if err != nil && mirror.Release(to.Dir) == nil { // the last commit cannot be finished, so start over from the existing files
@@ -111,14 +116,15 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	if _, err := replica.Receive(ctx, body, mirror.ReceiveOptions{}); err != nil {
 		return err
 	}
-	if err := checkShrinking(o, replica); err != nil {
+	large, err := a.cloneIfShrinking(ctx, o, to, replica)
+	if err != nil {
 		return err
 	}
 	// Check again, because the sender may no longer be the volume's home node.
 	if err := a.Permit(ctx, permission); err != nil {
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
-	if err := a.commit(ctx, replica, to, from+o.Transfer, o); err != nil {
+	if err := a.commit(ctx, replica, to, from+o.Transfer, o, large); err != nil {
 		return err
 	}
 	got.Warnings = replica.Warnings()
@@ -141,8 +147,8 @@ func interruptAt(ctx context.Context, interrupt func()) (stop func()) {
 }
 
 // commit commits the changes to a replica once all replicas of the transfer are known to be able to commit. A
-// mix of new and old replicas would be useless for a failover.
-func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, transfer string, o offer) error {
+// mix of new and old replicas would be useless for a failover. large is nil unless the volume has shrunk.
+func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, transfer string, o offer, large *largeReplica) error {
 	if o.Of > 1 {
 		need, err := replica.Prepare()
 		if err != nil {
@@ -158,8 +164,17 @@ func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, t
 			return err
 		}
 	}
+	if large != nil {
+		// The other replicas of the transfer are being committed, so it is too late to cancel.
+		finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		defer cancel()
+		if err := a.trashClone(finishing, large); err != nil {
+			return err
+		}
+		defer a.deleteDisplaced(ctx, large)
+	}
 	if err := replica.Commit(o.Version); err != nil {
 		return err
 	}
-	return to.replicated(record{Data: o.Data, At: o.At})
+	return to.replicated(record{Data: o.Data, At: o.At, EmptiedAt: o.EmptiedAt})
 }

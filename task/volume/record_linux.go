@@ -25,19 +25,19 @@ type record struct {
 	// HadData is set if Directory was not empty when it was last seen.
 	HadData   bool      `json:",omitempty"`
 	Directory directory `json:",omitzero"`
-	// Containers lists the task containers that were started with the volume and have not been seen to exit.
-	Containers []string `json:",omitempty"`
-	// Idle is set while no task is known to use the data. It is not set in a record that is created while a
-	// task is running.
-	Idle bool `json:",omitempty"`
-	// Valued is set once the user has configured replication or backups for the data.
-	Valued bool `json:",omitempty"`
-	// MayShrink is the volume's setting that allows its data to shrink, as of the last task or transfer.
-	MayShrink bool `json:",omitempty"`
+	// EmptiedAt is when the directory was last found empty after it had data. A replica has the value of its source.
+	EmptiedAt time.Time `json:",omitzero"`
+	emptyingRules
 }
 
-// maxContainers limits the length of record.Containers, in case container exits are missed.
-const maxContainers = 64
+// emptyingRules has the fields from which release 0.4.0 decides whether a volume may be empty. They are only cleared,
+// so that they are not out of date after a downgrade.
+type emptyingRules struct {
+	Containers []string `json:",omitempty"`
+	Idle       bool     `json:",omitempty"`
+	Valued     bool     `json:",omitempty"`
+	MayShrink  bool     `json:",omitempty"`
+}
 
 // directory identifies a directory, so that it can be distinguished from another directory at the same path.
 type directory struct {
@@ -57,8 +57,7 @@ type directoryState struct {
 // loss returns the reason why a directory no longer has the data that the record describes, or "" if it still
 // has the data.
 //
-// An application may empty its own volume, for example a queue or a directory for sockets. That only counts
-// as data loss if the user has shown that the data matters.
+// Only evidence of another directory counts. The same directory may become empty, as a queue or a folder of uploads does.
 func (r record) loss(now directoryState) string {
 	switch {
 	case r.Directory.Mounted && !now.Mounted:
@@ -69,10 +68,6 @@ func (r record) loss(now directoryState) string {
 		return ""
 	case now.directory != r.Directory:
 		return "its directory is missing, or was replaced by an empty one"
-	case r.MayShrink:
-		return ""
-	case r.Valued || r.Idle:
-		return api.VolumeEmptied
 	}
 	return ""
 }
@@ -80,11 +75,16 @@ func (r record) loss(now directoryState) string {
 // see updates the record with the current state of the directory. If the data is lost, it changes nothing and
 // returns the reason.
 func (r *record) see(now directoryState) (loss string) {
-	if loss = r.loss(now); loss == "" {
-		r.HadData = now.hasData
-		r.Directory = now.directory
+	if loss = r.loss(now); loss != "" {
+		return loss
 	}
-	return loss
+	if r.HadData && !now.hasData {
+		r.EmptiedAt = time.Now().UTC()
+	}
+	r.HadData = now.hasData
+	r.Directory = now.directory
+	r.emptyingRules = emptyingRules{}
+	return ""
 }
 
 // assign stores the data identity, which says which version of the volume's data this is, as the leader has
@@ -93,22 +93,9 @@ func (r *record) see(now directoryState) (loss string) {
 func (r *record) assign(data api.DataIdentity) {
 	next := r.Data.Adopt(data)
 	if next.Line != r.Data.Line {
-		*r = record{Containers: r.Containers, MayShrink: r.MayShrink}
+		*r = record{EmptiedAt: r.EmptiedAt}
 	}
 	r.Data = next
-}
-
-func (r *record) started(containerID string) {
-	r.Idle = false
-	if !slices.Contains(r.Containers, containerID) {
-		r.Containers = append(r.Containers, containerID)
-	}
-	r.Containers = r.Containers[max(0, len(r.Containers)-maxContainers):]
-}
-
-func (r *record) exited(containerID string) {
-	r.Containers = slices.DeleteFunc(r.Containers, func(id string) bool { return id == containerID })
-	r.Idle = len(r.Containers) == 0
 }
 
 // look returns the current state of the volume's directory.
@@ -173,7 +160,6 @@ func (v local) editRecord(change func(*record)) (record, error) {
 	}
 	old, _ := v.record()
 	r := old
-	r.Containers = slices.Clone(old.Containers)
 	change(&r)
 	if err != nil || reflect.DeepEqual(r, old) {
 		return r, err
@@ -185,19 +171,14 @@ func (v local) editRecord(change func(*record)) (record, error) {
 	return r, atomicfile.Write(v.beside(recordFile), raw, 0o600)
 }
 
-// observe applies change to the volume's record, if there is one, and updates the record with the current
+// observe updates the volume's record, if there is one, with the current
 // state of the directory. If the data is lost, it also returns the reason.
-func (v local) observe(change func(*record)) (r record, loss string) {
+func (v local) observe() (r record, loss string) {
 	if _, ok := v.record(); !ok {
 		return record{}, ""
 	}
 	// Even if the record cannot be written, for example on a full disk, it still shows whether the data is there.
-	r, _ = v.editRecord(func(r *record) {
-		if change != nil {
-			change(r)
-		}
-		loss = r.see(v.look())
-	})
+	r, _ = v.editRecord(func(r *record) { loss = r.see(v.look()) })
 	if loss == api.VolumeUnmounted && v.missingDisk() != r.Directory {
 		raw, _ := json.Marshal(r.Directory)                       // cannot fail for numbers and a boolean
 		_ = atomicfile.Write(v.beside(unmountedFile), raw, 0o600) // the next call retries the write

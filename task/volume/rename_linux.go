@@ -145,7 +145,6 @@ func (v local) finishArrival(data api.DataIdentity) error {
 	if !data.IsUnset() {
 		_, err := v.editRecord(func(r *record) {
 			r.Data = r.Data.Adopt(data)
-			r.Idle = len(r.Containers) == 0
 			r.see(v.look())
 		})
 		if err != nil {

@@ -3,11 +3,8 @@ package volume
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-
-	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
 	"shoal/task"
@@ -113,35 +110,4 @@ func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume
 		return replica, err
 	}
 	return replica, replica.replicated(r)
-}
-
-// maxScratchBytes is the size below which a volume that has no replicas configured may shrink without
-// confirmation. Such a volume is only replicated along with another volume of its service, and a cache or a
-// directory for sockets must not block the replication of that other volume.
-const maxScratchBytes = 100 << 20
-
-// shrunkError is the error of a transfer that needs a user's confirmation.
-type shrunkError struct {
-	volume    string
-	now, next mirror.Size
-}
-
-func (e shrunkError) Error() string {
-	size := func(s mirror.Size) string {
-		return fmt.Sprintf("%s (files: %d)", units.HumanSize(float64(s.Bytes)), s.Files)
-	}
-	return fmt.Sprintf("volume %s"+api.ShrunkMarker+"%s to %s, so the replica keeps the earlier data. "+
-		"If that is intended, run \"shoal volume confirm %[1]s\"; if it is normal for this volume, give it the label %[4]s=true; "+
-		"otherwise \"shoal volume failover --force %[1]s\" goes back to the replica", e.volume, size(e.now), size(e.next), api.ShrinkLabel)
-}
-
-// checkShrinking returns an error if a transfer would replace the data of a replica with much less data.
-func checkShrinking(o offer, replica *mirror.Replica) error {
-	now, next := replica.Sizes()
-	settings, _ := api.ReadVolumeSettings(o.Labels)
-	mayBeScratch := settings.Copies == 1 && now.Bytes < maxScratchBytes
-	if !o.Guarded || settings.MayShrink || mayBeScratch || !api.DataSize(next).IsFarSmallerThan(api.DataSize(now)) {
-		return nil
-	}
-	return shrunkError{o.Volume, now, next}
 }

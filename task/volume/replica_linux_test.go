@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -65,59 +64,6 @@ func (p *pair) replicaFacts() api.ReplicaFacts {
 
 func (p *pair) replicaHas(name string) bool {
 	return exists(filepath.Join(p.to.data(copyPrefix+"a"), dataDir, name))
-}
-
-func TestReplicaRefusesShrunkData(t *testing.T) {
-	for name, c := range map[string]struct {
-		files, size int
-		refused     bool
-	}{
-		"most bytes are gone": {1, 1 << 20, true},
-		"most files are gone": {50, 1, true},
-		"a small volume":      {10, 1000, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			p := newPair(t)
-			dir := filepath.Join(p.from.data("a"), "table")
-			must(t, os.Mkdir(dir, 0o755))
-			for i := range c.files {
-				must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), make([]byte, c.size), 0o644))
-			}
-			must(t, p.send(), os.RemoveAll(dir))
-			err := p.send()
-			if !c.refused {
-				must(t, err)
-				return
-			}
-			if err == nil || !strings.Contains(err.Error(), api.ShrunkMarker) || !p.replicaHas("table/0") || !p.replicaFacts().Complete {
-				t.Fatalf("%v, %+v", err, p.replicaFacts())
-			}
-			p.identify(p.volume.Data.NextLine(occasion))
-			must(t, p.send())
-			trash := trashOf(t, p.replica)
-			if p.replicaHas("table") || len(trash) != 1 || !exists(filepath.Join(p.to.data(trash[0].Name), "table/0")) {
-				t.Errorf("after the confirmation, the trash has %+v", trash)
-			}
-		})
-	}
-}
-
-func TestReplicaOfEmptiedVolume(t *testing.T) {
-	for name, c := range map[string]struct {
-		labels  map[string]string
-		refused bool
-	}{
-		"with replicas":               {map[string]string{api.CopiesLabel: "2"}, true},
-		"that may shrink":             {map[string]string{api.CopiesLabel: "2", api.ShrinkLabel: "true"}, false},
-		"that goes along with others": {nil, false},
-	} {
-		p := newPair(t)
-		p.volume.Labels = c.labels
-		must(t, p.send(), os.Truncate(filepath.Join(p.from.data("a"), "file"), 0))
-		if err := p.send(); (err != nil) != c.refused || !p.replicaFacts().Complete {
-			t.Errorf("%s: %v, %+v", name, err, p.replicaFacts())
-		}
-	}
 }
 
 func TestReplicaKeepsNewerData(t *testing.T) {

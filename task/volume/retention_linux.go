@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"shoal/cluster/api"
 	"shoal/task/volume/backup"
@@ -18,6 +19,7 @@ type retention struct {
 	keep       int  // the number of backups to keep; 0 keeps all
 	confirm    bool // a user has confirmed the data of the new backup
 	mayShrink  bool
+	holdTime   time.Duration // how long the last backup before the volume shrank is kept
 	limit      int64
 
 	report   api.RepositoryReport
@@ -31,6 +33,7 @@ func newRetention(repository *backup.Repository, job api.VolumeJob) *retention {
 		keep:       job.Backup.Keep,
 		confirm:    job.ConfirmPrune,
 		mayShrink:  settings.MayShrink,
+		holdTime:   settings.Trash,
 		limit:      int64(job.Limit),
 		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.PassphraseIndex()},
 	}
@@ -80,10 +83,8 @@ func (r *retention) pruneEarly(ctx context.Context) error {
 	if r.confirm {
 		return errors.New("--confirm-prune applies only after a complete backup")
 	}
-	if r.mayShrink {
-		if err := r.repository.Confirm(ctx); err != nil {
-			return err
-		}
+	if err := r.updateHolds(ctx); err != nil {
+		return err
 	}
 	done, err := r.repository.MakeRoom(ctx, r.keep, backup.ReadOptions{Limit: r.limit})
 	r.record(done)
@@ -99,12 +100,9 @@ func (r *retention) record(done backup.Pruned) {
 // fail the new backup.
 func (r *retention) apply(ctx context.Context) {
 	err := r.prune(ctx)
-	shrink, isShrunk := errors.AsType[*backup.ShrinkError](err)
 	switch {
 	case err == nil:
 		r.report.Pruned = r.keep > 0
-	case isShrunk:
-		r.report.Shrunk = shrink.Error()
 	// The backup repository is busy. That condition is temporary, so it causes only a warning and does not
 	// raise an alert.
 	case errors.Is(err, backup.ErrBusy):
@@ -114,20 +112,17 @@ func (r *retention) apply(ctx context.Context) {
 	}
 }
 
-func (r *retention) prune(ctx context.Context) error {
+// updateHolds sets how long the backups from before the volume shrank are kept.
+func (r *retention) updateHolds(ctx context.Context) error {
 	if r.confirm || r.mayShrink {
-		if err := r.repository.Confirm(ctx); err != nil {
-			return err
-		}
+		return r.repository.Confirm(ctx)
 	}
-	list, err := r.repository.List(ctx)
-	switch {
-	case err != nil:
+	return r.repository.HoldUntil(ctx, time.Now().Add(r.holdTime))
+}
+
+func (r *retention) prune(ctx context.Context) error {
+	if err := r.updateHolds(ctx); err != nil || r.keep == 0 {
 		return err
-	case len(list.Shrinks) > 0:
-		return list.Shrinks[0]
-	case r.keep == 0:
-		return nil
 	}
 	done, err := r.repository.Prune(target.WithLimit(ctx, r.limit), r.keep)
 	r.record(done)
@@ -157,8 +152,17 @@ func (a *Agent) removeBackups(ctx context.Context, job api.VolumeJob) (r api.Job
 		return r, fmt.Errorf("backup %s was removed, but the others cannot be listed: %w", strings.Join(done.Snapshots, ", "), err)
 	}
 	r.Snapshots = list.DescribeAll()
-	if len(list.Shrinks) > 0 {
-		r.Repository.Shrunk = list.Shrinks[0].Error()
-	}
 	return r, nil
+}
+
+// snapshotLabels returns the labels from which pruning learns that a volume has started over since an earlier backup.
+func (r record) snapshotLabels() map[string]string {
+	labels := map[string]string{}
+	if r.Data.Origin != "" {
+		labels[backup.OriginLabel] = r.Data.Origin
+	}
+	if !r.EmptiedAt.IsZero() {
+		labels[backup.EmptiedLabel] = r.EmptiedAt.Format(time.RFC3339Nano)
+	}
+	return labels
 }

@@ -47,9 +47,11 @@ type offer struct {
 	Data   api.DataIdentity  `json:",omitzero"`
 	At     time.Time         `json:",omitzero"`
 	Labels map[string]string `json:",omitempty"` // the volume's settings
-	// Guarded is set if the receiving node must reject the transfer when the volume's data has shrunk. It is
-	// not set when a volume move needs the data exactly as it is.
+	// Guarded is set if the receiving node must keep the replica's data when the volume has shrunk. A node with
+	// release 0.4.0 rejects such a transfer instead.
 	Guarded bool `json:",omitempty"`
+	// EmptiedAt is when the volume was last found to have been emptied.
+	EmptiedAt time.Time `json:",omitzero"`
 }
 
 // receipt is the receiver's final message in the transfer of one volume.
@@ -111,7 +113,7 @@ type transfer struct {
 
 func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (stats mirror.Stats, err error) {
 	name := volume.Name
-	v, own, err := a.source(ctx, volume, settingsOf(volume).Copies > 1)
+	v, own, err := a.source(ctx, volume)
 	if err == nil && t.job.Final {
 		err = a.checkNotInUse(ctx, name)
 	}
@@ -120,6 +122,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	}
 	t.offer.Volume, t.options.SpoolDir = name, filepath.Dir(v.Dir)
 	t.offer.Data, t.offer.Labels = own.Data, offeredLabels(volume.Labels)
+	t.offer.EmptiedAt = own.EmptiedAt
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	body, w := io.Pipe()

@@ -65,11 +65,8 @@ func (r *Repository) putMark(ctx context.Context, name string) error {
 // never removes that snapshot. MakeRoom does nothing unless the number of snapshots is greater than keep.
 func (r *Repository) MakeRoom(ctx context.Context, keep int, o ReadOptions) (Pruned, error) {
 	list, err := r.List(ctx)
-	switch {
-	case err != nil || len(list.Snapshots) <= keep:
+	if err != nil || len(list.Snapshots) <= keep {
 		return Pruned{}, err
-	case len(list.Shrinks) > 0:
-		return Pruned{}, list.Shrinks[0]
 	}
 	if err := r.mayWrite(ctx); err != nil {
 		return Pruned{}, err

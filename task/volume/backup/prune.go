@@ -19,11 +19,10 @@ type Pruned struct {
 }
 
 // Prune removes all snapshots that are older than the newest keep intact snapshots, and then removes the data
-// that no snapshot needs.
+// that no snapshot needs. It also keeps the snapshots in Listing.Held.
 //
 // If a backup or restore is running, or if Prune cannot determine which data a remaining snapshot needs,
-// Prune removes only the snapshots and returns ErrBusy or ErrDamaged. If a snapshot is suspiciously small,
-// Prune removes nothing and returns a *ShrinkError. Use target.WithLimit to limit the bandwidth.
+// Prune removes only the snapshots and returns ErrBusy or ErrDamaged. Use target.WithLimit to limit the bandwidth.
 func (r *Repository) Prune(ctx context.Context, keep int) (Pruned, error) {
 	return r.pruneBefore(ctx, keep, "")
 }
@@ -39,9 +38,6 @@ func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (
 		if err != nil {
 			return nil, err
 		}
-		if len(list.Shrinks) > 0 {
-			return nil, list.Shrinks[0]
-		}
 		expired := names.ids
 		for len(expired) > 0 && (keep > 0 || slices.Contains(expired, oldest)) {
 			last := len(expired) - 1
@@ -54,7 +50,15 @@ func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (
 			}
 			expired = expired[:last]
 		}
-		return expired, nil
+		var removed []string
+		for _, id := range expired {
+			if !list.isHeld(id) {
+				removed = append(removed, id)
+			} else if _, err := c.keep(ctx, id); err != nil {
+				return nil, err
+			}
+		}
+		return removed, nil
 	})
 }
 
@@ -123,6 +127,11 @@ func (c *pruner) run(ctx context.Context, choose snapshotSelector) error {
 	for _, id := range names.confirmed {
 		if slices.Contains(removed, id) || !slices.Contains(names.ids, id) {
 			litter = append(litter, snapshotPath(id+confirmedSuffix))
+		}
+	}
+	for _, h := range names.holds {
+		if slices.Contains(removed, h.id) || !slices.Contains(names.ids, h.id) {
+			litter = append(litter, snapshotPath(h.name()))
 		}
 	}
 	return c.removeData(ctx, litter)

@@ -60,6 +60,7 @@ func snapshotPath(id string) string { return path.Join(snapshotFolder, id) }
 type snapshotNames struct {
 	ids       []string // snapshot IDs, oldest first
 	confirmed []string // IDs of the snapshots that Confirm has marked as confirmed
+	holds     []hold
 	litter    []string // temporary objects left by interrupted writes
 }
 
@@ -67,7 +68,10 @@ func (r *Repository) listSnapshotFolder(ctx context.Context) (names snapshotName
 	objects, err := r.store.List(ctx, snapshotFolder)
 	for _, o := range objects {
 		id, isMark := strings.CutSuffix(o.Name, confirmedSuffix)
+		h, isHold := parseHold(o.Name)
 		switch {
+		case isHold:
+			names.holds = append(names.holds, h)
 		case isTemporary(o):
 			names.litter = append(names.litter, snapshotPath(o.Name))
 		case sequence(id) == 0:
@@ -138,11 +142,13 @@ func (r *Repository) commit(ctx context.Context, l *lock, s record) error {
 
 // Listing is the list of snapshots in a backup repository.
 type Listing struct {
-	Snapshots []Snapshot     // snapshot IDs, oldest first
-	Shrinks   []*ShrinkError // suspiciously small snapshots, oldest first; Prune removes nothing while this list is not empty
+	Snapshots []Snapshot // snapshot IDs, oldest first
+	// Held lists the snapshots that Prune keeps in addition, because the volume shrank after them.
+	Held  []Snapshot
+	holds []hold
 }
 
-// List returns the snapshots of the repository, and identifies the snapshots that are suspiciously small.
+// List returns the snapshots of the repository.
 func (r *Repository) List(ctx context.Context) (Listing, error) {
 	names, err := r.listSnapshotFolder(ctx)
 	if err != nil {
@@ -173,7 +179,8 @@ func (r *Repository) readListing(ctx context.Context, names snapshotNames) (List
 		return Listing{}, err
 	}
 	all = slices.DeleteFunc(all, func(s Snapshot) bool { return s.ID == "" })
-	return Listing{Snapshots: all, Shrinks: findShrinks(all, names.confirmed)}, nil
+	holds, held := findHolds(all, names, time.Now())
+	return Listing{Snapshots: all, Held: held, holds: holds}, nil
 }
 
 // Snapshots returns the snapshots, oldest first.
@@ -185,11 +192,7 @@ func (r *Repository) Snapshots(ctx context.Context) ([]Snapshot, error) {
 // Describe converts a snapshot to its API representation.
 func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
 	out := api.VolumeSnapshot{ID: s.ID, At: s.Time, Bytes: uint64(s.Bytes), Files: uint64(s.Files), Added: uint64(s.Added)}
-	for _, shrink := range l.Shrinks {
-		if shrink.Small.ID == s.ID {
-			out.Shrunk = shrink.Error()
-		}
-	}
+	out.Shrunk = l.describeShrink(s)
 	return out
 }
 

@@ -102,7 +102,7 @@ func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o Re
 		return nil, err
 	}
 	d := &direct{update: u, plan: u.plan(), local: r.index.local}
-	// Files are removed only by Commit, because the caller may refuse a tree that has shrunk.
+	// Files are removed only by Commit, because the caller may want to keep them if the tree has shrunk.
 	if len(d.plan.remove) == 0 {
 		if err := r.finishDirect(d); err != nil {
 			return nil, err
