@@ -32,6 +32,9 @@ type Reason struct {
 	OldTaskKept bool `json:",omitempty"`
 	// Warnings lists the warnings about a node, such as WarningFlapping.
 	Warnings []string `json:",omitempty"`
+	// NewData lists the volumes and host paths that were empty before a failed task, and have files now. The task may
+	// have left their initialization unfinished.
+	NewData []string `json:",omitempty"`
 	// LastLines is the end of a failed task's output. Clients get these lines only from the endpoints for logs.
 	LastLines []LogLine `json:",omitempty"`
 }

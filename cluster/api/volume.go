@@ -57,7 +57,7 @@ type Volume struct {
 	// Conflict lists conflicting versions of the volume's data. Tasks do not run until a user chooses one of
 	// the versions.
 	Conflict []FoundData `json:",omitempty"`
-	// Purge is true if a user asked for the volume to be removed. In that case, the data is not moved to the trash.
+	// Purge is true if a user asked to delete the data of a removed volume permanently, instead of moving it to the trash.
 	Purge bool `json:",omitempty"`
 	// Fresh is true from the end of a move, failover or restore until a task runs with the new data.
 	Fresh bool `json:",omitempty"`
@@ -149,7 +149,7 @@ type VolumeCopy struct {
 	// Warning describes what the last completed transfer skipped.
 	Warning string `json:",omitempty"`
 	// Shrunk is true if the replica's node rejected the last transfer because the volume has become empty or
-	// much smaller.
+	// much smaller. Only nodes with release 0.4.0 do that.
 	Shrunk bool `json:",omitempty"`
 	// Frozen becomes true when a transfer is first rejected because this volume, or a volume replicated
 	// together with it, has shrunk. It stays true until a transfer succeeds. A frozen replica may be weeks
@@ -290,6 +290,7 @@ type TaskVolume struct {
 	Data       DataIdentity `json:",omitzero"`
 	Identified bool         `json:",omitempty"`
 	// MayShrink is true if the volume is allowed to become empty after it has held data; see ShrinkLabel.
+	// Only nodes with release 0.4.0 read MayShrink and Valued.
 	MayShrink bool `json:",omitempty"`
 	// Valued is true if the volume has volume replicas or backups. Such a volume must not be emptied, even by
 	// its own task.

@@ -241,8 +241,7 @@ type VolumeSnapshot struct {
 	Bytes uint64
 	Files uint64
 	Added uint64 // Added is the number of bytes that this backup added to the target.
-	// Shrunk is set if the backup is much smaller than an earlier backup and no user has confirmed that this
-	// is intended.
+	// Shrunk is set if the backup is much smaller than an earlier backup, which is kept for that reason.
 	Shrunk string `json:",omitempty"`
 	// Nodes are the names of the nodes that have the backup, if the target is a directory.
 	Nodes []string `json:",omitempty"`

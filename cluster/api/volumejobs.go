@@ -75,8 +75,8 @@ type VolumeJob struct {
 	Limit  uint64 `json:",omitempty"`
 	Pause  bool   `json:",omitempty"` // if true, containers are paused while the last changes are read
 	Final  bool   `json:",omitempty"` // if true, no container may be using the volumes
-	// Guarded is set for a transfer that must not overwrite a volume replica if the source has much less data
-	// than the replica.
+	// Guarded is set for a transfer that must keep the data of a volume replica in the trash if the source has
+	// much less data than the replica.
 	Guarded bool `json:",omitempty"`
 	// SkipUnsupported lets a transfer skip files that it cannot copy, with a warning. It must not be set when
 	// a volume is moved.

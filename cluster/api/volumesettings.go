@@ -69,8 +69,7 @@ type VolumeSettings struct {
 	Overlap bool
 	// Before and After are shell commands that run inside a task before and after a backup.
 	Before, After string
-	// MayShrink allows the volume to become empty or much smaller without the user's confirmation, as is
-	// normal for a queue or a cache.
+	// MayShrink is true if no earlier replica or backup is kept when the volume becomes empty or much smaller.
 	MayShrink bool
 	// Trash is how long nodes keep the volume's data in the trash after shoal no longer needs it.
 	Trash time.Duration

@@ -91,7 +91,7 @@ var (
 	})
 	RemoveVolume = declare[RemoveVolumeParams, None, None](Spec{
 		Name:    "RemoveVolume",
-		Summary: "removes a volume and its replicas, but not its backups",
+		Summary: "moves a volume and its replicas to the trash, and keeps its backups",
 		Method:  http.MethodDelete,
 		Path:    "/shoal/volumes/{name}",
 		Rights:  Rights{Rule: Admin},
@@ -143,4 +143,6 @@ type RemoveVolumeParams struct {
 	Force bool `query:"force"`
 	// KeepData leaves the volume's data on its home node (primary), as a local volume of that node.
 	KeepData bool `query:"keep-data"`
+	// Purge deletes the data permanently instead of moving it to the trash.
+	Purge bool `query:"purge"`
 }
