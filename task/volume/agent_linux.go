@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/singleflight"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
@@ -42,6 +43,8 @@ type Config struct {
 	// Permit asks the leader whether another node may write to this node's replica of a volume.
 	Permit func(context.Context, api.CopyPermission) error
 	Log    *zap.Logger
+	// HostPath returns where the daemon finds a path of the engine's host. If it is nil, both see the same paths.
+	HostPath func(path string) string
 }
 
 // Agent runs jobs on the volumes of one engine.
@@ -53,6 +56,8 @@ type Agent struct {
 	// Only one backup repository is opened at a time, because deriving its key from the passphrase takes 256
 	// MiB of memory for a second.
 	opening contextMutex
+
+	hostPaths singleflight.Group // the inspections of host paths that are in progress
 
 	trashing     sync.RWMutex // read-locked while volume data is being moved to the trash
 	trashChanged notify.Chan

@@ -36,6 +36,10 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 		measureUntil = time.Now().Add(measureTime)
 	}
 	for _, name := range names {
+		if filepath.IsAbs(name) {
+			out.Volumes[name] = a.inspectHostPath(name, measureUntil)
+			continue
+		}
 		f, err := a.inspect(ctx, name, measureUntil)
 		if err != nil {
 			return out, err
