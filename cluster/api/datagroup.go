@@ -11,8 +11,6 @@ const MaxGroupData = 32
 
 // DataGroup describes the services of a Compose project that are connected by data, directly or through a chain.
 type DataGroup struct {
-	// Name is the same for all services of the group, and unique in their stack.
-	Name string `json:",omitempty"`
 	// Data lists what the services write.
 	Data []GroupData `json:",omitempty"`
 	// Constraints are the placement constraints of all the services.

@@ -62,8 +62,13 @@ func PathContains(dir, name string) bool {
 func DataMounts(s *Service, spec *swarm.ServiceSpec, slot int) []VolumeMount {
 	mounts := withHostPaths(VolumeMounts(s.ID, spec, slot), s, spec)
 	mounts = append(mounts, ProjectFileMounts(spec)...)
+	return WithNoHome(mounts, s.Spec.Labels)
+}
+
+// WithNoHome marks the mounts that a service's NoHomeLabel lists, and returns the changed slice.
+func WithNoHome(mounts []VolumeMount, labels map[string]string) []VolumeMount {
 	for i, m := range mounts {
-		if HasNoHome(s.Spec.Labels, m.Target) {
+		if HasNoHome(labels, m.Target) {
 			mounts[i].Homeless = "the label " + NoHomeLabel + " lists " + m.Target
 			mounts[i].NeedsHome = false
 		}

@@ -133,5 +133,6 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 		s.setUpdateDefaults(hasFixedAddress(written.Services[s.Key]) || c.mayKeepDataInFiles(s.Spec))
 	}
 	c.stopGroupsFirst(out)
+	out.GroupData()
 	return errors.Join(wrong...)
 }

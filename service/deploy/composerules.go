@@ -45,6 +45,7 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	if op.ID == "" || p.replacesTasks(op, op.service.Spec) {
 		return notes, nil
 	}
+	keepDataGroup(&op.service.Spec, op.had.Spec)
 	why, err := p.restartReason(ctx, op)
 	if why == "" {
 		return notes, err

@@ -56,6 +56,7 @@ func (p *stackPreview) convert(stack *compose.Stack) (*previewConverter, error) 
 		c.ports(s)
 		c.routes(s)
 	}
+	stack.GroupData()
 	return c, errors.Join(c.wrong...)
 }
 
