@@ -175,7 +175,7 @@ func (p *pin) addSidecarVolumes(v *store.View, main *api.Service, slot int) {
 		other := ownPin(v, s, &r.Spec, slot)
 		p.wait = p.wait || other.wait
 		for _, vol := range other.volumes {
-			if !slices.Contains(p.volumes, vol) {
+			if !p.has(vol.Name) {
 				p.add(v, vol)
 				p.ofSidecars++
 			}

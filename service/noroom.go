@@ -172,7 +172,7 @@ func (pl *placer) betterThanOwn(p *planner, chosen, own string) bool {
 // requestWith returns the scheduling requirements of a task with volumes. ok is false if another task has
 // chosen the home node for one of these volumes in this round and that choice is not stored yet.
 func (pl *placer) requestWith(pin pin) (q scheduler.Request, ok bool) {
-	if slices.ContainsFunc(pin.volumes, func(vol *api.Volume) bool { return pl.term.homesChosen[vol.ID] }) {
+	if pin.awaitsChoice(pl.term.homesChosen) {
 		return q, false
 	}
 	return pin.restrict(pl.term.leases.view, pl.pass.Request()), true

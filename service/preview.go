@@ -1,6 +1,7 @@
 package service
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -175,7 +176,7 @@ func previewPlace(v *store.View, s *scheduler.State, pass *scheduler.Pass, pin p
 		nodeID, _, err = pass.Place(t)
 		return nodeID, err
 	}
-	for _, vol := range pin.volumes {
+	for _, vol := range slices.Concat(pin.volumes, pin.group) {
 		if pin.nodeID == "" {
 			pin.name, pin.nodeID = vol.Name, homes[vol.Name]
 		}

@@ -34,6 +34,9 @@ type pin struct {
 	oneWriter []string
 	// ofSidecars is the number of volumes at the end of the list that only sidecars mount.
 	ofSidecars int
+	// group and groupConstraints are set if the task's node becomes the first home node of a group; see followGroup.
+	group            []*api.Volume
+	groupConstraints []scheduler.Constraint
 }
 
 // pinOf returns the constraints that the volumes of a service revision and of its sidecars put on the tasks in a slot.
@@ -41,27 +44,31 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) pin
 	p := ownPin(v, s, spec, slot)
 	if !isSidecar(spec) {
 		p.addSidecarVolumes(v, s, slot)
+		p.followGroup(v, s)
 	}
 	return p
 }
 
 // ownPin returns the constraints that the volumes of a service revision put on the tasks in a slot.
 func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
-	if s == nil || len(s.Homes) == 0 && v.Volumes.Len() == 0 {
+	if s == nil || !RequestsHomes(s) && v.Volumes.Len() == 0 {
 		return p
 	}
-	for _, m := range api.DataMounts(s, spec, slot) {
+	for _, m := range hostPathsLast(v, api.DataMounts(s, spec, slot)) {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		switch {
 		case !m.RunsOnHomeNode():
 		case !stored:
-			p.wait = p.wait || slices.Contains(s.Homes, m.Source)
+			p.wait = p.wait || RequestsHome(v, s, m)
 		case !slices.Contains(vol.Services, s.ID):
 			p.wait = true
-		case vol.State != api.VolumeShared && !slices.Contains(p.volumes, vol):
+		case vol.State == api.VolumeShared || p.has(vol.Name):
+		case vol.Type == api.DataHostPath:
+			p.addHostPath(v, s, m, vol)
+		default:
 			p.add(v, vol)
 		}
-		if slices.Contains(p.volumes, vol) && writesAlone(s, m, vol) {
+		if p.has(m.Name) && writesAlone(s, m, vol) {
 			p.oneWriter = append(p.oneWriter, vol.Name)
 		}
 	}
@@ -111,6 +118,10 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	case nodeID == "" || nodeID == p.nodeID:
 	case p.nodeID == "":
 		p.name, p.nodeID = vol.Name, nodeID
+	case vol.Type == api.DataHostPath:
+		waitFor("is the host path %s on node %s, but volume %s is on node %s: bring them together with \"shoal volume move\" or "+
+			"\"shoal volume update --home\", or list one mount in the label %s",
+			vol.HostPath, nodeName(v, nodeID), p.name, nodeName(v, p.nodeID), api.NoHomeLabel)
 	default:
 		waitFor("is on node %s, and volume %s on node %s: \"shoal volume move %s %[3]s\" brings them together",
 			nodeName(v, nodeID), p.name, nodeName(v, p.nodeID), vol.Name)
@@ -131,6 +142,7 @@ func awaitsVerification(v *store.View, vol *api.Volume) bool {
 func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 	if len(p.volumes) > 0 {
 		q.Volume = &scheduler.Volume{Name: p.name, NodeID: p.nodeID, Node: nodeName(v, p.nodeID)}
+		q.Constraints = append(slices.Clip(q.Constraints), p.groupConstraints...)
 	}
 	return q
 }
@@ -138,6 +150,9 @@ func (p pin) restrict(v *store.View, q scheduler.Request) scheduler.Request {
 // taskVolumes returns the information about a task's volumes that the task's node needs.
 func (p pin) taskVolumes() (out []api.TaskVolume) {
 	for _, vol := range p.volumes[:len(p.volumes)-p.ofSidecars] {
+		if vol.Type == api.DataHostPath {
+			continue
+		}
 		settings := vol.Settings()
 		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created, MayShrink: settings.MayShrink}
 		t.Valued = settings.Copies > 1 || vol.Backup != nil
@@ -169,7 +184,7 @@ func (p *planner) withData(t *task) bool {
 	if pin.prepare && t.RunsOnce() && t.DesiredState == swarm.TaskStateRunning {
 		return true
 	}
-	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID })
+	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID }) || pin.leftHostPath(t.Task)
 	return !away && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
 }
 
@@ -239,7 +254,7 @@ func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swar
 	if err := pin.refusal(); err != nil {
 		return "", nil, err
 	}
-	if slices.ContainsFunc(pin.volumes, func(vol *api.Volume) bool { return chosen[vol.ID] }) {
+	if pin.awaitsChoice(chosen) {
 		pl.term.dirty[t.ServiceID] = true
 		return "", nil, errVolumeWait
 	}
@@ -249,6 +264,7 @@ func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swar
 // claim records the volumes of a task that has just been assigned to a node.
 func (pl *placer) claim(t *task, pin pin) {
 	t.edit().Volumes = pin.taskVolumes()
+	t.edit().HostPaths = pin.taskHostPaths()
 	t.markOneWriter(pin)
 	for _, vol := range pin.volumes {
 		if vol.Home == "" && vol.Operation == nil {

@@ -3,6 +3,7 @@ package volume
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -35,8 +36,15 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 			return err
 		}
 	}
-	for move && len(left) > 0 { // one move may include several related volumes
-		if err := start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{left[0].Name}, All: true}, false); err != nil {
+	for move { // one move may include several related volumes
+		next := slices.IndexFunc(left, func(s api.VolumeStatus) bool { return s.Type != api.DataHostPath })
+		if next < 0 {
+			if what := manage.PinnedServices(node, left); what != "" {
+				command.PrintWarning(cli.Err, what+" shoal does not move host paths, so it waits until the node is active again.")
+			}
+			return nil
+		}
+		if err := start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{left[next].Name}, All: true}, false); err != nil {
 			return fmt.Errorf("%w; node %s was not drained", err, node)
 		}
 		if left, err = m.VolumesOn(ctx, nodeID); err != nil {

@@ -58,9 +58,13 @@ func table(all []api.VolumeStatus) format.Table {
 			"Copies":   "COPIES",
 			"Backup":   "LAST BACKUP",
 			"Stack":    "STACK",
+			"Path":     "PATH",
 		},
 		Default:  "{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Services}}\t{{.Copies}}\t{{.Backup}}",
 		Optional: []string{"Services", "Size"},
+	}
+	if slices.ContainsFunc(all, func(s api.VolumeStatus) bool { return s.Type != api.DataVolume }) {
+		t.Default += "\t{{.Path}}"
 	}
 	for _, s := range all {
 		raw := format.Raw{
@@ -76,6 +80,7 @@ func table(all []api.VolumeStatus) format.Table {
 			"Copies":   copies(s),
 			"Backup":   "",
 			"Stack":    s.Stack,
+			"Path":     pathOf(s),
 			"Raw":      raw,
 		}
 		if s.Bytes != nil {
@@ -88,6 +93,9 @@ func table(all []api.VolumeStatus) format.Table {
 	}
 	return t
 }
+
+// pathOf returns the path on the node or in the project that a volume stands for, or "".
+func pathOf(s api.VolumeStatus) string { return cmp.Or(s.HostPath, s.Labels[api.ProjectPathLabel]) }
 
 // copies formats the number of nodes that have a volume's data, the desired number, and the age of each
 // volume replica.
@@ -147,6 +155,8 @@ func page(s api.VolumeStatus) *format.Page {
 		}
 	}
 	line("Name", s.Name)
+	line("Type", string(s.Type))
+	line("Path", pathOf(s))
 	line("State", s.State)
 	line("Node", s.Node)
 	if s.Bytes != nil {

@@ -183,7 +183,7 @@ func RemoveNode(ctx context.Context, c *control.Control, ref string, force bool)
 func holdsNoVolume(v *store.View, n *api.Node) error {
 	var names []string
 	for vol := range v.Volumes.All() {
-		if vol.Home == n.ID && vol.Created && vol.State != api.VolumeRemoving {
+		if vol.Home == n.ID && vol.Created && vol.State != api.VolumeRemoving && vol.Type != api.DataHostPath {
 			names = append(names, vol.Name)
 		}
 	}

@@ -30,7 +30,7 @@ func Origin(c *control.Control, stack string) (api.Origin, error) {
 func stacksWithVolumes(v *store.View) map[string]bool {
 	stacks := map[string]bool{}
 	for volume := range v.Volumes.All() {
-		if volume.State != api.VolumeRemoving {
+		if volume.State != api.VolumeRemoving && volume.Type != api.DataHostPath {
 			stacks[volume.Labels[api.StackLabel]] = true
 		}
 	}

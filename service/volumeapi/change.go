@@ -87,6 +87,8 @@ func checkIdle(u *volumes.Use) error {
 		return refuse("volume %s is arriving at its new home: try again in a moment", u.Name)
 	case u.Operation != nil:
 		return refuse("volume %s is %s: wait for that, or end it with \"shoal volume cancel %[1]s\"", u.Name, operationStates[u.Operation.Kind])
+	case u.State == api.VolumeShared && u.IsHostPath():
+		return refuse("%s has no home node, because %s is a network file system, a socket or a device", u.Name, u.HostPath)
 	case u.State == api.VolumeShared:
 		return refuse("volume %s needs no home node, and shoal does not replicate it: its volume driver manages where the data is stored", u.Name)
 	case len(u.Conflict) > 0:
@@ -173,6 +175,17 @@ func checkAnswers(c *control.Control, answers api.VolumeAnswers, names []string,
 
 // Update changes the settings of a volume, or sets its home node, which is the node that has the data.
 func Update(ctx context.Context, c *control.Control, name string, change api.VolumeChange) error {
+	if u, err := find(c, volumes.NewSurvey(c.View()), name); err == nil && u.IsHostPath() {
+		if change.AddLabels[api.CopiesLabel] != "" {
+			return refuseHostPath(u)
+		}
+		if change.Home != "" {
+			if err := setHostHome(ctx, c, u, change); err != nil {
+				return err
+			}
+			change.Home = ""
+		}
+	}
 	var home string
 	var facts map[string]api.VolumeFacts
 	if change.Home != "" {
@@ -286,6 +299,9 @@ func Confirm(ctx context.Context, c *control.Control, name string) error {
 	u, err := toConfirm(c, survey, name)
 	if err != nil {
 		return err
+	}
+	if u.IsHostPath() {
+		return nil // Tasks always use a host path as it is.
 	}
 	home := u.Home
 	answers, err := inspect(ctx, c, []string{name}, false, home)

@@ -59,6 +59,9 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 	if err != nil {
 		return nil, "", err
 	}
+	if err := refuseHostPath(u); err != nil {
+		return nil, "", err
+	}
 	g = volumes.GroupOf(u)
 	for _, o := range g {
 		stuck := o.Operation != nil && o.Operation.Phase == api.PhaseArriving && o.Problem != ""

@@ -26,9 +26,9 @@ import (
 func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 	var before []api.VolumeMount
 	if old != nil {
-		before = api.VolumeMounts(old.ID, &old.Spec, 1)
+		before = namedMounts(old)
 	}
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+	for _, m := range namedMounts(s) {
 		had := slices.IndexFunc(before, func(o api.VolumeMount) bool { return o.Source == m.Source })
 		var hadLabels map[string]string
 		if had >= 0 {
@@ -45,16 +45,32 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 		if settings.Home && !settings.NoHome {
 			err = mayHaveHome(v, s, m)
 		}
+		isNew := had < 0 || api.HasNoHome(old.Spec.Labels, before[had].Target)
 		switch {
 		case err != nil && (had < 0 || !maps.Equal(hadLabels, m.Labels)):
 			return nil, err
 		case !m.RunsOnHomeNode() || slices.Contains(homes, m.Source):
 		case old != nil && slices.Contains(old.Homes, m.Source), settings.Home && err == nil,
-			had < 0 && getsHomeByDefault(&s.Spec, m) && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes() && mayHaveHome(v, s, m) == nil:
+			isNew && getsHomeByDefault(&s.Spec, m) && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes() && mayHaveHome(v, s, m) == nil:
 			homes = append(homes, m.Source)
 		}
 	}
 	return homes, nil
+}
+
+// namedMounts returns the named volumes of a service's first slot.
+func namedMounts(s *api.Service) []api.VolumeMount {
+	return api.WithNoHome(api.VolumeMounts(s.ID, &s.Spec, 1), s.Spec.Labels)
+}
+
+// noHomeWarnings warns about a host path in api.NoHomeLabel, which lists paths in the container.
+func noHomeWarnings(s *api.Service) (out []string) {
+	for _, m := range api.DataMounts(s, &s.Spec, 1) {
+		if m.RunsOnHomeNode() && api.HasNoHome(s.Spec.Labels, m.HostPath) {
+			out = append(out, fmt.Sprintf("the label %s lists paths in the container: write %s instead of %s", api.NoHomeLabel, m.Target, m.HostPath))
+		}
+	}
+	return out
 }
 
 // checkNewLabels refuses new label problems where ignoring the label would do harm. A typo in the label of a volume
@@ -141,7 +157,7 @@ func mayGetHome(v *store.View, name string, s *api.Service) error {
 // Warnings returns warnings about the volumes of a service, for configurations that are valid but may
 // surprise the user.
 func Warnings(v *store.View, s *api.Service) (out []string) {
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+	for _, m := range namedMounts(s) {
 		for _, problem := range api.VolumeLabelProblems(m.Labels) {
 			out = append(out, fmt.Sprintf("volume %s has a label that shoal ignores: %v", m.Source, problem))
 		}
@@ -157,7 +173,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
 		}
 	}
-	return slices.Concat(out, startFirstWarnings(v, s), imageVolumeWarnings(v, s))
+	return slices.Concat(out, startFirstWarnings(v, s), imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s))
 }
 
 // Notes returns notes for the user about a service's data: which data does not move with the tasks, and what

@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/mount"
+
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service"
 	"shoal/service/scheduler"
 	"shoal/service/volumes"
 )
@@ -25,22 +28,23 @@ func leftBehind(v *store.View, s *api.Service) []string {
 
 // hostData lists the host directories and devices that a service writes to, through bind mounts or volumes.
 func hostData(v *store.View, s *api.Service) (out []string) {
-	out = bindMounts(s)
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+	out = bindMounts(v, s)
+	for _, m := range namedMounts(s) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		settings, _ := api.ReadVolumeSettings(m.Labels)
-		if at := hostPath(m, vol); !m.ReadOnly && !settings.NoHome && api.MayHoldData(at) {
+		if at := hostPath(m, vol); !m.ReadOnly && !settings.NoHome && api.MayHoldData(at) && !isAccountedFor(v, s, m.Target) {
 			out = append(out, fmt.Sprintf("volume %s (%s on the host)", m.Source, at))
 		}
 	}
 	return out
 }
 
-// bindMounts names the writable bind mounts of a service that may hold data.
-func bindMounts(s *api.Service) (out []string) {
+// bindMounts names the writable bind mounts of a service that may hold data, and that have no home node.
+func bindMounts(v *store.View, s *api.Service) (out []string) {
 	for _, source := range api.WrittenBinds(&s.Spec) {
 		isDevice := strings.HasPrefix(source+"/", "/dev/")
-		if api.MayHoldData(source) && !isDevice {
+		needsWarning := func(m mount.Mount) bool { return m.Source == source && !isAccountedFor(v, s, m.Target) }
+		if api.MayHoldData(source) && !isDevice && slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, needsWarning) {
 			out = append(out, "bind mount "+source)
 		}
 	}
@@ -61,7 +65,7 @@ func hostPath(m api.VolumeMount, vol *api.Volume) string {
 // node in a new cluster. This happens if the service was created before home nodes became the default, or had
 // several replicas when it was created.
 func volumesWithoutHome(v *store.View, s *api.Service) (out []string) {
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+	for _, m := range namedMounts(s) {
 		_, stored := v.Volumes.One(store.ByName, m.Name)
 		if !stored && m.RunsOnHomeNode() && getsHomeByDefault(&s.Spec, m) && !slices.Contains(s.Homes, m.Source) {
 			out = append(out, fmt.Sprintf("volume %s (no home node)", m.Source))
@@ -77,10 +81,7 @@ func mayChangeNode(v *store.View, s *api.Service) bool {
 	if api.Global(s.Spec.Mode) || followsHome(v, s) {
 		return false
 	}
-	var constraints []scheduler.Constraint
-	if p := s.Spec.TaskTemplate.Placement; p != nil {
-		constraints, _ = scheduler.ParseConstraints(p.Constraints) // The constraints were validated when the service was stored.
-	}
+	constraints := service.ConstraintsOf(&s.Spec)
 	allowed := 0
 	for n := range v.Nodes.All() {
 		if scheduler.Allow(constraints, n) {
@@ -95,7 +96,7 @@ func mayChangeNode(v *store.View, s *api.Service) bool {
 
 // followsHome reports whether a service runs on the home node of one of its volumes.
 func followsHome(v *store.View, s *api.Service) bool {
-	return slices.ContainsFunc(api.VolumeMounts(s.ID, &s.Spec, 1), func(m api.VolumeMount) bool {
+	return slices.ContainsFunc(api.DataMounts(s, &s.Spec, 1), func(m api.VolumeMount) bool {
 		if vol, stored := v.Volumes.One(store.ByName, m.Name); stored {
 			return m.RunsOnHomeNode() && vol.State != api.VolumeShared
 		}

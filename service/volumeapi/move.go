@@ -35,7 +35,10 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	if err := refuseOtherTasks(v, survey, g, from, to); err != nil {
 		return api.Started{}, err
 	}
-	var lost []string
+	lost, err := pathsLeftByMove(ctx, c, survey, g)
+	if err != nil {
+		return api.Started{}, err
+	}
 	for _, s := range g.Users() {
 		lost = append(lost, imageVolumeWarnings(v, s)...)
 	}
@@ -67,6 +70,9 @@ func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volum
 	}
 	u, err := find(c, survey, m.Names[0])
 	if err != nil {
+		return nil, err
+	}
+	if err := refuseHostPath(u); err != nil {
 		return nil, err
 	}
 	g := volumes.GroupOf(u)

@@ -39,7 +39,7 @@ func startFirstWarnings(v *store.View, s *api.Service) []string {
 // unguardedData lists the bind mounts and local volumes that a service writes to and that have no home node.
 // Nothing limits the number of tasks that write to such data at the same time.
 func unguardedData(v *store.View, s *api.Service) []string {
-	out := bindMounts(s)
+	out := bindMounts(v, s)
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		settings, _ := api.ReadVolumeSettings(m.Labels)

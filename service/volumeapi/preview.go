@@ -22,20 +22,20 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 	var unknown []string
 	for _, u := range survey.Volumes {
 		if u.Follow(); u.State == api.VolumeLocating {
-			unknown = append(unknown, u.Name)
+			unknown = append(append(unknown, u.InspectName()), survey.Related(u)...)
 		}
 	}
+	slices.Sort(unknown)
+	unknown = slices.Compact(unknown)
 	var answers api.VolumeAnswers
 	if len(unknown) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
 		defer cancel()
 		answers = c.Volumes.InspectVolumes(ctx, unknown, false)
 	}
+	survey.LocateAll(answers, c.Now())
 	next := tx.Next()
 	for _, u := range survey.Volumes {
-		if u.State == api.VolumeLocating {
-			survey.Locate(u, answers.Of(u.Name), c.Now())
-		}
 		// The volume's name cannot conflict with another volume, and a dry run can do without the volume, so
 		// ignore errors.
 		_ = u.Put(next)
@@ -46,8 +46,11 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 // Describe explains, for a dry run, what will happen to each named volume and writable bind mount of a
 // service. The view must come from Rehearse.
 func Describe(v *store.View, s *api.Service, removed bool) (out []string) {
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+	for _, m := range namedMounts(s) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
+		if vol != nil && vol.Type == api.DataHostPath && !removed {
+			continue
+		}
 		text := describeMountOutcome(v, s, m, vol)
 		if removed {
 			if text = "stays where it is"; vol != nil && vol.Home != "" && !m.PerSlot {
@@ -58,7 +61,10 @@ func Describe(v *store.View, s *api.Service, removed bool) (out []string) {
 			out = append(out, line)
 		}
 	}
-	if binds := bindMounts(s); len(binds) > 0 && !removed && mayChangeNode(v, s) {
+	if !removed {
+		out = append(out, describeHostPaths(v, s)...)
+	}
+	if binds := bindMounts(v, s); len(binds) > 0 && !removed && mayChangeNode(v, s) {
 		for _, bind := range binds {
 			out = append(out, bind+": each node has its own directory, so a task that moves leaves its data behind")
 		}

@@ -71,7 +71,7 @@ func measureSizes(ctx context.Context, c *control.Control, all []api.VolumeStatu
 	var names, homes []string
 	for _, s := range all {
 		if s.NodeID != "" {
-			names, homes = append(names, s.Name), append(homes, s.NodeID)
+			names, homes = append(names, cmp.Or(s.HostPath, s.Name)), append(homes, s.NodeID)
 		}
 	}
 	if len(names) == 0 {
@@ -84,9 +84,10 @@ func measureSizes(ctx context.Context, c *control.Control, all []api.VolumeStatu
 	for i, s := range all {
 		n, answered := answers[s.NodeID]
 		vol := survey.Volume(s.Name)
-		switch f := n.Volumes[s.Name]; {
+		switch f := n.Volumes[cmp.Or(s.HostPath, s.Name)]; {
 		case f.Bytes != nil && s.State != api.VolumeStateMissing:
 			all[i].Bytes = f.Bytes
+		case s.Type == api.DataHostPath:
 		case answered && !f.Exists && vol != nil && vol.Home == s.NodeID && s.State == stateReady && survey.LossAtHome(vol, f) != "":
 			markMissing(&all[i], survey.DescribeLoss(vol, survey.LossAtHome(vol, f)))
 		}
@@ -143,8 +144,8 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	s.Backup, s.Backups = backupStatus(survey, u)
-	s.Warnings = unprotectedWarnings(u)
-	if u.State == api.VolumeShared && u.HostPath != "" {
+	s.Warnings = append(unprotectedWarnings(u), hostPathWarnings(survey, u)...)
+	if u.State == api.VolumeShared && u.HostPath != "" && !u.IsHostPath() {
 		s.State, s.PerNode = statePerNode, true
 	}
 	switch op := u.Operation; {

@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
+	"shoal/service"
 	"shoal/service/control"
 )
 
@@ -98,7 +99,7 @@ func (c *Controller) awaitUse(ctx context.Context) bool {
 		case <-feed.Ready():
 		}
 		v, dirty, all := feed.TakeView()
-		asks := func(s *api.Service) bool { return s != nil && len(s.Homes) > 0 }
+		asks := func(s *api.Service) bool { return s != nil && service.RequestsHomes(s) }
 		if v.Volumes.Len() > 0 || all && slices.ContainsFunc(slices.Collect(v.Services.All()), asks) ||
 			slices.ContainsFunc(dirty, func(d store.Dirty) bool { s, _ := v.Services.Get(d.ID); return asks(s) }) {
 			return true

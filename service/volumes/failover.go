@@ -24,7 +24,7 @@ func (p *planner) failOver(g Group) bool {
 	if p.isRebooting(home) {
 		return false
 	}
-	if p.stayingTask(g) != nil {
+	if p.stayingTask(g) != nil || g.WhyNoFailover() != "" {
 		return false
 	}
 	to := p.BestCopy(g)

@@ -49,15 +49,20 @@ func (p *planner) locate(u *Use) {
 		// wait. Only answers that nodes give after that point are used.
 		return
 	}
-	facts, done := p.ask("", u.Name, askAgain, "locate", u.ID, strconv.FormatBool(u.Unverified))
-	if done && (!u.Unverified || !p.awaitsNodes(facts)) {
-		p.Locate(u, facts, p.now)
+	reports, done := p.askAboutGroup(u, "locate", u.ID, strconv.FormatBool(u.Unverified))
+	if done && (!u.Unverified || !p.awaitsNodes(reports[u.InspectName()])) {
+		p.Locate(u, reports, p.now)
 	}
 }
 
 // Locate sets the home node of a volume from the answers of the nodes, or records the problem that prevents
 // choosing a home node.
-func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time) {
+func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
+	if u.IsHostPath() {
+		s.locateHostPath(u, reports)
+		return
+	}
+	facts := reports[u.Name]
 	facts = u.acceptEmptied(facts)
 	at := s.find(u, facts)
 	u.explain(at.Problem)
@@ -72,6 +77,9 @@ func (s *Survey) Locate(u *Use, facts map[string]api.VolumeFacts, now time.Time)
 	if u.Unverified && at.Created {
 		s.resume(u, at, facts, now)
 		return
+	}
+	if isNew := u.Data.IsUnset() && at.Home == "" && at.Driver == ""; isNew && len(reports) > 1 && s.homeOfGroup(u) == "" {
+		at.Home = s.nodeWithMostData(u, reports)
 	}
 	if u.Home != at.Home || !at.Created {
 		u.suspendPruning()

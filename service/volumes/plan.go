@@ -83,19 +83,35 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 			p.together[i], grouped[u] = append(p.together[i], u), true
 		}
 	}
+	// The host paths that an operation leaves change their home node in the same write as its volumes.
+	for i, g := range p.together {
+		for _, u := range g.HostPathsOn(g[0].Operation.From) {
+			if !grouped[u] {
+				p.together[i], grouped[u] = append(p.together[i], u), true
+			}
+		}
+	}
 	for _, u := range p.Volumes {
 		if !grouped[u] {
-			g := slices.DeleteFunc(GroupOf(u), func(o *Use) bool { return grouped[o] })
+			g := slices.DeleteFunc(DataOf(u), func(o *Use) bool { return grouped[o] })
 			for _, o := range g {
 				grouped[o] = true
 			}
 			p.together = append(p.together, g)
 		}
 	}
-	for i, g := range p.together {
+	for i, data := range p.together {
+		var g Group
+		for _, u := range data {
+			if u.IsHostPath() {
+				p.maintainHostPath(u)
+			} else {
+				g = append(g, u)
+			}
+		}
 		if i < len(operations) {
 			p.relocate(g)
-		} else {
+		} else if len(g) > 0 {
 			p.maintain(g)
 		}
 		for _, u := range g {
@@ -174,7 +190,7 @@ func (u *Use) Follow() {
 		return
 	}
 	// a task was scheduled while the volume's record was being created, or while the volume lost its home node
-	if u.Home == "" && slices.ContainsFunc(u.Tasks, placed) {
+	if u.Home == "" && !u.IsHostPath() && slices.ContainsFunc(u.Tasks, placed) {
 		u.Edit().State = api.VolumeLocating
 		return
 	}

@@ -19,7 +19,7 @@ func (p *planner) confirm(u *Use) {
 			last = t.UpdatedAt
 		}
 	}
-	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", stamp(last)); facts[u.Home].HasData {
+	if facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "confirm", stamp(last)); facts[u.Home].HasData {
 		u.Edit().Created = true
 	}
 }
@@ -37,12 +37,12 @@ func (p *planner) release(u *Use) {
 		p.deleted[u] = forgettable && p.due(u.UpdatedAt, keepEmpty)
 	case !p.Up(u.Home):
 	case waiting >= 0 && u.Lost == "":
-		facts, _ := p.ask(u.Home, u.Name, lookAgain, "release", u.Tasks[waiting].ID)
+		facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "release", u.Tasks[waiting].ID)
 		if f, answered := facts[u.Home]; answered && !f.HasData && p.LossAtHome(u, f) == "" {
 			u.Edit().State = api.VolumeLocating
 		}
 	case forgettable && !p.mayHaveMoved(u):
-		facts, _ := p.ask(u.Home, u.Name, lookAgain, "forget", stamp(u.UpdatedAt))
+		facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "forget", stamp(u.UpdatedAt))
 		f, answered := facts[u.Home]
 		p.deleted[u] = answered && !f.HasData && f.Lost == "" && p.due(u.UpdatedAt, keepEmpty)
 	}

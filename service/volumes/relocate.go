@@ -237,6 +237,7 @@ func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation, from string) 
 }
 
 func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
+	left := p.leaveHostPaths(g, op)
 	for _, u := range g {
 		v := u.Edit()
 		u.decided(p.now)
@@ -266,7 +267,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
 			v.Former, text = append(v.Former, h), text+"; the data that was there before is in volume "+h.Aside
 		}
-		u.end(text, false, p.now)
+		u.end(text+left, false, p.now)
 	}
 }
 

@@ -14,6 +14,9 @@ func (s *Survey) Remedy(g Group) string {
 	switch home := s.node(u.Home); {
 	case home != nil && home.HostUp:
 		return "its host is reachable, so start its daemon or Docker engine"
+	case u.IsHostPath():
+		return fmt.Sprintf("if the node is lost, put the files in %s on another node, and run \"shoal volume update --home NODE %s\"",
+			u.HostPath, u.Name)
 	case home == nil && to == "":
 		return fmt.Sprintf("if its host joins again, shoal finds the data; "+
 			"otherwise restore a backup, or start empty with \"shoal volume update --force --home NODE %s\"", u.Name)
@@ -28,6 +31,9 @@ func (s *Survey) Remedy(g Group) string {
 	text := fmt.Sprintf("\"shoal volume failover %s\" promotes the volume replica of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), s.NodeName(to))
 	if t := s.stayingTask(g); t != nil {
 		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", s.taskName(t), api.StayLabel, text)
+	}
+	if why := g.WhyNoFailover(); why != "" {
+		return why + "; " + text
 	}
 	if why := s.whyStale(g, to); why != "" {
 		return why + ", so there is no automatic failover; " + text

@@ -62,7 +62,7 @@ func NewSurvey(v *store.View) *Survey {
 	// First add the volumes of the services that request a home node, because other services that mount these
 	// volumes must run on the same node.
 	for _, svc := range users {
-		if len(svc.Homes) > 0 {
+		if service.RequestsHomes(svc) {
 			s.eachSlot(svc, func(mounts []api.VolumeMount, _ *api.Task, _ bool) { s.add(svc, mounts) })
 		}
 	}
@@ -117,8 +117,8 @@ func mounted(all []api.VolumeMount, m api.VolumeMount) bool {
 // add adds the volumes for which a service requests a home node.
 func (s *Survey) add(svc *api.Service, mounts []api.VolumeMount) {
 	for _, m := range mounts {
-		if s.byName[m.Name] == nil && slices.Contains(svc.Homes, m.Source) {
-			s.byName[m.Name] = &Use{Volume: &api.Volume{Name: m.Name, State: api.VolumeLocating}}
+		if s.byName[m.Name] == nil && service.RequestsHome(s.view, svc, m) {
+			s.byName[m.Name] = &Use{Volume: &api.Volume{Name: m.Name, Type: m.Type, HostPath: m.HostPath, State: api.VolumeLocating}}
 		}
 	}
 }
@@ -130,6 +130,7 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 		if u == nil {
 			continue
 		}
+		s.adoptHostPath(u, svc, m)
 		u.Users = appendNew(u.Users, svc)
 		if !m.ReadOnly {
 			u.Writers = appendNew(u.Writers, svc)

@@ -1,0 +1,52 @@
+package volumes
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service"
+	"shoal/service/scheduler"
+)
+
+// allows reports whether a service's placement constraints accept a node.
+func (s *Survey) allows(svc *api.Service, nodeID string) bool {
+	n := s.node(nodeID)
+	return n != nil && scheduler.Allow(service.ConstraintsOf(&svc.Spec), n)
+}
+
+func (s *Survey) allowsAny(services []*api.Service, nodeID string) bool {
+	return slices.ContainsFunc(services, func(svc *api.Service) bool { return s.allows(svc, nodeID) })
+}
+
+// allowedNodes returns the nodes that the constraints of a volume's services and of their groups accept. Constraints that
+// would leave no node are skipped, and those of writers come first.
+func (s *Survey) allowedNodes(u *Use) (ids []string) {
+	nodes := slices.Collect(s.view.Nodes.All())
+	narrow := func(constraints []scheduler.Constraint) {
+		left := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return !scheduler.Allow(constraints, n) })
+		if len(left) > 0 {
+			nodes = left
+		}
+	}
+	for _, svc := range slices.Concat(u.Writers, u.Users) {
+		narrow(service.ConstraintsOf(&svc.Spec))
+	}
+	for _, svc := range u.Users {
+		constraints, _ := scheduler.ParseConstraints(api.DataGroupOf(svc.Spec.Labels).Constraints) // Invalid ones exclude no node.
+		narrow(constraints)
+	}
+	for _, n := range nodes {
+		ids = append(ids, n.ID)
+	}
+	return ids
+}
+
+// availability returns 1 for a node that accepts new tasks, and 0 for any other.
+func (s *Survey) availability(nodeID string) int {
+	if s.Up(nodeID) && s.node(nodeID).Spec.Availability == swarm.NodeAvailabilityActive {
+		return 1
+	}
+	return 0
+}

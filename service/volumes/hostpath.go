@@ -1,0 +1,227 @@
+package volumes
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"shoal/cluster/api"
+)
+
+// A host path belongs to its node's administrator. shoal writes nothing in or beside it, so it has no generations, no
+// replicas and no trash. Its record only says where the services run, and which backups it has.
+
+// maintainHostPath plans the routine work for a host path.
+func (p *planner) maintainHostPath(u *Use) {
+	switch {
+	case u.stored == nil:
+	case u.State == api.VolumeRemoving:
+		p.deleted[u] = true
+	case u.State == api.VolumeLocating:
+		p.locate(u)
+	case u.State != api.VolumeReady:
+	case u.Home == "":
+		if at, _ := u.tasksOf(u.Writers...).nodesOfTasks(); len(at) > 0 {
+			u.Edit().State = api.VolumeLocating // A task was placed while the record lost its home node.
+		}
+	default:
+		p.followHomeMachine(u)
+		p.updateElsewhere(u)
+		p.confirm(u)
+		p.backUp(u)
+		p.releaseHostPath(u)
+	}
+	if u.stored != nil && len(u.Users) == 0 && u.State != api.VolumeRemoving {
+		p.release(u)
+	}
+}
+
+// aboutHostPath returns the answers of the nodes that can describe host paths.
+func (s *Survey) aboutHostPath(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
+	facts = maps.Clone(facts)
+	maps.DeleteFunc(facts, func(id string, _ api.VolumeFacts) bool {
+		return s.node(id) == nil || !slices.Contains(s.node(id).Features, api.FeatureAppData)
+	})
+	return facts
+}
+
+// isSharedPath reports whether a task finds the same thing at a host path on any of the given nodes. A network file system
+// counts only if all of them mount it, because a task on another node would get an empty directory.
+func isSharedPath(facts map[string]api.VolumeFacts, nodeIDs []string) bool {
+	network, local := false, false
+	for _, id := range nodeIDs {
+		f, answered := facts[id]
+		if f.Special {
+			return true
+		}
+		network = network || f.Network
+		local = local || answered && !f.Network
+	}
+	return network && !local
+}
+
+// locateHostPath sets the home node of a host path. Running tasks never have to move for it.
+func (s *Survey) locateHostPath(u *Use, reports Reports) {
+	isPending := func(o *Use) bool { return !o.IsHostPath() && o.State == api.VolumeLocating && o.Problem == "" }
+	if slices.ContainsFunc(u.with, isPending) {
+		return
+	}
+	facts := s.aboutHostPath(reports[u.HostPath])
+	isDisk := api.PathContains("/dev", u.HostPath) // The engine mounts the file system on a volume's device.
+	if !isDisk && isSharedPath(facts, s.allowedNodes(u)) {
+		v := u.Edit()
+		v.State, v.Home, v.Problem = api.VolumeShared, "", ""
+		v.Created, v.Unverified = false, false
+		return
+	}
+	home, problem := s.findHostPath(u, reports)
+	u.explain(problem)
+	if problem == "" {
+		s.setHostHome(u, home, facts[home].HasData || u.Created && home == u.Home)
+		s.keepRunningTasks(u)
+	}
+}
+
+// findHostPath returns the home node of a host path, or "" if the node of its first task becomes the home.
+func (s *Survey) findHostPath(u *Use, reports Reports) (home, problem string) {
+	facts := s.aboutHostPath(reports[u.HostPath])
+	if u.Home != "" {
+		f, answered := facts[u.Home]
+		// A restore of the cluster gives the ID of the former leader to a new machine.
+		isReplaced := u.Created && u.HomeHardware != "" && !s.isHomeMachine(u, u.Home)
+		rejoined := s.rejoinedHome(u)
+		switch {
+		case !f.HasData && facts[rejoined].HasData:
+			return rejoined, ""
+		case f.HasData || !answered && u.Created:
+			return u.Home, ""
+		case isReplaced:
+			return "", fmt.Sprintf("node %s is now another machine, which has no files in %s: put the files back, join the former machine, "+
+				"or start empty with \"shoal volume update --force --home NODE %s\"", s.NodeName(u.Home), u.HostPath, u.Name)
+		}
+	}
+	at, last := u.tasksOf(u.Writers...).nodesOfTasks()
+	f, answered := facts[last]
+	switch {
+	case len(at) > 0:
+		return at[max(0, slices.IndexFunc(at, func(id string) bool { return facts[id].HasData }))], ""
+	case f.HasData || !answered && s.node(last) != nil:
+		return last, ""
+	}
+	if i := slices.IndexFunc(u.Tasks, placed); i >= 0 && s.allowsAny(u.Writers, u.Tasks[i].NodeID) {
+		return u.Tasks[i].NodeID, ""
+	}
+	if home := s.homeOfGroup(u); home != "" {
+		return home, ""
+	}
+	if home := s.nodeWithMostData(u, reports); home != "" {
+		return home, ""
+	}
+	return "", s.silentNode(reports[u.HostPath])
+}
+
+func (s *Survey) setHostHome(u *Use, nodeID string, hasData bool) {
+	if u.Home != nodeID {
+		u.suspendPruning()
+	}
+	v := u.Edit()
+	v.State, v.Home, v.Problem = api.VolumeReady, nodeID, ""
+	v.Created, v.Unverified = hasData, false
+	if n := s.node(nodeID); n != nil {
+		v.HomeHardware, v.HomeBoot = n.Machine.Hardware, n.Machine.Boot
+	}
+}
+
+// SetHostHome makes all services of a host path use the directory on one node, at a user's request.
+func (s *Survey) SetHostHome(u *Use, nodeID string, f api.VolumeFacts) {
+	s.setHostHome(u, nodeID, f.HasData)
+	u.Elsewhere = nil
+	s.updateElsewhere(u)
+}
+
+// rejoinedHome returns the node that runs on the machine of a volume's home node under another ID, or "".
+func (s *Survey) rejoinedHome(u *Use) string {
+	for n := range s.view.Nodes.All() {
+		hasLostItsID := s.hasRejoined(u.Home, n.ID) || !s.isHomeMachine(u, u.Home)
+		if n.ID != u.Home && s.Up(n.ID) && s.isHomeMachine(u, n.ID) && hasLostItsID {
+			return n.ID
+		}
+	}
+	return ""
+}
+
+// followHomeMachine keeps a host path with its machine when the machine joins the cluster again.
+func (p *planner) followHomeMachine(u *Use) {
+	if p.Up(u.Home) {
+		p.setHostHome(u, u.Home, u.Created)
+	} else if id := p.rejoinedHome(u); id != "" && u.Operation == nil {
+		u.Edit().Home = id
+	}
+}
+
+// releaseHostPath lets a task that cannot run on the home node go elsewhere if that loses nothing: the path is empty, or the
+// user has changed the service's constraints to a node that has files at the path.
+func (p *planner) releaseHostPath(u *Use) {
+	waiting := slices.IndexFunc(u.Tasks, func(t *api.Task) bool {
+		return t.NodeID == "" && !ended(t) && t.StatusReason().Code == api.ReasonNoSuitableNode
+	})
+	if waiting < 0 || u.Operation != nil {
+		return
+	}
+	if !p.allowsAny(u.Users, u.Home) && p.node(u.Home) != nil {
+		facts, _ := p.ask("", u.HostPath, checkAgain, "constrained", u.Tasks[waiting].ID)
+		if to := p.nodeWithMostData(u, Reports{u.HostPath: facts}); facts[to].HasData && p.allowsAny(u.Users, to) {
+			p.setHostHome(u, to, true)
+			return
+		}
+	}
+	if !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
+		return
+	}
+	facts, _ := p.ask(u.Home, u.HostPath, lookAgain, "release", u.Tasks[waiting].ID)
+	if f, answered := p.aboutHostPath(facts)[u.Home]; answered && !f.HasData {
+		p.setHostHome(u, "", false)
+	}
+}
+
+// HostPathsOn returns the host paths on a node that the services of a group use.
+func (g Group) HostPathsOn(nodeID string) (paths Group) {
+	reached := slices.Clone(g)
+	for i := 0; i < len(reached); i++ {
+		for _, o := range reached[i].with {
+			if o.IsHostPath() && o.Home == nodeID && !slices.Contains(paths, o) {
+				paths, reached = append(paths, o), append(reached, o)
+			}
+		}
+	}
+	return paths
+}
+
+// DescribeLeftPath returns the warning that services leave the files of a host path behind.
+func (s *Survey) DescribeLeftPath(u *Use) string {
+	return fmt.Sprintf("the files in %s stay on node %s, because shoal does not move or replicate host paths", u.HostPath, s.NodeName(u.Home))
+}
+
+// WhyNoFailover returns the reason why a host path keeps a group from failing over automatically, or "".
+func (g Group) WhyNoFailover() string {
+	for _, u := range g.HostPathsOn(g[0].Home) {
+		if u.Created {
+			return fmt.Sprintf("there is no automatic failover, because its services also write the host path %s, which has no replica: "+
+				"use a volume instead, or list the mount in the service label %s if it is disposable", u.HostPath, api.NoHomeLabel)
+		}
+	}
+	return ""
+}
+
+// leaveHostPaths gives the host paths of a group's services the node at which the group has arrived. It returns a text for
+// the outcome of the operation.
+func (p *planner) leaveHostPaths(g Group, op *api.VolumeOperation) (text string) {
+	if op.From == "" || op.From == op.To {
+		return ""
+	}
+	for _, u := range g.HostPathsOn(op.From) {
+		text += "; " + p.DescribeLeftPath(u)
+		p.setHostHome(u, op.To, false)
+	}
+	return text
+}

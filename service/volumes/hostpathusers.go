@@ -1,0 +1,80 @@
+package volumes
+
+import (
+	"maps"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/service"
+)
+
+// The same path on two nodes is two directories, and a project may want that: a primary and a standby database with
+// constraints for different nodes, for example. api.Volume.Elsewhere lists the services that do not use the home node's.
+
+// tasksOf returns a copy of u that has only the tasks of some services.
+func (u *Use) tasksOf(services ...*api.Service) *Use {
+	part := *u
+	part.Tasks = slices.DeleteFunc(slices.Clone(u.Tasks), func(t *api.Task) bool {
+		return !slices.ContainsFunc(services, func(svc *api.Service) bool { return svc.ID == t.ServiceID })
+	})
+	return &part
+}
+
+// keepRunningTasks lets the services that already use a host path on other nodes stay with the files that they have there.
+func (s *Survey) keepRunningTasks(u *Use) {
+	for _, svc := range u.Users {
+		at, _ := u.tasksOf(svc).nodesOfTasks()
+		switch {
+		case len(at) == 0 || len(at) == 1 && at[0] == u.Home:
+		case len(at) > 1 && slices.Contains(u.Writers, svc), len(svc.Homes) > 0:
+			u.setElsewhere(svc, "")
+		case slices.Contains(u.Writers, svc):
+			u.setElsewhere(svc, at[0])
+		}
+	}
+	s.updateElsewhere(u)
+}
+
+// updateElsewhere lists the services whose constraints keep them from joining the other users of a host path.
+func (s *Survey) updateElsewhere(u *Use) {
+	if u.Home == "" || !s.allowsAny(u.Users, u.Home) {
+		return
+	}
+	for _, svc := range u.Users {
+		_, isListed := u.Elsewhere[svc.Spec.Name]
+		if isListed || s.allows(svc, u.Home) || service.NeedsSeveralNodes(&svc.Spec) {
+			continue
+		}
+		wasAtHome := slices.ContainsFunc(u.tasksOf(svc).Tasks, func(t *api.Task) bool { return t.NodeID == u.Home })
+		if !wasAtHome || !slices.Contains(u.Writers, svc) {
+			u.setElsewhere(svc, "")
+		}
+	}
+}
+
+func (u *Use) setElsewhere(svc *api.Service, nodeID string) {
+	next := map[string]string{}
+	maps.Copy(next, u.Elsewhere)
+	next[svc.Spec.Name] = nodeID
+	u.Edit().Elsewhere = next
+}
+
+// adoptHostPath gives a record the type of a host path. That is needed for a volume that a user has bound to a directory
+// outside the Compose file, and for a record that a leader of release 0.4.0 has written without its type.
+func (s *Survey) adoptHostPath(u *Use, svc *api.Service, m api.VolumeMount) {
+	if u.IsHostPath() || u.HostPath == "" || u.State != api.VolumeShared && m.Type != api.DataHostPath {
+		return
+	}
+	if m.ReadOnly || !api.MayHoldData(u.HostPath) || !api.KeepsHostPaths(&svc.Spec) || !service.LocatesHostPaths(s.view) {
+		return
+	}
+	v := u.Edit()
+	v.Type, v.State, v.Lost = api.DataHostPath, api.VolumeLocating, ""
+}
+
+// CouldJoin reports whether the named service uses a host path, and its constraints accept the path's home node.
+func (s *Survey) CouldJoin(u *Use, name string) bool {
+	return slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
+		return svc.Spec.Name == name && s.allows(svc, u.Home) && !service.NeedsSeveralNodes(&svc.Spec)
+	})
+}
