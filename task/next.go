@@ -350,6 +350,11 @@ func (s situation) become(state swarm.TaskState, message, err string, at time.Ti
 	} else {
 		st.ContainerStatus = s.status.ContainerStatus
 	}
+	if c := s.container; c != nil && state == swarm.TaskStateFailed && len(c.NewData) > 0 {
+		reason := api.TaskStatusReason(st.TaskStatus, nil)
+		reason.NewData = c.NewData
+		st.Reason = &reason
+	}
 	if !api.Terminal(state) {
 		st.Message = api.WithWarning(message, brief(st.Warning))
 	}

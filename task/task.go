@@ -116,6 +116,8 @@ type Container struct {
 	PortError string
 	// ImageVolumes are the volumes declared by the image that lie below the container's mount points.
 	ImageVolumes []api.ImageVolume
+	// NewData lists the volumes and host paths that were empty before an exited container, and have files now.
+	NewData []string
 	// Warning is the warning that Create returned. It is "" if the container was discovered in another way.
 	Warning string
 }

@@ -80,7 +80,12 @@ func briefReason(r *api.Reason) *api.Reason {
 	if r == nil {
 		return nil
 	}
-	return &api.Reason{Code: api.ReasonCode(truncateStatusText(string(r.Code))), Owner: truncateStatusText(r.Owner)}
+	const maxNewData = 16
+	brief := &api.Reason{Code: api.ReasonCode(truncateStatusText(string(r.Code))), Owner: truncateStatusText(r.Owner)}
+	for _, name := range r.NewData[:min(len(r.NewData), maxNewData)] {
+		brief.NewData = append(brief.NewData, truncateStatusText(name))
+	}
+	return brief
 }
 
 // run writes task status reports until ctx is done. If a write fails, run returns, which closes all sessions.

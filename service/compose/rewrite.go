@@ -123,6 +123,7 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 		c.finishMounts(s, config)
 		escapeTemplates(s.Spec.TaskTemplate.ContainerSpec.Env)
 		s.Pull = pullPolicy(config.PullPolicy)
+		s.DefaultRestart = config.Restart == "" && copied(config.Deploy).RestartPolicy == nil
 	}
 	wrong = append(wrong, c.shareVolumes(out))
 	detachNetworks(out)

@@ -99,6 +99,8 @@ type Service struct {
 	Pull Pull `json:",omitempty"`
 	// DefaultOrder is true if ComposeSemantics has chosen the order of updates, because the Compose files set none.
 	DefaultOrder bool `json:",omitempty"`
+	// DefaultRestart is true if ComposeSemantics has chosen the restart policy. Docker Compose would not restart the service.
+	DefaultRestart bool `json:",omitempty"`
 }
 
 // Condition is the state that a service must reach before the services that depend on it are created or updated.

@@ -26,6 +26,9 @@ type follower struct {
 	pausedSince time.Time
 	// server is nil unless the service is checked as a server.
 	server *serverCheck
+	// firstTask is set if a task has failed on new data. nextStep then says how to start over.
+	firstTask *failedFirstTask
+	nextStep  string
 }
 
 func newFollower(service *compose.Service, a applied, ended map[string]bool) *follower {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
@@ -40,6 +41,8 @@ type aftermath struct {
 	canRollBack bool
 	// paused is an unchanged service whose earlier update is paused. Deploying the same files again does not resume it.
 	paused string
+	// startOver has a step for each service whose first task has left new data half-initialized.
+	startOver []string
 }
 
 func (w *waiter) aftermath(ctx context.Context) aftermath {
@@ -48,6 +51,9 @@ func (w *waiter) aftermath(ctx context.Context) aftermath {
 	for _, f := range w.followers {
 		a.fromFolder = a.fromFolder || f.service.Spec.Labels[FolderLabel] != ""
 		changed = changed || f.Changed() && f.Result != health.RolledBack
+		if f.nextStep != "" {
+			a.startOver = append(a.startOver, f.nextStep)
+		}
 		if !f.Changed() && f.Result == health.Failed && f.update.Paused() {
 			a.paused = f.service.Spec.Name
 		}
@@ -63,11 +69,13 @@ func (w *waiter) aftermath(ctx context.Context) aftermath {
 func (a aftermath) nextStep(e *RolloutError) string {
 	for _, s := range e.Services {
 		if step := MemoryStep(s.Name, s.Task, !a.fromFolder); step != "" {
-			return step
+			return strings.Join(append([]string{step}, a.startOver...), "\n")
 		}
 	}
 	unplaceable := slices.IndexFunc(e.Services, func(s ServiceFailure) bool { return s.Result == api.ReleaseUnplaceable })
 	switch {
+	case len(a.startOver) > 0:
+		return strings.Join(a.startOver, "\n")
 	case e.Result == api.ReleaseUnplaceable && unplaceable >= 0:
 		return fmt.Sprintf("see why each node refuses the tasks with 'shoal service explain %s'", e.Services[unplaceable].Name)
 	case e.Result == api.ReleaseTimedOut:

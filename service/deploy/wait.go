@@ -159,6 +159,7 @@ func (w *waiter) look(ctx context.Context) error {
 		seen.Down = w.down
 		f.Observe(seen, w.answered)
 		w.checkServer(ctx, f, seen, w.answered)
+		w.warn(f.checkNewData(w.stack, seen, w.ended)...)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ type Executor struct {
 // NewExecutor returns an Executor that checks volumes and delegates all container operations to inner.
 func NewExecutor(inner task.Executor, engine Engine) *Executor {
 	node, _ := os.Hostname() // the hostname is only used in messages, so an error can be ignored
-	return &Executor{Executor: inner, engine: engine, node: node, containers: map[string][]api.TaskVolume{}}
+	return &Executor{Executor: watchNewData(inner, engine), engine: engine, node: node, containers: map[string][]api.TaskVolume{}}
 }
 
 // Create implements task.Executor.
